@@ -1,6 +1,14 @@
 /** What a kept session leaves in storage, and what must not cost a client its session. */
 import assert from "node:assert/strict";
-import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import {
+  connecting,
+  durable,
+  left,
+  nothingMore,
+  published,
+  subscribed,
+  taken,
+} from "../../support/clients.ts";
 import { overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
@@ -107,3 +115,20 @@ overBoth(
     assert.ok(again.present);
   },
 );
+
+overBoth("a session that a Clean Start is replacing writes no more rows", {}, async (house) => {
+  using old = (await durable(house, "reader")).client;
+  await subscribed(old, "t");
+  const session = house.broker.sessions.get("reader")!;
+  const begin = house.faults.hold("sessions.begin");
+  using fresh = await connecting(house, { clientId: "reader", properties: { sessionExpiry: 60 } });
+  await until("the new session's write", () => begin.waiting > 0);
+  const changes = house.faults.calls.get("sessions.change");
+  // Such a write would follow the new session's, and give it the old one's position and rows.
+  session.rows!.touch();
+  await session.rows!.flush();
+  assert.equal(house.faults.calls.get("sessions.change"), changes);
+  begin.open();
+  await fresh.expectConnack();
+  await nothingMore(fresh);
+});
