@@ -1,5 +1,6 @@
-/** Storage fails in work that no client waits for. The log says so, and the broker goes on. */
+/** Work that no client waits for fails or deletes data. The log says so, and the broker goes on. */
 import assert from "node:assert/strict";
+import { RETAINED, StorageFailure } from "../../../src/storage/contract.ts";
 import { durable, left, published, subscribed, taken } from "../../support/clients.ts";
 import { House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
@@ -70,4 +71,32 @@ Deno.test("a database file with a second name is warned of", async () => {
   Deno.linkSync(house.database, `${house.database}.other`);
   await house.restart();
   assert.equal(warnings().length, 1);
+});
+
+overBoth(
+  "a subscriber whose retained values cannot be read gets later messages",
+  {},
+  async (house) => {
+    using writer = await house.client();
+    await published(writer, "t/a", "old", { retain: true });
+    const store = house.providers.get("store")!.latest(RETAINED);
+    store.scan = () => ({ next: () => Promise.reject(new StorageFailure("failed", "unreadable")) });
+    using reader = await house.client({ clientId: "reader" });
+    await subscribed(reader, "t/#");
+    await said(house, "cannot serve retained values to a subscriber", 0);
+    await published(writer, "t/b", "new");
+    await taken(reader, "t/b", "new");
+  },
+);
+
+Deno.test("a new channel warns of the retained values that its retention_period will delete", async () => {
+  await using house = await House.open({ provider: "sqlite" });
+  using writer = await house.client();
+  await published(writer, "values/a", "old", { retain: true });
+  house.change({ channels: "values: {type: latest, retention_period: 1m}" });
+  await house.restart(120_000);
+  const [line] = house.lines(
+    "a channel deletes retained values that are past its retention_period",
+  );
+  assert.deepEqual(line.fields, { channel: "values", values: 1 });
 });
