@@ -136,7 +136,10 @@ function toggle(plot: Plot, lines: readonly PlotLine[], { index, name, colour }:
 }
 
 function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, isLarge: boolean): Content {
-  const { curve, figures, headline, legend, below } = picture;
+  const { curve, headline, legend, below } = picture;
+  // A live plot has only what came while it was open, so its figures would say little.
+  const isLive = plot.sources[0].source === "live";
+  const figures = isLive ? [] : picture.figures;
   const { pointedAt } = state;
   const at = pointedAt! >= curve.from && pointedAt! <= curve.to ? pointedAt : undefined;
   const fields = [...new Set(lines.map(({ data }) => data.field))].join(", ");
@@ -150,7 +153,7 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, isLarge: 
     line.colour >= 0 && h("strong", null, reading(line)),
   ];
   const hasLegend = lines.length > 1 || plot.sources.length > 1;
-  const zoom = isLarge && plot.sources[0].source !== "live" ? setRange : undefined;
+  const zoom = isLarge && !isLive ? setRange : undefined;
   const canvas = chart(`${fields} over time`, curve, {
     point: (time) => change({ pointedAt: time }),
     zoom,
