@@ -22,22 +22,23 @@ export function sleep(ms: number): Promise<void> {
 }
 
 /**
- * Asks `condition` every `everyMs` until it answers something other than false or undefined, and
- * returns that.
+ * Asks `condition` until it answers something other than false or undefined, and returns that.
+ * Without `everyMs`, the pauses grow with the wait, so that asking leaves the processor to the work.
  * @throws Error naming `what` after `timeoutMs`
  */
 export async function until<T>(
   what: string,
   condition: () => T | false | undefined | Promise<T | false | undefined>,
   timeoutMs = ANSWER_MS,
-  everyMs = 10,
+  everyMs?: number,
 ): Promise<T> {
-  const end = performance.now() + timeoutMs;
+  const from = performance.now();
   for (;;) {
     const answer = await condition();
     if (answer !== false && answer !== undefined) return answer;
-    if (performance.now() >= end) throw new Error(`waited ${timeoutMs} ms in vain for ${what}`);
-    await sleep(everyMs);
+    const waited = performance.now() - from;
+    if (waited >= timeoutMs) throw new Error(`waited ${timeoutMs} ms in vain for ${what}`);
+    await sleep(everyMs ?? Math.min(100, 10 + waited / 10));
   }
 }
 
