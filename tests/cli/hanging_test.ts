@@ -13,16 +13,17 @@ import { WireClient } from "../support/wire.ts";
 
 const WORKER = new URL("../../worker.ts", import.meta.url);
 
-/** Keeps the timers of 10 seconds or more from running, until `fire` runs the latest. */
+/** Keeps the timers of 10 seconds or more from running, until `fire` runs them all. */
 function longTimers() {
   const real = globalThis.setTimeout;
-  let latest;
+  const held = [];
   globalThis.setTimeout = (work, ms, ...args) => {
     if (!(ms >= 10_000)) return real(work, ms, ...args);
-    latest = () => work(...args);
+    held.push(() => work(...args));
     return real(() => {});
   };
-  return { fire: () => latest(), [Symbol.dispose]: () => globalThis.setTimeout = real };
+  const fire = () => held.splice(0).forEach((work) => work());
+  return { fire, [Symbol.dispose]: () => globalThis.setTimeout = real };
 }
 
 Deno.test("a broker beside things that hang", async (t) => {
