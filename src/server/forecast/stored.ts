@@ -33,10 +33,13 @@ export function logLosses(losses: readonly Loss[], log: Log): void {
   }
 }
 
-/** A start calls this before it changes the tables. */
+/**
+ * A start calls this before it changes the tables. On PostgreSQL it would add half to the round trips
+ * of every start, so there only the check and a reload compare.
+ */
 export async function warnOfLosses({ ingest, storage }: Configuration, log: Log): Promise<void> {
   const provider = storage.providers.get(ingest!.storage)!;
-  if (provider.type === "memory") return;
+  if (provider.type !== "sqlite") return;
   try {
     await using data = await openStored(provider, openInPlace);
     logLosses(await lossesOf(data, ingest!.tables, () => 0), log);
