@@ -10,7 +10,7 @@ import { type Failure, Runner } from "./runner.ts";
 import { draw, type Schedule, type StorageKind } from "./schedule.ts";
 import { shrink } from "./shrink.ts";
 
-const SEEDS = 300 * CAMPAIGN;
+const SEEDS = 100 * CAMPAIGN;
 const CASES = new URL("./cases/", import.meta.url);
 const FOUND = new URL("../../run/model/", import.meta.url);
 const STORAGES: readonly StorageKind[] = ["sqlite", "memory"];

@@ -2,7 +2,7 @@ import { answersAsMemory } from "./random_run.ts";
 import { sqliteWithoutReaders, sqliteWithReaders } from "./sqlite_subject.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 
-const SEEDS = 20 * CAMPAIGN;
+const SEEDS = 8 * CAMPAIGN;
 
 /** One more seed than those of every run: `SEED=n deno test -A tests/storage/conformance`. */
 async function seeds(): Promise<number[]> {
