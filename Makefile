@@ -21,8 +21,9 @@ export DENO_NO_UPDATE_CHECK := 1
 # Every *_test.ts is run by one of `test`, `test-long`, `interop` and `test-built`; `check` sees to that.
 ALL_TESTS := $(sort $(shell find tests -name '*_test.ts'))
 FIRST_HOUR := tests/interop/first_hour_test.ts
-# The ledger test takes longest, so it starts first.
-INTEROP_TESTS := $(filter tests/interop/ledger/%,$(ALL_TESTS))
+# These start many brokers, and the ledger takes longest, so they come first.
+DATABASE_TESTS := $(filter tests/interop/ledger/% tests/interop/postgresql/%,$(ALL_TESTS))
+INTEROP_TESTS := $(DATABASE_TESTS)
 INTEROP_TESTS += $(filter-out $(INTEROP_TESTS),$(filter tests/interop/%,$(ALL_TESTS)))
 BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
 OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
@@ -50,7 +51,7 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
 .PHONY: page run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
-	ci check-and-build built-and-benches clean dependencies
+	ci check-and-build other-interop built-and-benches clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -163,14 +164,17 @@ smoke: dependencies
 first-hour: peers
 	$(MAKE) test TESTS=$(FIRST_HOUR) $(EXECUTABLE)
 
-# `first-hour`, `test-long` and `test` in one run, with the executable that `build` made. If there is none
-# they run from source, so that one failure does not hide the others.
+# The tests of databases, `first-hour`, `test-long` and `test` in one run, with the executable that `build`
+# made, which starts in half the time. If there is none they run from source.
 # The variable is the service's, for a compiled executable; a portable one drops it and sets its own.
 EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 \
 	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin SAGUIN_CACHE=$(CURDIR)/.packaging/cache
 IF_BUILT = $(if $(wildcard $(BUILT)-$(HOST)/saguin),$(EXECUTABLE))
 test-executable: bin/saguin peers
-	@$(IF_BUILT) $(SIDE_BY_SIDE) $(FIRST_HOUR) $(LONG_TESTS) $(TESTS)
+	@$(IF_BUILT) $(SIDE_BY_SIDE) $(DATABASE_TESTS) $(FIRST_HOUR) $(LONG_TESTS) $(TESTS)
+
+other-interop: bin/saguin peers
+	@$(SIDE_BY_SIDE) $(filter-out $(DATABASE_TESTS) $(FIRST_HOUR),$(INTEROP_TESTS))
 
 # `compat` with that executable, without the files that today's tests still contain.
 compat-executable:
@@ -190,7 +194,7 @@ release: deb npm
 	cd dist && sha256sum --check checksums.txt
 
 # A stage that fails does not stop the next ones.
-STAGES := check-and-build test-executable interop compat-executable built-and-benches
+STAGES := check-and-build test-executable other-interop compat-executable built-and-benches
 ci:
 	@times=; failed=; for stage in $(STAGES); do \
 	  from=$$(date +%s); \

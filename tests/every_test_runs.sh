@@ -3,7 +3,7 @@
 # under a name that no target looks for and nothing imports it.
 set -eu
 
-plan=$(MAKEFLAGS='' make --dry-run test-executable interop test-built | grep ' test ')
+plan=$(MAKEFLAGS='' make --dry-run test-executable other-interop test-built | grep ' test ')
 status=0
 for file in $(find bench packaging src tests -name '*_test.ts'); do
   case "$plan" in
