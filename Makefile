@@ -202,9 +202,11 @@ ci:
 	  times="$${times}stage $$stage took $$(($$(date +%s) - from)) s\n"; \
 	done; printf "$$times"; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
-# In these two stages each part mostly uses one core, so the parts run side by side.
+# In these two stages each part mostly uses one core, so the parts run side by side. The compiler
+# is installed first, because apt takes one caller at a time.
 check-and-build: bin/saguin
-	$(MAKE) --jobs=2 --output-sync=recurse check build TARGETS=$(HOST)
+	packaging/tools.sh $(HOST)
+	$(MAKE) --jobs=3 --output-sync=recurse check build peers TARGETS=$(HOST)
 
 built-and-benches:
 	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built
