@@ -135,9 +135,12 @@ DOWNLOADS := deb npm
 SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
 test-built: test-arm64 test-packages test-alone
 
-small-debian: $(DOWNLOADS)
+small-debian: $(DOWNLOADS) .packaging/debian.tar
 	packaging/tools.sh test
-	packaging/debian/root.sh .packaging/debian.tar
+
+.packaging/debian.tar:
+	packaging/tools.sh test
+	packaging/debian/root.sh $@
 
 test-packages: small-debian
 	SAGUIN_PORTS=20000-21000 $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
@@ -202,14 +205,14 @@ ci:
 	  times="$${times}stage $$stage took $$(($$(date +%s) - from)) s\n"; \
 	done; printf "$$times"; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
-# In these two stages each part mostly uses one core, so the parts run side by side. The compiler
-# is installed first, because apt takes one caller at a time.
+# In these two stages each part mostly uses one core, so the parts run side by side. The tools
+# are installed first, because apt takes one caller at a time.
 check-and-build: bin/saguin
-	packaging/tools.sh $(HOST)
-	$(MAKE) --jobs=3 --output-sync=recurse check build peers TARGETS=$(HOST)
+	packaging/tools.sh $(subst $(comma), ,$(LINUX)) deb test
+	$(MAKE) --jobs=4 --output-sync=recurse check peers deb npm .packaging/debian.tar
 
 built-and-benches:
-	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built
+	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built DOWNLOADS=
 
 clean:
 	rm -rf bin run dist node_modules .deno/deno-* .interop .bench .packaging
