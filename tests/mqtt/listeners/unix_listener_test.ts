@@ -254,7 +254,12 @@ Deno.test("02a 18.1 header and CONNECT may come in one piece, or byte by byte", 
 
 Deno.test("02b 4.5 a believed name takes the place of the CONNECT's, an unbelieved one does not", async () => {
   await using broker = await start(PROXY);
+  let asked = 0;
   const answered = async (header: Uint8Array, userName?: string) => {
+    // The client id is another user's until the broker has seen that user's connection end.
+    const ends = () => broker.lines.filter((line) => /disconnected" client=c /.test(line)).length;
+    await until("the last connection's end", () => ends() >= asked - 1);
+    asked++;
     using client = await behind(broker, header);
     await client.connect({ clientId: "c", userName });
     return (await client.expect("connack")).reasonCode;
