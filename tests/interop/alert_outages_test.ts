@@ -40,6 +40,8 @@ Deno.test("K11 the broker's own problems fire after a minute, survive a kill, an
   await using site = await AlertSite.start({ broker: true }, {
     command: [...disk.command().slice(0, -1), ...fast],
     edit(document) {
+      // Only this level logs each of the failed backups that the test waits for.
+      document.broker.log_level = "debug";
       const { providers } = document.broker.storage;
       providers.small = { type: "sqlite", file_path: `${disk.path}/small.db` };
       Object.assign(providers.store, { backup_dir: disk.path, backup_interval: "5s" });
