@@ -1,4 +1,4 @@
-/** The exceptions for tests that are the same in releases f744dc1f and 3d60cf96. */
+/** The exceptions for tests that are the same in several releases from f744dc1f on. */
 import { type Exception, fewer } from "./exception.ts";
 import { NOT_BLACK_BOX } from "./first_two_releases.ts";
 
@@ -7,23 +7,29 @@ export const LATER_NOT_BLACK_BOX = {
   "compat/": "It tests how earlier releases are run.",
 };
 
-export const LATER_EXCEPTIONS: readonly Exception[] = [
-  {
-    file: "mosquitto/command_test.ts",
-    reason: "a corrected wrong result",
-    detail: "A converted rule keeps its QoS, so that no command arrives which mosquitto dropped.",
-    replace: [
-      ['shadow/$#", keep: "64MiB" }', 'shadow/$#", keep: "64MiB", max_qos: 1 }'],
-      ['topic: "aws/shadow/$#" }', 'topic: "aws/shadow/$#", max_qos: 1 }'],
-      ['keep: "none", relay: true }', "max_qos: 0, relay: true }"],
-    ],
-  },
-  {
-    file: "interop/postgresql/hand_over_test.ts",
+export const CONVERTED_QOS: Exception = {
+  file: "mosquitto/command_test.ts",
+  reason: "a corrected wrong result",
+  detail: "A converted rule keeps its QoS, so that no command arrives which mosquitto dropped.",
+  replace: [
+    ['shadow/$#", keep: "64MiB" }', 'shadow/$#", keep: "64MiB", max_qos: 1 }'],
+    ['topic: "aws/shadow/$#" }', 'topic: "aws/shadow/$#", max_qos: 1 }'],
+    ['keep: "none", relay: true }', "max_qos: 0, relay: true }"],
+  ],
+};
+
+/** For a test that starts an earlier release, which it imports as `specifier`. */
+export function withHistory(file: string, specifier: string): Exception {
+  return {
+    file,
     reason: "a step that uses the release's own source",
     detail: "The unpacked release has no history, so today's clone supplies the one before it.",
-    replace: [["../../compat/release.ts", import.meta.resolve("./release.ts")]],
-  },
+    replace: [[specifier, import.meta.resolve("./release.ts")]],
+  };
+}
+
+export const LATER_EXCEPTIONS: readonly Exception[] = [
+  withHistory("interop/postgresql/hand_over_test.ts", "../../compat/release.ts"),
   {
     file: "interop/ledger/ledger_test.ts",
     reason: "fewer rounds",

@@ -1,5 +1,5 @@
 /** What differs between the tests of release 3d60cf96 and today's executable. */
-import { LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX } from "./later_releases.ts";
+import { CONVERTED_QOS, LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX } from "./later_releases.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_3D60CF96: Release = {
@@ -7,6 +7,7 @@ export const RELEASE_3D60CF96: Release = {
   notBlackBox: LATER_NOT_BLACK_BOX,
   exceptions: [
     ...LATER_EXCEPTIONS,
+    CONVERTED_QOS,
     {
       file: "bridge/owed_test.ts",
       reason: "a lasting condition that is logged less often",
