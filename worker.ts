@@ -6,6 +6,7 @@
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
 import { BACKUP_WORKER } from "./src/storage/backup/names.ts";
 import { TRIM_WORKER } from "./src/platform/memory/worker_name.ts";
+import { answerReads, READING_WORKER } from "./src/storage/backup/lasting_reader.ts";
 
 const role = (globalThis as { readonly name?: string }).name ?? "";
 
@@ -23,6 +24,8 @@ if (isStorageWorker(role)) {
     const { answerBackup } = await import("./src/storage/backup/worker.ts");
     await answerBackup(data, scope);
   };
+} else if (role === READING_WORKER) {
+  answerReads(globalThis as unknown as Worker);
 } else if (role === TRIM_WORKER) {
   (globalThis as unknown as Worker).postMessage(undefined);
   close();

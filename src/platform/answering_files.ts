@@ -5,6 +5,7 @@
 import { Slots } from "./async/slots.ts";
 import { endsWithin } from "./async/waiting.ts";
 import { LARGEST_NAMED_FILE_BYTES, readNamedFile } from "./files.ts";
+import { isLocked } from "./locked_files.ts";
 
 const ANSWER_MS = 10_000;
 
@@ -26,8 +27,9 @@ export async function awaitFiles(paths: Iterable<string>): Promise<void> {
 
 async function tryReading(path: string): Promise<void> {
   try {
-    const { isFile, size } = await Deno.stat(path);
-    if (isFile && size <= LARGEST_NAMED_FILE_BYTES) await Deno.readFile(path);
+    const info = await Deno.stat(path);
+    if (isLocked(path, info)) return;
+    if (info.isFile && info.size <= LARGEST_NAMED_FILE_BYTES) await Deno.readFile(path);
   } catch {
     // An error is an answer too, and the real read reports it.
   }

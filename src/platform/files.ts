@@ -3,6 +3,7 @@
  * cut.
  */
 import { dirname, resolve } from "node:path/posix";
+import { unlessLocked } from "./locked_files.ts";
 
 /** This is enough for a password file with half a million users. */
 export const LARGEST_NAMED_FILE_BYTES = 64 * 1024 * 1024;
@@ -28,7 +29,7 @@ export function readNamedFile(path: string, pipes = false): Uint8Array<ArrayBuff
     throw new Deno.errors.InvalidData(`it is ${kindOf(info)}, not a file`);
   }
   if (info.size > LARGEST_NAMED_FILE_BYTES) throw new Deno.errors.InvalidData(TOO_LARGE);
-  using file = Deno.openSync(path);
+  using file = Deno.openSync(unlessLocked(path));
   return readToEnd(file);
 }
 

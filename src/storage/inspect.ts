@@ -3,6 +3,8 @@ import type { ProviderConfiguration } from "../config/configuration.ts";
 import { RETAINED } from "./contract.ts";
 import { USER_NOTES } from "./notes.ts";
 import { openLeavingNoFile, sizeOf } from "./sqlite/workers/connection.ts";
+import { refuseEmptied } from "./sqlite/log_file.ts";
+import { behindLinks } from "../platform/files.ts";
 
 type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
 
@@ -17,6 +19,7 @@ export async function inspect<T>(
   read: (select: Select) => Promise<T>,
 ): Promise<T | undefined> {
   if (provider.type === "sqlite") {
+    refuseEmptied(behindLinks(provider.filePath));
     if (sizeOf(provider.filePath) === 0) return undefined;
     const database = openLeavingNoFile(provider.filePath);
     try {

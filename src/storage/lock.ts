@@ -2,6 +2,7 @@ import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { errorText } from "../platform/log/log.ts";
 import { StorageFailure } from "./contract.ts";
+import { isLocked, markLocked } from "../platform/locked_files.ts";
 
 const TRY_EVERY_MS = 100;
 
@@ -23,6 +24,7 @@ const SQLITE_NOTADB = 26;
  */
 export class ProviderLock {
   #database: DatabaseSync | undefined;
+  readonly #marks = new DisposableStack();
 
   private constructor(
     readonly path: string,
@@ -30,6 +32,12 @@ export class ProviderLock {
     private readonly created: boolean,
   ) {
     this.#database = database;
+    this.protect(path);
+  }
+
+  /** Keeps this process from opening a file that SQLite has locked, until the release. */
+  protect(path: string): void {
+    this.#marks.use(markLocked(path));
   }
 
   /**
@@ -107,6 +115,7 @@ export class ProviderLock {
   release(): void {
     this.#database?.close();
     this.#database = undefined;
+    this.#marks.dispose();
   }
 
   /** Releases the lock after a failed start, and removes the lock file if that start created it. */
@@ -140,11 +149,11 @@ function claim(database: DatabaseSync): void {
 }
 
 /**
- * Looks at a lock file without locking it. This process must not hold the lock, because closing the
- * file would release it.
+ * Looks at a lock file without locking it.
  * @throws StorageFailure if a start could not use the file
  */
 export function demandLockFile(path: string, provider: string): void {
+  if (isLocked(path)) return;
   const head = new Uint8Array(16);
   try {
     using file = Deno.openSync(path);

@@ -4,7 +4,6 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { StopSteps } from "../../src/server/stop_steps.ts";
-import { BACKUP_WORKER } from "../../src/storage/backup/names.ts";
 import { RunningBackup } from "../../src/storage/backup/running_backup.ts";
 import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
@@ -41,8 +40,8 @@ b: {type: latest, storage: well}`,
   });
   const { database, directory } = broker;
   const backUp = (target, copied) => {
-    const worker = new Worker(WORKER, { type: "module", name: BACKUP_WORKER });
-    return new RunningBackup(worker, database, target, { copied, checking() {} });
+    const spawn = (name) => new Worker(WORKER, { type: "module", name });
+    return new RunningBackup(spawn, database, target, { copied, checking() {} });
   };
   const checkpoints = () => {
     using other = new DatabaseSync(database, { timeout: 100 });

@@ -1,7 +1,6 @@
 import { visible } from "../../platform/text/visible.ts";
 import { isPostgresqlUrl } from "../../config/values/postgresql_url.ts";
 import type { CopyProgress, CopySummary } from "../../storage/backup/copy.ts";
-import { BACKUP_WORKER } from "../../storage/backup/names.ts";
 import { restore } from "../../storage/backup/restore.ts";
 import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import { StorageFailure } from "../../storage/contract.ts";
@@ -44,7 +43,7 @@ export async function backupCommand(
   };
   try {
     const summary: CopySummary & { setAside?: string } = kind === "backup"
-      ? await new RunningBackup(on.spawn!(BACKUP_WORKER), from, to, progress).made
+      ? await new RunningBackup(on.spawn!, from, to, progress).made
       : await restore(from, to, progress);
     line.clear();
     const says = [

@@ -68,7 +68,7 @@ async function rehearse(
   const { amqp, auth, ingest, limits } = configuration;
   const { name } = provider;
   const [stores, place] = [storesOf(configuration, name), placeOf(provider)];
-  // Another path to the same data counts too, because a look at this process's own lock releases it.
+  // Another path to the same data counts too.
   const real = (path?: string) => realPath(path) ?? path;
   const ours = running && place &&
     inUse(running).find((each) => real(placeOf(each)) === real(place))?.name;
@@ -80,7 +80,7 @@ async function rehearse(
   }
   if (provider.type === "sqlite") {
     const path = behindLinks(provider.filePath);
-    if (!ours) demandLockFile(`${path}.lock`, name);
+    demandLockFile(`${path}.lock`, name);
     grantAccess(path, provider, []);
   }
   await using data = await openStored(provider);

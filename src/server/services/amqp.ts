@@ -26,6 +26,7 @@ import type { AmqpView } from "../../operations/views.ts";
 import { countAmqp } from "../../amqp/memory_use.ts";
 import { renewCertificates } from "./certificates.ts";
 import type { Scrape } from "../../operations/stats.ts";
+import { unlessLocked } from "../../platform/locked_files.ts";
 
 /** How long clients have to answer connection.close when the broker stops. */
 const GOODBYE_MS = 5_000;
@@ -48,7 +49,9 @@ export class AmqpService {
     this.#logins = listeners.map((listener) => new ListenerLogins(identities, listener.name));
     this.#listeners = listeners.map((listener, i) => new AmqpListener(listener, this.#logins[i]));
     const { definitionsFile: file } = configuration;
-    const definitions = file === undefined ? undefined : parseDefinitions(Deno.readFileSync(file));
+    const definitions = file === undefined
+      ? undefined
+      : parseDefinitions(Deno.readFileSync(unlessLocked(file)));
     if (typeof definitions === "string") {
       throw new Error(`broker.amqp.definitions_file "${file}" ${definitions}`);
     }

@@ -8,7 +8,7 @@ import type { Family } from "../../platform/exposition.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import { BACKUP_WORKER, backupsAmong } from "../../storage/backup/names.ts";
+import { backupsAmong } from "../../storage/backup/names.ts";
 import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import type { Scrape } from "../../operations/stats.ts";
 
@@ -150,7 +150,7 @@ class BackupSchedule {
       await this.#prepare?.();
       if (this.#stopped) return;
       const target = { provider: name, directory: backupDir!, keep, time, check };
-      this.#last = new RunningBackup(this.spawn(BACKUP_WORKER), filePath, target);
+      this.#last = new RunningBackup(this.spawn, filePath, target);
       const { file, bytes } = await this.#last.made;
       const ms = Math.round(clock.monotonic() - began);
       this.#goodAt = began;

@@ -14,9 +14,10 @@ import {
   sourceDatabase,
 } from "../migrate/places.ts";
 import { freeSpaceOf } from "../sqlite/free_space.ts";
-import { openToInspect, pragma } from "../sqlite/workers/connection.ts";
+import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema.ts";
 import { copyFiles } from "./files_copy.ts";
+import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 
 const MIB = 1024 * 1024;
 
@@ -36,6 +37,8 @@ export interface CopyProgress {
   checking(part: string): void;
   /** Has another thread copy the files, which a process that uses the database itself must do. */
   copyFiles?(source: string, partial: string, bytes: number): Promise<void>;
+  /** The source is then never read through a temporary copy, whose making would drop its locks. */
+  readonly inBroker?: boolean;
 }
 
 /** `full` checks a copy as `--check-storage` does, and `pages` only the structure of its file. */
@@ -134,7 +137,7 @@ function lockPartial(partial: string): Deno.FsFile {
 async function copyPages(source: string, partial: string, progress: CopyProgress): Promise<void> {
   const real = behindLinks(source);
   const requireSpace = spaceCheck(real, dirname(partial));
-  const database = openToInspect(source);
+  const database = progress.inBroker ? openInPlace(real) : openToInspect(source);
   try {
     database.prepare("BEGIN").run();
     const fault = schemaFault(database);
@@ -146,8 +149,9 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
     progress.copied(0, total);
     if (progress.copyFiles === undefined) {
       using file = Deno.openSync(real);
+      const buffer = new Uint8Array(STEP_BYTES);
       await copyFiles(
-        file,
+        (at) => readStep(file, at, buffer),
         real,
         partial,
         (bytes) => progress.copied(Math.min(bytes, total), total),

@@ -5,33 +5,24 @@
  * The transaction keeps checkpoints from writing any page into the database that is not also in the
  * write-ahead log. A copy of the log therefore repairs whatever changes in the database meanwhile.
  */
-
-/**
- * The copy is flushed to disk after each step of this many bytes. One large flush at the end would
- * delay the commits of a broker that uses the same disk.
- */
-const STEP_BYTES = 2 * 1024 * 1024;
-
-/** The header of a write-ahead log has the page size, and salts that each of its frames repeats. */
-const LOG = { headerBytes: 32, pageSizeAt: 8, saltsAt: 16 };
-const FRAME = { headerBytes: 24, saltsAt: 8 };
+import { FRAME, frameBytesOf, LOG, saltsOf } from "../sqlite/log_file.ts";
+import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
 
 /**
  * Writes `target` and its `-wal` file, which SQLite applies when it opens `target`.
- * @param database the open file `source`. Closing it drops this process's locks on the database.
+ * @param read reads `source` without closing a descriptor of it
  * @param copied is called with the bytes of the database so far, and throws to cancel the copy
  */
 export async function copyFiles(
-  database: Deno.FsFile,
+  read: ReadStep,
   source: string,
   target: string,
   copied: (bytes: number) => void,
 ): Promise<void> {
   while (!await copyLog(`${source}-wal`, `${target}-wal`, () => copied(0))) copied(0);
   using copy = await Deno.open(target, { write: true });
-  const buffer = new Uint8Array(STEP_BYTES);
   for (let at = 0;;) {
-    const step = await readAt(database, at, buffer);
+    const step = await read(at);
     if (step.length === 0) return;
     await append(copy, step);
     copied(at += step.length);
@@ -53,7 +44,7 @@ async function copyLog(source: string, target: string, stepped: () => void): Pro
   if (header.length < LOG.headerBytes) return true;
   using copy = await Deno.open(target, { createNew: true, write: true, mode: 0o600 });
   await append(copy, header);
-  const frameBytes = FRAME.headerBytes + new DataView(header.buffer).getUint32(LOG.pageSizeAt);
+  const frameBytes = frameBytesOf(header);
   const buffer = new Uint8Array(STEP_BYTES - STEP_BYTES % frameBytes);
   for (let at = LOG.headerBytes; at < size; at += buffer.length) {
     const step = await readAt(log, at, buffer);
@@ -64,10 +55,6 @@ async function copyLog(source: string, target: string, stepped: () => void): Pro
   }
   const now = await readHeader();
   return now.length === header.length && saltsOf(now, LOG) === saltsOf(header, LOG);
-}
-
-function saltsOf(bytes: Uint8Array, { saltsAt }: { saltsAt: number }): bigint {
-  return new DataView(bytes.buffer).getBigUint64(saltsAt);
 }
 
 /** Returns the part of `buffer` that was filled. */

@@ -4,19 +4,17 @@
  */
 import { errorText } from "../../platform/log/log.ts";
 import { threadCollectors } from "../../platform/memory/garbage.ts";
-import { identityOf } from "../sqlite/file_identity.ts";
 import type { CopyProgress } from "./copy.ts";
 import { copyFiles } from "./files_copy.ts";
 import type { BackupNews, BackupRequest, MadeBackup } from "./worker.ts";
+import { lastingReader } from "./lasting_reader.ts";
+import { BACKUP_WORKER } from "./names.ts";
 
 /** A sleeping NAS needs up to half of this to wake. */
 const STALL_MS = 30_000;
 
 /** One statement of the check can read the whole copy, so it is given time by this slow speed. */
 const CHECKED_BYTES_PER_MS = 100;
-
-/** These files are never closed, because that would drop SQLite's locks in the whole process. */
-const databases = new Map<string, Deno.FsFile>();
 
 export class RunningBackup {
   /** Rejects with the reason if the backup fails, is cancelled or makes no progress. */
@@ -25,6 +23,7 @@ export class RunningBackup {
   busy = true;
   /** Resolves when the thread has finished reading the database. */
   readonly read: Promise<void>;
+  readonly #worker: Worker;
   readonly #outcome = Promise.withResolvers<MadeBackup>();
   readonly #read = Promise.withResolvers<void>();
   readonly #cancelled = new Int32Array(new SharedArrayBuffer(4));
@@ -35,11 +34,12 @@ export class RunningBackup {
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(
-    private readonly worker: Worker,
+    private readonly spawn: (name: string) => Worker,
     database: string,
     target: BackupRequest["target"],
     private readonly progress?: CopyProgress,
   ) {
+    const worker = this.#worker = spawn(BACKUP_WORKER);
     this.made = this.#outcome.promise;
     this.read = this.#read.promise;
     worker.onmessage = ({ data }) => this.#hear(data);
@@ -56,7 +56,7 @@ export class RunningBackup {
     if (Atomics.exchange(this.#cancelled, 0, 1) !== 0) return;
     clearTimeout(this.#timer);
     this.#stopCollecting();
-    if (this.#copying !== undefined) this.worker.postMessage(why);
+    if (this.#copying !== undefined) this.#worker.postMessage(why);
     this.#outcome.reject(new Error(why));
   }
 
@@ -72,7 +72,7 @@ export class RunningBackup {
     if ("collected" in news) return this.#collected.resolve();
     if ("copy" in news) {
       this.#copying = this.#copy(...news.copy).then(() => null, errorText)
-        .then((answer) => this.worker.postMessage(answer));
+        .then((answer) => this.#worker.postMessage(answer));
       return;
     }
     this.#read.resolve();
@@ -83,7 +83,7 @@ export class RunningBackup {
     }
     clearTimeout(this.#timer);
     this.#stopCollecting();
-    this.worker.terminate();
+    this.#worker.terminate();
     Promise.resolve(this.#copying).then(() => this.busy = false);
     if ("error" in news) this.#outcome.reject(new Error(news.error));
     else this.#outcome.resolve(news.made);
@@ -97,9 +97,7 @@ export class RunningBackup {
       this.progress?.copied(Math.min(bytes, total), total);
     };
     copied(0);
-    const identity = identityOf(await Deno.stat(source));
-    if (!databases.has(identity)) databases.set(identity, await Deno.open(source));
-    await copyFiles(databases.get(identity)!, source, partial, copied);
+    await copyFiles(await lastingReader(source, this.spawn), source, partial, copied);
   }
 
   readonly #collector = () => {

@@ -55,6 +55,7 @@ export async function answerBackup(
     tell({ collected: true });
   };
   const progress: CopyProgress = {
+    inBroker: typeof target !== "string",
     copied: heedBroker,
     checking(part) {
       heedBroker();

@@ -17,6 +17,7 @@ import {
   type Value,
 } from "./statement.ts";
 import { TLS_FILES, tlsConnector } from "./tls.ts";
+import { unlessLocked } from "../../platform/locked_files.ts";
 
 const OLDEST_SERVER = 14;
 
@@ -420,7 +421,7 @@ interface ServerLogin {
 export function credentialsOf(url: PostgresqlUrl, file: string | undefined): ServerLogin[] {
   const password = file === undefined
     ? url.password ?? ""
-    : withoutBlankLines(Deno.readTextFileSync(file));
+    : withoutBlankLines(Deno.readTextFileSync(unlessLocked(file)));
   const methods = url.parameters.get("require_auth");
   const prepared = password.replace(SPACES, " ").replace(IGNORED, "").normalize("NFKC");
   const allowsScram = methods === undefined ||

@@ -10,6 +10,7 @@ import type { Log } from "../../platform/log/log.ts";
 import { connectTcp } from "../../platform/net/connect.ts";
 import { systemAuthorities } from "../../platform/tls/authorities.ts";
 import { connectTls } from "../../platform/tls/client.ts";
+import { unlessLocked } from "../../platform/locked_files.ts";
 
 /** The parameters of a URL that can name a file. */
 export const TLS_FILES = ["sslrootcert", "sslcert", "sslkey"];
@@ -59,7 +60,7 @@ export function tlsConnector(
   if (mode === "disable") return connect;
   const [roots, cert, key] = TLS_FILES.map((name) => {
     const path = parameters.get(name);
-    return path?.startsWith("/") ? Deno.readTextFileSync(path) : undefined;
+    return path?.startsWith("/") ? Deno.readTextFileSync(unlessLocked(path)) : undefined;
   });
   const verifiesChain = mode === "verify-ca" || roots !== undefined;
   const verifiesServer = mode === "verify-full" || verifiesChain;

@@ -31,7 +31,7 @@ export async function rehearseSnapshots(
   stores: readonly StoreSpec[],
   inMemory?: readonly StoreSpec[],
 ): Promise<void> {
-  if (inMemory === undefined) demandLockFile(`${folder}/${LOCK_FILE}`, provider);
+  demandLockFile(`${folder}/${LOCK_FILE}`, provider);
   const onDisk = stores.filter(({ channel, kind }) => {
     const held = inMemory?.find((store) => store.channel === channel)?.kind;
     if (held === undefined || held === kind) return held === undefined;

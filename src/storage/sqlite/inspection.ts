@@ -22,6 +22,7 @@ import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/openin
 import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema.ts";
 import { iterate } from "./workers/statements.ts";
 import { hasTable, openPart } from "./workers/upgrade.ts";
+import { refuseEmptied } from "./log_file.ts";
 
 const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 
@@ -45,6 +46,7 @@ export class SqliteInspection implements StoredData {
   }
 
   get #database(): DatabaseSync {
+    refuseEmptied(this.#path);
     if (sizeOf(this.#path) === 0) return this.#opened ??= new DatabaseSync(":memory:");
     if (Deno.statSync(this.#path).isDirectory) throw new Error("is a folder, and no database");
     return this.#opened ??= this.open(this.#path);

@@ -26,6 +26,7 @@ import type { WorkerLink } from "./worker_link.ts";
 import { WriteQueue } from "../../database/writes/queue.ts";
 import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
+import { isLocked } from "../../../platform/locked_files.ts";
 
 /**
  * An index usually keeps the new entries of one device together on one page. A transaction writes
@@ -133,6 +134,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     const { filePath, name } = this.options;
     const lock = this.#awaitedLock ?? ProviderLock.take(filePath + ".lock", name);
     try {
+      if (isLocked(filePath)) {
+        const says = "another provider uses this file under another name; give each its own";
+        throw new StorageFailure("failed", `storage ${filePath}: ${says}`);
+      }
       const publishWaits = new SharedArrayBuffer(4);
       const writer = this.#threads.start<WriterRequest>("writer");
       const available = await availableBeside(filePath);
@@ -151,6 +156,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
       }) as Opened;
+      for (const path of [filePath, `${filePath}-shm`]) lock.protect(path);
       grantAccess(filePath, this.options);
       this.#channels = specs.map((spec) => spec.channel);
       this.deps = this.#assemble(specs, opened, new Int32Array(publishWaits), {

@@ -7,6 +7,8 @@ import type { Failure } from "../../database/messages.ts";
 import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
 import { PAGE_SIZE } from "../page_size.ts";
 import { cached } from "./statements.ts";
+import { unlessLocked } from "../../../platform/locked_files.ts";
+import { refuseEmptied } from "../log_file.ts";
 
 /** How long a statement waits when another program holds the write lock. */
 export const BUSY_TIMEOUT_MS = 5000;
@@ -156,6 +158,7 @@ const MOST_COPIED_BYTES = 32 * 1024 * 1024;
  */
 export function openLeavingNoFile(path: string): DatabaseSync {
   const filePath = behindLinks(path);
+  refuseEmptied(filePath);
   if (sizeOf(`${filePath}-shm`) > 0 && inodeAt(`${filePath}-wal`) !== undefined) {
     return new DatabaseSync(filePath, { readOnly: true, timeout: BUSY_TIMEOUT_MS });
   }
@@ -163,7 +166,7 @@ export function openLeavingNoFile(path: string): DatabaseSync {
   const { size, uid, mode } = Deno.statSync(filePath);
   const logged = sizeOf(`${filePath}-wal`);
   // If this user may not read the file, the error should say that.
-  Deno.openSync(filePath).close();
+  Deno.openSync(unlessLocked(filePath)).close();
   if (size + logged <= MOST_COPIED_BYTES) return openCopy(filePath, why, openInPlace);
   const mayWrite = Deno.uid() === 0 || Deno.uid() === uid && (mode! & 0o200) !== 0;
   if (mayWrite && logged === 0) return openInPlace(filePath);
@@ -172,6 +175,7 @@ export function openLeavingNoFile(path: string): DatabaseSync {
 
 /** Like `openToInspect`, but the first read fails where that would read a copy. */
 export function openInPlace(filePath: string): DatabaseSync {
+  refuseEmptied(filePath);
   const readOnly = sizeOf(filePath + "-wal") > 0;
   const database = new DatabaseSync(filePath, { readOnly, timeout: BUSY_TIMEOUT_MS });
   try {
@@ -230,6 +234,7 @@ export function prepareAll<Texts extends Readonly<Record<string, string>>>(
  */
 function openAgain(filePath: string, files: readonly OpenedFile[] = []): DatabaseSync {
   demandSameFiles(files);
+  refuseEmptied(filePath);
   const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
   try {
     demandSameFiles(files);

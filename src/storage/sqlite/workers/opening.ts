@@ -20,6 +20,7 @@ import { countersOf, type StoredChannel, StoredChannels } from "./writes/stored_
 import type { StoreSpec } from "../../contract.ts";
 import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 import { iterate } from "./statements.ts";
+import { refuseEmptied } from "../log_file.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -191,6 +192,7 @@ function freeBytes(database: DatabaseSync): number {
  * runs.
  */
 function inspect(filePath: string): boolean {
+  refuseEmptied(filePath);
   const readOnly = sizeOf(filePath + "-wal") > 0;
   using database = new DatabaseSync(filePath, { readOnly });
   return isEmpty(database);
