@@ -2,6 +2,7 @@ import { Reason } from "../broker/refusals/reason.ts";
 import { HttpError, type HttpRequest, type HttpResponse } from "../listeners/http/message.ts";
 import { listed } from "../listeners/request_head.ts";
 import { StorageFailure } from "../storage/contract.ts";
+import { pendingReload } from "../platform/pending_reload.ts";
 import type { HttpEntrance, HttpLogins } from "./logins.ts";
 import openApiText from "./openapi.json" with { type: "text" };
 import { admitsPage, originHeaders, preflightResponse } from "./origins.ts";
@@ -38,6 +39,7 @@ export class ApplicationRouter {
     entrance: HttpEntrance,
     busy?: string,
   ): Promise<HttpResponse> {
+    if (pendingReload.over !== undefined) await pendingReload.over;
     const path = this.#paths.find((path) => namesIn(path, request.path) !== undefined);
     const wanted = request.method === "HEAD" ? "GET" : request.method;
     const route = this.routes.find((route) => route.path === path && route.method === wanted);

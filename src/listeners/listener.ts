@@ -1,6 +1,7 @@
 import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
 import { addressesOf } from "../platform/net/lookup.ts";
+import { pendingReload } from "../platform/pending_reload.ts";
 import type { ConnectRate } from "./admission.ts";
 import { ConnLink } from "./conn_link.ts";
 import {
@@ -232,8 +233,11 @@ export class Listener {
         continue;
       }
       failing = false;
-      if (this.#closed) accepted.link.close();
-      else take(accepted);
+      const handOver = () => this.#closed ? accepted.link.close() : take(accepted);
+      // These handshakes check certificates and origins, which a reload replaces.
+      const reloads = this.#terminator !== undefined || this.configuration.kind === "ws";
+      if (reloads && pendingReload.over !== undefined) void pendingReload.over.then(handOver);
+      else handOver();
     }
   }
 

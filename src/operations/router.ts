@@ -10,6 +10,7 @@ import {
   textResponse,
 } from "../listeners/http/message.ts";
 import { matchPath, type PathNames } from "../platform/http/path_pattern.ts";
+import { pendingReload } from "../platform/pending_reload.ts";
 
 /** One request whose login has been accepted. */
 export interface OperationsCall {
@@ -35,8 +36,8 @@ export type HttpRoutes = ReadonlyMap<string, HttpRoute>;
 
 interface Entrance {
   readonly name: string;
-  /** Undefined if the listener has no password file. */
-  readonly operators: PasswordFile | undefined;
+  /** Returns undefined if the listener has no password file. */
+  operators(): PasswordFile | undefined;
 }
 
 /** Finds the route of a request, authenticates and authorizes the caller, and calls the handler. */
@@ -65,8 +66,9 @@ export class Router {
       ]);
     }
     if (route.open) return await route.answer({ request, names });
+    await pendingReload.over;
     const { head, path } = request;
-    const decision = await decide(head, path, peer, listener.operators, this.checker, this.token);
+    const decision = await decide(head, path, peer, listener.operators(), this.checker, this.token);
     if (!decision.served) return this.#refuse(request, listener, decision);
     try {
       let { caller } = decision;

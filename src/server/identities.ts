@@ -28,6 +28,7 @@ import type { Log } from "../platform/log/log.ts";
 import type { PreparedReload } from "../config/prepared_reload.ts";
 import { type TakenTopics, takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce, inSlices } from "../platform/async/steps.ts";
+import { pendingReload } from "../platform/pending_reload.ts";
 import { type Lapse, lapseOf, LOGIN_REQUIRED, passwordMark, USER_REMOVED } from "../auth/login.ts";
 import type { Login } from "../storage/contract.ts";
 import type { MqttListener } from "../mqtt/listeners/listener.ts";
@@ -141,6 +142,10 @@ export class Identities {
     claimed: Claimed,
     gone: () => boolean,
   ): Promise<Identification> {
+    if (pendingReload.over !== undefined) {
+      claimed = { ...claimed, password: claimed.password && new Uint8Array(claimed.password) };
+      await pendingReload.over;
+    }
     const access = this.accessAt(protocol, listener);
     const { loginSources } = access;
     const { clientId, clientIdFromUser, address = "" } = claimed;

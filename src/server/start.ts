@@ -4,6 +4,7 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import { Admission } from "../listeners/admission.ts";
 import { standardOutput } from "../platform/log/output.ts";
+import { pendingReload } from "../platform/pending_reload.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { REVISION, VERSION } from "../version.ts";
 import { followClockSteps } from "./services/clock_steps.ts";
@@ -51,9 +52,15 @@ export async function startBroker(
   const parts = services.reloadParts();
   const reloadOnce = () => {
     log.endConditions();
-    return reload(running, room, parts, log);
+    const admitLogins = pendingReload.begin();
+    const logins = () => ({ apply: admitLogins, report() {} });
+    return reload(running, room, [logins, ...parts], log).finally(admitLogins);
   };
-  const stop = new Signals(log, oneAtATime(reloadOnce, log));
+  const reloadInTurn = oneAtATime(reloadOnce, log);
+  const stop = new Signals(log, () => {
+    pendingReload.asked();
+    reloadInTurn();
+  });
   stop.listen();
   if (readyFile !== undefined) writeReadyFile(readyFile, log);
   const folders = new MadeFolders();

@@ -78,7 +78,7 @@ export class OperationsHouse implements AsyncDisposable {
     }, SCRAPE_MS);
     const router = new Router(routes, new PasswordChecker(), log);
     this.#listener.serve((request, peer) =>
-      router.answer(request, peer, { name: "tcp", operators: undefined })
+      router.answer(request, peer, { name: "tcp", operators: () => undefined })
     );
   }
 

@@ -102,7 +102,7 @@ export class OperationsService {
       listener.serve((request, peer) =>
         this.#router!.answer(request, peer, {
           name,
-          operators: this.identities.credentials.operators.get(name),
+          operators: () => this.identities.credentials.operators.get(name),
         })
       );
       this.on.log.info("listening for operations", { listener: name, address: listener.address });
