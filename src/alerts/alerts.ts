@@ -12,6 +12,7 @@ import { toMilliseconds } from "../platform/time/clock.ts";
 import type { Timer } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { ALERTS } from "../topics/filter.ts";
+import { Hearing } from "./hearing.ts";
 import { AlertJournal } from "./journal.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
 import { removeResolved, retainAgain, retainedFiring } from "./retained.ts";
@@ -59,6 +60,7 @@ export interface FiringAlert extends AlertMessage {
 export class Alerts {
   readonly tables: TableRules;
   readonly #clock: WatchClock;
+  readonly #hearing: Hearing;
   #own: RuleWatch | undefined;
   /** The notes of earlier runs, until the first `configure` hands them to the rules. */
   #stored: DeviceNote[] | undefined;
@@ -73,11 +75,12 @@ export class Alerts {
   private constructor(
     private readonly core: AlertsCore,
     readonly journal: AlertJournal,
-    private readonly provider: Provider,
+    provider: Provider,
     ingest: () => Ingest | undefined,
     notes: ReadonlyMap<string, unknown>,
   ) {
     const { context, context: { clock } } = core;
+    this.#hearing = new Hearing(context, core.providers, provider);
     this.#tickedAt = clock.monotonic();
     this.#clock = {
       monotonic: () => clock.monotonic(),
@@ -114,6 +117,8 @@ export class Alerts {
       provider,
       databases.length <= 1,
     );
+    journal.mayBeReplaced = () =>
+      databases.some(({ lost, unconfirmed }) => lost || configuration.standby && unconfirmed);
     const alerts = new Alerts(core, journal, provider, ingest, notes);
     memory.add({
       name: ALERTS_HOLDER,
@@ -181,9 +186,9 @@ export class Alerts {
   #tickLater(): void {
     this.#tick = this.core.context.timers.after(TICK_MS, () => {
       this.#tickLater();
-      const { journal, provider } = this;
+      const { journal } = this;
       const now = this.#clock.monotonic();
-      const isDeaf = journal.failing || provider.failing || provider.unconfirmed;
+      const isDeaf = this.#hearing.isDeaf(journal.failing);
       if (isDeaf || now - this.#tickedAt > STALL_MS) {
         this.#deafMs += now - this.#tickedAt;
         this.#hearingSince = now;
@@ -281,8 +286,21 @@ export class Alerts {
     this.#tick?.cancel();
     this.#sweep?.cancel();
     this.tables.stop();
+    this.#tellOfLostStorage();
     await this.#patiently(this.journal.quiet());
     this.journal.stop();
+  }
+
+  /** A broker that has lost a database for good exits, and so cannot wait for the usual minute. */
+  #tellOfLostStorage(): void {
+    const watch = this.#own;
+    for (const [name, { lost }] of this.core.providers) {
+      if (lost === undefined || watch === undefined) continue;
+      const value = `Storage ${name} is lost, and the broker stops: ${lost}`;
+      const reading = { topic: `storage/${topicLevelOf(name, true)}`, value, time: 0 };
+      watch.configure({ ...watch.terms, forMs: 0 });
+      watch.report(watch.find(reading) ?? watch.add(reading), reading, true);
+    }
   }
 
   async #patiently(work: Promise<void>): Promise<void> {

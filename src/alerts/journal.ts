@@ -1,7 +1,8 @@
 import type { Context } from "../broker/context.ts";
-import { OwnPublish } from "../broker/publishing/own_publish.ts";
+import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { messagesOf } from "../broker/peers/values.ts";
+import { BROKER_RULE } from "../config/checks/alerts.ts";
 import { errorText } from "../platform/log/log.ts";
 import type { LatestStore, Provider } from "../storage/contract.ts";
 import {
@@ -12,6 +13,7 @@ import {
   storeRows,
 } from "../storage/notes.ts";
 import { NO_PROPERTIES } from "../storage/record.ts";
+import { ALERTS } from "../topics/filter.ts";
 import { type AlertMessage, alertPayloadOf, alertTopicOf } from "./messages.ts";
 
 /** While this many changes wait, alerts stay as they were last announced, and catch up later. */
@@ -23,12 +25,18 @@ const AT_ONCE = 256;
 /** A note without meaning. Only a write can show that storage has room again. */
 const PROBE = "probe";
 
+/** Storage counts as away when it has taken none of the waiting changes for so many seconds. */
+const PATIENCE_TICKS = 4;
+
+const OF_STORAGE = `${ALERTS}${BROKER_RULE}/storage/`;
+
 interface AlertChange {
   readonly key: string;
   readonly message: AlertMessage;
+  readonly publish: UrgentPublish;
   /** True once the change's note is stored. */
   noted: boolean;
-  publish?: OwnPublish;
+  refused?: true;
 }
 
 /**
@@ -36,6 +44,7 @@ interface AlertChange {
  *
  * A change is first stored as a note, in one transaction with the alert's new state. Its publish
  * deletes that note, again in one transaction. So a kill neither loses a change nor repeats it.
+ * While storage refuses either step or does not answer, the change also goes out from memory.
  */
 export class AlertJournal {
   /** The number of changes that have yet to be published. */
@@ -44,6 +53,8 @@ export class AlertJournal {
   failing = false;
   /** The monotonic time at which a change was last refused. */
   refusedAt = -Infinity;
+  /** Returns true if another broker may have taken over, and so knows better what fires. */
+  mayBeReplaced = () => false;
   /** The changes of each topic, oldest first. Only the first is being published. */
   readonly #changes = new Map<string, AlertChange[]>();
   /** The keys of the notes to write. */
@@ -53,6 +64,9 @@ export class AlertJournal {
   /** The changes that go into the next write of each note. */
   readonly #unnoted = new Map<string, AlertChange[]>();
   readonly #writes = new Set<Promise<void>>();
+  /** What bridges are sending from memory. */
+  #deliveries: Promise<unknown> | undefined;
+  #idleTicks = 0;
   #lastNumber = 0;
   #publishing = false;
   #round: Promise<void> | undefined;
@@ -118,7 +132,10 @@ export class AlertJournal {
 
   #queue(number: number, message: AlertMessage): AlertChange {
     const topic = alertTopicOf(message.rule, message);
-    const change = { key: `change/${this.#lastNumber = number}`, message, noted: false };
+    const payload = alertPayloadOf(message);
+    const request = { topic, payload, qos: 1, retain: true, properties: NO_PROPERTIES } as const;
+    const publish = new UrgentPublish(this.publisher, request);
+    const change = { key: `change/${this.#lastNumber = number}`, message, publish, noted: false };
     if (this.#changes.get(topic)?.push(change) === undefined) this.#changes.set(topic, [change]);
     this.waiting++;
     return change;
@@ -144,7 +161,23 @@ export class AlertJournal {
   retry(): void {
     if (this.provider.failing) this.note(PROBE, this.context.clock.monotonic());
     if (this.#writes.size === 0 && this.#due.size > 0) this.#write();
+    this.#idleTicks = this.waiting === 0 ? 0 : this.#idleTicks + 1;
+    this.#passOn();
     this.#publish();
+  }
+
+  /** Offers the changes that storage holds up. Each receiver takes a change once, when it can. */
+  #passOn(): void {
+    if (!this.#publishing) return;
+    const isAway = this.failing || this.provider.unconfirmed || this.#idleTicks >= PATIENCE_TICKS;
+    const mayBeReplaced = this.mayBeReplaced();
+    for (const [topic, changes] of this.#changes) {
+      if (mayBeReplaced ? !topic.startsWith(OF_STORAGE) : !isAway && !changes[0].refused) continue;
+      const begun = changes.flatMap(({ publish }) => publish.passOn());
+      if (begun.length > 0) {
+        this.#deliveries = Promise.all([this.#deliveries, ...begun]).then(() => {});
+      }
+    }
   }
 
   #write(): void {
@@ -195,9 +228,12 @@ export class AlertJournal {
     this.#publish();
   }
 
-  /** Resolves when all that is due has been written or has failed. */
+  /** Resolves when all that is due has been written, or has failed and gone out from memory. */
   async quiet(): Promise<void> {
+    this.#passOn();
     while (this.#writes.size > 0 || this.#round) await Promise.all([...this.#writes, this.#round]);
+    this.#passOn();
+    await this.#deliveries;
   }
 
   /** Later changes are still stored, and the next start publishes them. */
@@ -217,16 +253,18 @@ export class AlertJournal {
   }
 
   async #publishFirst(topic: string, changes: AlertChange[]): Promise<boolean> {
-    const { provider, atomic, publisher } = this;
+    const { provider, atomic } = this;
     const [change] = changes;
-    const payload = alertPayloadOf(change.message);
-    const request = { topic, payload, qos: 1, retain: true, properties: NO_PROPERTIES } as const;
+    change.publish.superseded = changes.length > 1;
     const deletion = atomic ? { provider, row: this.#row(change.key, undefined) } : undefined;
-    const refusal = await (change.publish ??= new OwnPublish(publisher, request)).attempt(deletion);
+    const refusal = await change.publish.attempt(deletion);
     // The topic goes to the end, so that one that is always refused holds up no other.
     this.#changes.delete(topic);
-    if (refusal !== undefined) this.#warn(refusal.reason);
-    else {
+    if (refusal !== undefined) {
+      change.refused = true;
+      this.#warn(refusal.reason);
+    } else {
+      this.#idleTicks = 0;
       changes.shift();
       this.waiting--;
       if (!atomic) this.note(change.key, undefined);

@@ -81,7 +81,7 @@ export class RuleWatch {
   constructor(
     readonly name: string,
     readonly subject: string,
-    private terms: WatchTerms,
+    public terms: WatchTerms,
     private readonly journal: Pick<AlertJournal, "note" | "hasRoom">,
     private readonly clock: WatchClock,
   ) {

@@ -114,6 +114,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
 
   protected override tick(): void {
     this.healer.tick();
+    this.inbox.hearWaiting();
     super.tick();
   }
 

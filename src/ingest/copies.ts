@@ -49,6 +49,7 @@ export class IngestedCopies implements Copies {
   readonly permanent = true;
   readonly rows: PublishRow[] = [];
   bytes = 0;
+  onRefused: (() => void) | undefined;
   /** The rows that hold no measurement, such as the row for a Sparkplug command. */
   #others: Set<PublishRow> | undefined;
   #faults: [table: number, fault: PayloadFault][] | undefined;
@@ -140,6 +141,7 @@ export class IngestedCopies implements Copies {
    * @param written true if the rows were stored despite the refusal
    */
   refused(written: boolean): void {
+    this.onRefused?.();
     if (!written) this.#birth?.failed();
   }
 }

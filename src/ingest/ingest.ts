@@ -1,5 +1,5 @@
 import type { Context } from "../broker/context.ts";
-import type { Copies, Copying, Protocol } from "../broker/publishing/copies.ts";
+import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
@@ -10,6 +10,7 @@ import { IngestedCopies, type TableRoute } from "./copies.ts";
 import { oldestImported } from "./imported.ts";
 import { Decoders } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries.ts";
+import { RefusedReadings } from "./refused_readings.ts";
 import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
@@ -40,6 +41,9 @@ export class Ingest implements Copying {
   readonly waiting: WaitingRows;
   watcher: RowWatcher | undefined;
   readonly #decoders: Decoders;
+  readonly #refused = new RefusedReadings();
+  /** Keeps a QoS 2 message that was heard early from being judged again at its PUBREL. */
+  readonly #heard = new WeakSet<BorrowedMessage>();
   #retention: IngestRetention;
   #routes = new SubscriptionTree<OrderedRoute, number>();
 
@@ -163,8 +167,19 @@ export class Ingest implements Copying {
     return routed;
   }
 
+  heard(message: BorrowedMessage, origin: Protocol, request: Sending): void {
+    if (this.watcher === undefined) return;
+    this.copies(message, origin, undefined, request)?.refused(false);
+    this.#heard.add(message);
+  }
+
   /** Returns undefined if no filter matches, or if the message only deletes a retained message. */
-  copies(message: BorrowedMessage, origin: Protocol): Copies | undefined {
+  copies(
+    message: BorrowedMessage,
+    origin: Protocol,
+    _rights?: Rights,
+    request?: Sending,
+  ): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
     let routes: OrderedRoute[] | undefined;
@@ -180,6 +195,8 @@ export class Ingest implements Copying {
     );
     for (const route of routes) copies.enter(route);
     if (this.watcher === undefined) return copies;
+    if (request !== undefined) copies.onRefused = () => this.#refused.add(message, request);
+    if (request ? this.#refused.take(message, request) : this.#heard.has(message)) return copies;
     for (const row of copies.rows) {
       if (row.kind === "ingest") this.watcher.take(this.tables[row.table].name, row.message);
     }

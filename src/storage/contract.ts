@@ -535,6 +535,12 @@ export interface Provider {
   readonly unconfirmed?: boolean;
   /** True from a write that a full disk or a fault has refused until the next commit. */
   readonly failing?: boolean;
+  /** Rises when the provider as a whole refuses a write, also at its `max_bytes`. */
+  readonly refusedWrites: number;
+  /** True while the database has left a write unanswered for too long. */
+  readonly stalled?: boolean;
+  /** Why this broker may never write to the database again, as after a takeover. */
+  readonly lost?: string | undefined;
   /** The stores that have data in the database but were not passed to `open`. */
   readonly unopened?: readonly string[];
   /** The broker is stopping, so the provider must not wait forever for an unresponsive database. */

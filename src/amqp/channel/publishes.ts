@@ -98,8 +98,10 @@ export class Publishes implements AmqpPublisher {
     }
     const publication = publishing.place(accepted);
     if (publication.largeQueue !== undefined) channel.link.memoryPace.feeds(publication.largeQueue);
-    if (this.confirming && this.#lacksLease(publication)) publication.settled(LEASE_ENDED);
-    else publishing.submit(publication);
+    if (this.confirming && this.#lacksLease(publication)) {
+      publication.unsubmitted?.();
+      publication.settled(LEASE_ENDED);
+    } else publishing.submit(publication);
     publication.decided = this.#decided;
     return publication;
   }

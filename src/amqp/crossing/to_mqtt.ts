@@ -142,6 +142,9 @@ export class ToMqtt implements Elsewhere {
       };
     });
     const rules = host.permissions.rulesOf(user);
+    if (host.provider.unconfirmed && !notes.persistent) {
+      publication.unsubmitted = () => requests.forEach((each) => publisher.hear(each, "", rules));
+    }
     publication.takenElsewhere = topics.some((topic) => this.#isTaken(topic));
     publication.user = userOf(user) ?? "";
     publication.handOver = requests.length === 1

@@ -57,6 +57,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
    * stays within AMQP.
    */
   handOver: (() => void) | undefined;
+  /** Called in place of `handOver` if the publish is refused for lack of the lease. */
+  unsubmitted: (() => void) | undefined;
   /** The message has a receiver outside AMQP. */
   takenElsewhere = false;
   /** The publisher's user name, for reporting a refusal by the MQTT side. */

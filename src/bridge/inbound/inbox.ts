@@ -37,6 +37,7 @@ interface InboxEntry {
   /** Undefined once the message is stored or dropped. */
   request: RelayedRequest | undefined;
   screened?: true;
+  heard?: true;
 }
 
 /**
@@ -64,6 +65,7 @@ export class Inbox {
   /** For each topic, the number of messages that are being stored or wait to retry a write. */
   readonly #busy = new Map<string, number>();
   #due: InboxEntry[] = [];
+  #firstWaiting: InboxEntry | undefined;
   #bytes = 0;
   #storageAway = false;
   #overtaking = 0;
@@ -242,7 +244,9 @@ export class Inbox {
     const { payload, qos, retain, properties } = packet;
     // A saguin sends QoS 2 as QoS 1 with a mark.
     if (arrival.qos === 2 && !this.#allowsQos2(packet.topic)) arrival = { ...arrival, qos: 1 };
-    const request = { topic, payload, qos, retain, properties, arrival };
+    // The number marks each later try to store this message as a repeat.
+    const sending = { packetId: deps.received, dup: true };
+    const request = { topic, payload, qos, retain, properties, arrival, ...sending };
     if (this.screening.dropsReplaced(packet, request)) return undefined;
     if (packet.oversized) return void deps.discardedOversized(packet.topic, packet.fault!);
     const fault = packet.fault ??
@@ -368,6 +372,21 @@ export class Inbox {
     // Defer the next publish. This record is delivered right after this callback and must not be
     // overtaken.
     if (!this.#pumping) queueMicrotask(() => this.#pump());
+  }
+
+  /** Lets alerts judge what waits behind a write that does not end. Call it every second. */
+  hearWaiting(): void {
+    const first = this.#fresh.peek();
+    if (first !== this.#firstWaiting) return void (this.#firstWaiting = first);
+    const unscreened = new Set<string>();
+    for (const entry of this.#fresh.values()) {
+      const { packet, request, heard } = entry;
+      if (heard || request === undefined) continue;
+      if (this.screening.concerns(packet, request)) unscreened.add(request.topic);
+      if (unscreened.has(request.topic)) continue;
+      entry.heard = true;
+      this.broker.publisher.hear(request, this.#clientId, this.#access?.rules);
+    }
   }
 
   #hold(entry: InboxEntry, { reason, storageAway }: Refusal): void {

@@ -48,6 +48,7 @@ export interface Parcel {
   turn?: number;
   /** How the remote broker refused this message earlier. It is set only for a retry. */
   heldFor?: PeerRefusal["kind"];
+  readonly unstored?: true;
   accepted?: true;
   finished?: true;
 }
@@ -104,6 +105,8 @@ export class BridgeLane implements HoldOwner {
   /** The rule's `max_qos`, if it has one. */
   maxQos: QoS | undefined;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
+  /** The deliveries of `addUnstored` whose stored copies are yet to come, by topic and message id. */
+  readonly #unstored = new Map<string, Map<string, Promise<void>>>();
 
   /**
    * @param stored true if the messages are also in storage. If false, a message that the peer
@@ -148,7 +151,32 @@ export class BridgeLane implements HoldOwner {
     return this.#lines.get(orderKeyIn(parcel))?.waiting?.length ?? 0;
   }
 
+  /** True while a message that its source has read is ready or in flight. */
+  get sendsBacklog(): boolean {
+    return this.#lines.values().some(({ out }) => out.length > 0 && !out.peek()!.unstored);
+  }
+
+  /** Sends a message before it is stored, in place of its stored copy. Resolves when it is done. */
+  addUnstored(message: AddressedMessage): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#unstored.getOrInsert(message.topic, new Map()).set(message.messageId, promise);
+    this.#enter({ message, perishable: false, unstored: true, done: resolve });
+    return promise;
+  }
+
   add(parcel: Parcel): void {
+    const { topic, messageId } = parcel.message;
+    const ahead = this.#unstored.size === 0 ? undefined : this.#unstored.get(topic);
+    if (ahead === undefined) return this.#enter(parcel);
+    const delivery = ahead.get(messageId);
+    ahead.delete(messageId);
+    // Another message may be an older one. The copies must then follow it, so that they come last.
+    if (delivery === undefined || ahead.size === 0) this.#unstored.delete(topic);
+    if (delivery === undefined) this.#enter(parcel);
+    else void delivery.then(() => parcel.done());
+  }
+
+  #enter(parcel: Parcel): void {
     const key = orderKeyIn(parcel);
     let line = this.#lines.get(key);
     if (line === undefined) {
@@ -181,6 +209,7 @@ export class BridgeLane implements HoldOwner {
     }
     for (const hold of this.holds) this.parking.forget(hold);
     this.#lines.clear();
+    this.#unstored.clear();
     this.ready.clear();
   }
 

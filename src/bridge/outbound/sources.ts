@@ -2,7 +2,7 @@ import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
 import type { AppendStore } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
-import { covers } from "../../topics/filter.ts";
+import { covers, isSystem } from "../../topics/filter.ts";
 import { ChannelSource } from "./channel_source.ts";
 import type { RuleHistory } from "./history.ts";
 import { KeptSource } from "./kept_source.ts";
@@ -12,7 +12,7 @@ import { LiveSource } from "./live_source.ts";
 import { LogSource, type Readable } from "./log_source.ts";
 import { OrdinarySource } from "./ordinary_source.ts";
 import type { BridgeOutbox } from "./outbox.ts";
-import type { OutboundRule } from "./rule.ts";
+import type { BridgeSource, OutboundRule } from "./rule.ts";
 import type { BridgeCore } from "../core.ts";
 
 /**
@@ -41,6 +41,7 @@ export async function openSources(
     return lane;
   };
   const source = rule.ordinary = await openOrdinary(rule, broker, history, newLane);
+  const ofChannels = new Map<Channel | undefined, BridgeSource>([[undefined, source]]);
   for (const channel of routes.touched(filter)) {
     if (channel.kind === "queue") continue;
     const waits = await source.precedes(routes.placement(channel.name)!.filters);
@@ -62,10 +63,11 @@ export async function openSources(
       rule.latest.set(channel.name, values);
       rule.sources.push(values);
     }
+    ofChannels.set(channel, rule.sources.at(-1)!);
   }
   rule.sources.push(source);
   const claims = [...routes.placements()].flatMap(({ filters }) => filters);
-  if (claims.some((claim) => covers(claim, filter))) return;
+  if (!isSystem(filter) && claims.some((claim) => covers(claim, filter))) return;
   rule.copying = {
     takes: (topic) => rule.carries(topic),
     copies: (message) =>
@@ -73,6 +75,16 @@ export async function openSources(
         !rule.deps.skips(message.topic)
         ? source.copies(message)
         : undefined,
+    passOn: (message, told) => {
+      const from = ofChannels.get(routes.holder(message.topic));
+      if (from === undefined || told.has(from.lane) || !rule.carries(message.topic)) return;
+      // Older messages go first, unless storage keeps them from being read.
+      const { connected, probing } = rule.deps;
+      if (!connected && !probing || from.lag > 0 && from.lane.sendsBacklog) return;
+      told.add(from.lane);
+      const addressed = rule.addressed(message);
+      return addressed && from.lane.addUnstored(addressed);
+    },
   };
 }
 

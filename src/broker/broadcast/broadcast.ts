@@ -1,4 +1,5 @@
 import type { BorrowedMessage, Message } from "../../storage/record.ts";
+import { isAlert } from "../../topics/filter.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import type { Recipient } from "./log.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
@@ -103,7 +104,7 @@ export class Broadcast {
     return subscribers;
   }
 
-  /** `subscribers` is either all of the topic's, or empty for a message that none of them gets. */
+  /** `subscribers` is all of the topic's, or none. Only an alert may go to some of them. */
   audience(message: BorrowedMessage, subscribers: readonly Session[]): Audience {
     if (message.qos === 0 || subscribers.length === 0) {
       return { recipients: NO_RECIPIENTS, live: subscribers };
@@ -118,7 +119,7 @@ export class Broadcast {
         return others;
       });
       if (apart.size > 0) known.apart = apart;
-      this.#rememberAudience(topic, known);
+      if (!isAlert(topic)) this.#rememberAudience(topic, known);
     }
     return known.apart?.has(clientId) === true
       ? divide(subscribers, (session) => session.grant(message))

@@ -157,6 +157,8 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly recentRefusals = new RecentRefusals();
   readonly positionLosses = new PositionLosses();
   readonly controlCharacters = new Sightings();
+  /** The monotonic time at which storage may last have turned away a connection or a bridge. */
+  shutOutAt = -Infinity;
 
   /**
    * Counts a message that a shared subscription dropped before queueing it. The message is counted

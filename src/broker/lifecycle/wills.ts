@@ -134,12 +134,14 @@ export class Wills {
   ): Promise<void> {
     // Connected subscribers get a QoS 0 Will even if it cannot be stored, and must not get it twice.
     let passedOn = false;
+    let dup = false;
     // The start of the broker does not wait for a back end.
     let waits = cause !== "start";
     const attempt = async () => {
       const asking = this.#ask(clientId, will, login);
       if (asking !== undefined && !(waits && await asking)) return UNDECIDED;
-      const refusal = await this.#attempt(clientId, will, cause, login, passedOn);
+      const refusal = await this.#attempt(clientId, will, cause, login, passedOn, dup);
+      dup = true;
       passedOn ||= refusal?.passedOn === true;
       return refusal;
     };
@@ -188,6 +190,7 @@ export class Wills {
     cause: WillCause,
     login: Login | undefined,
     retrying: boolean,
+    dup: boolean,
   ): Promise<Refusal | undefined> {
     const { access } = this;
     const rules = access.limits(login)
@@ -199,7 +202,7 @@ export class Wills {
         resolve(refusal);
       };
       const callback = { user: will.user, promised: true, retrying, answered } as const;
-      this.publisher.publish(request(will), clientId, callback, 0, rules);
+      this.publisher.publish({ ...request(will), dup }, clientId, callback, 0, rules);
     });
   }
 

@@ -26,6 +26,7 @@ import {
 import { NOT_TRIED } from "../publishing/joint_write.ts";
 import { Publisher } from "../publishing/publish.ts";
 import type { Refusal } from "../refusals/reason.ts";
+import { noteShutOut } from "../refusals/refusing.ts";
 import { channelOf, type Route } from "../routes.ts";
 import { withOriginTimes } from "./origin_times.ts";
 import type { Peers } from "./peers.ts";
@@ -55,10 +56,10 @@ export class PeerPublisher extends Publisher {
     if (arrival === undefined) {
       return super.publish(request, clientId, callback, token, rules, route);
     }
-    const { topic, payload, retain, properties } = request;
+    const { topic, payload, retain, properties, packetId, dup } = request;
     // Between two saguins, QoS 2 is sent as QoS 1, and duplicates are detected by message id.
     const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
-    const relayed = { topic, payload, qos, retain, properties, arrival };
+    const relayed = { topic, payload, qos, retain, properties, arrival, packetId, dup };
     const refusal = this.refusal(relayed, route, rules);
     if (refusal === undefined) {
       return this.#publishInOrder(relayed, clientId, callback, token, rules);
@@ -87,6 +88,7 @@ export class PeerPublisher extends Publisher {
       arrival.turn && newerAtArrival === undefined ? this.wayOf(relayed) : undefined,
       (refusal) => {
         release?.();
+        if (refusal && !refusal.passedOn) noteShutOut(this.context, refusal);
         callback.answered(token, refusal);
       },
       (answer, joint = callback.joint) =>
@@ -260,7 +262,7 @@ export class PeerPublisher extends Publisher {
     const message = this.messageOf(request, channelOf(route), clientId);
     const copies = request.arrival?.repeated
       ? undefined
-      : this.tables?.copies(message, "mqtt", undefined);
+      : this.tables?.copies(message, "mqtt", undefined, request);
     if (copies === undefined) return callback.answered(token, undefined);
     const noted = this.peers.reports.copies(message, true, false);
     const key = receiptKey(request);

@@ -1,6 +1,6 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Provider, PublishRow, ReleaseRow, StorageFailure } from "../../storage/contract.ts";
-import type { BorrowedMessage, Headers, PublishProperties } from "../../storage/record.ts";
+import type { BorrowedMessage, Headers, Message, PublishProperties } from "../../storage/record.ts";
 import type { Refusal } from "../refusals/reason.ts";
 
 /**
@@ -62,6 +62,14 @@ export interface OfferedMessage extends Pick<BorrowedMessage, "topic" | "payload
   readonly properties: PublishProperties & { readonly userProperties?: Headers };
 }
 
+/** What tells a publish that is sent again from a new one with the same content. */
+export interface Sending {
+  readonly packetId?: number;
+  /** True if it may have been sent before, with the same `packetId`. */
+  readonly dup?: boolean;
+  readonly arrival?: { readonly id: string | undefined };
+}
+
 export interface Rights {
   readonly user: string;
   readonly rules: ClientRules;
@@ -84,5 +92,10 @@ export interface Copying {
     message: BorrowedMessage,
     origin: Protocol,
     rights: Rights | undefined,
+    request?: Sending,
   ) => Copies | undefined;
+  /** Is told of a message that has passed all checks, but that storage keeps from `copies`. */
+  heard?(message: BorrowedMessage, origin: Protocol, request: Sending): void;
+  /** Sends an `UrgentPublish` from memory, unless `told` has its receiver. Resolves on arrival. */
+  passOn?(message: Message, told: WeakSet<object>): Promise<void> | undefined;
 }

@@ -92,6 +92,9 @@ const MOST_HELD_BYTES = 64 * 1024 * 1024;
 
 const EXCHANGE_BYTES = 512;
 
+/** Alerts judge a reading without its PUBREL if storage refuses it, or is silent for this long. */
+const SLOW_HOLD_MS = 3_000;
+
 /** The unfinished inbound QoS 2 exchanges of one session. */
 class InboundExchanges {
   /** By packet identifier. */
@@ -226,12 +229,19 @@ export class ExactlyOnce {
     const place = channel === undefined
       ? this.logPlace
       : { store: channel.store, provider: channel.provider, channel };
-    const overloaded = this.#store(
-      session,
-      new Qos2Exchange(packetId, place, message),
-      message,
-      answer,
-    );
+    const exchange = new Qos2Exchange(packetId, place, message);
+    const hear = () => publisher.hear(request, clientId, undefined, exchange.message);
+    let slow = publisher.copying.length === 0
+      ? undefined
+      : this.context.timers.after(SLOW_HOLD_MS, () => {
+        slow = undefined;
+        hear();
+      });
+    const overloaded = this.#store(session, exchange, message, (failure) => {
+      slow?.cancel();
+      if (slow && failure) hear();
+      answer(failure);
+    });
     return { overloaded, fanOut: 0 };
   }
 

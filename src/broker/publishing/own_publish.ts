@@ -1,9 +1,11 @@
 import type { Provider } from "../../storage/contract.ts";
 import { recordSize } from "../../storage/record.ts";
 import type { MessageRecordRow } from "../../storage/notes.ts";
+import type { Destination } from "../destination.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import type { Route } from "../routes.ts";
 import type { Copies } from "./copies.ts";
+import type { Accepted } from "./pipeline.ts";
 import type { PublishCallback, Publisher, PublishRequest } from "./publish.ts";
 
 /** A note that is stored in the same transaction as the other writes to its provider. */
@@ -21,7 +23,10 @@ export class OwnPublish {
   /** The providers whose channel or tables got the message in a failed attempt. */
   readonly #written = new Set<Provider>();
 
-  constructor(private readonly publisher: Publisher, private readonly request: PublishRequest) {}
+  constructor(
+    protected readonly publisher: Publisher,
+    protected readonly request: PublishRequest,
+  ) {}
 
   /** True if a failed attempt has left the message in a channel or a table. */
   get partlyStored(): boolean {
@@ -41,16 +46,21 @@ export class OwnPublish {
     return promise;
   }
 
+  protected accept(channel: Destination | undefined): Accepted {
+    const { publisher, request } = this;
+    return publisher.accept(publisher.messageOf(request, channel, ""), channel, undefined);
+  }
+
+  protected isIn(channel: Destination): boolean {
+    return this.#written.has(channel.provider);
+  }
+
   #submit(note: AttachedNote | undefined, callback: PublishCallback): void {
     const { publisher, request, request: { topic } } = this;
     const channel = publisher.destinations.routes.holder(topic);
     const refusal = channel === undefined ? publisher.leaseRefusal() : undefined;
     if (refusal !== undefined) return publisher.refuse(request, "", callback, 0, refusal);
-    const accepted = publisher.accept(
-      publisher.messageOf(request, channel, ""),
-      channel,
-      undefined,
-    );
+    const accepted = this.accept(channel);
     const copies = accepted.copies
       .filter(({ permanent, provider }) => !(permanent && this.#written.has(provider)));
     const lasting = copies.filter(({ permanent }) => permanent).map(({ provider }) => provider);
@@ -60,9 +70,7 @@ export class OwnPublish {
     }
     if (note !== undefined) copies.push(copiesOf(note.provider, [note.row]));
     // A channel that has delivered the message already leaves only the copies to be stored.
-    const rest = channel && this.#written.has(channel.provider)
-      ? { channel: undefined, groups: [] }
-      : {};
+    const rest = channel && this.isIn(channel) ? { channel: undefined, groups: [] } : {};
     publisher.store({ ...accepted, ...rest, copies }, callback, 0);
   }
 }

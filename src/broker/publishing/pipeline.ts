@@ -20,13 +20,13 @@ import type { Routes } from "../routes.ts";
 import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
 import type { ValueWrites } from "./value_writes.ts";
-import type { Copies } from "./copies.ts";
+import type { Copies, Sending } from "./copies.ts";
 import type { JointWrite } from "./joint_write.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
 
 /** A publish that a listener has decoded, or that the broker makes itself, such as a Will. */
-export interface PublishRequest {
+export interface PublishRequest extends Omit<Sending, "arrival"> {
   readonly topic: string;
   readonly payload: BorrowedBytes;
   readonly qos: QoS;

@@ -15,7 +15,7 @@ import {
   ownedMessage,
   recordSize,
 } from "../../storage/record.ts";
-import { isSystem } from "../../topics/filter.ts";
+import { isAlert, isSystem } from "../../topics/filter.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
 import type { Release } from "./copies.ts";
 import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
@@ -403,7 +403,9 @@ export class BroadcastPublication extends GeneralPublication {
   #deliver(message: Message, logged: boolean): void {
     const { broadcast, broadcastLog } = this.publisher.destinations;
     if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.#recipients, this.bytes);
-    broadcast.deliver(message, this.#audience.live, this.bytes);
+    // An alert that `max_bytes` keeps out of the log still reaches all who are connected.
+    const all = !logged && isAlert(message.topic) ? this.accepted : undefined;
+    broadcast.deliver(message, all?.subscribers ?? this.#audience.live, this.bytes);
     if (message.retain) {
       const { offset } = this.required!;
       broadcast.deliver(
@@ -411,7 +413,7 @@ export class BroadcastPublication extends GeneralPublication {
         broadcast.order.retained(message.topic, offset, this.accepted.subscribers),
       );
     }
-    for (const group of this.#liveGroups) group.offer(message, false);
+    for (const group of all?.groups ?? this.#liveGroups) group.offer(message, false);
   }
 }
 

@@ -105,6 +105,7 @@ export class Publisher implements Pipeline {
     if (refusal === undefined) {
       this.admitted(request, route, clientId, callback.user);
       if (channel === undefined && request.qos > 0) refusal = this.leaseRefusal();
+      if (refusal !== undefined) this.hear(request, clientId, rules);
     }
     if (refusal !== undefined) {
       request.amqpCopies?.refused(false);
@@ -198,6 +199,21 @@ export class Publisher implements Pipeline {
     );
   }
 
+  /** Lets alerts judge a publish that storage keeps from `accept`, if it passes the checks. */
+  hear(
+    request: PublishRequest,
+    clientId: string,
+    rules: ClientRules | undefined,
+    held?: BorrowedMessage,
+  ): void {
+    const route = this.destinations.routes.route(request.topic);
+    const channel = channelOf(route);
+    if (channel?.kind === "queue" || this.refusal(request, route, rules)) return;
+    const message = held ?? this.messageOf(request, channel, clientId);
+    const origin = request.amqpCopies ? "amqp" : "mqtt";
+    for (const each of this.copying) each.heard?.(message, origin, request);
+  }
+
   admitted(
     request: PublishRequest,
     route: Route,
@@ -260,7 +276,7 @@ export class Publisher implements Pipeline {
     let all = given && [given];
     // A job goes to exactly one worker, so it is never copied.
     for (const each of channel?.kind === "queue" ? NOBODY : copying) {
-      const copies = each.copies(message, given === undefined ? "mqtt" : "amqp", rights);
+      const copies = each.copies(message, given === undefined ? "mqtt" : "amqp", rights, request);
       if (copies !== undefined) (all ??= []).push(copies);
     }
     return all ?? NO_COPIES;

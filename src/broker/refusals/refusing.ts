@@ -29,9 +29,16 @@ interface RefusalSubject {
   readonly address?: string;
 }
 
+/** Call it for a refusal that also holds up the sender's later messages. */
+export function noteShutOut({ counters, clock }: Context, { code }: Refusal): void {
+  const mayBeStorage = code === Reason.QuotaExceeded || code === Reason.ImplementationSpecificError;
+  if (mayBeStorage) counters.shutOutAt = clock.monotonic();
+}
+
 /** The listener writes the log line. */
 export function refusedConnection(context: Context, who: RefusalSubject, refusal: Refusal): void {
   if (NO_REFUSALS.has(refusal.code)) return;
+  noteShutOut(context, refusal);
   const { counters, limits } = context;
   const { reason, lastSeen } = traceRefusal(context, "connection", who, refusal);
   counters.connectionsRefused.add(reason);

@@ -14,7 +14,8 @@ import type { Context } from "../../broker/context.ts";
 import type { SeekTarget } from "../../broker/control/seek_target.ts";
 import type { BodyStream, HttpResponse } from "../../listeners/http/message.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import type { Offset, StoredRecord } from "../../storage/record.ts";
+import type { Message, Offset, StoredRecord } from "../../storage/record.ts";
+import { isAlert, matches } from "../../topics/filter.ts";
 import { readerClosed, readerOpened } from "./open_readers.ts";
 import { endOffset } from "./range.ts";
 import type { RecordReader } from "./reader.ts";
@@ -45,6 +46,8 @@ export class RecordEvents implements BodyStream {
   #following = false;
   /** The position that the caller would resume at, or 0 until it has been told one. */
   #told: Offset = 0;
+  /** The alerts that storage holds up, the newest of each topic. */
+  readonly #unstored = new Map<string, Message>();
   #heartbeatAt = 0;
   #wake: (() => void) | undefined;
   readonly #unwatch: (() => void)[] = [];
@@ -102,10 +105,18 @@ export class RecordEvents implements BodyStream {
       if (this.#following) reader.skipTo(channel.end);
       if (this.#told < floor) this.#wake?.();
     };
+    const unstored = (message: Message) => {
+      const { topic } = message;
+      if (this.to || !isAlert(topic) || !watched.some((each) => matches(each, topic))) return;
+      this.#unstored.set(topic, message);
+      this.#wake?.();
+    };
+    channel.unstoredListeners.add(unstored);
     readerOpened(reader);
     this.#heartbeatAt = this.context.clock.monotonic() + HEARTBEAT_MS;
     this.#unwatch.push(
       channel.watch(watched, recorded, trimmed),
+      () => channel.unstoredListeners.delete(unstored),
       rights.caller.watch(() => this.#wake?.()),
     );
   }
@@ -124,6 +135,7 @@ export class RecordEvents implements BodyStream {
         if (piece !== "") return piece;
       }
       if (reader.at >= reader.end) break;
+      if (!reader.behind && this.#unstored.size > 0) return await this.#unstoredEvent();
       const due = clock.monotonic() >= this.#heartbeatAt;
       // A caller whose last id is below the floor would be refused, although it has missed nothing.
       if (reader.at > this.#told && (due || this.#told < reader.channel.store.floor())) {
@@ -136,8 +148,24 @@ export class RecordEvents implements BodyStream {
 
   readonly #recordEvent = (record: StoredRecord) => {
     this.#told = record.offset + 1;
+    const { topic, messageId } = record.message;
+    if (this.#unstored.get(topic)?.messageId === messageId) this.#unstored.delete(topic);
     return recordJson(record, this.context.clock, `id: ${this.reader.lastCursor}\ndata: `, "\n\n");
   };
+
+  /** The event has a name and no id, so records still come without a gap or a repeat. */
+  async #unstoredEvent(): Promise<string> {
+    const { reader: { rights }, context: { clock } } = this;
+    const [[topic, message]] = this.#unstored;
+    this.#unstored.delete(topic);
+    rights.checkLogin();
+    // The first call may have to ask a login back end.
+    await rights.judge(topic);
+    if (rights.judge(topic) !== "send") return ":\n\n";
+    return [...recordJson({ offset: 0, message }, clock, "event: unstored\ndata: ", "\n\n")].join(
+      "",
+    );
+  }
 
   async #positionEvent(name: "position" | "end"): Promise<string> {
     this.#told = this.reader.at;

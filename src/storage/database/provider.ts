@@ -95,6 +95,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   protected failures = 0;
   /** True from a failed transaction until the next successful commit. */
   failing = false;
+  refusedWrites = 0;
   readonly #additions = new Serial();
 
   constructor(readonly name: string, private readonly log: Log) {}

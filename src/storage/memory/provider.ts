@@ -52,6 +52,7 @@ interface MemoryProviderOptions {
  */
 export class MemoryProvider implements Provider {
   readonly kind = "memory";
+  refusedWrites = 0;
   readonly name: string;
   readonly accepting = true;
   /** The progress of writing snapshots at shutdown. It is undefined at other times. */
@@ -250,6 +251,7 @@ export class MemoryProvider implements Provider {
       growth += store.growth(message, bytes);
     }
     if (this.#count.charge(growth, freed)) return undefined;
+    this.refusedWrites++;
     return new StorageFailure("full", `storage provider ${this.name} is full`);
   }
 

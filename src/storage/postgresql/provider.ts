@@ -94,7 +94,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
    * True while the running transaction has waited longer than the timeout `waitMs` for a response
    * from PostgreSQL.
    */
-  #stalled = false;
+  stalled = false;
   /**
    * The callback that will acknowledge the last committed batch of writes. Under load, the call is
    * delayed until the next batch has been sent to PostgreSQL. Batches are still acknowledged in
@@ -121,6 +121,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
 
   get unconfirmed(): boolean {
     return this.#ownership?.lapsed !== false;
+  }
+
+  get lost(): string | undefined {
+    return this.#ownership?.ended?.message;
   }
 
   async standBy(signal: AbortSignal, specs: readonly StoreSpec[]): Promise<void> {
@@ -224,7 +228,10 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       timers,
       answerable: (tell) => this.#afterSending(() => tell(undefined)),
       committed: () => this.failing = false,
-      failed: ({ text, decided }) => decided || this.notWritten(text),
+      failed: ({ text, decided }) => {
+        this.refusedWrites++;
+        if (!decided) this.notWritten(text);
+      },
       thrown: (error) => this.untold(error),
     });
     const statements = new PostgresqlReads(states, segments, ages);
@@ -322,7 +329,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     const { timers, waitMs } = this.options;
     const stall = () => {
       const failure = storageFailure(new Error(this.#silence(transactions)), this.#place);
-      this.#stalled = true;
+      this.stalled = true;
       this.notWritten(failure.message);
       this.opened().writes.refuse(failure);
       if (this.#stopping) this.stopWaiting();
@@ -338,7 +345,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
             : writer.write(request.writes));
         timer.cancel();
         this.#tell();
-        this.#stalled = false;
+        this.stalled = false;
         this.opened().writes.refuse(undefined);
         answered(answer as never, this.#ownership!.ended);
       },
@@ -378,7 +385,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     return {
       bytes: this.options.maxBytes === undefined ? this.#bytesOnDisk : this.opened().writer.used,
       unflushedMs: 0,
-      flushFailing: this.#stalled || this.#ownership!.seeking,
+      flushFailing: this.stalled || this.#ownership!.seeking,
       workers: 0,
     };
   }
@@ -391,7 +398,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   stopWaiting(): void {
     this.#stopping = true;
     this.deps?.writes.lockWaits.stop();
-    if (this.#stalled) {
+    if (this.stalled) {
       this.#givenUp = this.#ownership!.lose(
         "the database has not answered, and the broker is stopping",
       );

@@ -55,6 +55,7 @@ export class AppendChannel {
   readonly bridgeReaders = new Set<string>();
   /** The readers that have a position and no session: consumer groups, bridge rules and webhooks. */
   readonly otherReaders = new Set<PositionedReader>();
+  readonly unstoredListeners = new Set<(message: Message) => void>();
   /**
    * The lowest offset at which a new consumer group may start. It is set only for a channel that
    * was upgraded from an older storage format. The value is the offset at which the channel ended
@@ -148,6 +149,7 @@ export class AppendChannel {
   }
 
   passOn(message: Message): void {
+    for (const listener of this.unstoredListeners) listener(message);
     if (this.#consumers.size === 0) return;
     for (const session of this.subscribers(message.topic)) {
       this.#consumers.get(session)?.passOn(message);

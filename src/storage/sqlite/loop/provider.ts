@@ -324,6 +324,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
    * reported.
    */
   #failed({ kind, text, diskFull }: Failure): void {
+    this.refusedWrites++;
     if (kind !== "full" || diskFull) this.notWritten(text);
   }
 
