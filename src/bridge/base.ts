@@ -36,7 +36,7 @@ export abstract class BridgeBase {
   constructor(
     settings: BridgeConfiguration,
     protected readonly broker: BridgeCore,
-    private readonly home: Provider,
+    protected readonly home: Provider,
   ) {
     this.deps = new BridgeContext(settings, broker.context);
     this.changedAt = broker.context.clock.monotonic();
@@ -56,6 +56,8 @@ export abstract class BridgeBase {
   protected async load(): Promise<void> {}
 
   reloaded(): void {}
+
+  async removed(): Promise<void> {}
 
   /** @throws StorageFailure */
   async open(addedAt: AddedAt): Promise<void> {

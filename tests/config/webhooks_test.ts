@@ -17,7 +17,6 @@ Deno.test("H3.10 what a webhook cannot honour is one finding, which shows no sec
     [{ topics: [{ ...OUT, direction: "both" }] }, "a webhook only sends"],
     [{ topics: [{ ...OUT, relay: true }] }, "always relays"],
     [{ client_id: "c" }, "is for an MQTT peer"],
-    [{ send_existing_values: true }, "heals no values"],
     [{ receive_maximum: 5 }, "write batch_records"],
     [{ format: "raw", batch_records: 5 }, "sends no batches"],
     [{ ...mqtt, format: "raw" }, "is for a webhook"],

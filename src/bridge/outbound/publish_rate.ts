@@ -34,6 +34,10 @@ export class PublishRate {
     return false;
   }
 
+  pause(ms: number): void {
+    if (ms > 0) this.#nextAt = Math.max(this.#nextAt, this.context.clock.monotonic() + ms);
+  }
+
   sent(): void {
     const earliest = this.context.clock.monotonic() - SAVED_MS;
     this.#nextAt = Math.max(this.#nextAt, earliest) + this.#intervalMs;

@@ -11,7 +11,7 @@ import { recordSize } from "../../storage/record.ts";
 import { type BridgeContext, UNREADABLE } from "../context.ts";
 import { BRIDGE_MEMORY, BridgeLane, orderKeyIn, type Parcel } from "../outbound/lane.ts";
 import { Parking, type PeerRefusal, type TopicHold } from "../outbound/parking.ts";
-import type { WebhookOutcome } from "./outcome.ts";
+import { explanationOf, type WebhookOutcome } from "./outcome.ts";
 import {
   BATCH_FRAME_BYTES,
   batchContent,
@@ -163,7 +163,9 @@ export class WebhookBatches {
    * crash or a time-out, the topic is parked only if the receiver accepts others, and nothing is
    * dropped.
    */
-  refused({ kind, reason }: WebhookOutcome): void {
+  refused(outcome: WebhookOutcome): void {
+    const { kind } = outcome;
+    const reason = explanationOf(outcome);
     const batch = this.#batches.shift()!;
     if (batch.length === 1) {
       const bytes = recordSize(batch[0].parcel.message) + REQUEST_BYTES;

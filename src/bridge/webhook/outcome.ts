@@ -19,7 +19,6 @@ const OF_THE_RECEIVER: Readonly<Record<number, string>> = {
   423: "",
   425: "",
   426: CHECK_URL,
-  429: "",
 };
 
 export interface WebhookOutcome {
@@ -32,8 +31,10 @@ export interface WebhookOutcome {
    * - `gone`: the receiver wants no more requests.
    */
   readonly kind: "accepted" | "refused" | "too large" | "failed" | "timed out" | "crashed" | "gone";
-  /** It never quotes the answer, because error pages often repeat the URL or the headers. */
   readonly reason: string;
+  /** The start of the answer. It stays apart from `reason`, because it may differ each time. */
+  readonly excerpt?: string;
+  readonly isRateLimited?: boolean;
   /** How long the receiver wants to be left alone. */
   readonly pauseMs: number;
   /** True if `publish_timeout` has passed, which a slow link can cause. */
@@ -60,10 +61,15 @@ export function outcomeOf(answer: HttpAnswer, isBatch: boolean, nowMs: number): 
   // A proxy has given up waiting. Cloudflare says so with 524.
   if (status === 504 || status === 524) return outcome("timed out");
   if (status === 503 || status === 408) return { ...outcome("failed"), mayHaveGivenUp: true };
+  if (status === 429) return { ...outcome("failed"), isRateLimited: true };
   if (status in OF_THE_RECEIVER) return outcome("failed", OF_THE_RECEIVER[status]);
   // All batches have the same headers, so only a bare message can be blamed for these.
   if (isBatch && (status === 415 || status === 431)) return outcome("failed", "check the headers");
   return outcome(status >= 400 && status < 500 ? "refused" : "failed");
+}
+
+export function explanationOf({ reason, excerpt }: WebhookOutcome): string {
+  return excerpt ? `${reason} (it said: ${excerpt})` : reason;
 }
 
 function pauseOf({ headers }: HttpAnswer, nowMs: number): number {

@@ -8,6 +8,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { openTunnel } from "../client/proxy.ts";
 import { currentSecrets, ownCertificateFault, type Secrets } from "../client/secrets.ts";
 import type { BridgeContext } from "../context.ts";
+import { excerptOf } from "./excerpt.ts";
 import { outcomeOf, type WebhookOutcome } from "./outcome.ts";
 import type { WebhookContent } from "./record.ts";
 
@@ -53,12 +54,12 @@ export class WebhookReceiver {
     let isSent = false;
     try {
       const secrets = await this.#currentSecrets();
-      const headers = {
-        ...content.headers,
+      const credentials = {
         ...this.#login(secrets),
         ...this.webhook.headers,
         ...signatureHeaders(content, secrets.signingKeys, now()),
       };
+      const headers = { ...content.headers, ...credentials };
       const { body } = content;
       // The receiver may have answered 413 and hung up, which only a pause lets this side hear.
       const bodyAfterMs = pauses && body.length > SMALL_BODY_BYTES ? BODY_AFTER_MS : 0;
@@ -73,6 +74,10 @@ export class WebhookReceiver {
         sending: () => isSent = true,
       });
       outcome = outcomeOf(answer, this.webhook.format === "batch", now());
+      if (outcome.kind !== "accepted") {
+        const hidden = [...Object.values(credentials), new TextDecoder().decode(secrets.password)];
+        outcome = { ...outcome, excerpt: excerptOf(answer.body, this.#url, hidden) };
+      }
     } catch (error) {
       // Every other try has no pause, because some receivers hang up on a client that is silent.
       this.#wasCutOff = !pauses;

@@ -1,15 +1,21 @@
+import { createHash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
+import { BRIDGE_NOTES, type BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { WebhookConfiguration } from "../../config/resolve/webhooks.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { BridgeBase } from "../base.ts";
+import { Note } from "../notes.ts";
 import type { TopicHold } from "../outbound/parking.ts";
 import { PublishRate } from "../outbound/publish_rate.ts";
+import type { OutboundRule } from "../outbound/rule.ts";
+import type { AddedAt } from "../outbound/sources.ts";
 import { Retry } from "../retry.ts";
 import { WebhookBatches } from "./batches.ts";
-import type { WebhookOutcome } from "./outcome.ts";
+import { ExistingValues } from "./existing_values.ts";
+import { explanationOf, type WebhookOutcome } from "./outcome.ts";
 import { WebhookReceiver } from "./receiver.ts";
 import type { WebhookContent } from "./record.ts";
+import { Slowdown } from "./slowdown.ts";
 import { coalesced } from "../../platform/async/coalesced.ts";
 import type { BridgeCore } from "../core.ts";
 
@@ -35,7 +41,8 @@ export class Webhook extends BridgeBase {
   readonly outbox: WebhookBatches;
   readonly retry: Retry;
   readonly #receiver: WebhookReceiver;
-  readonly #rate: PublishRate | undefined;
+  readonly #rate: PublishRate;
+  readonly #slowdown = new Slowdown(this.deps.settings.retryMaxMs);
   /** The reasons of failures that have been logged since `#saidAt`. */
   readonly #said = new Set<string>();
   #saidAt = -Infinity;
@@ -76,12 +83,35 @@ export class Webhook extends BridgeBase {
     this.outbox.parking.interrupt = (hold) => this.#interrupt(hold);
     this.retry = new Retry(settings, context.timers, () => this.#plan());
     this.#receiver = new WebhookReceiver(deps, webhook);
-    if (maxPublishRate === undefined) return;
-    this.#rate = new PublishRate(maxPublishRate, context, () => this.#plan());
+    this.#rate = new PublishRate(maxPublishRate ?? Infinity, context, () => this.#plan());
   }
 
   override get protocol(): "http" | undefined {
     return this.deps.connected ? "http" : undefined;
+  }
+
+  override async open(addedAt: AddedAt): Promise<void> {
+    await super.open(addedAt);
+    const { sendExistingValues, webhook, localUser } = this.deps.settings;
+    if (!sendExistingValues) return;
+    const receiver = createHash("sha256").update(`${webhook!.url} ${localUser}`).digest("hex");
+    for (const rule of this.rules) {
+      const note = this.#valuesNote(rule);
+      if (await note.read() === receiver) continue;
+      const lane = this.outbox.lane(rule.filter, true);
+      rule.sources.push(new ExistingValues(rule, this.broker, note, receiver, lane));
+    }
+  }
+
+  /** If the webhook is added again, it has missed the changes in between. */
+  override async removed(): Promise<void> {
+    for (const rule of this.deps.settings.sendExistingValues ? this.rules : []) {
+      await rule.guarded(BRIDGE_NOTES, () => this.#valuesNote(rule).write(""));
+    }
+  }
+
+  #valuesNote({ reader }: OutboundRule): Note<string> {
+    return new Note(this.home, reader, "values", "receiver");
   }
 
   override reloaded(): void {
@@ -127,7 +157,7 @@ export class Webhook extends BridgeBase {
     if (!this.#started || deps.stopped || deps.gone || this.#posting) return;
     // The first record does not wait for the pause between two attempts to connect.
     if (this.retry.waiting && this.#hasPosted) return;
-    if (this.#rate?.allows() === false) return;
+    if (!this.#rate.allows()) return;
     const content = this.outbox.next();
     // If the failed request has been withdrawn, only another record can show that the link is up.
     deps.probing = content === undefined && !deps.connected;
@@ -159,7 +189,7 @@ export class Webhook extends BridgeBase {
     const slowMs = mayBeSlow ? Math.ceil(content.body.length / SLOWEST_BYTES_PER_MS) : 0;
     if (!this.#hasPosted) this.retry.reset();
     this.#posting = this.#hasPosted = true;
-    this.#rate?.sent();
+    this.#rate.sent();
     const began = clock.monotonic();
     const outcome = await this.#receiver.post(content, publishTimeoutMs + slowMs, signal);
     const tookMs = clock.monotonic() - began;
@@ -167,6 +197,8 @@ export class Webhook extends BridgeBase {
     const { kind, pauseMs } = outcome;
     if (kind === "accepted") this.outbox.accepted(tookMs);
     if (this.deps.stopped) return;
+    if (outcome.isRateLimited) this.#slowdown.limited(began);
+    if (kind === "accepted") this.#rate.pause(this.#slowdown.accepted(began));
     if (signal.aborted && kind === "failed") {
       this.outbox.refused({ kind: "timed out", reason: INTERRUPTED, pauseMs });
       return this.#plan();
@@ -200,14 +232,18 @@ export class Webhook extends BridgeBase {
     if (isRetry && this.deps.connected && outcome.pauseMs === 0) return this.#plan();
     this.#failed(outcome);
     const { parking } = this.outbox;
-    const suspect = parking.holds.values().find(({ refusal }) => refusal.reason === outcome.reason);
+    const suspect = parking.holds.values().find(({ refusal }) =>
+      refusal.reason.startsWith(outcome.reason)
+    );
     parking.suspect = suspect;
     if (suspect === undefined) return;
     this.deps.whyDown += `; if the next record of ${suspect.topic} causes that, ` +
       "the action skip-parked skips it";
   }
 
-  #failed({ kind, reason, pauseMs, isLate = false }: WebhookOutcome): void {
+  #failed(outcome: WebhookOutcome): void {
+    const { kind, pauseMs, isLate = false } = outcome;
+    const reason = explanationOf(outcome);
     const { deps, deps: { settings, context: { clock } } } = this;
     this.#timedOut ||= isLate;
     if (deps.connected) this.change(false);
@@ -222,8 +258,8 @@ export class Webhook extends BridgeBase {
       this.#said.clear();
       this.#saidAt = clock.monotonic();
     }
-    if (this.#said.has(reason) || this.#said.size >= MOST_REASONS) return;
-    this.#said.add(reason);
+    if (this.#said.has(outcome.reason) || this.#said.size >= MOST_REASONS) return;
+    this.#said.add(outcome.reason);
     this.#saidDown = true;
     deps.warn("a webhook cannot deliver and keeps trying", { peer: settings.peer.text, reason });
   }

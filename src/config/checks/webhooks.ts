@@ -23,7 +23,6 @@ const MQTT_KEYS: Readonly<Record<string, string>> = {
   keep_alive: "remove it",
   connect_timeout: "write publish_timeout, which limits a whole request",
   status_topic: "write notification_topic, which shows the state on this broker",
-  send_existing_values: "remove it, because a webhook sends changes and heals no values",
   session_expiry: "remove it",
   receive_maximum: "write batch_records",
   inflight_per_topic: "write batch_records",

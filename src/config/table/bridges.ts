@@ -164,7 +164,7 @@ export const BRIDGE_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether a new outbound rule also sends the retained messages and `latest` values that " +
-      "are already stored.",
+      "are already stored. A webhook leaves out resolved alerts.",
   },
   {
     path: "bridges.*.keep",

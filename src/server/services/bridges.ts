@@ -177,6 +177,7 @@ export class BridgeService {
     if (wanted.get(name)?.notificationTopic !== notificationTopic) bridge.withdrawNotification();
     if (wanted.has(name)) return;
     this.#swap(bridge, undefined);
+    await bridge.removed();
     this.#broker.context.log.info("a reload removed a bridge", { bridge: name });
   }
 
