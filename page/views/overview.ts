@@ -31,6 +31,8 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     login_back_end: ["refused"],
     tokens: ["refused"],
     presence: ["clients"],
+    client_id: ["clients", { "clients.filter": name }],
+    reload: ["overview"],
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
     refused: ["refused", { "refused.filter": name }],

@@ -42,7 +42,7 @@ export interface AlertsCore {
 
 /** What is known of one thing that can go wrong in the broker. */
 export interface BrokerFinding {
-  readonly kind: "disk" | "memory" | "bridge" | "backup" | "certificate";
+  readonly kind: string;
   readonly subject: string;
   /** What is wrong. Undefined if it is not yet known whether anything is. */
   readonly text?: string;
@@ -204,11 +204,15 @@ export class Alerts {
   found(findings: readonly BrokerFinding[]): void {
     const watch = this.#own;
     if (watch === undefined) return;
-    const texts = new Map(
-      findings.map(({ kind, subject, text }) => [`${kind}/${topicLevelOf(subject, true)}`, text]),
-    );
+    const texts = new Map<string, string | undefined>();
+    for (const { kind, subject, text } of findings) {
+      const topic = `${kind}/${topicLevelOf(subject, true)}`;
+      texts.set(topic, texts.get(topic) ?? text);
+    }
     for (const device of watch.devices.values()) {
-      if (device.holds && !texts.has(device.topic)) watch.judge(device, false);
+      // What is not known keeps an alert firing, but does not make it fire.
+      const stays = device.active ? texts.has(device.topic) : texts.get(device.topic);
+      if (device.holds && !stays) watch.judge(device, false);
     }
     for (const [topic, value] of texts) {
       const reading = { topic, value, time: 0 };

@@ -10,6 +10,7 @@ import type { BridgeOutbox } from "./outbound/outbox.ts";
 import { OutboundRule } from "./outbound/rule.ts";
 import { type AddedAt, openSources } from "./outbound/sources.ts";
 import type { Retry } from "./retry.ts";
+import { BridgeStall } from "./stall.ts";
 import type { BridgeCore } from "./core.ts";
 
 const TICK_MS = 1_000;
@@ -26,6 +27,7 @@ export abstract class BridgeBase {
   readonly rules: OutboundRule[] = [];
   abstract readonly outbox: Pick<BridgeOutbox, "lane" | "parking" | "inFlight" | "countMemory">;
   abstract readonly retry: Retry;
+  readonly stall = new BridgeStall();
   connections = 0;
   /** The time at which the link last came up or went down, in ms on the monotonic clock. */
   changedAt: number;
@@ -116,6 +118,7 @@ export abstract class BridgeBase {
     const tick = () => {
       if (this.deps.stopped) return;
       this.tick();
+      this.stall.tick(this.deps, this.rules);
       this.deps.context.timers.after(TICK_MS, tick);
     };
     this.#notification.show("0");

@@ -1,6 +1,7 @@
 /**
- * Finds the problems that the broker's web page lists under "Needs attention". A user who may read
- * the overview may lack permission to see clients, so a text names one only with `namesClients`.
+ * Completes the list of problems with the warnings that are found only when somebody looks. A user
+ * who may read the overview may lack permission to see clients, so a text names one only with
+ * `namesClients`.
  */
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
 import type { Dashboard } from "./dashboard.ts";
@@ -9,50 +10,42 @@ import { visitAll } from "./v1/listing.ts";
 import { type BrokerStats } from "./stats.ts";
 import type { LossCount } from "./losses.ts";
 import { LATELY_MS } from "./recent_counts.ts";
-import type { AmqpView, BridgeRow } from "./views.ts";
-import type { Problem } from "../platform/problem.ts";
+import type { AmqpView } from "./views.ts";
+import { type Problem, type ProblemWarning, warning } from "../platform/problem.ts";
+import { some } from "../platform/text/some.ts";
 import { visible } from "../platform/text/visible.ts";
-import { memory } from "../platform/memory/account.ts";
-import { isLosing } from "./channel_figures.ts";
 import type { OperationsCore } from "./core.ts";
 
-/** These two thresholds match the Prometheus alerts in `fixtures/prometheus`. */
-const NEARLY_FULL = 0.85;
+/** This matches the Prometheus alert in `fixtures/prometheus`. */
 const GROUP_LATE_SECONDS = 300;
-
-/** A disk counts as low on space when its free space is below both of these limits. */
-const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
 
 /** Further problems of one kind are summarized in one line. */
 const MOST_OF_A_KIND = 3;
 
-function critical(kind: string, subject: string, text: string): Problem {
-  return { kind, severity: "critical", subject, text };
-}
-
-function warning(kind: string, subject: string, text: string): Problem {
-  return { kind, severity: "warning", subject, text };
-}
-
-function some(count: number, one: string, many = `${one}s`): string {
-  return `${String(count).replace(/\B(?=(\d{3})+$)/g, ",")} ${count === 1 ? one : many}`;
-}
-
-export async function problems(dashboard: Dashboard, namesClients = false): Promise<Problem[]> {
-  const { broker, amqp, bridges } = dashboard.deps;
-  const stats = await dashboard.stats();
-  const all = [
-    ...ofStorage(dashboard),
-    ...ofMemory(),
-    ...dashboard.deps.problems?.() ?? [],
-    ...ofBridges(bridges?.() ?? []),
+export async function allProblems(
+  dashboard: Dashboard,
+  stats: BrokerStats,
+  namesClients = false,
+): Promise<Problem[]> {
+  const { broker, amqp, problems } = dashboard.deps;
+  // Alerts do not see these, so none may be critical.
+  const warnings: ProblemWarning[] = [
     ...ofStats(stats),
     ...amqp ? ofAmqp(amqp) : [],
     ...await ofSlowClients(broker),
     ...dashboard.recentLosses(stats).map((loss) => ofLoss(loss, amqp)),
     ...ofTheLastHour(broker),
     ...ofControlCharacters(broker, namesClients),
-  ].sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
+    ...ofTakeovers(broker, namesClients),
+  ];
+  return [...problems.read().filter((each) => each.severity !== "unknown"), ...warnings];
+}
+
+/** Returns the lines of the page's "Needs attention". */
+export async function needsAttention(dashboard: Dashboard, namesClients: boolean) {
+  const all = (await allProblems(dashboard, await dashboard.stats(), namesClients))
+    .map(({ kind, severity, subject, text }) => ({ kind, severity, subject, text }))
+    .sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
   return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {
     if (same.length <= MOST_OF_A_KIND + 1) return same;
     const text = `… and ${some(same.length - MOST_OF_A_KIND, "other")} like these`;
@@ -60,76 +53,20 @@ export async function problems(dashboard: Dashboard, namesClients = false): Prom
   });
 }
 
-function* ofStorage(dashboard: Dashboard): Iterable<Problem> {
-  for (const { name, unconfirmed } of dashboard.deps.broker.providers.values()) {
-    if (unconfirmed) {
-      yield critical("storage", name, `The database of storage ${name} does not answer`);
-    }
-  }
-  for (const row of dashboard.providers()) {
-    const {
-      provider: name,
-      bytes,
-      max_bytes: most,
-      disk_free: free = 0,
-      disk_size: size = 0,
-    } = row;
-    if (row.flush_failing) {
-      yield critical("storage", name, `Storage ${name} cannot be flushed to its disk`);
-    }
-    yield* ofSpace(name, bytes, most, free, size);
+function* ofTakeovers(
+  { context }: OperationsCore,
+  namesClients: boolean,
+): Iterable<ProblemWarning> {
+  for (const id of context.counters.takeovers.contested(context.clock.monotonic())) {
+    const which = namesClients ? `the client id “${visible(id)}”` : "one client id";
+    const text = `Clients keep taking ${which} from each other. Give each its own id`;
+    yield warning("client_id", namesClients ? id : "", text);
   }
 }
 
-export function* ofSpace(name: string, bytes: number, most: number, free: number, size: number) {
-  if (most > 0 && bytes > NEARLY_FULL * most) {
-    yield critical("storage", name, `Storage ${name} is ${Math.floor(100 * bytes / most)}% full`);
-  }
-  if (free < Math.min(LOW_DISK.bytes, LOW_DISK.share * size)) {
-    yield critical(
-      "disk",
-      name,
-      `The disk of storage ${name} has ${Math.floor(100 * free / size)}% left`,
-    );
-  }
-}
-
-export function* ofMemory(): Iterable<Problem> {
-  const state = memory.status()?.state;
-  if (state !== "slowing" && state !== "refusing" && state !== "full") return;
-  const effect = {
-    slowing: "publishers are slowed",
-    refusing: "its largest users are refused",
-    full: "all new work is refused",
-  }[state];
-  const largest = memory.holdings().holders.at(0)?.name.replaceAll("_", " ");
-  const cause = largest === undefined ? "" : `. The largest use is: ${largest}`;
-  const text = `Memory is near its limit, so ${effect}${cause}`;
-  yield (state === "slowing" ? warning : critical)("memory", "", text);
-}
-
-function* ofBridges(bridges: readonly BridgeRow[]): Iterable<Problem> {
-  for (const { name, state, connected, reason, ...more } of bridges) {
-    if (more.advice) yield warning("bridge", name, `Bridge ${name} is slow: ${more.advice}`);
-    if (connected && more.parked_topics > 0) {
-      const topics = some(more.parked_topics, "topic");
-      yield critical("bridge", name, `Bridge ${name} has parked ${topics}: ${reason}`);
-    } else if (reason) {
-      yield critical("bridge", name, `Bridge ${name} is ${connected ? "held" : state}: ${reason}`);
-    }
-  }
-}
-
-function* ofStats({ channels, groups }: BrokerStats): Iterable<Problem> {
+function* ofStats({ channels, groups }: BrokerStats): Iterable<ProblemWarning> {
   for (const channel of channels) {
     const { name } = channel;
-    if (isLosing(channel)) {
-      yield critical(
-        "reader_passed",
-        name,
-        `Retention of ${name} is deleting records that a reader has not read`,
-      );
-    }
     if (channel.type !== "queue") continue;
     if (channel.unresolvedDeadLetters > 0) {
       yield warning(
@@ -157,7 +94,7 @@ function* ofStats({ channels, groups }: BrokerStats): Iterable<Problem> {
   }
 }
 
-function ofLoss({ kind, subject, count }: LossCount, amqp: AmqpView | undefined): Problem {
+function ofLoss({ kind, subject, count }: LossCount, amqp: AmqpView | undefined): ProblemWarning {
   const text = {
     storage: () => `Storage ${subject} has had ${some(count, "error")}`,
     bridge: () => `Bridge ${subject} has dropped ${some(count, "record")}`,
@@ -173,10 +110,8 @@ function amqpName(amqp: AmqpView, unique: string): string {
   return vhost === "" ? `“${name}”` : `“${name}” of virtual host “${vhost}”`;
 }
 
-function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
+function* ofAmqp(amqp: AmqpView): Iterable<ProblemWarning> {
   const named = (unique: string) => amqpName(amqp, unique);
-  const alarm = amqp.alarm();
-  if (alarm !== undefined) yield critical("storage", "", `AMQP publishers are blocked: ${alarm}`);
   for (const { exchange, destination, destination_type: type } of amqp.suspendedBindings()) {
     yield warning(
       "suspended_binding",
@@ -197,7 +132,7 @@ function* ofAmqp(amqp: AmqpView): Iterable<Problem> {
 
 async function ofSlowClients(
   broker: OperationsCore,
-): Promise<Problem[]> {
+): Promise<ProblemWarning[]> {
   const { sessions, channels, context: { clock } } = broker;
   const slow = new Set<object>();
   await visitAll(sessions.values(), clock, (session) => {
@@ -215,7 +150,9 @@ async function ofSlowClients(
   return slow.size === 0 ? [] : [warning("slow", "", text)];
 }
 
-function* ofTheLastHour({ context: { clock, counters } }: OperationsCore): Iterable<Problem> {
+function* ofTheLastHour(
+  { context: { clock, counters } }: OperationsCore,
+): Iterable<ProblemWarning> {
   const now = clock.wall();
   const lately = ({ lastSeen }: { lastSeen: Nanoseconds }) =>
     toMilliseconds(ageOf(lastSeen, now)) < LATELY_MS;
@@ -254,7 +191,7 @@ function* ofTheLastHour({ context: { clock, counters } }: OperationsCore): Itera
 function* ofControlCharacters(
   { context }: OperationsCore,
   namesClients: boolean,
-): Iterable<Problem> {
+): Iterable<ProblemWarning> {
   const advice = context.refusesControlCharacters
     ? "Delete the stored value"
     : "Set broker.mqtt.control_characters: refuse, and delete the value if it is retained";

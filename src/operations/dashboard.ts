@@ -5,13 +5,12 @@ import { BROKER_COUNTERS } from "../broker/diagnostics/counters.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { Pace } from "../platform/async/pace.ts";
 import type { Provider } from "../storage/contract.ts";
-import { Disks } from "./history/disks.ts";
 import { History, type HistorySample } from "./history/history.ts";
 import { type LossCount, lossCounts } from "./losses.ts";
 import { RecentCounts } from "./recent_counts.ts";
 import { type BrokerStats, StatsCollector } from "./stats.ts";
 import { providerRow } from "./v1/overview.ts";
-import type { Problem } from "../platform/problem.ts";
+import type { ProblemList } from "./problems.ts";
 import type { AmqpView, BridgeRow, SeekableBridge } from "./views.ts";
 import type { ParkedView } from "../bridge/outbound/parked_view.ts";
 import type { Ingest } from "../ingest/ingest.ts";
@@ -44,8 +43,7 @@ export interface DashboardDependencies {
   readonly ingest?: () => Ingest | undefined;
   /** Returns undefined if alerts have never been on. */
   readonly alerts?: () => Alerts | undefined;
-  /** Returns the problems that other parts of the process have found, such as a failed backup. */
-  readonly problems?: () => readonly Problem[];
+  readonly problems: ProblemList;
 }
 
 export class Dashboard {
@@ -56,7 +54,6 @@ export class Dashboard {
    * the token and the operator of `SAGUIN_USER`.
    */
   readonly topics: TopicsRoute | undefined;
-  readonly #disks: Disks;
   readonly #losses: RecentCounts;
   #stats: Promise<BrokerStats> | undefined;
   #collectedAt = 0;
@@ -71,10 +68,11 @@ export class Dashboard {
     else if (deps.token || deps.environmentReads) {
       this.topics = new TopicsRoute(broker, deps.ingest, MOST_BYTES_WITHOUT_ACTIONS);
     }
-    this.#disks = new Disks(configuration);
     this.#losses = new RecentCounts(broker.context.clock);
     this.history = new History(broker.context, this.#mostLasting(), () => {
       this.changed();
+      // The list dates storage errors by when it is read.
+      deps.problems.read();
       return this.reading();
     });
   }
@@ -83,7 +81,7 @@ export class Dashboard {
     const { broker: { providers }, configuration } = this.deps;
     const all = [providers.get(configuration.session.storage)!, ...providers.values()];
     return all.find(({ kind }) => kind !== "memory") ??
-      all.find(({ name }) => this.#disks.folderOf(name) !== undefined) ?? all[0];
+      all.find(({ name }) => this.deps.problems.disks.folderOf(name) !== undefined) ?? all[0];
   }
 
   changed(): void {
@@ -124,7 +122,7 @@ export class Dashboard {
 
   providers() {
     return this.collector.providers().map((provider) => {
-      const disk = this.#disks.of(provider.name);
+      const disk = this.deps.problems.disks.of(provider.name);
       return { ...providerRow(provider), disk_free: disk?.free, disk_size: disk?.size };
     });
   }

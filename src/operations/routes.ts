@@ -63,7 +63,7 @@ export function routesOf(
   const { collector } = dashboard;
   const turn = () => broker.publishTurn();
   const scrapes = new Scrapes(
-    { collector, configuration, version, clock, startedAt, timers, turn, extensions },
+    { dashboard, configuration, version, clock, startedAt, timers, turn, extensions },
     minScrapeIntervalMs,
   );
   const overview = new Overview({

@@ -8,6 +8,7 @@ import type { Routes } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { ChannelConfiguration as Settings, Configuration } from "../config/configuration.ts";
 import type { ProviderStatistics } from "../storage/contract.ts";
+import type { Problem } from "../platform/problem.ts";
 import type { Pace } from "../platform/async/pace.ts";
 import { logReaders } from "../broker/broadcast/log_reader.ts";
 import { liveQueues } from "../broker/broadcast/live_queue.ts";
@@ -112,6 +113,7 @@ export interface Scrape {
   readonly configuration: Configuration;
   readonly uptimeSeconds: number;
   readonly stats: BrokerStats;
+  readonly problems: readonly Problem[];
   readonly runtime: RuntimeFigures;
 }
 

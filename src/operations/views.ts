@@ -82,8 +82,6 @@ export interface AmqpView {
     copy(): CounterValues;
   };
   readonly counterTable: CounterTable;
-  /** Returns the reason why publishers are blocked, or undefined if they are not. */
-  alarm(): string | undefined;
   queues(): Iterable<AmqpQueueRow>;
   suspendedBindings(): Iterable<SuspendedBindingRow>;
   /**
@@ -113,9 +111,6 @@ export interface SeekableBridge {
 }
 
 export interface BridgeRow {
-  readonly parked_topics: number;
-  /** Which setting would make the bridge faster, or null. */
-  readonly advice: string | null;
   readonly name: string;
   readonly state: string;
   readonly connected: boolean;

@@ -1,8 +1,56 @@
-/** An entry of the page's list "Needs attention". */
-export interface Problem {
+/** The kinds of problem that can be critical. A test causes each, and sees its alert arrive. */
+export const CRITICAL_KINDS = [
+  "storage",
+  "disk",
+  "memory",
+  "bridge",
+  "certificate",
+  "reader_passed",
+  "login_back_end",
+  "tokens",
+  "alerts",
+  "reload",
+] as const;
+
+export type CriticalKind = typeof CRITICAL_KINDS[number];
+
+interface ProblemName {
   readonly kind: string;
-  readonly severity: "critical" | "warning";
   /** Empty if the problem affects no named object, or several. */
   readonly subject: string;
+}
+
+interface ProblemBase extends ProblemName {
   readonly text: string;
+  /** Makes a warning an alert too, and says where the alert's name differs from the problem's. */
+  readonly alert?: Partial<ProblemName>;
+}
+
+export type ProblemWarning = ProblemBase & { readonly severity: "warning" };
+
+/** An entry of "Needs attention". Every critical one is also an alert. */
+export type Problem =
+  | ProblemWarning
+  | ProblemBase & { readonly severity: "critical"; readonly kind: CriticalKind };
+
+/**
+ * Something that is not known to be well. It is not shown, but a firing alert stays. With a `text`,
+ * it also counts towards the minute after which an alert fires.
+ */
+export interface Doubt extends ProblemName {
+  readonly severity: "unknown";
+  readonly text?: string;
+  readonly alert?: undefined;
+}
+
+export function critical(kind: CriticalKind, subject: string, text: string): Problem {
+  return { kind, severity: "critical", subject, text };
+}
+
+export function warning(kind: string, subject: string, text: string): ProblemWarning {
+  return { kind, severity: "warning", subject, text };
+}
+
+export function doubt(kind: string, subject: string, text?: string): Doubt {
+  return { kind, severity: "unknown", subject, text };
 }

@@ -50,11 +50,17 @@ export async function startBroker(
     hasAmqpQueue: (name: string) => amqp?.hasQueue(name) === true,
   };
   const parts = services.reloadParts();
-  const reloadOnce = () => {
+  const reloadOnce = async () => {
     log.endConditions();
     const admitLogins = pendingReload.begin();
     const logins = () => ({ apply: admitLogins, report() {} });
-    return reload(running, room, [logins, ...parts], log).finally(admitLogins);
+    let isReloaded = false;
+    try {
+      isReloaded = await reload(running, room, [logins, ...parts], log);
+    } finally {
+      services.reloadFailed = !isReloaded;
+      admitLogins();
+    }
   };
   const reloadInTurn = oneAtATime(reloadOnce, log);
   const stop = new Signals(log, () => {

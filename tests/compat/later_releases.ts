@@ -45,6 +45,15 @@ export const LATER_EXCEPTIONS: readonly Exception[] = [
       "routed.map(entry).filter((name) => described.has(name)).sort()",
     ]],
   },
+  {
+    file: "operations/day_test.ts",
+    reason: "a test that forbids additions",
+    detail: "Only the release's own metrics are compared.",
+    replace: [[
+      "[...metrics.families].map(",
+      "[...metrics.families].filter(([name]) => ALL.some(([known]) => known === name)).map(",
+    ]],
+  },
   fewer("bridge/bad_link_test.ts", "ROUNDS", "3", "1"),
   fewer("crash/amqp_test.ts", "KILLS", "30", "4"),
   fewer("crash/broadcast_test.ts", "KILLS", "8", "3"),

@@ -90,6 +90,7 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_memory_limit_bytes", "gauge"],
   ["saguin_memory_state", "gauge"],
   ["saguin_memory_held_bytes", "gauge", "holder"],
+  ["saguin_problems", "gauge", "kind", "severity"],
 ];
 
 /** What follows where AMQP is configured. */
@@ -174,6 +175,7 @@ export const ON_EVENT: readonly string[] = [
   "saguin_group_lag_seconds",
   "saguin_group_members",
   "saguin_storage_errors_total",
+  "saguin_problems",
 ];
 
 /** What follows where there are bridges; their own tests scrape it. */

@@ -6,6 +6,7 @@ import { loadConfiguration } from "../../src/config/load.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../src/config/walk.ts";
 import { OperationsListener } from "../../src/operations/listener.ts";
+import { ProblemList } from "../../src/operations/problems.ts";
 import { Router } from "../../src/operations/router.ts";
 import { routesOf } from "../../src/operations/routes.ts";
 import { type BrokerOptions, configurationText } from "../support/broker_process.ts";
@@ -74,6 +75,7 @@ export class OperationsHouse implements AsyncDisposable {
       startedAt: time.monotonic(),
       timers: this.clockwork,
       extensions: () => house.ingest?.families ?? [],
+      problems: new ProblemList(house.broker, house.configuration, () => []),
       ingest: () => house.ingest?.tables,
     }, SCRAPE_MS);
     const router = new Router(routes, new PasswordChecker(), log);

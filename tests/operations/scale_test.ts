@@ -4,7 +4,8 @@ import { Metrics } from "../support/metrics.ts";
 import { House } from "../support/house.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
 import { Scrapes } from "../../src/operations/metrics/scrape.ts";
-import { StatsCollector } from "../../src/operations/stats.ts";
+import { Dashboard } from "../../src/operations/dashboard.ts";
+import { ProblemList } from "../../src/operations/problems.ts";
 import { Overview } from "../../src/operations/v1/overview.ts";
 import { RecordingLink } from "../broker/rig.ts";
 
@@ -78,9 +79,11 @@ Deno.test("05 8.3 a scrape of 1,000 channels and 10,000 sessions holds the event
       logOffset: 1,
     }, false);
   }
-  const collector = new StatsCollector(broker, configuration);
+  const problems = new ProblemList(broker, configuration, () => []);
+  const dashboard = new Dashboard({ broker, configuration, problems });
   const on = {
-    collector,
+    dashboard,
+    collector: dashboard.collector,
     configuration,
     version: "1",
     clock: systemClock,

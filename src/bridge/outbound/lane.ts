@@ -126,6 +126,12 @@ export class BridgeLane implements HoldOwner {
     return hold && `${hold.topic}: ${hold.refusal.reason}`;
   }
 
+  /** The next message of the topic that has waited longest, unless that topic is held. */
+  get first(): AddressedMessage | undefined {
+    const [line] = this.#lines.values();
+    return line?.out.peek()?.message;
+  }
+
   get chained(): boolean {
     return this.stored && this.deps.chained && this.maxQos !== 0;
   }

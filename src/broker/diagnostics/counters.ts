@@ -1,5 +1,6 @@
 import { type CopyOf, counter, countersOf, labelled, type LabelOf } from "./counter_table.ts";
 import { PositionLosses } from "./losses.ts";
+import { Takeovers } from "./takeovers.ts";
 import { Sightings } from "../control_characters.ts";
 import { RecentRefusals } from "../refusals/recent_refusals.ts";
 import { RefusedClients } from "../refusals/refused_clients.ts";
@@ -159,6 +160,7 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
   readonly controlCharacters = new Sightings();
   /** The monotonic time at which storage may last have turned away a connection or a bridge. */
   shutOutAt = -Infinity;
+  readonly takeovers = new Takeovers();
 
   /**
    * Counts a message that a shared subscription dropped before queueing it. The message is counted

@@ -311,6 +311,7 @@ export class Sessions {
     const old = session.link;
     if (old === undefined) return;
     this.disconnects.detach(session, true);
+    this.context.counters.takeovers.add(session.clientId, this.context.clock.monotonic());
     old.end({ code: Reason.SessionTakenOver, reason: "the client id connected elsewhere" });
   }
 

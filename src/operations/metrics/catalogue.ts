@@ -9,6 +9,18 @@ import { BROKER_FAMILIES, SESSION_FAMILIES, TRAFFIC_FAMILIES } from "./session_f
 import { MEMORY_FAMILIES } from "../memory_use.ts";
 import type { Scrape } from "../stats.ts";
 
+const PROBLEMS_FAMILY: Family<Scrape> = {
+  name: "saguin_problems",
+  type: "gauge",
+  labels: ["kind", "severity"],
+  help: "Problems that need attention. A kind is absent while it has none.",
+  samples: ({ problems }, add) => {
+    for (const same of Map.groupBy(problems, ({ kind, severity }) => kind + severity).values()) {
+      add(same.length, same[0].kind, same[0].severity);
+    }
+  },
+};
+
 const COMPUTED: readonly Family<Scrape>[] = [
   ...BROKER_FAMILIES,
   ...SESSION_FAMILIES,
@@ -22,6 +34,7 @@ const COMPUTED: readonly Family<Scrape>[] = [
   })),
   WORKERS_FAMILY,
   ...MEMORY_FAMILIES,
+  PROBLEMS_FAMILY,
 ];
 
 /** A metric's name must never change once it has been released. */

@@ -3,7 +3,9 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";
 import { Pace } from "../../platform/async/pace.ts";
-import type { Scrape, StatsCollector } from "../stats.ts";
+import { allProblems } from "../attention.ts";
+import type { Dashboard } from "../dashboard.ts";
+import type { Scrape } from "../stats.ts";
 import { CATALOGUE } from "./catalogue.ts";
 import { CONTENT_TYPE, type Family, familyText } from "../../platform/exposition.ts";
 import { readRuntime } from "./runtime.ts";
@@ -12,7 +14,7 @@ import { readRuntime } from "./runtime.ts";
 const ZIPPED_AT_ONCE = 64 * 1024;
 
 interface ScrapeOptions {
-  readonly collector: StatsCollector;
+  readonly dashboard: Dashboard;
   readonly configuration: Configuration;
   readonly version: string;
   readonly clock: Clock;
@@ -60,12 +62,15 @@ export class Scrapes {
   }
 
   async #text(began: number, pace: Pace): Promise<Uint8Array> {
-    const { clock, collector, version, configuration, startedAt, timers, turn } = this.on;
+    const { clock, dashboard, version, configuration, startedAt, timers, turn } = this.on;
     await turn();
     const runtime = readRuntime(clock.monotonic() - began, timers);
-    const stats = await collector.stats(pace);
+    const stats = await dashboard.collector.stats(pace);
+    // Losses would be counted twice if the page went on with older statistics.
+    dashboard.changed();
+    const problems = await allProblems(dashboard, stats);
     const uptimeSeconds = Math.round(stats.takenAt - startedAt) / 1_000;
-    const scrape = { version, configuration, uptimeSeconds, stats, runtime };
+    const scrape = { version, configuration, uptimeSeconds, stats, problems, runtime };
     const pieces: Uint8Array[] = [];
     const encoder = new TextEncoder();
     for (const family of [...CATALOGUE, ...this.on.extensions?.() ?? []]) {

@@ -16,7 +16,7 @@ import {
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import type { Caller } from "../access.ts";
 import type { Actions } from "../actions.ts";
-import { problems } from "../attention.ts";
+import { needsAttention } from "../attention.ts";
 import type { Dashboard } from "../dashboard.ts";
 import { HttpError, type HttpRequest, jsonResponse } from "../../listeners/http/message.ts";
 import type { HttpRoute, OperationsCall } from "../router.ts";
@@ -135,7 +135,7 @@ export function pageAnswers(
         id: configuration.brokerId,
         version,
         uptime_ms: Math.round(takenAt - startedAt),
-        problems: await problems(dashboard, namesClients),
+        problems: await needsAttention(dashboard, namesClients),
         ...alerts.length > 0 &&
           { alerts: alerts.slice(0, ALERTS_SHOWN), alerts_total: alerts.length },
         counters,

@@ -32,14 +32,14 @@ export type Prepare = (
 
 /**
  * Reads everything first, and applies the changes only if all of them are valid. It updates
- * `running`, and never throws.
+ * `running`, and returns false if nothing was reloaded.
  */
 export async function reload(
   running: { inForce: ConfigurationPair },
   room: ReloadRoom,
   parts: readonly Prepare[],
   log: Log,
-): Promise<void> {
+): Promise<boolean> {
   const { file } = running.inForce.configuration;
   const options = {
     overrides: running.inForce.settings.overrides,
@@ -51,7 +51,7 @@ export async function reload(
     if ("settings" in loading) await awaitFiles(new NamedFiles(loading.settings).paths);
   } catch (error) {
     log.error("nothing was reloaded", { error: errorText(error) });
-    return;
+    return false;
   }
   if ("findings" in loading) {
     for (const line of loading.findings.trimEnd().split("\n")) {
@@ -59,12 +59,12 @@ export async function reload(
       log.error("the configuration is invalid", { file, finding: line.slice(4) });
     }
     log.error("nothing was reloaded: the configuration is invalid", { file });
-    return;
+    return false;
   }
   // A failed copy leaves an empty file, and that file would remove every bridge.
   if (loading.settings.emptyFile && !running.inForce.settings.emptyFile) {
     log.error("nothing was reloaded", { error: `${file} is empty` });
-    return;
+    return false;
   }
   const [old, now] = [running.inForce.configuration, loading.configuration];
   const heldTables = isDeepStrictEqual(old.ingest, now.ingest)
@@ -78,7 +78,7 @@ export async function reload(
     for (const change of changes) await change.open?.();
   } catch (error) {
     log.error("nothing was reloaded", { error: errorText(error) });
-    return;
+    return false;
   }
   const before = running.inForce;
   running.inForce = { settings, configuration: next };
@@ -97,6 +97,7 @@ export async function reload(
   }
   logRetention(log, settings, before.settings);
   for (const change of changes) change.report(log);
+  return true;
 }
 
 export function logRetention(log: Log, settings: Settings, before?: Settings): void {

@@ -1,31 +1,23 @@
 /** Connects alerts to a running broker: its tables, its own problems, its metric and the page. */
-import { statfs } from "node:fs/promises";
-import { Alerts, type BrokerFinding } from "../../alerts/alerts.ts";
-import type { BridgeReport } from "../../bridge/report.ts";
+import { Alerts } from "../../alerts/alerts.ts";
 import type { Broker } from "../../broker/broker.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
-import { ofMemory, ofSpace } from "../../operations/attention.ts";
-import { Disks } from "../../operations/history/disks.ts";
 import type { Scrape } from "../../operations/stats.ts";
 import type { Family } from "../../platform/exposition.ts";
-import type { Problem } from "../../platform/problem.ts";
+import type { Doubt, Problem } from "../../platform/problem.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import type { BackupService } from "./backups.ts";
-import type { CertificateWatch } from "./certificates.ts";
 
 /** How often the broker is examined while all is well, and while something is wrong. */
-const EXAMINE_MS = { well: 5_000, wrong: 1_000 };
+const EXAMINE_MS = { well: 2_500, wrong: 1_000 };
 
 const CROWDED_SHOWN_MS = 3_600_000;
 const REFUSED_SHOWN_MS = 5_000;
 
-/** The parts of the process that alerts watch. A reload can add tables and bridges. */
+/** The parts of the process that alerts watch. A reload can add tables. */
 export interface AlertSources {
   ingest(): Ingest | undefined;
-  bridges(): readonly BridgeReport[];
-  readonly backups: BackupService | undefined;
-  readonly certificates: CertificateWatch;
+  problems(): readonly (Problem | Doubt)[];
 }
 
 export class AlertService {
@@ -70,51 +62,18 @@ export class AlertService {
   }
 
   #examineIn(delayMs: number): void {
-    const examine = async () => {
-      const findings = [...await this.#ofDisks(), ...this.#ofTheRest()];
-      if (this.#state === "stopped") return;
+    const examine = () => {
+      const findings = this.sources.problems()
+        .filter(({ severity, alert }) => severity !== "warning" || alert !== undefined)
+        .map(({ kind, subject, text, alert }) => (
+          { kind, subject: subject || "process", text, ...alert }
+        ));
       this.alerts.found(findings);
       this.#examineIn(findings.some(({ text }) => text) ? EXAMINE_MS.wrong : EXAMINE_MS.well);
     };
     this.#examination = this.configuration.alerts?.broker
-      ? this.broker.context.timers.after(delayMs, () => void examine(), "roughly")
+      ? this.broker.context.timers.after(delayMs, examine, "roughly")
       : undefined;
-  }
-
-  async #ofDisks(): Promise<BrokerFinding[]> {
-    const { configuration, broker } = this;
-    const findings: BrokerFinding[] = [];
-    for (const [subject, provider] of broker.providers) {
-      const { bytes, freeBytes = 0 } = provider.statistics();
-      const most = configuration.storage.providers.get(subject)?.maxBytes ?? 0;
-      const folder = new Disks(configuration).folderOf(subject);
-      const disk = folder === undefined ? undefined : await statfs(folder).catch(() => null);
-      const [free, size] = disk ? [disk.bavail * disk.bsize, disk.blocks * disk.bsize] : [0, 0];
-      const [problem] = ofSpace(subject, bytes - freeBytes, most, free, size);
-      // A disk that cannot be measured keeps its state.
-      if (problem || disk === null) findings.push({ kind: "disk", subject, text: problem?.text });
-    }
-    return findings;
-  }
-
-  *#ofTheRest(): Iterable<BrokerFinding> {
-    const { bridges, backups, certificates } = this.sources;
-    for (const { text } of ofMemory()) yield { kind: "memory", subject: "process", text };
-    for (const { name: subject, connected, reason, client_id, lag_records, sent } of bridges()) {
-      const text = `Bridge ${subject} is down: ${reason ?? "it is still connecting"}`;
-      if (!connected) yield { kind: "bridge", subject, text };
-      // After a start, a webhook counts as connected until its first request has failed.
-      else if (client_id === null && lag_records > 0 && sent === 0) {
-        yield { kind: "bridge", subject };
-      }
-    }
-    for (const { subject, text } of backups?.problems() ?? []) {
-      yield { kind: "backup", subject, text };
-    }
-    for (const subject of backups?.untried() ?? []) yield { kind: "backup", subject };
-    for (const { subject, text } of certificates.expiring()) {
-      yield { kind: "certificate", subject, text };
-    }
   }
 
   get families(): readonly Family<Scrape>[] {

@@ -14,6 +14,7 @@ import type { AmqpConfiguration, Configuration } from "../../config/configuratio
 import type { Admission } from "../../listeners/admission.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { errorText } from "../../platform/log/log.ts";
+import { critical, type Problem } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { managementRoutes } from "../../amqp/management/routes.ts";
 import type { ApiRoute } from "../../operations/api.ts";
@@ -118,6 +119,13 @@ export class AmqpService {
   /** Available only after `join`, like `view` and `api`. */
   get families(): readonly Family<Scrape>[] {
     return amqpFamilies(this.#amqp!);
+  }
+
+  problems(): Problem[] {
+    const { reason } = this.#amqp!.hosts.shared.alarm;
+    if (reason === undefined) return [];
+    const problem = critical("storage", "", `AMQP publishers are blocked: ${reason}`);
+    return [{ ...problem, alert: { subject: this.configuration.storage } }];
   }
 
   get view(): AmqpView {

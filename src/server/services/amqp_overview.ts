@@ -25,7 +25,6 @@ export function amqpView({ hosts }: Amqp): AmqpView {
   return {
     counters: hosts.shared.counters,
     counterTable: AMQP_COUNTERS,
-    alarm: () => hosts.shared.alarm.reason,
     queues: () =>
       hosts.queues().map((queue) => ({
         queue: queue.uniqueName,

@@ -3,7 +3,7 @@ import { readdir } from "node:fs/promises";
 import type { Context } from "../../broker/context.ts";
 import type { SqliteProviderConfiguration } from "../../config/configuration.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
-import type { Problem } from "../../platform/problem.ts";
+import { type Doubt, doubt, type Problem, warning } from "../../platform/problem.ts";
 import type { Family } from "../../platform/exposition.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
@@ -47,18 +47,12 @@ export class BackupService {
     await Promise.all(this.#schedules.map((schedule) => schedule.stop()));
   }
 
-  problems(): Problem[] {
-    return this.#schedules.filter(({ failing }) => failing).map(({ provider: { name } }) => ({
-      kind: "backup",
-      severity: "warning",
-      subject: name,
-      text: `The last backup of storage ${name} failed; the log says why`,
-    }));
-  }
-
-  /** Returns the providers whose first backup since the start has not ended. */
-  untried(): string[] {
-    return this.#schedules.filter(({ tried }) => !tried).map(({ provider }) => provider.name);
+  *problems(): Iterable<Problem | Doubt> {
+    for (const { failing, tried, provider: { name } } of this.#schedules) {
+      const text = `The last backup of storage ${name} failed; the log says why`;
+      if (failing) yield { ...warning("backup", name, text), alert: {} };
+      if (!tried) yield doubt("backup", name);
+    }
   }
 
   get families(): readonly Family<Scrape>[] {

@@ -1,4 +1,5 @@
 /** Starts, reloads and stops the bridges of a running broker, and provides their metrics. */
+import { bridgeProblems } from "../../bridge/problems.ts";
 import { isDeepStrictEqual } from "node:util";
 import type { BridgeBase } from "../../bridge/base.ts";
 import { Bridge } from "../../bridge/bridge.ts";
@@ -14,6 +15,7 @@ import { Serial } from "../../platform/async/serial.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Configuration } from "../../config/configuration.ts";
+import { critical, type Doubt, type Problem } from "../../platform/problem.ts";
 import type { Family } from "../../platform/exposition.ts";
 import type { SeekableBridge } from "../../operations/views.ts";
 import type { Scrape } from "../../operations/stats.ts";
@@ -246,6 +248,13 @@ export class BridgeService {
       ),
       refill: () => mqttBridge(bridge)?.healer.refill(),
     };
+  }
+
+  *problems(): Iterable<Problem | Doubt> {
+    for (const bridge of this.#bridges) yield* bridgeProblems(bridge);
+    for (const { name } of this.#wanted.filter(({ name }) => !this.#named(name))) {
+      yield critical("bridge", name, `Bridge ${name} is down: it has not yet read its storage`);
+    }
   }
 
   reports(): BridgeReport[] {

@@ -60,17 +60,13 @@ export class CertificateWatch {
   }
 
   problems(): Problem[] {
-    return this.expiring().map((problem) => ({ ...problem, subject: "" }));
-  }
-
-  /** The subject of each problem is the listener. */
-  expiring(): Problem[] {
     return this.#certificates().filter(({ state }) => state !== "valid").map((
       { listener, expires, state },
     ) => ({
       kind: "certificate",
       severity: state === "expired" ? "critical" : "warning",
-      subject: listener,
+      subject: "",
+      alert: { subject: listener },
       text: `The certificate of ${listener} ${state === "expired" ? "expired" : "expires"} on ` +
         expires.toISOString().slice(0, 10),
     }));

@@ -9,6 +9,8 @@ import type { Settings } from "../../config/settings.ts";
 import type { Admission } from "../../listeners/admission.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { MqttListener } from "../../mqtt/listeners/listener.ts";
+import { ProblemList } from "../../operations/problems.ts";
+import { critical, type Doubt, type Problem } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { VERSION } from "../../version.ts";
 import { AlertsSwitch } from "./alerts_switch.ts";
@@ -32,6 +34,10 @@ import { problemsOf, type SettingWarning } from "../warnings/settings.ts";
 /** How long connections have to receive their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
 
+/** The error itself can quote a secret, and an alert has more readers than the log. */
+const RELOAD_FAILED = "The last reload failed, so the old settings and users still apply. " +
+  "Correct what the log names, and reload again";
+
 /** The features that are loaded only if they are configured. A reload can add tables and bridges. */
 interface Features {
   amqp?: AmqpService;
@@ -44,11 +50,13 @@ interface Features {
 
 export class Services {
   readonly sockets: readonly Listener[];
+  reloadFailed = false;
   readonly #certificates: CertificateWatch;
   readonly #presence: PresenceSwitch;
   readonly #alerts: AlertsSwitch;
-  /** `join` sets it. A reload runs only after the broker is open. */
+  /** `join` sets these two. A reload runs only after the broker is open. */
   #broker!: Broker;
+  #problems!: ProblemList;
   #warnings: readonly SettingWarning[] = [];
 
   private constructor(
@@ -70,9 +78,7 @@ export class Services {
     this.#presence = new PresenceSwitch(() => this.#broker, mqttSockets, amqp);
     this.#alerts = new AlertsSwitch(() => this.#broker, {
       ingest: () => features.ingest?.tables,
-      bridges: () => features.bridges?.reports() ?? [],
-      backups: features.backups,
-      certificates: this.#certificates,
+      problems: () => this.#problems.read(),
     }, configuration);
   }
 
@@ -124,10 +130,21 @@ export class Services {
     this.#warnings = warnings;
   }
 
+  *#ownProblems(): Iterable<Problem | Doubt> {
+    const { features: { amqp, backups, bridges }, identities: { sources } } = this;
+    const [presence, alerts] = [this.#presence.service, this.#alerts.service];
+    for (const service of [this.#certificates, sources, backups, presence, alerts, bridges, amqp]) {
+      yield* service?.problems() ?? [];
+    }
+    if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);
+    yield* problemsOf(this.#warnings);
+  }
+
   /** Opens what the features have stored. The core calls it before it restores the sessions. */
   async join(broker: Broker, providers: ReadonlyMap<string, Provider>): Promise<void> {
     const { operations, bridges, ingest, amqp } = this.features;
     this.#broker = broker;
+    this.#problems = new ProblemList(broker, this.configuration, () => this.#ownProblems());
     await this.identities.join(broker);
     await operations?.join();
     await bridges?.join(broker);
@@ -190,10 +207,7 @@ export class Services {
         return [sources, amqp, http, ingest, bridges, backups, presence, alerts, certificates]
           .flatMap((service) => service?.families ?? []);
       },
-      problems: () =>
-        [certificates, sources, backups, this.#presence.service, this.#alerts.service]
-          .flatMap((service) => service?.problems() ?? [])
-          .concat(problemsOf(this.#warnings)),
+      problems: this.#problems,
       parked: (name: string) => features.bridges?.parked(name),
       seekable: (name: string) => features.bridges?.seekable(name),
       bridges: () => features.bridges?.reports(),

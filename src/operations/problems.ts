@@ -1,0 +1,111 @@
+import type { Configuration } from "../config/configuration.ts";
+import { memory } from "../platform/memory/account.ts";
+import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";
+import { Recurrence } from "../platform/time/recurrence.ts";
+import type { Provider } from "../storage/contract.ts";
+import type { OperationsCore } from "./core.ts";
+import { Disks } from "./history/disks.ts";
+
+/** This matches the Prometheus alert in `fixtures/prometheus`. */
+const NEARLY_FULL = 0.85;
+
+/** A disk counts as low on space when its free space is below both of these limits. */
+const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
+
+/** For this long after a start, what fails only when it is used is not known to be well. */
+const UNTRIED_MS = 60_000;
+
+/**
+ * The broker's problems, for the page, the metric and `alerts.broker`. It is read every few seconds,
+ * so it never waits, uses no storage and visits no sessions.
+ */
+export class ProblemList {
+  readonly disks: Disks;
+  readonly #failures = new Map<string, { errors: number; recurrence: Recurrence }>();
+  readonly #startedAt: number;
+
+  /** @param ofServices returns what the parts around the core have found */
+  constructor(
+    private readonly broker: OperationsCore,
+    private readonly configuration: Configuration,
+    private readonly ofServices: () => Iterable<Problem | Doubt>,
+  ) {
+    this.disks = new Disks(configuration);
+    this.#startedAt = broker.context.clock.monotonic();
+  }
+
+  read(): (Problem | Doubt)[] {
+    const { providers, context: { clock } } = this.broker;
+    const now = clock.monotonic();
+    return [
+      ...providers.values().flatMap((provider) => this.#ofFailures(provider, now)),
+      ...providers.values().flatMap((provider) => this.#ofSpace(provider)),
+      ...ofMemory(),
+      ...this.ofServices(),
+      ...ofReaders(this.broker),
+      ...now - this.#startedAt < UNTRIED_MS ? ofUntried(this.broker) : [],
+    ];
+  }
+
+  *#ofFailures(provider: Provider, now: number): Iterable<Problem> {
+    const { name, unconfirmed, failing } = provider;
+    const { errors, file } = provider.statistics();
+    const { errors: before = 0, recurrence = new Recurrence() } = this.#failures.get(name) ?? {};
+    this.#failures.set(name, { errors, recurrence });
+    // A damaged file refuses some reads or writes, while others succeed in between.
+    if (errors > before || failing) recurrence.failed(now);
+    const says = (text: string) => critical("storage", name, text);
+    if (unconfirmed) {
+      yield says(`The database of storage ${name} does not answer. Check its server and network`);
+    } else if (file?.flushFailing) {
+      yield says(`Storage ${name} cannot be flushed to its disk. The log says why`);
+    } else if (recurrence.lasts(now)) {
+      yield says(`Storage ${name} fails to write or read. Check its disk; the log names the error`);
+    }
+  }
+
+  *#ofSpace(provider: Provider): Iterable<Problem | Doubt> {
+    const { name } = provider;
+    const { bytes, freeBytes = 0 } = provider.statistics();
+    const most = this.configuration.storage.providers.get(name)?.maxBytes || Infinity;
+    if (bytes - freeBytes > NEARLY_FULL * most) {
+      const text = `Storage ${name} is ${Math.floor(100 * (bytes - freeBytes) / most)}% full`;
+      yield { ...critical("storage", name, text), alert: { kind: "disk" } };
+    }
+    if (this.disks.folderOf(name) === undefined) return;
+    const disk = this.disks.of(name);
+    if (disk === undefined) yield doubt("disk", name);
+    else if (disk.free < Math.min(LOW_DISK.bytes, LOW_DISK.share * disk.size)) {
+      const left = Math.floor(100 * disk.free / disk.size);
+      yield critical("disk", name, `The disk of storage ${name} has ${left}% left`);
+    }
+  }
+}
+
+function* ofMemory(): Iterable<Problem> {
+  const state = memory.status()?.state;
+  if (state !== "slowing" && state !== "refusing" && state !== "full") return;
+  const effect = {
+    slowing: "publishers are slowed",
+    refusing: "its largest users are refused",
+    full: "all new work is refused",
+  }[state];
+  const largest = memory.holdings().holders.at(0)?.name.replaceAll("_", " ");
+  const cause = largest === undefined ? "" : `. The largest use is: ${largest}`;
+  const text = `Memory is near its limit, so ${effect}${cause}`;
+  yield { ...(state === "slowing" ? warning : critical)("memory", "", text), alert: {} };
+}
+
+function* ofReaders({ channels }: OperationsCore): Iterable<Problem> {
+  for (const channel of channels) {
+    if (channel.kind !== "append") continue;
+    if ((channel.slowestReader()?.[1] ?? Infinity) >= channel.store.floor()) continue;
+    const text = `Retention of ${channel.name} is deleting records that a reader has not read`;
+    yield critical("reader_passed", channel.name, text);
+  }
+}
+
+function ofUntried({ providers }: OperationsCore): Doubt[] {
+  const ofStorage = providers.keys().map((name) => doubt("storage", name));
+  return [...ofStorage, doubt("login_back_end", ""), doubt("tokens", "")];
+}
