@@ -29,6 +29,7 @@ export const RELEASES = [
   { commit: "6d4f713", schema: 21, folder: "schema-21" },
   { commit: "f744dc1f", schema: 22, folder: "schema-22" },
   { commit: "3d60cf96", schema: 22, folder: "schema-22-3d60cf96" },
+  { commit: "169433f4", schema: 22, folder: "schema-22-169433f4" },
 ] as const;
 
 export interface ContentsOptions {
