@@ -1,5 +1,6 @@
 import { errorText, type Log } from "../platform/log/log.ts";
 import { isOutOfDescriptors } from "../platform/threads.ts";
+import { BUILD, type BuildKind } from "../version.ts";
 
 /** The descriptors needed besides one per client: for threads, databases, snapshots and HTTP. */
 const SPARE = 160;
@@ -38,9 +39,18 @@ export async function warnOfFewDescriptors(
       {
         max_connections: maxConnections,
         room_for: Math.max(0, held.length + connections() - SPARE),
+        hint: descriptorRemedy(BUILD, maxConnections + SPARE),
       },
     );
   } finally {
     for (const file of held) file.close();
   }
+}
+
+/** The runtime raises the soft limit to the hard one, except in a compiled file. */
+export function descriptorRemedy(build: BuildKind, needed: number): string {
+  const remedy = build === "compiled"
+    ? `Raise the soft limit before the start with ulimit -Sn ${needed}, and the hard one if that fails`
+    : `Raise the hard limit on open files to ${needed}, which takes root`;
+  return `${remedy}. For a service, set LimitNOFILE=${needed}.`;
 }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { descriptorRemedy } from "../../src/server/descriptors.ts";
 import { BrokerProcess, configurationText, executable } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
@@ -13,8 +14,14 @@ for (const [connections, warned] of [[1_000, true], [100, false]]) {
     assert.equal((await broker.stop()).code, 0);
     const warning = /WARN.*too few file descriptors.* room_for=[23]\d\d/;
     assert.equal(broker.lines.some((line) => warning.test(line)), warned);
+    if (warned) await broker.line(/too few file descriptors.* hint=.*LimitNOFILE=1160/);
   });
 }
+
+Deno.test("F10 only a compiled file asks for a higher soft limit", () => {
+  assert.match(descriptorRemedy("compiled", 1160), /ulimit -Sn 1160/);
+  assert.match(descriptorRemedy("portable", 1160), /^Raise the hard limit/);
+});
 
 Deno.test("a broker that needs a thread while connections hold every descriptor goes on serving", async () => {
   await using broker = await BrokerProcess.start(
