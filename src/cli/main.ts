@@ -17,7 +17,8 @@ import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../config/walk.ts";
 import { certificateWarnings } from "../listeners/tls/files.ts";
 import { systemClock } from "../platform/time/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
-import { LogfmtLog } from "../platform/log/log.ts";
+import { lineWriter, LogfmtLog } from "../platform/log/log.ts";
+import type { StandardStreams } from "../platform/log/standard_streams.ts";
 import { StorageFailure } from "../storage/contract.ts";
 import { OFFERED_LINE } from "../storage/tables/rollup_definition.ts";
 import { versionLine } from "../version.ts";
@@ -58,6 +59,8 @@ export interface Dependencies {
     read: readonly string[],
   ) => Promise<readonly string[]>;
   readonly judgeStart?: (loaded: ConfigurationPair, strict: boolean) => Promise<StartVerdict>;
+  /** What a broker writes to in place of `stdout` and `stderr`, which wait for their reader. */
+  readonly streams?: () => StandardStreams;
   readonly options: LoadOptions;
 }
 
@@ -70,8 +73,8 @@ export function realDependencies(
 ): Dependencies {
   return {
     start,
-    stdout: (text) => writeAll(Deno.stdout, text),
-    stderr: (text) => writeAll(Deno.stderr, text),
+    stdout: lineWriter(Deno.stdout),
+    stderr: lineWriter(Deno.stderr),
     input: new TerminalInput(),
     missingFolders,
     retainedWarnings: async (configuration) =>
@@ -117,7 +120,10 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
       return REFUSED;
     }
     case "config":
-      return await run(fileOf(command, on), command.readyFile, withFlags(command, on));
+      return await withoutBlocking(
+        withFlags(command, on),
+        (on) => run(fileOf(command, on), command.readyFile, on),
+      );
     case "health":
     case "import": {
       const loading = loadConfiguration(fileOf(command, on), withFlags(command, on).options);
@@ -309,6 +315,19 @@ function warn({ configuration, credentials }: Loaded, on: Dependencies): void {
   }
 }
 
+async function withoutBlocking(
+  on: Dependencies,
+  serve: (on: Dependencies) => Promise<number>,
+): Promise<number> {
+  if (on.streams === undefined) return await serve(on);
+  const { stdout, stderr } = on.streams();
+  try {
+    return await serve({ ...on, stdout: lineWriter(stdout), stderr: lineWriter(stderr) });
+  } finally {
+    await Promise.all([stdout.finish(), stderr.finish()]);
+  }
+}
+
 /** A startup error is reported twice: in full on standard error, and as one line in the log. */
 async function run(file: string, readyFile: string | undefined, on: Dependencies): Promise<number> {
   const loaded = await load(file, on);
@@ -363,11 +382,4 @@ function failure(error: unknown): string {
     error.name in Deno.errors;
   if (!expected) return error.stack ?? error.message;
   return error.message.split(OFFERED_LINE).map(visible).join(OFFERED_LINE);
-}
-
-function writeAll(stream: { writeSync(bytes: Uint8Array): number }, text: string): void {
-  const bytes = new TextEncoder().encode(text);
-  for (let written = 0; written < bytes.length;) {
-    written += stream.writeSync(bytes.subarray(written));
-  }
 }

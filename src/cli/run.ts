@@ -1,4 +1,5 @@
 import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
+import { standardStreams } from "../platform/log/standard_streams.ts";
 import { withDescriptorCheck } from "../platform/threads.ts";
 import { main, realDependencies } from "./main.ts";
 import { startBroker } from "../server/start.ts";
@@ -9,6 +10,7 @@ export function run(argv: readonly string[], start: (name: string) => Worker): P
     argv,
     {
       spawn,
+      streams: standardStreams,
       ...realDependencies(
         (configuration, credentials, settings, readyFile) =>
           startBroker(configuration, credentials, settings, spawn, readyFile),

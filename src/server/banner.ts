@@ -7,6 +7,7 @@ import type { ConfigurationPair } from "../config/in_force.ts";
 import { NO_FILE } from "../config/defaults/overrides.ts";
 import { retentionsOf } from "../config/retention.ts";
 import { errorText, lineWriter } from "../platform/log/log.ts";
+import { standardStreams } from "../platform/log/standard_streams.ts";
 import { queuedFor } from "../operations/stats.ts";
 import { VERSION } from "../version.ts";
 
@@ -46,7 +47,7 @@ export function printBanner(
     "",
   ];
   try {
-    lineWriter(Deno.stderr)(`${lines.join("\n")}\n`);
+    lineWriter(standardStreams().stderr)(`${lines.join("\n")}\n`);
   } catch (error) {
     broker.context.log.debug("standard error cannot be written", { error: errorText(error) });
   }

@@ -8,7 +8,7 @@ import { systemClock } from "../platform/time/clock.ts";
 import { CoalescingLog } from "../platform/log/coalescing.ts";
 import { randomIds } from "../platform/ids.ts";
 import { lineWriter, LogfmtLog } from "../platform/log/log.ts";
-import type { LogOutput } from "../platform/log/output.ts";
+import type { QueuedOutput } from "../platform/log/output.ts";
 import { HeapTimers } from "../platform/time/timers.ts";
 
 export interface ProcessContext extends Context {
@@ -18,7 +18,7 @@ export interface ProcessContext extends Context {
   readonly lines: LogfmtLog;
 }
 
-export function makeContext(configuration: Configuration, output: LogOutput): ProcessContext {
+export function makeContext(configuration: Configuration, output: QueuedOutput): ProcessContext {
   const { brokerId, logLevel } = configuration;
   const clock = systemClock;
   clock.watch();

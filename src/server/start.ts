@@ -3,8 +3,8 @@ import { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import { Admission } from "../listeners/admission.ts";
-import { standardOutput } from "../platform/log/output.ts";
 import { pendingReload } from "../platform/pending_reload.ts";
+import { standardStreams } from "../platform/log/standard_streams.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { REVISION, VERSION } from "../version.ts";
 import { followClockSteps } from "./services/clock_steps.ts";
@@ -36,8 +36,7 @@ export async function startBroker(
   spawn: (name: string) => Worker,
   readyFile?: string,
 ): Promise<number> {
-  const output = standardOutput();
-  const context = makeContext(configuration, output);
+  const context = makeContext(configuration, standardStreams().stdout);
   const { clock, timers, log } = context;
   const startedAt = clock.monotonic();
   const services = await Services.load(configuration, credentials, context, spawn);
@@ -164,6 +163,5 @@ export async function startBroker(
     timers.stop();
     if (!started) folders.abandon();
     if (readyFile !== undefined) removePidFile(readyFile);
-    await output.finish();
   }
 }

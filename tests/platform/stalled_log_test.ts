@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { lineWriter, LogfmtLog } from "../../src/platform/log/log.ts";
-import { LogOutput, MOST_WAITING_BYTES } from "../../src/platform/log/output.ts";
+import { LogOutput, MOST_WAITING_BYTES, TerminalOutput } from "../../src/platform/log/output.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
 import { configurationText, executable, temporaryPlace } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
@@ -69,4 +69,23 @@ Deno.test("M41 lines wait in order up to a limit, and the log counts the rest", 
   assert.ok(lines.every((line, n) => line.startsWith("time=") && line.endsWith(` n=${n}`)));
   assert.match(notice, new RegExp(`could not be written" lines=${count - lines.length}\\b`));
   assert.match(last, /msg="last"/);
+});
+
+Deno.test("M41 what waits for a terminal is bounded, and arrives once it goes on", async () => {
+  const { promise: resumed, resolve: resume } = Promise.withResolvers();
+  let taken = 0;
+  const output = new TerminalOutput({
+    async write({ length }) {
+      await resumed;
+      taken += Math.min(length, 1_000);
+      return Math.min(length, 1_000);
+    },
+  });
+  const line = new Uint8Array(MOST_WAITING_BYTES / 64);
+  for (let n = 0; n < 64; n++) output.writeSync(line);
+  assert.throws(() => output.writeSync(line), /behind/);
+  resume();
+  await output.finish();
+  assert.equal(taken, MOST_WAITING_BYTES);
+  assert.equal(output.writeSync(line), line.length);
 });

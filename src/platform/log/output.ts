@@ -1,10 +1,7 @@
 /** Keeps a log reader that stops reading from blocking the event loop. */
-import { fstatSync, writeSync } from "node:fs";
-import { Socket } from "node:net";
+import { Buffer } from "node:buffer";
 import { endsWithin } from "../async/waiting.ts";
 import { Fifo } from "../collections/fifo.ts";
-
-const STDOUT = 1;
 
 /** This much waits for the reader. Further lines are lost, and the log counts them. */
 export const MOST_WAITING_BYTES = 4 * 1024 * 1024;
@@ -14,10 +11,7 @@ const RETRY_MS = 20;
 /** How long the end of the process waits for the reader. */
 const LAST_LINES_MS = 3_000;
 
-/** The part of Deno's socket that its types leave out. */
-interface BlockingSocket {
-  readonly _handle: { setBlocking(blocking: boolean): void };
-}
+const BEHIND = "the reader of the log is behind";
 
 /** Writes at once while the reader keeps up, so a crash loses no line. */
 export class LogOutput {
@@ -36,7 +30,7 @@ export class LogOutput {
       const written = this.writeNow(bytes);
       if (written > 0) return written;
     }
-    if (this.#bytes >= MOST_WAITING_BYTES) throw new Error("the reader of the log is behind");
+    if (this.#bytes >= MOST_WAITING_BYTES) throw new Error(BEHIND);
     this.#waiting.push(bytes.slice());
     this.#bytes += bytes.length;
     this.#retrying ??= this.#retry();
@@ -72,34 +66,41 @@ export class LogOutput {
   }
 }
 
-export function standardOutput(): LogOutput {
-  const handle = streamHandle();
-  if (handle === undefined) return new LogOutput((bytes) => Deno.stdout.writeSync(bytes));
-  return new LogOutput((bytes) => {
-    handle.setBlocking(false);
-    try {
-      return writeSync(STDOUT, bytes);
-    } catch (error) {
-      if (Object(error).code === "EAGAIN") return 0;
-      throw error;
-    } finally {
-      // Other programs may write to the same pipe, and share this flag.
-      handle.setBlocking(true);
-    }
-  });
-}
+/**
+ * Lets a thread of the runtime wait for a terminal. The non-blocking stream of `node:tty` does not
+ * always go on when the terminal has room again.
+ */
+export class TerminalOutput {
+  readonly #waiting: Uint8Array[] = [];
+  #bytes = 0;
+  #writing: Promise<void> | undefined;
 
-/** Returns undefined unless standard output is a pipe or a stream socket, such as the journal's. */
-function streamHandle(): BlockingSocket["_handle"] | undefined {
-  try {
-    const kind = fstatSync(STDOUT);
-    if (!kind.isFIFO() && !kind.isSocket()) return undefined;
-    const socket = new Socket({ fd: STDOUT, readable: false }).unref();
-    const handle = (socket as unknown as BlockingSocket)._handle;
-    handle.setBlocking(true);
-    return handle;
-  } catch {
-    // The descriptor is closed, or is a socket for datagrams.
-    return undefined;
+  constructor(private readonly terminal: { write(bytes: Uint8Array): Promise<number> }) {}
+
+  /** @throws Error if too much waits */
+  writeSync(bytes: Uint8Array): number {
+    if (this.#bytes >= MOST_WAITING_BYTES) throw new Error(BEHIND);
+    this.#waiting.push(bytes.slice());
+    this.#bytes += bytes.length;
+    this.#writing ??= this.#writeWaiting();
+    return bytes.length;
+  }
+
+  async finish(): Promise<void> {
+    await endsWithin(this.#writing, LAST_LINES_MS);
+  }
+
+  async #writeWaiting(): Promise<void> {
+    while (this.#waiting.length > 0) {
+      const bytes = Buffer.concat(this.#waiting.splice(0));
+      for (let at = 0; at < bytes.length;) {
+        // A write fails once the terminal has hung up, and then nobody is left to tell.
+        at += await this.terminal.write(bytes.subarray(at)).catch(() => bytes.length);
+      }
+      this.#bytes -= bytes.length;
+    }
+    this.#writing = undefined;
   }
 }
+
+export type QueuedOutput = LogOutput | TerminalOutput;
