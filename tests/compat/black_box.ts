@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 const NAMES_THE_EXECUTABLE = /SAGUIN_BIN|bin\/saguin/;
 const STATEMENT =
   /^(?=(?:import|export|const|let|async|function|class|for|if|await|type|interface)\b|[\w.]+\()/m;
-const COMMENT = /^ *(?:\/\/.*|\/\*\*[^]*?\*\/)$/gm;
+export const COMMENT = /^ *(?:\/\/.*|\/\*\*[^]*?\*\/)$/gm;
 const IMPORT = /^(?:import|export) \{([^}]*)\} from "(\.[^"]+)"/;
 const DECLARATION =
   /^(?:export )?(?:async |await )?(?:const|let|using|function\*?|class) (\w+|[{[][^=]*)/;

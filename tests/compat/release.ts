@@ -1,7 +1,7 @@
 /** Unpacks a released commit, so that its own tests can run against today's executable. */
 import { resolve } from "node:path";
 import { executable } from "../support/broker_process.ts";
-import { keepBlackBoxTests } from "./black_box.ts";
+import { COMMENT, keepBlackBoxTests } from "./black_box.ts";
 import type { Exception } from "./exception.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
@@ -101,5 +101,6 @@ export function changedSince({ commit }: Release, folder: string): (path: string
       .map(([, , path]) => path),
   );
   return (path) =>
-    changed.has(path) || READS_EXAMPLES.test(Deno.readTextFileSync(`${folder}/${path}`));
+    changed.has(path) ||
+    READS_EXAMPLES.test(Deno.readTextFileSync(`${folder}/${path}`).replace(COMMENT, ""));
 }
