@@ -190,7 +190,7 @@ release-check: dependencies
 	  "$(TAG)" .packaging/notes.md
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
-release: deb npm
+release: peers deb npm
 	$(MAKE) test test-long $(EXECUTABLE)
 	$(MAKE) compat ARGS=tests/ $(EXECUTABLE)
 	$(MAKE) test-built DOWNLOADS=

@@ -37,21 +37,11 @@ jobs:
           node-version: 22
       - run: make build KIND=compiled TARGETS=linux-x86_64
       - run: make smoke
+      # This fails if the file would not run on a Raspberry Pi 5.
+      - run: sudo packaging/tools.sh linux-arm64 && make build KIND=compiled TARGETS=linux-arm64
 
-  # Everything else installs Debian's clients and servers and mounts file systems, so it runs as root in Debian.
   ci:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    container:
-      image: node:22-bookworm
-      options: --privileged --init
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          # `make compat` needs the released commits.
-          fetch-depth: 0
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
+    uses: ./.github/workflows/debian.yml
+    with:
+      command: .ci/run
+      minutes: 90

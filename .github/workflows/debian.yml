@@ -1,0 +1,41 @@
+# The one set-up of the full tests and of a release. Both install Debian's clients and servers and mount
+# file systems, so they run as root in Debian.
+name: debian
+
+on:
+  workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
+      minutes:
+        type: number
+        required: true
+      keep:
+        description: The files to keep as the artifact `downloads`.
+        type: string
+        default: ""
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.minutes }}
+    container:
+      image: node:22-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # `make compat` needs the released commits.
+          fetch-depth: 0
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: ${{ inputs.command }}
+      - if: inputs.keep != ''
+        uses: actions/upload-artifact@v4
+        with:
+          name: downloads
+          path: ${{ inputs.keep }}
+          if-no-files-found: error
