@@ -25,6 +25,7 @@ import { thirdPartyNotices } from "./notices.ts";
 import { bundle, type Program, removeTree } from "./program.ts";
 import { type Revision, revisionOf } from "./revision.ts";
 import { compileBase, requirePinnedRuntime, runtimeOf } from "./runtimes.ts";
+import { requireLargePagesFit } from "./segments.ts";
 import { shellFile, singleFile } from "./single_file.ts";
 import { tar } from "./tar.ts";
 import { hostTarget, type Target, targetsNamed } from "./targets.ts";
@@ -68,6 +69,7 @@ async function main(): Promise<void> {
       if (kind === "compiled") {
         await compile(target, program, flags, executable, base?.denortBin);
       } else await pack(target, program, flags, executable);
+      requireLargePagesFit(target, Deno.readFileSync(executable));
       Deno.chmodSync(executable, EXECUTABLE_MODE);
       await compareVersion(target, executable, kind, revision);
     } catch (error) {
@@ -98,6 +100,7 @@ async function pack(
   executable: string,
 ): Promise<void> {
   const runtime = await runtimeOf(target, RUNTIMES);
+  requireLargePagesFit(target, runtime.bytes);
   const bytes = target.compilers.length > 0
     ? singleFile(await compileLauncher(ROOT, WORK, target), runtime, program, flags)
     : shellFile(shellLauncher(ROOT), runtime, program, flags);
