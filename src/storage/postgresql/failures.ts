@@ -8,11 +8,13 @@ const DISK_FULL = "53100";
 const HAS_DEPENDENTS = "2BP01";
 const NUL_IN_TEXT = "22021";
 
+export const NEEDS_RIGHTS = "the user needs every right on the schema and its tables";
+
 const ADVICE = new Map([
   [DISK_FULL, "the disk of the server is full"],
   [HAS_DEPENDENTS, "drop that object, start the broker, and create the object again"],
   ["57014", "look for a lock or a slow disk, or raise statement_timeout"],
-  ["42501", "the user needs every right on the schema and its tables"],
+  ["42501", NEEDS_RIGHTS],
   ["42P01", "the user may have lost USAGE on the schema"],
 ]);
 

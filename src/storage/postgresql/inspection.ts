@@ -14,14 +14,20 @@ import {
   type PostgresqlConnection,
   sqlState,
 } from "./connection.ts";
-import { storageFailure } from "./failures.ts";
+import { NEEDS_RIGHTS, storageFailure } from "./failures.ts";
 import { GatheringRunner } from "./gathering.ts";
 import { checkKinds } from "./opening.ts";
 import { CHECK_RIGHTS } from "./ownership/readiness.ts";
-import { columnTypes, hasTables } from "./schema.ts";
-import { demand, Raised, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
-import { changesOf, columnsToDrop, ingestTablesIn } from "./tables/schema.ts";
-import { HAS_STANDBY } from "./transactions.ts";
+import { columnTypes, stepsAfter, storedVersion } from "./schema.ts";
+import { type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
+import {
+  changesOf,
+  columnsToDrop,
+  createRollup,
+  createUnlessThere,
+  ingestTablesIn,
+} from "./tables/schema.ts";
+import { NAMES_STANDBY, NO_STANDBY } from "./transactions.ts";
 
 const PATIENCE_MS = 5_000;
 
@@ -41,18 +47,18 @@ const DEPENDENTS =
   GROUP BY classid, objid, objsubid HAVING every(deptype = 'n')`;
 
 const CHANGE =
-  /^(CREATE|ALTER|DROP) (TABLE|VIEW|INDEX) +"(\w+)"(?: DROP COLUMN IF EXISTS "(\w+)")?/;
+  /^(CREATE|ALTER|DROP) (TABLE|VIEW|INDEX) +(?!IF )"?(\w+)"?(?: DROP COLUMN IF EXISTS "(\w+)")?/;
 
 export class PostgresqlInspection implements StoredData, Runner {
   ranUntil = 0;
   readonly #reads = new GatheringRunner(this);
   #connection: PostgresqlConnection | undefined;
-  #opened: Promise<boolean> | undefined;
+  #opened: Promise<number> | undefined;
 
   constructor(private readonly settings: PostgresqlProviderConfiguration) {}
 
-  /** Connects at the first call, and returns true if a broker has created its tables. */
-  #open(): Promise<boolean> {
+  /** Connects at the first call, and returns the version of the broker's tables, or 0 without them. */
+  #open(): Promise<number> {
     return this.#opened ??= (async () => {
       this.#connection = await findServer(this.settings, {
         silenceMs: 2 * PATIENCE_MS,
@@ -61,10 +67,11 @@ export class PostgresqlInspection implements StoredData, Runner {
       });
       // One snapshot hides the changes that a running broker makes meanwhile.
       await rowsOf(this, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
-      if (!await hasTables(this)) return false;
+      const version = await storedVersion(this);
+      if (version === 0) return 0;
       const [[inUse]] = await rowsOf(this, "SELECT lease_ms > 0 FROM saguin_lease");
       if (inUse) this.ranUntil = Date.now();
-      return true;
+      return version;
     })();
   }
 
@@ -93,22 +100,41 @@ export class PostgresqlInspection implements StoredData, Runner {
   }
 
   async rehearse({ stores, ingest }: OpeningRequest): Promise<void> {
-    const isMade = await this.#open();
-    if (this.settings.acknowledge === "replicated") await rowsOf(this, `SELECT ${HAS_STANDBY}`);
-    if (!isMade) return void await rowsOf(this, ...this.#mayCreate());
-    await this.run([CHECK_RIGHTS, checkKinds(stores)]);
-    for (const table of ingest) await this.#judge(await changesOf(this.#reads, table));
+    const version = await this.#open();
+    if (this.settings.acknowledge === "replicated") {
+      await this.#refuse([unless(NO_STANDBY, NAMES_STANDBY)]);
+    }
+    if (version > 0) await this.run([CHECK_RIGHTS, checkKinds(stores)]);
+    await this.#judge(stepsAfter(version));
+    for (const table of ingest) {
+      await this.#judge(await (version > 0 ? changesOf(this.#reads, table) : this.#create(table)));
+    }
+  }
+
+  async #create(table: IngestTable): Promise<Statement[]> {
+    const { name, rollups = [] } = table;
+    return [
+      ...createUnlessThere(name, await columnTypes(this, name)),
+      ...rollups.flatMap((rollup) => createRollup(table, rollup)),
+    ];
+  }
+
+  /** Throws the first sentence that the checks select. A new schema has no `saguin_raise` yet. */
+  async #refuse(checks: readonly Statement[]): Promise<void> {
+    const [says] = (await this.run(checks)).flat(2);
+    if (says !== undefined) throw new Error(says);
   }
 
   #mayCreate(): Statement {
     const says = "permission denied; grant the user USAGE and CREATE on the schema";
-    return demand(Raised.Refused, says, MAY_CREATE, this.settings.schema);
+    return unless(says, MAY_CREATE, this.settings.schema);
   }
 
   /** Fails as the server would at the first of these statements that it must refuse. */
   async #judge(statements: readonly Statement[]): Promise<void> {
     const checks: Statement[] = [];
     const dropped: string[] = [];
+    let creates = false;
     const relation = "to_regclass(quote_ident($1))";
     for (const [text] of statements) {
       const [, verb, kind, name, column] = CHANGE.exec(text) ?? [];
@@ -116,24 +142,27 @@ export class PostgresqlInspection implements StoredData, Runner {
       if (verb === undefined || dropped.some((each) => name.includes(each))) continue;
       if (verb === "CREATE") {
         const says = `relation "${name}" already exists`;
-        checks.push(this.#mayCreate(), demand("42P07", says, `${relation} IS NULL`, name));
+        if (!creates) checks.push(this.#mayCreate());
+        creates = true;
+        checks.push(unless(says, `${relation} IS NULL`, name));
         continue;
       }
       const owns =
         `coalesce((SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = ${relation}), true)`;
-      checks.push(demand("42501", `must be owner of ${kind.toLowerCase()} ${name}`, owns, name));
+      const says = `must be owner of ${kind.toLowerCase()} ${name}; ${NEEDS_RIGHTS}`;
+      checks.push(unless(says, owns, name));
       if (verb === "DROP" && kind !== "INDEX") dropped.push(name.slice(0, 40));
       if (verb === "ALTER" && column === undefined) continue;
       const what = `${column ? `column ${column} of ` : ""}${kind.toLowerCase()} ${name}`;
       checks.push([
-        `SELECT saguin_raise('${Raised.Refused}', format($3::text, object)) FROM (${DEPENDENTS}) AS found (object)`,
+        `SELECT format($3::text, object) FROM (${DEPENDENTS}) AS found (object)`,
         name,
         column,
         `cannot drop ${what} because other objects depend on it (%s depends on ${what}); ` +
         "drop that object, start the broker, and create the object again",
       ]);
     }
-    if (checks.length > 0) await this.run(checks);
+    if (checks.length > 0) await this.#refuse(checks);
   }
 
   explain(error: unknown): Error {
@@ -147,6 +176,10 @@ export class PostgresqlInspection implements StoredData, Runner {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#connection?.end();
   }
+}
+
+function unless(says: string, condition: string, ...values: string[]): Statement {
+  return [`SELECT $${values.length + 1}::text WHERE NOT (${condition})`, ...values, says];
 }
 
 /**

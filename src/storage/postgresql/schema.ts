@@ -225,12 +225,10 @@ export async function ensureTables(
     if (usable?.[0] === false) {
       throw new Error("permission denied; grant the user USAGE and CREATE on the schema");
     }
-    const tables = createTables({ ...FIRST_TABLES, ...HOUSEKEEPING });
-    const texts = [...usable ? [] : [`CREATE SCHEMA "${schema}"`], ...tables, ...REST];
     await runner.run([
-      ...texts.map((text): Statement => [text]),
+      ...usable ? [] : [[`CREATE SCHEMA "${schema}"`] as Statement],
+      ...stepsAfter(0),
       ["INSERT INTO meta VALUES ($1, $2, $3)", revision, now, SCHEMA_VERSION],
-      ...stepsAfter(1),
     ]);
   }
   await rowsOf(runner, `SELECT pg_advisory_unlock(${Lock.Creation}, 0)`);
@@ -242,8 +240,10 @@ function createTables(tables: Readonly<Record<string, TableDefinition>>): string
   );
 }
 
+/** Version 0 is a schema without the broker's tables. */
 export function stepsAfter(version: number): Statement[] {
-  return POSTGRESQL_STEPS.filter(({ to }) => to > version)
+  const first = { to: 1, tables: { ...FIRST_TABLES, ...HOUSEKEEPING }, statements: REST };
+  return [first, ...POSTGRESQL_STEPS].filter(({ to }) => to > version)
     .flatMap(({ tables, statements }) => [...createTables(tables), ...statements])
     .map((text) => [text]);
 }

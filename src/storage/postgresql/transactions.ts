@@ -15,13 +15,16 @@ import { IS_WRITER } from "./usage.ts";
 
 type Acknowledge = PostgresqlProviderConfiguration["acknowledge"];
 
+export const NAMES_STANDBY = "current_setting('synchronous_standby_names') <> ''";
+export const NO_STANDBY = "acknowledge is replicated, and the server has no synchronous standby; " +
+  "set synchronous_standby_names, or write acknowledge: synced";
+
 /**
  * SQL that raises an error if the server has no synchronous standby configured. Without this check,
  * the server would silently commit without the replication that the broker promises.
  */
-export const HAS_STANDBY = `CASE WHEN current_setting('synchronous_standby_names') = '' THEN
-  saguin_raise('55000', 'acknowledge is replicated, and the server has no synchronous standby; '
-  || 'set synchronous_standby_names, or write acknowledge: synced') END`;
+export const HAS_STANDBY =
+  `CASE WHEN NOT ${NAMES_STANDBY} THEN saguin_raise('55000', '${NO_STANDBY}') END`;
 
 /**
  * Returns the first SQL statement of each write transaction. It fails if another broker has taken

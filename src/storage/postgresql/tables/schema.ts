@@ -232,6 +232,14 @@ export async function ingestTablesIn(runner: Runner): Promise<string[]> {
   return rows.flat();
 }
 
+/** @param there the columns of the table that has this name now */
+export function createUnlessThere(name: string, there: ReadonlyMap<string, string>): Statement[] {
+  if (there.size === 0) return createTable(name);
+  const missing = FIXED_COLUMNS.find((column) => !there.has(column));
+  if (missing !== undefined) throw mismatch(name, `it has no column ${missing}`);
+  return [];
+}
+
 /** Filling the new columns and building the new indexes is done separately, later. */
 export async function changesOf(runner: Runner, table: IngestTable): Promise<Statement[]> {
   const { name } = table;
@@ -249,9 +257,7 @@ export async function changesOf(runner: Runner, table: IngestTable): Promise<Sta
       ])
     )),
   ]);
-  const statements = there.size === 0 ? createTable(name) : [];
-  const missing = FIXED_COLUMNS.find((column) => !there.has(column));
-  if (there.size > 0 && missing !== undefined) throw mismatch(name, `it has no column ${missing}`);
+  const statements = createUnlessThere(name, there);
   const wanted = indexesOf(table).map((index) => indexName(index.name));
   for (const index of indexes) {
     const madeHere = index.name === indexName(columnIndex(name, index.columns.join("__")));
