@@ -8,20 +8,30 @@ export function indexOn(table: string, { name, columns }: TableIndex): string {
   return `${quoted(name)} ON ${quoted(table)}(${columns.map(quoted).join(",")})`;
 }
 
+export interface StoredIndex extends TableIndex {
+  /**
+   * The position of the last descending column, or 0. A scan resumes among equal entries in ascending
+   * order, so it cannot run along an earlier column.
+   */
+  readonly lastDescending: number;
+}
+
 /**
  * Returns the indexes of a table, including those that users created. Partial indexes and indexes
  * with an expression or a special collation are left out.
  */
-export function storedIndexes(database: DatabaseSync, table: string): TableIndex[] {
+export function storedIndexes(database: DatabaseSync, table: string): StoredIndex[] {
   return cached(
     database,
-    "SELECT l.name, json_group_array(c.name ORDER BY c.seqno) AS columns " +
+    "SELECT l.name, json_group_array(c.name ORDER BY c.seqno) AS columns, " +
+      "max(c.seqno * c.desc) AS descending " +
       "FROM sqlite_schema s, pragma_index_list(s.name) l, pragma_index_xinfo(l.name) c " +
       "WHERE s.name = ? COLLATE NOCASE AND NOT l.partial AND c.key " +
       "GROUP BY l.name HAVING min(c.cid >= 0 AND c.coll = 'BINARY')",
-  ).all(table).map(({ name, columns }) => ({
+  ).all(table).map(({ name, columns, descending }) => ({
     name: name as string,
     columns: JSON.parse(columns as string),
+    lastDescending: Number(descending),
   }));
 }
 

@@ -247,13 +247,16 @@ class Walk {
   #following(column: string, after: SqlValue | undefined): SqlValue | undefined {
     const listed = this.scan.among.get(column);
     if (listed !== undefined) {
-      const values = [...new Set<SqlValue | undefined>(listed)];
+      // A bigint and an equal number select the same rows, which must be read only once.
+      const plain = listed.map((each) =>
+        typeof each === "bigint" && BigInt(Number(each)) === each ? Number(each) : each
+      );
+      const values = [...new Set<SqlValue | undefined>(plain)];
       return values[values.indexOf(after) + 1];
     }
     const name = quoted(column);
     const where = this.#inStrand();
-    if (after === null) where.add(`${name} >= ?`, -Infinity);
-    else if (after !== undefined) where.add(`${name} > ?`, after);
+    if (after !== undefined) where.after(name, after);
     return this.#value(name, where, name, 0);
   }
 
@@ -272,10 +275,9 @@ class Walk {
     const { time, from = -Infinity, to = Infinity } = this.scan;
     const name = this.#along;
     const beyond = () =>
-      this.#inStrand().add(
-        `${name} ${newestOnly ? "<" : place.at === null ? ">=" : ">"} ?`,
-        place.at ?? -Infinity,
-      );
+      newestOnly
+        ? this.#inStrand().add(`${name} < ?`, place.at)
+        : this.#inStrand().after(name, place.at);
     const rest = beyond();
     if (newestOnly) rest.add(`${name} >= ?`, from);
     else if (along === time) rest.add(`${name} < ?`, to);
@@ -302,8 +304,7 @@ class Walk {
     const fixed = after.slice(0, depth);
     const where = this.#inStrand().add(`${this.#along} IS ?`, place.at);
     fixed.forEach((value, i) => where.add(`${trailing[i]} IS ?`, value));
-    if (after[depth] === null) where.add(`${trailing[depth]} >= ?`, -Infinity);
-    else if (after.length > 0) where.add(`${trailing[depth]} > ?`, after[depth]);
+    if (after.length > 0) where.after(trailing[depth], after[depth]);
     if (this.#take(place, where) === MOST_STRIDE) {
       const open = trailing.slice(depth);
       const last = open.map((name) => this.#value(name, where, `${open}`, MOST_STRIDE - 1)!);

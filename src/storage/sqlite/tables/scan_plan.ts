@@ -1,7 +1,7 @@
-import type { TableIndex } from "../../../config/ingest/table.ts";
 import { matches } from "../../../topics/filter.ts";
 import type { IngestScan } from "../../ingest.ts";
 import type { ChosenLevels } from "../../tables/newest_by.ts";
+import type { StoredIndex } from "./index_list.ts";
 
 /**
  * Describes how a scan reads an index. For example, take an index on (device, time). The scan reads
@@ -54,7 +54,7 @@ const COST_OF_A_DOCUMENT = 8;
 
 export function planOf(
   scan: IngestScan,
-  indexes: readonly TableIndex[],
+  indexes: readonly StoredIndex[],
   isText: (column: string) => boolean,
 ): ScanPlan {
   const { time, among, early, placed } = scan;
@@ -72,7 +72,7 @@ export function planOf(
     ...scan.conditions.map(({ column }) => column),
     ...scan.filter === undefined ? [] : ["_topic"],
   ];
-  for (const { name: index, columns } of indexes) {
+  for (const { name: index, columns, lastDescending } of indexes) {
     const covering = needed.every((column) => columns.includes(column));
     const perRow = covering ? 1 : COST_OF_A_DOCUMENT;
     let [strands, rows] = [1, ROWS];
@@ -88,7 +88,7 @@ export function planOf(
       const counting = along === time || along === "_id" ? 1 : 2;
       const cost = strands * COST_OF_A_STRAND + read * perRow * counting;
       const trailing = [...columns.slice(depth + 1), "_id"];
-      if (cost < least) {
+      if (cost < least && depth >= lastDescending) {
         [least, best] = [cost, { index, leading, along, trailing, newestOnly, covering }];
       }
       // The columns behind a time are measurements, with too many values to take one after another.

@@ -9,6 +9,7 @@ import type { IngestScan } from "../../ingest.ts";
 import { BUCKET } from "../../tables/figures.ts";
 import { chosenLevels } from "../../tables/newest_by.ts";
 import { cached } from "../workers/statements.ts";
+import type { StoredIndex } from "./index_list.ts";
 import { passesTopic, type ScanPlan, TABLE_ORDER } from "./scan_plan.ts";
 import { Where } from "./where.ts";
 
@@ -34,7 +35,7 @@ export function revisedPlan(
   database: DatabaseSync,
   scan: IngestScan,
   guessed: ScanPlan,
-  indexes: readonly TableIndex[],
+  indexes: readonly StoredIndex[],
   declared: readonly Column[],
 ): ScanPlan {
   const { time, from = -Infinity, to = Infinity, among } = scan;
@@ -56,7 +57,9 @@ export function revisedPlan(
   const timestamp = declared.some(({ name }) => name === time) ? COST_OF_A_TIMESTAMP : 0;
 
   const candidates = [guessed, TABLE_ORDER];
-  const byTime = indexes.find(({ columns }) => columns[0] === time);
+  const byTime = indexes.find(({ columns, lastDescending }) =>
+    columns[0] === time && lastDescending === 0
+  );
   if (byTime !== undefined) candidates.push(alongTime(byTime, 0));
   const levels = chosenLevels(scan, declared);
   // If no topic occurs twice in the sample, there may be too many to take one after another.
@@ -105,8 +108,8 @@ function drawnRows(table: string): string {
     "a.n" % ((SELECT max(_id) FROM ${table}) - (SELECT min(_id) FROM ${table}) + 1)`;
 }
 
-function beginsWithTopic({ columns }: TableIndex): boolean {
-  return columns[0] === "_topic" && columns.length > 1;
+function beginsWithTopic({ columns, lastDescending }: StoredIndex): boolean {
+  return columns[0] === "_topic" && columns.length > 1 && lastDescending <= 1;
 }
 
 function alongTime({ name, columns }: TableIndex, depth: number): ScanPlan {

@@ -14,6 +14,11 @@ export class Where {
     return this;
   }
 
+  /** Keeps what an index has after `value`. NULL comes first, whatever the column's type. */
+  after(name: string, value: SqlValue): this {
+    return value === null ? this.add(`${name} IS NOT NULL`) : this.add(`${name} > ?`, value);
+  }
+
   conditions(conditions: readonly IngestCondition[]): this {
     for (const { column, is, value } of conditions) this.add(`${quoted(column)} ${is} ?`, value);
     return this;

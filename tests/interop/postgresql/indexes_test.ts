@@ -1,0 +1,10 @@
+import { assertIndexesChangeNothing } from "../../ingest/indexes.ts";
+import { Server } from "./support/server.ts";
+
+Deno.test("Q1 N11 an index never changes a query's answer", async () => {
+  await using server = await Server.start(
+    undefined,
+    "fsync = off\nenable_seqscan = off\njit = off",
+  );
+  await assertIndexesChangeNothing(server.url, (_broker, text) => server.sql("saguin", text));
+});
