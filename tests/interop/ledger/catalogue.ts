@@ -5,6 +5,7 @@ import { kill } from "./faults/kill.ts";
 import { maxBytes } from "./faults/max_bytes.ts";
 import { memoryLimit } from "./faults/memory_limit.ts";
 import { migration } from "./faults/migration.ts";
+import { outsider } from "./faults/outsider.ts";
 import { pair } from "./faults/pair.ts";
 import { reload } from "./faults/reload.ts";
 import { sessionQueueBytes } from "./faults/session_queue_bytes.ts";
@@ -58,7 +59,7 @@ export const FAULTS: readonly Fault[] = [
   memoryLimit,
 ];
 
-const PAIR_CHANCE = 0.3;
+const LAST_FAULT_CHANCE = 0.3;
 const GATEWAY_CHANCE = 0.4;
 const WAITING_CHANCE = 0.7;
 const HTTP_CHANCE = 0.9;
@@ -75,8 +76,9 @@ export function planOf(seed: number, withHttp = true): Plan {
     randomFor(seed, waitingRows.name).chance(WAITING_CHANCE);
   if (waits) added.push(waitingRows);
   const plan = { ...drawn, features: [...drawn.features, ...added] };
-  // Only a PostgreSQL provider has a lease, so the faults of a pair come last and by their own draw.
+  // Only PostgreSQL has a lease and only SQLite a file, so their faults come last, by their own draw.
   const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);
-  if (last !== "postgresql" || !randomFor(seed, pair.name).chance(PAIR_CHANCE)) return plan;
-  return { ...plan, faults: [...plan.faults, pair] };
+  const own = last === "postgresql" ? pair : outsider;
+  if (!randomFor(seed, own.name).chance(LAST_FAULT_CHANCE)) return plan;
+  return { ...plan, faults: [...plan.faults, own] };
 }

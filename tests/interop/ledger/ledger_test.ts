@@ -49,6 +49,7 @@ Deno.test("the fixed seeds bring every fault together with every feature and bot
   const met = new Set(SEEDS.flatMap((seed) => pairsOf(planOf(seed))));
   assert.deepEqual(allPairs().filter((pair) => !met.has(pair)), [], "add a seed that has these");
   assert.ok(met.has("postgresql and takeover"), "add a seed that has the faults of a pair");
+  assert.ok(met.has("ingest and outsider"), "add a seed in which another program opens the file");
 });
 
 Deno.test("the fixed seeds bring HTTP in and out under every fault, on both databases and with an ACL", () => {

@@ -106,7 +106,8 @@ export class Run implements AsyncDisposable {
       const path = key.split(".");
       let mapping: Record<string, unknown> = root;
       for (const name of path.slice(0, -1)) mapping = (mapping[name] ??= {}) as typeof mapping;
-      mapping[path.at(-1)!] = value;
+      if (value === undefined) delete mapping[path.at(-1)!];
+      else mapping[path.at(-1)!] = value;
     }
     return root;
   }
