@@ -6,6 +6,7 @@ import { freePort } from "../support/ports.ts";
 import { executable } from "../support/broker_process.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
 
 const LEAK = { table: "zigbee", value: "water_leak", equals: true };
 
@@ -85,7 +86,7 @@ Deno.test("K11 the broker's own problems fire after a minute, survive a kill, an
   );
 });
 
-Deno.test("K11 while the disk is full, changes wait and silence is not counted", async () => {
+Deno.test("K11 through a short time with a full disk, changes are kept and silence is not counted", async () => {
   await using disk = await SmallDisk.mount("12m");
   await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
     database: `${disk.path}/broker.db`,
@@ -120,4 +121,42 @@ Deno.test("K11 while the disk is full, changes wait and silence is not counted",
     ),
     "silent/zigbee/quiet firing null",
   );
+});
+
+Deno.test("K11 on a full disk a dead sensor is told, unless devices are shut out", async () => {
+  using phone = new Receiver();
+  await using disk = await SmallDisk.mount("12m");
+  const fast = ["env", `LD_PRELOAD=${FAKETIME}`, "FAKETIME=+0 x10", executable()];
+  const rules = {
+    silent: { table: "zigbee", topic: "zigbee/quiet", silent_for: "10s" },
+    // This rule measures the broker's time.
+    leak: { ...LEAK, for: "20s" },
+  };
+  await using site = await AlertSite.start({ rules }, {
+    database: `${disk.path}/broker.db`,
+    command: [...disk.command().slice(0, -1), ...fast],
+    edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+  });
+  const filler = ["zigbee/filler", { more: "x".repeat(200_000) }] as const;
+  const told = (count: number) =>
+    until(
+      "the alerts",
+      async () => {
+        await site.offer(filler);
+        const all = new Set(phone.accepted.map(({ payload }) => payload));
+        return all.size >= count && [...all].map((each) => JSON.parse(each).text.split(":")[0]);
+      },
+      60_000,
+      100,
+    );
+  disk.fill();
+  await until("a refusal", async () => (await site.offer(filler))[0] === 0x97);
+  await site.offer(["zigbee/quiet", {}]);
+  assert.deepEqual(await told(1), ["Alert silent"]);
+
+  using old = await WireClient.connected(site.broker.port, { level: 4 });
+  await old.publish({ topic: filler[0], payload: JSON.stringify(filler[1]), qos: 1 });
+  await old.expectClose();
+  await site.offer(["zigbee/quiet", {}], ["zigbee/sink", { water_leak: true }]);
+  assert.deepEqual(await told(3), ["Alert silent", "Resolved silent", "Alert leak"]);
 });

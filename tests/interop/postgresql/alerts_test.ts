@@ -1,5 +1,13 @@
+import assert from "node:assert/strict";
 import { assertModel } from "../../alerts/model.ts";
 import { AlertSite } from "../../alerts/site.ts";
+import * as amqp from "../../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../../amqp/support/client.ts";
+import { cheapHash } from "../../auth/cheap_hash.ts";
+import { Receiver } from "../../bridge/receiver.ts";
+import { freePort } from "../../support/ports.ts";
+import { until } from "../../support/wait.ts";
+import { WireClient } from "../../support/wire.ts";
 import { serverOfFile } from "./support/server.ts";
 
 const server = await serverOfFile();
@@ -28,4 +36,75 @@ Deno.test("K2 a standby continues the alerts of the broker that it replaces", as
   await two.broker.line(/the broker is running/, 60_000);
   await two.publish(["plant/a/x", { temp: 10 }], ["plant/a/x", { temp: 1 }]);
   await two.expect("hot/plant/a/x firing 9", "hot/plant/a/x resolved 1", "hot/plant/a/y firing 9");
+});
+
+const HOT = { broker: true, rules: { hot: { table: "zigbee", value: "t", above: 0 } } };
+const topicsAt = (phone: Receiver) => phone.accepted.map(({ topic }) => topic).sort();
+
+Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told", async () => {
+  using phone = new Receiver();
+  const [http, amqpPort] = [freePort(), freePort()];
+  await using site = await AlertSite.start({ rules: HOT.rules }, {
+    url: server.url,
+    providerKeys: `schema: ${server.schema()}\nlease: 2s`,
+    edit(document, directory) {
+      const at = (port: number) => ({ listen: { tcp: { address: `127.0.0.1:${port}` } } });
+      const roles = { sensor: [{ topic: "zigbee/+", allow: ["write"] }] };
+      const acl = { roles, users: { guest: ["sensor"] }, anonymous: ["sensor"] };
+      Deno.writeTextFileSync(`${directory}/acl.yaml`, JSON.stringify(acl));
+      Deno.writeTextFileSync(`${directory}/users`, `guest:${cheapHash("guest")}\n`, {
+        mode: 0o600,
+      });
+      Object.assign(document.broker, { http: at(http), amqp: at(amqpPort) });
+      Object.assign(document.broker.mqtt, {
+        acl_file: `${directory}/acl.yaml`,
+        password_file: `${directory}/users`,
+        allow_anonymous: true,
+      });
+      document.ingest.include_amqp = true;
+      document.channels = { log: { type: "append", filter: "zigbee/channel" } };
+      document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) };
+    },
+  });
+  const payload = '{"t": 1}';
+  using sensor = await WireClient.connected(site.broker.port, { clientId: "sensor" });
+  const will = { topic: "zigbee/will", payload, qos: 1 };
+  using dying = await WireClient.connected(site.broker.port, { clientId: "dying", will });
+  using producer = await AmqpClient.connected(amqpPort);
+  await producer.send(amqp.confirmSelect(1, true));
+  const ways = ["0", "1", "2", "amqp", "channel", "http", "will"];
+  await server.pause(async () => {
+    await until(
+      "the lease to end",
+      async () => /unconfirmed/.test((await site.request("/health")).body),
+    );
+    for (const qos of [0, 1, 2]) {
+      await sensor.publish({ topic: "zigbee/not/mine", payload, qos, packetId: 10 + qos });
+      await sensor.publish({ topic: `zigbee/${qos}`, payload, qos, packetId: qos, retain: true });
+    }
+    await sensor.publish({ topic: "zigbee/channel", payload, qos: 1, packetId: 3 });
+    await producer.send(amqp.publish(1, "amq.topic", "zigbee.amqp", payload));
+    const url = `http://127.0.0.1:${http}/v1/topics/zigbee/http`;
+    const response = await fetch(url, { method: "POST", body: payload });
+    assert.equal(response.status, 503, await response.text());
+    dying.close();
+    await until("the alerts", () => phone.accepted.length >= ways.length);
+  });
+  await site.expect(...ways.map((way) => `hot/zigbee/${way} firing 1`));
+  assert.deepEqual(topicsAt(phone), ways.map((way) => `$SYS/alerts/hot/zigbee/${way}`));
+});
+
+Deno.test("K11 a broker that is replaced sends only the alert about its storage, and exits", async () => {
+  using phone = new Receiver();
+  const schema = server.schema();
+  await using site = await AlertSite.start(HOT, {
+    url: server.url,
+    providerKeys: `schema: ${schema}`,
+    edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+  });
+  using sensor = await WireClient.connected(site.broker.port);
+  await server.sql(schema, "UPDATE saguin_owner SET owner = owner + 1");
+  await sensor.publish({ topic: "zigbee/a", payload: '{"t": 1}' });
+  assert.equal((await site.broker.ended).code, 1);
+  assert.deepEqual(topicsAt(phone), ["$SYS/alerts/broker/storage/store"]);
 });
