@@ -39,6 +39,11 @@ Deno.test("K2 a standby continues the alerts of the broker that it replaces", as
 });
 
 const HOT = { broker: true, rules: { hot: { table: "zigbee", value: "t", above: 0 } } };
+const leaseEnded = (site: AlertSite) =>
+  until(
+    "the lease to end",
+    async () => /unconfirmed/.test((await site.request("/health")).body),
+  );
 const topicsAt = (phone: Receiver) => phone.accepted.map(({ topic }) => topic).sort();
 
 Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told", async () => {
@@ -49,10 +54,12 @@ Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told
     providerKeys: `schema: ${server.schema()}\nlease: 2s`,
     edit(document, directory) {
       const at = (port: number) => ({ listen: { tcp: { address: `127.0.0.1:${port}` } } });
-      const roles = { sensor: [{ topic: "zigbee/+", allow: ["write"] }] };
-      const acl = { roles, users: { guest: ["sensor"] }, anonymous: ["sensor"] };
+      const roles = {
+        sensor: [{ topic: "zigbee/+", allow: ["write"] }, { amqp: "amq.topic", allow: ["write"] }],
+      };
+      const acl = { roles, users: { pump: ["sensor"] }, anonymous: ["sensor"] };
       Deno.writeTextFileSync(`${directory}/acl.yaml`, JSON.stringify(acl));
-      Deno.writeTextFileSync(`${directory}/users`, `guest:${cheapHash("guest")}\n`, {
+      Deno.writeTextFileSync(`${directory}/users`, `pump:${cheapHash("guest")}\n`, {
         mode: 0o600,
       });
       Object.assign(document.broker, { http: at(http), amqp: at(amqpPort) });
@@ -70,14 +77,11 @@ Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told
   using sensor = await WireClient.connected(site.broker.port, { clientId: "sensor" });
   const will = { topic: "zigbee/will", payload, qos: 1 };
   using dying = await WireClient.connected(site.broker.port, { clientId: "dying", will });
-  using producer = await AmqpClient.connected(amqpPort);
+  using producer = await AmqpClient.connected(amqpPort, { user: "pump" });
   await producer.send(amqp.confirmSelect(1, true));
   const ways = ["0", "1", "2", "amqp", "channel", "http", "will"];
   await server.pause(async () => {
-    await until(
-      "the lease to end",
-      async () => /unconfirmed/.test((await site.request("/health")).body),
-    );
+    await leaseEnded(site);
     for (const qos of [0, 1, 2]) {
       await sensor.publish({ topic: "zigbee/not/mine", payload, qos, packetId: 10 + qos });
       await sensor.publish({ topic: `zigbee/${qos}`, payload, qos, packetId: qos, retain: true });
@@ -107,4 +111,24 @@ Deno.test("K11 a broker that is replaced sends only the alert about its storage,
   await sensor.publish({ topic: "zigbee/a", payload: '{"t": 1}' });
   assert.equal((await site.broker.ended).code, 1);
   assert.deepEqual(topicsAt(phone), ["$SYS/alerts/broker/storage/store"]);
+});
+
+Deno.test("K11 a member of a pair keeps other alerts back until it has its lease again", async () => {
+  using phone = new Receiver();
+  await using site = await AlertSite.start({ rules: HOT.rules }, {
+    url: server.url,
+    providerKeys: `schema: ${server.schema()}\nlease: 2s`,
+    standby: true,
+    edit: (document) => document.bridges = { phone: phone.webhook(["$SYS/alerts/#"]) },
+  });
+  await site.broker.line(/the broker is running/);
+  using sensor = await WireClient.connected(site.broker.port);
+  await server.pause(async () => {
+    await leaseEnded(site);
+    await sensor.publish({ topic: "zigbee/a", payload: '{"t": 1}', qos: 1 });
+    await sensor.expectPuback(1, 0x83);
+    await sensor.expectSilence(2_500);
+    assert.deepEqual(topicsAt(phone), []);
+  });
+  await until("the alert", () => phone.accepted.length > 0);
 });
