@@ -151,6 +151,8 @@ Deno.test("K11 on a full disk a dead sensor is told, unless devices are shut out
     );
   disk.fill();
   await until("a refusal", async () => (await site.offer(filler))[0] === 0x97);
+  await site.restart("kill");
+  disk.fill();
   await site.offer(["zigbee/quiet", {}]);
   assert.deepEqual(await told(1), ["Alert silent"]);
 

@@ -93,7 +93,7 @@ export class AlertService {
     const now = this.broker.context.clock.monotonic();
     const texts = [];
     if (journal.waiting > 0 && now - journal.refusedAt < REFUSED_SHOWN_MS) {
-      texts.push("Alerts cannot be sent: storage is full or failing");
+      texts.push("Alerts are sent only from memory: storage is full or failing");
     }
     if (now - tables.crowdedAt < CROWDED_SHOWN_MS) {
       texts.push("An alert rule has no room for more devices: the log names it");

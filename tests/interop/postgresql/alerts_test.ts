@@ -42,7 +42,7 @@ const HOT = { broker: true, rules: { hot: { table: "zigbee", value: "t", above: 
 const leaseEnded = (site: AlertSite) =>
   until(
     "the lease to end",
-    async () => /unconfirmed/.test((await site.request("/health")).body),
+    async () => (await site.offer(["probe/lease", ""]))[0] === 0x83,
   );
 const topicsAt = (phone: Receiver) => phone.accepted.map(({ topic }) => topic).sort();
 
@@ -55,7 +55,7 @@ Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told
     edit(document, directory) {
       const at = (port: number) => ({ listen: { tcp: { address: `127.0.0.1:${port}` } } });
       const roles = {
-        sensor: [{ topic: "zigbee/+", allow: ["write"] }, { amqp: "amq.topic", allow: ["write"] }],
+        sensor: [{ topic: "+/+", allow: ["write"] }, { broker: "amqp", allow: ["connect"] }],
       };
       const acl = { roles, users: { pump: ["sensor"] }, anonymous: ["sensor"] };
       Deno.writeTextFileSync(`${directory}/acl.yaml`, JSON.stringify(acl));
