@@ -55,7 +55,11 @@ Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told
     edit(document, directory) {
       const at = (port: number) => ({ listen: { tcp: { address: `127.0.0.1:${port}` } } });
       const roles = {
-        sensor: [{ topic: "+/+", allow: ["write"] }, { broker: "amqp", allow: ["connect"] }],
+        sensor: [
+          { topic: "+/+", allow: ["write"] },
+          { channel: "log", allow: ["write"] },
+          { broker: "amqp", allow: ["connect"] },
+        ],
       };
       const acl = { roles, users: { pump: ["sensor"] }, anonymous: ["sensor"] };
       Deno.writeTextFileSync(`${directory}/acl.yaml`, JSON.stringify(acl));
