@@ -83,7 +83,7 @@ for (const type of [undefined, "append", "latest"]) {
     down.answer = () => 204;
     await expectValues([down], 1, -2, 3);
     let events = "";
-    for await (const text of stream?.body!.pipeThrough(new TextDecoderStream()) ?? []) {
+    for await (const text of stream?.body?.pipeThrough(new TextDecoderStream()) ?? []) {
       if ((events += text).includes('value\\":3')) break;
     }
     if (stream) assert.match(events, /\n\nevent: unstored\ndata: .*value\\":3/);
