@@ -1,3 +1,4 @@
+import { clearImmediate, setImmediate } from "node:timers";
 import type { Context } from "../broker/context.ts";
 import type { ByteLink } from "../listeners/byte_link.ts";
 import { Decoder } from "./codec/decoder.ts";
@@ -61,6 +62,8 @@ export class PacketInput {
   readonly #onPacket = this.#take.bind(this);
   readonly #onError = this.#failed.bind(this);
   #uncount: (() => void) | undefined;
+  /** Called once, when bytes arrive after everything that the client had sent was read. */
+  afterPause: (() => void) | undefined;
 
   constructor(
     private readonly link: ByteLink,
@@ -75,7 +78,22 @@ export class PacketInput {
 
   read(): void {
     if (!this.handler.reading) return this.#ended();
-    this.link.read(this.#input.space()).then(this.#onRead, this.#onError);
+    const reading = this.link.read(this.#input.space());
+    (this.afterPause ? this.#noticePause(reading) : reading).then(this.#onRead, this.#onError);
+  }
+
+  /** Bytes that have already arrived are read within one turn of the event loop. */
+  async #noticePause(reading: Promise<number | null>): Promise<number | null> {
+    let paused = false;
+    const nextTurn = setImmediate(() => paused = true);
+    const count = await reading;
+    clearImmediate(nextTurn);
+    if (paused) {
+      const { afterPause } = this;
+      this.afterPause = undefined;
+      afterPause?.();
+    }
+    return count;
   }
 
   /** Says that nothing refers to a decoded payload any more, so the next read may overwrite it. */

@@ -42,11 +42,14 @@ import type { MqttCore } from "./core.ts";
 const FAN_OUT_PER_CHECK = 1_024;
 const PUBLISHES_PER_CHECK = 16;
 
+/** How long retained messages may delay an answer, however many SUBSCRIBEs are ahead of it. */
+const MOST_HELD_MS = 1_000;
+
 const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "internal error" };
 
 export interface Requester extends ClientLink {
   readonly open: boolean;
-  readonly input: Pick<PacketInput, "release">;
+  readonly input: Pick<PacketInput, "release" | "afterPause">;
   readonly output: OutputQueue;
 }
 
@@ -72,6 +75,8 @@ export class Requests {
   #unreleased: Set<number> | undefined;
   /** Set while answers wait for the retained messages of a SUBSCRIBE. */
   #behindRetained: { readonly sent: Promise<void>; pings: number } | undefined;
+  /** How long retained messages may already have delayed the packets that are still unread. */
+  #heldMs = 0;
 
   constructor(
     private readonly broker: MqttCore,
@@ -398,15 +403,26 @@ export class Requests {
    * take a place among the publishes, behind which everything but PINGRESP and PUBCOMP waits anyway.
    */
   #holdAnswers(): void {
-    const sent = retainedAhead(this.session);
+    const sent = retainedAhead(this.session, MOST_HELD_MS - this.#heldMs);
     if (sent === undefined) return;
     const held = this.#behindRetained = { sent, pings: 0 };
     const token = this.answers.push(0, 0, 0);
+    const { clock } = this.broker.context;
+    const since = clock.monotonic();
+    this.#resetHeldAfterPause();
     void sent.then(() => {
+      this.#heldMs += clock.monotonic() - since;
       this.#behindRetained = undefined;
       while (held.pings-- > 0 && this.link.open) this.ping();
       this.answers.answered(token, undefined);
     });
+  }
+
+  #resetHeldAfterPause(): void {
+    this.link.input.afterPause = () => {
+      this.#heldMs = 0;
+      if (this.#behindRetained !== undefined) this.#resetHeldAfterPause();
+    };
   }
 
   ping(): void {

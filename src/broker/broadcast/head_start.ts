@@ -1,43 +1,44 @@
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 
-const CHECK_MS = 100;
-/** Storage or a login back end counts as stalled after this many checks without a step. */
-const STALLED_CHECKS = 10;
+/** How long a full socket may keep the retained messages from making a step. */
+const BLOCKED_MS = 100;
 
-/**
- * The time after a SUBACK in which retained messages go ahead of the client's other answers. It ends
- * by itself when they make no progress, so nothing that hangs can keep a PINGRESP back.
- */
+/** The time after a SUBACK in which retained messages go ahead of the client's other answers. */
 export class HeadStart {
   readonly #over = Promise.withResolvers<void>();
-  #timer: Timer | undefined;
-  #idleChecks = 0;
+  #limit: Timer | undefined;
+  #nextCheck: Timer | undefined;
+  #hasStepped = false;
+  isOver = false;
 
   /** @param isBlocked true while the socket is full */
-  constructor(private readonly timers: Timers, private readonly isBlocked: () => boolean) {
-    this.#check();
-  }
+  constructor(private readonly timers: Timers, private readonly isBlocked: () => boolean) {}
 
-  /** Undefined once the head start is over. */
-  get over(): Promise<void> | undefined {
-    return this.#timer && this.#over.promise;
+  /** Resolves at the end, which comes within `mostMs`. Returns undefined if it has come already. */
+  wait(mostMs: number): Promise<void> | undefined {
+    if (mostMs <= 0) this.end();
+    if (this.isOver) return undefined;
+    this.#limit = this.timers.after(mostMs, () => this.end());
+    this.#watchSocket();
+    return this.#over.promise;
   }
 
   stepped(): void {
-    this.#idleChecks = 0;
+    this.#hasStepped = true;
   }
 
-  #check(): void {
-    if (this.#idleChecks >= (this.#timer && this.isBlocked() ? 1 : STALLED_CHECKS)) {
-      return this.end();
-    }
-    this.#idleChecks++;
-    this.#timer = this.timers.after(CHECK_MS, () => this.#check());
+  #watchSocket(): void {
+    this.#hasStepped = false;
+    this.#nextCheck = this.timers.after(BLOCKED_MS, () => {
+      if (!this.#hasStepped && this.isBlocked()) this.end();
+      else this.#watchSocket();
+    });
   }
 
   end(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#limit?.cancel();
+    this.#nextCheck?.cancel();
+    this.isOver = true;
     this.#over.resolve();
   }
 }

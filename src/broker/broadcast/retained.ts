@@ -69,10 +69,10 @@ export function serveRetained(
 
 /**
  * Resolves when the retained messages of the last SUBSCRIBE have gone out, as far as the client takes
- * them at once. Returns undefined if there is nothing to wait for.
+ * them at once, or after `mostMs`. Returns undefined if there is nothing to wait for.
  */
-export function retainedAhead(session: Session): Promise<void> | undefined {
-  return serving.of(session)?.headStart?.over;
+export function retainedAhead(session: Session, mostMs: number): Promise<void> | undefined {
+  return serving.of(session)?.headStart?.wait(mostMs);
 }
 
 /**
@@ -224,7 +224,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   #park(): void {
     const { session, headStart } = this;
     session.outbox.park(this);
-    if (headStart?.over === undefined) return;
+    if (headStart === undefined || headStart.isOver) return;
     // The other sources may have their turn after this one.
     queueMicrotask(() => {
       if (session.outbox.isFull && !session.openRows?.storing) headStart.end();

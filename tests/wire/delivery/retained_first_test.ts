@@ -111,6 +111,24 @@ rules("retained messages go first while others are being stored", {}, {
   },
 });
 
+rules("retained messages that are slow", {}, {
+  "D17.17 answers wait for a second, and a later SUBSCRIBE has a new second": async (house) => {
+    await retain(house, "f", 10);
+    using client = (await durable(house, "slow")).client;
+    const gate = house.faults.hold("submit");
+    await subscribed(client, "f/#");
+    await client.pingreq();
+    await house.time.pass(1_000);
+    await client.expectPingresp();
+    gate.open();
+    await takenAll(client, VALUES);
+    await pinged(client);
+    const subscribe = encodeSubscribe({ subscriptions: [{ filter: "f/+", qos: 1 }] });
+    await client.send(new Uint8Array([...subscribe, ...encodePingreq()]));
+    assert.equal(await publishesBefore(client, "pingresp"), VALUES);
+  },
+});
+
 rules("max_inflight_messages", { limits: "max_inflight_messages: 3" }, {
   "D17.18 it limits an MQTT 3.1.1 client, and no other": async (house) => {
     await retain(house, "c");
