@@ -59,6 +59,11 @@ export class ClientRequests {
     this.parts.withdrawals.connected(session);
   }
 
+  /** Called before the publish is stored, so that no old Will can be queued behind it. */
+  publishedOnWillTopic(session: Session): void {
+    void this.parts.sessions.standIn(session);
+  }
+
   /** Called when a DISCONNECT has been read, before the earlier publishes are answered. */
   disconnecting(session: Session, link: ClientLink, how: DisconnectCause): void {
     this.parts.sessions.disconnects.announced(session, link, how);

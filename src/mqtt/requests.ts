@@ -200,6 +200,10 @@ export class Requests {
       : publisher.publish(request, session.clientId, this.answers, token, access?.rules, route);
     pacing.overloaded = overloaded;
     this.#fanOut += fanOut;
+    const isOnWillTopic = request.topic === session.will.armed?.topic;
+    if (isOnWillTopic && publisher.refusal(request, route, access?.rules) === undefined) {
+      this.broker.clients.publishedOnWillTopic(session);
+    }
     if (payloadFree) this.link.input.release(request.payload);
     // An MQTT 3.1.1 client does not know the Receive Maximum, and its PUBRELs are queued behind its
     // publishes. Waiting for a PUBREL would deadlock, so read one Receive Maximum of publishes at a

@@ -8,11 +8,12 @@ export function parseLogin(text: string): Login | undefined {
   } catch {
     return undefined;
   }
-  const { user, listener, keepAlive, certificate } = login ?? {};
+  const { user, listener, keepAlive, certificate, runs = [] } = login ?? {};
   const whole = typeof user === "string" && typeof listener === "string" &&
     typeof keepAlive === "number" && (certificate === undefined ||
       (Array.isArray(certificate?.authorities) && Array.isArray(certificate.serials)));
-  return whole && areRights(login!.rights) ? login! : undefined;
+  const hasRuns = Array.isArray(runs) && runs.every(Number.isInteger);
+  return whole && hasRuns && areRights(login!.rights) ? login! : undefined;
 }
 
 /** Returns true if a stored value is absent, or has the form of a login's rights. */

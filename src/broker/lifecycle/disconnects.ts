@@ -146,6 +146,13 @@ export class Disconnects {
     });
   }
 
+  /** Cancels the Will of an offline session. A session that was kept only for its Will ends. */
+  async cancelWill(session: Session): Promise<void> {
+    this.deps.wills.resumed(session, false);
+    if (session.durable) await this.#storeDisconnect(session);
+    else await this.registry.inTurn(session.clientId, () => this.teardown.end(session));
+  }
+
   armExpiry(session: Session, delayMs: number): void {
     session.lifetime.expiryTimer?.cancel();
     session.lifetime.expiresAt = this.context.clock.monotonic() + delayMs;

@@ -1,5 +1,5 @@
 /**
- * Retries, every second, the writes to the session store that failed while a CONNECT was handled.
+ * Retries, every second, the writes to the session store that failed for a new connection.
  */
 import { retryDelay, retryLater } from "../../platform/async/retry.ts";
 import { type SessionStore, StorageFailure } from "../../storage/contract.ts";
@@ -17,21 +17,26 @@ export class LateWrites {
   ) {}
 
   /**
-   * Retries saving a resumed session that found the disk full. The retries stop when `link` closes,
-   * because every disconnect saves the session.
+   * Saves a connected session that has a record, and resolves after the first attempt. The retries stop
+   * when `link` closes, because every disconnect saves or ends the session.
    */
-  storeResumed(session: Session, link: ClientLink): void {
-    const attempt = async () => {
-      if (session.link !== link) return;
+  storeConnected(session: Session, link: ClientLink): Promise<void> {
+    return this.registry.inTurn(session.clientId, async () => {
+      const { stored, willStored } = session.lifetime;
+      if (session.link !== link || !(stored || willStored)) return;
+      const record = sessionRecord(session);
       try {
-        await this.store.save(sessionRecord(session), "connected");
+        await this.store.save(stored ? record : { ...record, subscriptions: [] }, "connected");
       } catch (error) {
         // The provider has logged and counted the failure.
         if (!(error instanceof StorageFailure)) throw error;
-        this.storeResumed(session, link);
+        this.storeLater(session, link);
       }
-    };
-    retryLater(this.context.timers, () => void this.registry.inTurn(session.clientId, attempt));
+    });
+  }
+
+  storeLater(session: Session, link: ClientLink): void {
+    retryLater(this.context.timers, () => void this.storeConnected(session, link));
   }
 
   /** Resolves when `write`, which undoes a CONNECT whose CONNACK was not sent, has succeeded. */

@@ -51,6 +51,8 @@ export class Restoration {
   readonly #groups = new SubscriptionTree<RestoredGroup>();
   readonly #returned = new Map<Offset, ShareGroup[]>();
   readonly #channelRows: SessionRow[] = [];
+  /** The sessions with a Will whose connection was lost because the broker stopped. */
+  readonly #cut: Session[] = [];
   readonly #limitGarbage: () => void;
   /**
    * The deliveries that consumer groups had sent to their members and that were still
@@ -273,7 +275,7 @@ export class Restoration {
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;
       const cut = session.will.armed !== undefined && session.will.due === 0n;
-      if (cut) this.deps.wills.cutByRestart(session);
+      if (cut) this.#cut.push(session);
       // A non-durable session is kept for as long as its Will is waiting.
       if (cut && !session.durable) continue;
       const cause = this.#endCause(session, leftMs);
@@ -301,12 +303,18 @@ export class Restoration {
    */
   awaitReturns(graceMs: number | undefined): void {
     const { disconnects } = this.sessions;
-    for (const session of this.#sessions.keys()) {
-      const { armed, cutByRestart } = session.will;
-      if (armed === undefined || !cutByRestart) continue;
-      const waitMs = willGraceMs(graceMs, session.lifetime.login?.keepAlive ?? 0);
-      if (session.durable) disconnects.waitWill(session, Math.max(waitMs, armed.delay * 1_000));
-      else disconnects.armExpiry(session, waitMs);
+    const waitMs = ({ durable, lifetime, will }: Session) =>
+      Math.max(
+        willGraceMs(graceMs, lifetime.login?.keepAlive ?? 0),
+        durable ? will.armed!.delay * 1_000 : 0,
+      );
+    // Of equal Wills, the one that is due first is dropped first, which leaves the others most time.
+    const waiting = this.#cut.filter(({ will }) => will.armed !== undefined)
+      .sort((a, b) => waitMs(a) - waitMs(b));
+    for (const session of waiting) {
+      this.deps.wills.cut.add(session, session.will.armed!);
+      if (session.durable) disconnects.waitWill(session, waitMs(session));
+      else disconnects.armExpiry(session, waitMs(session));
     }
   }
 

@@ -115,6 +115,26 @@ export class Sessions {
     return this.disconnects.disconnected(session, link, how);
   }
 
+  /**
+   * Lets a connection that has published on its Will's topic stand in for those that restarts cut off.
+   * Their Wills are cancelled in this turn, and the promise resolves when storage has been tried.
+   */
+  async standIn(session: Session): Promise<void> {
+    const { link, lifetime, lifetime: { login }, will: { armed } } = session;
+    if (link === undefined || login === undefined || armed === undefined) return;
+    const { taken, runs } = this.deps.wills.cut.take(armed, login);
+    if (runs !== undefined) lifetime.login = { ...login, runs };
+    await Promise.all(taken.map(async ([will, lost]) => {
+      this.context.log.info("dropped a Will because its client is back under another id", {
+        client: lost.clientId,
+        now: session.clientId,
+        topic: will.topic,
+      });
+      if (lost.will.armed === will) await this.disconnects.cancelWill(lost);
+    }));
+    if (runs !== undefined) await this.#lateWrites.storeConnected(session, link);
+  }
+
   // ------------------------------------------------------------------------------------ beginning
 
   /**
@@ -211,6 +231,10 @@ export class Sessions {
     // Delete the stored state of an ended session with this client id first, or refuse the CONNECT.
     if (!await this.teardown.pendingCleanup.settle(clientId)) return CLEANUP_PENDING;
     await held?.will.firing;
+    const { login, will } = request;
+    if (login !== undefined && will !== undefined) {
+      request = { ...request, login: this.deps.wills.cut.withRuns(login, will, held) };
+    }
     if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
       await this.#joinStored(held);
       const passed = this.#passedPositions(held);
@@ -289,7 +313,7 @@ export class Sessions {
         openLiveQueue(session, this.context);
         this.#rejoin(session);
         resume(session, link);
-        if (!stored) this.#lateWrites.storeResumed(session, link);
+        if (!stored) this.#lateWrites.storeLater(session, link);
         settle({ sessionPresent: true });
       },
       abandon: () => {

@@ -9,6 +9,7 @@ import { deniedWill } from "../subscribing/denials.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { NO_ANSWER, Reason, type Refusal } from "../refusals/reason.ts";
 import type { Session } from "../session/session.ts";
+import { CutWills } from "./cut_wills.ts";
 import { WillRetries } from "./will_retries.ts";
 import { willQuestion } from "./connect_access.ts";
 
@@ -29,12 +30,14 @@ const UNDECIDED: Refusal = { ...NO_ANSWER, storageAway: true };
  * - published when its delay has passed or the session ends, whichever comes first;
  * - cancelled if the client resumes the session during the delay;
  * - discarded after a normal DISCONNECT (0x00);
- * - discarded if it has a delay and another connection takes over and resumes the session.
+ * - discarded if it has a delay and another connection takes over and resumes the session;
+ * - cancelled if a restart cut it off, and its device is back in time under any client id.
  */
 export class Wills {
   /** The number of sessions whose Will Delay Interval is running. */
   waiting = 0;
   readonly retries: WillRetries;
+  readonly cut = new CutWills();
 
   constructor(
     private readonly context: Context,
@@ -73,12 +76,7 @@ export class Wills {
   arm(session: Session, will: StoredWill | undefined, due: Nanoseconds = 0n): void {
     session.will.armed = will;
     session.will.due = due;
-    session.will.cutByRestart = false;
     session.will.unpublished = undefined;
-  }
-
-  cutByRestart(session: Session): void {
-    session.will.cutByRestart = true;
   }
 
   /**
@@ -86,7 +84,7 @@ export class Wills {
    * discarded.
    */
   returned(old: Session): void {
-    if (old.will.cutByRestart) this.resumed(old, false);
+    if (old.will.armed !== undefined && this.cut.has(old.will.armed)) this.resumed(old, false);
   }
 
   wait(session: Session, delayMs: number, due: () => void): void {
@@ -109,11 +107,13 @@ export class Wills {
   publish(session: Session, cause: WillCause): Promise<void> {
     const { clientId, will: state } = session;
     const { armed: will } = state;
-    this.discard(session);
+    this.#disarm(session);
     if (will === undefined) return state.firing ?? Promise.resolve();
     const firing = this.fire(clientId, will, cause, session.lifetime.login).then(() => {
       if (state.firing === firing) state.firing = undefined;
       const retried = this.retries.done(clientId);
+      // A device that returns can still cancel a Will that is being retried.
+      void Promise.resolve(retried).then(() => this.cut.delete(will));
       if (retried === undefined || session.link !== undefined) return;
       state.unpublished = { will, due: this.context.clock.wall() };
       void retried.then(() => state.unpublished = undefined);
@@ -137,9 +137,11 @@ export class Wills {
     let dup = false;
     // The start of the broker does not wait for a back end.
     let waits = cause !== "start";
+    const wasCut = this.cut.has(will);
     const attempt = async () => {
       const asking = this.#ask(clientId, will, login);
       if (asking !== undefined && !(waits && await asking)) return UNDECIDED;
+      if (wasCut && !this.cut.has(will)) return CLIENT_IS_BACK;
       const refusal = await this.#attempt(clientId, will, cause, login, passedOn, dup);
       dup = true;
       passedOn ||= refusal?.passedOn === true;
@@ -219,6 +221,11 @@ export class Wills {
   }
 
   discard(session: Session): void {
+    if (session.will.armed !== undefined) this.cut.delete(session.will.armed);
+    this.#disarm(session);
+  }
+
+  #disarm(session: Session): void {
     this.#stopWaiting(session);
     session.will.armed = undefined;
     session.will.due = 0n;

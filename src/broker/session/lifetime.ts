@@ -80,11 +80,6 @@ export class SessionWill {
   /** When the Will Delay Interval ends. It is 0 while no delay is running. */
   due: Nanoseconds = 0n;
   /**
-   * True if the connection was lost because the broker stopped. The client's Will is then not
-   * published if the client reconnects soon enough after the restart.
-   */
-  cutByRestart = false;
-  /**
    * A Will whose publication failed because storage could not be written, and the time when it was
    * due. The Will stays in the stored session until it is published.
    */

@@ -70,6 +70,11 @@ export interface Login {
   readonly keepAlive: number;
   /** True if the CONNECT had no client id and the broker assigned one. */
   readonly assignedId?: boolean;
+  /**
+   * For a connection with a Will: the number of the broker's run in which it was made, then the
+   * earlier runs in which it stands in for a lost connection. Absent means run 0.
+   */
+  readonly runs?: readonly number[];
   readonly passwordMark?: string;
   /** The login source that admitted the user. It is absent for password files and certificates. */
   readonly source?: "users" | "jwt" | "http";

@@ -170,3 +170,30 @@ Deno.test("Q5 two brokers with the manual's configuration are a pair", async () 
   await subscribed(reader, "iot/hall/devices/state");
   await taken(reader, "iot/hall/devices/state", "on");
 });
+
+Deno.test("D19.19 a takeover drops the Wills of devices that are back under new ids", async () => {
+  const parts = {
+    url: server.url,
+    providerKeys: `schema: ${server.schema()}\nlease: 2m`,
+  };
+  await using one = await member(parts);
+  await serving(one);
+  await using two = await member(parts);
+  // The delay outlasts the test, so a slow machine publishes no Will.
+  const will = { topic: "hub", payload: "offline", properties: { willDelay: 3_600 } };
+  using clients = new DisposableStack();
+  const online = async (port: number, clientId: string) => {
+    const client = clients.use(await connectedThrough(port, { ...KEPT, clientId, will }));
+    await published(client, will.topic, "online");
+  };
+  await online(one.port, "a1");
+  await online(one.port, "gone");
+  await one.kill();
+  await online(two.port, "a2");
+  await two.line(/dropped a Will.* client=a1 now=a2/);
+  await one.startAgain();
+  await two.stop();
+  await online(one.port, "a3");
+  await one.stop();
+  assert.deepEqual(one.lines.join("\n").match(/(?<=dropped a Will.* client=)\w+/g), ["a2"]);
+});

@@ -1,7 +1,8 @@
 /** The manual's recipes for programs that read from the broker, taken from the page itself. */
 import assert from "node:assert/strict";
 import { example, ROOT } from "../../manual/pages.ts";
-import { BrokerProcess } from "../../support/broker_process.ts";
+import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import { subscribed, taken } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Browser } from "../browser.ts";
@@ -71,22 +72,73 @@ Deno.test("a client with Telegraf's settings does not read the log again at its 
   }
 });
 
-Deno.test("Node-RED's flow gets what it missed, and nothing again, at its next start", async () => {
-  await using broker = await BrokerProcess.start(quickstart);
-  const { directory, port } = broker;
-  const flow = example(PAGE, "Node-RED", "json").replace("1883", `${port}`);
+function startNodeRed(directory: string, flow: string): Program {
   Deno.writeTextFileSync(`${directory}/flows.json`, flow);
-  const settings = { httpAdminRoot: false, httpNodeRoot: false, telemetry: { enabled: false } };
+  const settings = {
+    httpAdminRoot: false,
+    httpNodeRoot: false,
+    mqttReconnectTime: 200,
+    telemetry: { enabled: false },
+  };
   Deno.writeTextFileSync(
     `${directory}/settings.cjs`,
     `module.exports = ${JSON.stringify(settings)}`,
   );
   const red = `${ROOT}.interop/recipes/node_modules/node-red/red.js`;
   const args = [red, "-u", directory, "-s", `${directory}/settings.cjs`, "flows.json"];
+  return new Program("node", ...args);
+}
+
+Deno.test("D19.19 Node-RED stays online after it and the broker are killed together", async () => {
+  await using broker = await BrokerProcess.start((place) =>
+    configurationText(place, { broker: "session: {will_grace: 3s}" })
+  );
+  const topic = "node-red/status";
+  // Without a client id, Node-RED draws one at each start.
+  const flow = JSON.stringify([{ id: "flow", type: "tab" }, {
+    id: "saguin",
+    type: "mqtt-broker",
+    broker: "127.0.0.1",
+    port: broker.port,
+    ...{ birthTopic: topic, birthPayload: "online", birthQos: "1", birthRetain: "true" },
+    ...{ willTopic: topic, willPayload: "offline", willQos: "1", willRetain: "true" },
+  }, { id: "out", z: "flow", type: "mqtt out", broker: "saguin", x: 1, y: 1, wires: [] }]);
+  const watch = async (filter: string) => {
+    const screen = await WireClient.connected(broker.port, { clientId: "screen", keepAlive: 0 });
+    await subscribed(screen, filter);
+    return screen;
+  };
+  await using first = startNodeRed(broker.directory, flow);
+  await first.until("its connection", () => first.output.includes("Connected to broker"));
+  using before = await watch(topic);
+  await taken(before, topic, "online");
+  const will = { topic: "plug/status", payload: "offline", qos: 1, retain: true };
+  using _plug = await WireClient.connected(broker.port, { clientId: "plug", keepAlive: 0, will });
+  await broker.kill();
+  await first.kill();
+
+  // Node-RED starts first, so that its slow start does not use up the grace period.
+  await using second = startNodeRed(broker.directory, flow);
+  await second.until("its flows", () => second.output.includes("Started flows"));
+  await broker.startAgain();
+  using after = await watch(will.topic);
+  // The plug never returns, and its Will is the last that is due.
+  await taken(after, will.topic, "offline");
+  await second.until("its connection", () => second.output.includes("Connected to broker"));
+  using later = await watch(topic);
+  await taken(later, topic, "online");
+  await second.kill();
+  await taken(later, topic, "offline");
+});
+
+Deno.test("Node-RED's flow gets what it missed, and nothing again, at its next start", async () => {
+  await using broker = await BrokerProcess.start(quickstart);
+  const { directory, port } = broker;
+  const flow = example(PAGE, "Node-RED", "json").replace("1883", `${port}`);
   for (const offset of [1, 2]) {
     const reading = `reading-${offset}`;
     await publish(broker, READING, reading);
-    await using nodeRed = new Program("node", ...args);
+    await using nodeRed = startNodeRed(directory, flow);
     await nodeRed.until(reading, () => nodeRed.output.includes(reading));
     assert.deepEqual(nodeRed.output.match(/reading-\d/g), [reading]);
     const past = `SELECT 1 FROM positions WHERE channel = 'events' AND offset > ${offset}`;

@@ -31,6 +31,11 @@ export class Program implements AsyncDisposable {
     }
   }
 
+  async kill(): Promise<void> {
+    this.#child.kill("SIGKILL");
+    await this.#ended;
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#running) this.#child.kill("SIGTERM");
     await this.#ended;

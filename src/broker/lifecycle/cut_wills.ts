@@ -1,0 +1,99 @@
+import { createHash } from "node:crypto";
+import { isAnonymous } from "../../auth/identity.ts";
+import type { Login, StoredWill } from "../../storage/contract.ts";
+import type { Session } from "../session/session.ts";
+
+/** Bounds the runs that a connection takes over from earlier ones of its client id. */
+const MOST_INHERITED_RUNS = 8;
+
+/** Lost connections with equal Wills and equal runs. Each belongs to a different device. */
+interface LostConnections {
+  readonly runs: readonly number[];
+  readonly sessions: Map<StoredWill, Session>;
+}
+
+/**
+ * Holds the Wills that a restart cut off, and finds those of a device that is back under a new client
+ * id. It publishes and stores nothing.
+ *
+ * Devices may share a user, a Will topic and a payload, so they can only be counted. A connection
+ * counts once in each of its `Login.runs`. Two connections with a run in common are two devices.
+ */
+export class CutWills {
+  readonly #keys = new Map<StoredWill, string>();
+  readonly #lost = new Map<string, LostConnections[]>();
+  /** This run's number, which no stored Will has. */
+  #run = 0;
+
+  /** Call it before clients connect. Of equal Wills, the one that was added first is taken first. */
+  add(session: Session, will: StoredWill): void {
+    const { login } = session.lifetime;
+    const [key, runs] = [keyOf(will, login), runsOf(login)];
+    const groups = this.#lost.get(key) ?? [];
+    const group = groups.find((other) => other.runs.join() === runs.join());
+    if (group === undefined) groups.push({ runs, sessions: new Map([[will, session]]) });
+    else group.sessions.set(will, session);
+    // Connections with many runs are the hardest to stand in for, so they go first.
+    this.#lost.set(key, groups.sort((a, b) => b.runs.length - a.runs.length));
+    this.#keys.set(will, key);
+    this.#run = Math.max(this.#run, Math.max(...runs) + 1);
+  }
+
+  has(will: StoredWill): boolean {
+    return this.#keys.has(will);
+  }
+
+  delete(will: StoredWill): void {
+    const key = this.#keys.get(will);
+    if (key === undefined) return;
+    this.#keys.delete(will);
+    const groups = this.#lost.get(key)!;
+    for (const { sessions } of groups) sessions.delete(will);
+    const left = groups.filter(({ sessions }) => sessions.size > 0);
+    if (left.length === 0) this.#lost.delete(key);
+    else this.#lost.set(key, left);
+  }
+
+  /** Gives a new connection its runs. It stands in for `held`, the session of its client id. */
+  withRuns(login: Login, will: StoredWill, held: Session | undefined): Login {
+    if (this.#run === 0) return login;
+    const own = held?.will.armed;
+    if (own === undefined) return { ...login, runs: [this.#run] };
+    const ofOthers = this.#equalTo(will, login)
+      .filter(({ sessions }) => sessions.size > (sessions.has(own) ? 1 : 0))
+      .flatMap(({ runs }) => runs);
+    const inherited = runsOf(held!.lifetime.login).filter((run) => ofOthers.includes(run));
+    return { ...login, runs: [this.#run, ...inherited.slice(0, MOST_INHERITED_RUNS)] };
+  }
+
+  /**
+   * Removes and returns the Wills that a connection stands in for. `runs` are the connection's new
+   * runs, or undefined if they need not change.
+   */
+  take(will: StoredWill, login: Login): { taken: [StoredWill, Session][]; runs?: number[] } {
+    const runs = [...runsOf(login)];
+    const taken: [StoredWill, Session][] = [];
+    for (const group of this.#equalTo(will, login)) {
+      if (group.runs.some((run) => runs.includes(run))) continue;
+      const [first] = group.sessions;
+      taken.push(first);
+      runs.push(...group.runs);
+    }
+    for (const [lost] of taken) this.delete(lost);
+    return taken.length > 0 && this.#equalTo(will, login).length > 0 ? { taken, runs } : { taken };
+  }
+
+  #equalTo(will: StoredWill, login: Login): readonly LostConnections[] {
+    return this.#lost.size === 0 ? [] : this.#lost.get(keyOf(will, login)) ?? [];
+  }
+}
+
+function runsOf(login: Login | undefined): readonly number[] {
+  return login?.runs ?? [0];
+}
+
+function keyOf({ user, topic, payload }: StoredWill, login: Login | undefined): string {
+  const owner = isAnonymous({ user, source: login?.source }) ? null : user;
+  return createHash("sha256").update(JSON.stringify([owner, topic])).update(payload)
+    .digest("base64");
+}
