@@ -6,6 +6,7 @@ import { visible } from "../platform/text/visible.ts";
 import { ignoredVariableWarnings } from "../config/defaults/ignored_variables.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import { loadConfiguration } from "../config/load.ts";
+import { hidePasswords } from "../config/secrets.ts";
 import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
 import { wideTableWarnings } from "../config/checks/postgresql.ts";
 import { NO_FILE, variablesOf } from "../config/defaults/overrides.ts";
@@ -92,7 +93,8 @@ export function realDependencies(
   };
 }
 
-export async function main(argv: readonly string[], on: Dependencies): Promise<number> {
+export async function main(argv: readonly string[], given: Dependencies): Promise<number> {
+  const on = hidingPasswords(given);
   const command = readArguments(argv);
   if ("refusal" in command) {
     on.stderr(`saguin: ${command.refusal}\n`);
@@ -167,6 +169,10 @@ export async function main(argv: readonly string[], on: Dependencies): Promise<n
     case "route":
       return await (await import("./route.ts")).routeCommand(command, on);
   }
+}
+
+function hidingPasswords(on: Dependencies): Dependencies {
+  return { ...on, stderr: (text) => on.stderr(hidePasswords(text)) };
 }
 
 function fileOf({ file }: ConfigurationChoice, on: Dependencies): string {
@@ -322,7 +328,9 @@ async function withoutBlocking(
   if (on.streams === undefined) return await serve(on);
   const { stdout, stderr } = on.streams();
   try {
-    return await serve({ ...on, stdout: lineWriter(stdout), stderr: lineWriter(stderr) });
+    return await serve(
+      hidingPasswords({ ...on, stdout: lineWriter(stdout), stderr: lineWriter(stderr) }),
+    );
   } finally {
     await Promise.all([stdout.finish(), stderr.finish()]);
   }
@@ -362,7 +370,10 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
   } else on.stderr(loaded.findings);
   const id = "configuration" in loaded ? loaded.configuration.brokerId : "";
   const log = new LogfmtLog(id, "error", systemClock, on.stdout);
-  log.error("the broker does not start", { file, error });
+  log.error("the broker does not start", {
+    file: hidePasswords(file),
+    error: hidePasswords(error),
+  });
   return REFUSED;
 }
 

@@ -14,6 +14,8 @@ export type ReadFile = (path: string) => Uint8Array;
 
 export class NamedFiles {
   readonly #mentions = new Map<string, Setting[]>();
+  /** The name of a file that could be read is no secret. */
+  readonly #found = new Set<string>();
   readonly #variables: Variables;
 
   constructor(settings: Settings) {
@@ -29,7 +31,7 @@ export class NamedFiles {
   /** Adds one error for each key that refers to the file. */
   refuse(file: string, says: string, findings: Findings): void {
     for (const { place, path } of this.#mentions.get(file)!) {
-      findings.add(place, path, says, file);
+      findings.add(this.#found.has(file) ? { ...place, shown: file } : place, path, says, file);
     }
   }
 
@@ -37,7 +39,9 @@ export class NamedFiles {
   read(file: string, readFile: ReadFile, findings: Findings): Uint8Array | undefined {
     try {
       if (file === ENVIRONMENT_LOGIN) return environmentPasswordFile(this.#variables, readFile);
-      return readFile(file);
+      const bytes = readFile(file);
+      this.#found.add(file);
+      return bytes;
     } catch (error) {
       this.refuse(file, unreadable(error), findings);
       return undefined;

@@ -6,7 +6,9 @@ import { readNamedFile } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 import type { DocumentNode, ListNode, MapEntry, MapNode, ScalarNode } from "./yaml/document.ts";
 import { readDocument } from "./yaml/document.ts";
-import { at, type Findings, holdsSecret, type Place } from "./yaml/finding.ts";
+import { HIDDEN, keyAlone } from "./values/pairs.ts";
+import { holdsSecret, looksLikePath, onlyHost } from "./secrets.ts";
+import { at, type Findings, type Place } from "./yaml/finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./values/kinds.ts";
 import { absolutePath, type Overrides } from "./defaults/overrides.ts";
 import { list } from "./values/reading.ts";
@@ -99,7 +101,12 @@ class Walker {
       // Mark the key that the user probably meant, so that it is not also reported as missing.
       if (meant !== undefined) block.refuse(meant);
       const full = schema.path === "" ? entry.key : `${schema.path}.${entry.key}`;
-      this.findings.add(entry.place, path, REFUSED.get(full) ?? unknownKey(entry.key, schema));
+      const name = meant === undefined ? shownKey(entry, block.path) : entry.key;
+      this.findings.add(
+        entry.place,
+        below(block, name),
+        REFUSED.get(full) ?? unknownKey(entry.key, schema),
+      );
       return;
     }
     const { key } = child;
@@ -138,14 +145,15 @@ class Walker {
       ? node.template
       : written;
     const safe = key.shown?.(shown) ?? shown;
+    const place = { ...node.place, shown: node.place.shown ?? shownInErrors(key, node) };
     if ("fault" in reading) {
       block.refuse(name);
-      this.findings.add(node.place, path, reading.fault, safe);
+      this.findings.add(place, path, reading.fault, safe);
       return;
     }
     // Later checks parse the text of other kinds again, such as the text of an address.
     const text = key.kind.of === "text" ? safe : written;
-    this.#set(block, name, key, path, node.place, text, reading.value, true);
+    this.#set(block, name, key, path, place, text, reading.value, true);
   }
 
   #set(
@@ -315,7 +323,7 @@ class Walker {
     else if (value.form === "scalar" && value.include) this.#refuseInclude(value, path);
     else if (value.form === "empty") this.fill(block, each, []);
     else {
-      const text = value.form === "scalar" ? value.text : undefined;
+      const text = value.form === "scalar" && !holdsSecret(path) ? value.text : undefined;
       const says = `is not a mapping; write the keys of this ${kind.noun} under it`;
       this.findings.add(value.place, path, says, text);
     }
@@ -422,6 +430,21 @@ class Walker {
     if ("fault" in reading) throw new TypeError(`the default of ${key.path} ${reading.fault}`);
     this.#set(block, name, key, path, block.place, text, reading.value, false);
   }
+}
+
+/** Returns undefined if the key holds no secret. */
+function shownInErrors(key: Key, { text, template = text, place }: ScalarNode): string | undefined {
+  // `shown` finds the secrets only in a valid address.
+  if (key.shown !== undefined) return key.shown(template) === HIDDEN ? HIDDEN : onlyHost(template);
+  const mayBeSecret = key.kind.of === "path" && holdsSecret(key.path) && !looksLikePath(text) &&
+    !["", NONE, ENVIRONMENT_LOGIN].includes(text);
+  return mayBeSecret ? absolutePath(HIDDEN, place) : undefined;
+}
+
+/** A key without a colon after it may be a key and its secret, or what follows a comma in a secret. */
+function shownKey({ key, place, value }: MapEntry, section: string): string {
+  if (!holdsSecret(section)) return key;
+  return value.place === place && value.form === "empty" ? HIDDEN : keyAlone(key);
 }
 
 export function includedPath({ text, place }: ScalarNode): string {

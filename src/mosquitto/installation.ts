@@ -145,9 +145,7 @@ export class Installation {
     if (key === undefined) {
       const nearest = nearestName(name, [...KEYS.keys()]);
       const remedy = nearest === undefined ? "remove the line" : `did you mean ${nearest}?`;
-      // Hide the text after `=` or `:`, because it may be a password.
-      const shown = { ...line, key: line.key.replace(/(?<=[=:]).+/, "...") };
-      return move.note(shown, `is no key of mosquitto and is passed over; ${remedy}`);
+      return move.note(line, `is no key of mosquitto and is passed over; ${remedy}`);
     }
     if (name === "listener") {
       this.#defaultLine = undefined;

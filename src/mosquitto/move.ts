@@ -30,7 +30,9 @@ export function readText(path: string): string {
 }
 
 function noteText(at: Remark, says: string): string {
-  return visible(`${at.file}:${at.line}: ${at.key.slice(0, 80)} ${says}`);
+  // The text after `=` or `:` may be a password.
+  const key = at.key.replace(/(?<=[=:]).+/, "...").slice(0, 80);
+  return visible(`${at.file}:${at.line}: ${key} ${says}`);
 }
 
 export class MosquittoImport {

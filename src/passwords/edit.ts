@@ -16,7 +16,8 @@ interface Found {
 
 export function setHash(text: string, user: string, hash: string): Edited {
   const fault = userNameFault(user) ?? writtenNameFault(user);
-  if (fault !== undefined) return { fault: `${quoted(user)} ${fault}` };
+  // People write `user:password` as the name.
+  if (fault !== undefined) return { fault: `${quoted(user.replace(/:.+/s, ":***"))} ${fault}` };
   const found = linesOf(text, user);
   if (found.length > 1) return { fault: onSeveralLines(user, found) };
   if (found.length === 1) return replace(text, found[0], { ...found[0].line, hash });

@@ -156,7 +156,7 @@ Deno.test("an error names its variable or flag", () => {
     refusal("", { SAGUIN_USER: "a", SAGUIN_PASSWORD_FILE: "/no" }),
     /SAGUIN_PASSWORD_FILE/,
   );
-  assert.match(refusal("", { ...LOGIN, SAGUIN_USER: "a:b" }), /SAGUIN_USER "a:b"/);
+  assert.match(refusal("", { ...LOGIN, SAGUIN_USER: "a:b" }), /SAGUIN_USER "a:\*\*\*"/);
   assert.match(refusal("", {}, { port: "x" }), /--port:\n.*is no port/);
   const level = "broker: {log_level: '${env:SAGUIN_L}'}";
   assert.match(refusal(level), /1:21 SAGUIN_L is not set/);

@@ -7,6 +7,8 @@ import { setHash } from "../../passwords/edit.ts";
 import { withoutBlankLines } from "../../platform/text/secret_text.ts";
 import type { ReadFile } from "../named_files.ts";
 import type { Variables } from "./overrides.ts";
+import { HIDDEN } from "../values/pairs.ts";
+import { looksLikePath } from "../secrets.ts";
 import { reason } from "../walk.ts";
 
 export const LOGIN_VARIABLES = [
@@ -36,7 +38,8 @@ function valueOf(name: string, variables: Variables, readFile: ReadFile): string
   try {
     text = withoutBlankLines(new TextDecoder("utf-8", { fatal: true }).decode(readFile(file)));
   } catch (error) {
-    throw new Error(`${name}_FILE names ${file}, which cannot be read: ${reason(error)}`);
+    const shown = looksLikePath(file) ? file : HIDDEN;
+    throw new Error(`${name}_FILE names ${shown}, which cannot be read: ${reason(error)}`);
   }
   if (text === "") throw new Error(`${name}_FILE names ${file}, which is empty`);
   return text;

@@ -12,6 +12,7 @@ import {
 } from "../yaml/document.ts";
 import { lookUp, mappings, outsideFile, put, scalar, section, textAt } from "./draft.ts";
 import { Findings, type Place } from "../yaml/finding.ts";
+import { holdsSecret } from "../secrets.ts";
 import { isScalarKind } from "../values/kinds.ts";
 import type { Variables } from "./overrides.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../table/schema.ts";
@@ -54,7 +55,9 @@ export function substitute(
     return reference;
   });
   if (names.length === 0) return node;
-  const place = { ...node.place, variable: names.join(", ") };
+  const secretName = names.find((name) => holdsSecret(name) && !name.endsWith("_FILE"));
+  const shown = secretName && `\${env:${secretName}}`;
+  const place = { ...node.place, variable: names.join(", "), shown };
   const secret = names.some((name) => SECRET.test(name));
   return { ...node, place, text, supplied: true, template: node.text, secret };
 }

@@ -28,18 +28,24 @@ export function readPairs(
   refuse: RefuseItem,
 ): string[] | undefined {
   if (node.form !== "map") return undefined;
-  return node.entries.flatMap(({ key: name, value }) => {
+  return node.entries.flatMap(({ key: name, place, value }) => {
     // An error message quotes the text of the node that it is given.
     const refuseAt = ({ place }: DocumentNode, says: string) =>
-      refuse({ form: "empty", place }, says, name);
+      refuse({ form: "empty", place }, says, keyAlone(name));
     if (value.form === "scalar" || (kind.nested && value.form !== "empty")) {
       return [JSON.stringify([name, ...readValue(kind, name, value, refuseAt)])];
     }
-    // Without a space after its colon, YAML reads the value as a part of the name.
+    // A word that stands alone may be a secret, or what follows a comma in one.
+    const isAlone = value.place === place && keyAlone(name) === name;
     const says = "is not a text; write one, in quotes if it has { or :";
-    refuse({ form: "empty", place: value.place }, says, name.split(/[\s:=]/)[0]);
+    refuse({ form: "empty", place: value.place }, says, isAlone ? HIDDEN : keyAlone(name));
     return [];
   });
+}
+
+/** Without a space after its colon, YAML reads a value as a part of its key. */
+export function keyAlone(written: string): string {
+  return written.split(/[\s:=]/)[0];
 }
 
 function readValue(

@@ -60,7 +60,7 @@ function parse(text: string): PostgresqlUrl | string {
   for (const pair of query.split("&").filter((pair) => pair !== "")) {
     const [key, value] = pair.split(/=(.*)/).map(decodeURIComponent);
     if (value === undefined) return MALFORMED;
-    const fault = parameterFault(key, value, parameters.has("password"));
+    const fault = parameterFault(key, value, parameters.has("password") || query.includes("@"));
     if (fault !== undefined) return fault;
     if (value === "") parameters.delete(key);
     else parameters.set(key, value);

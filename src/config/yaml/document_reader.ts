@@ -13,7 +13,9 @@ import {
   type YAMLSeq,
 } from "yaml";
 import type { DocumentNode, MapEntry } from "./document.ts";
-import { Findings, holdsSecret, type Place } from "./finding.ts";
+import { holdsSecret } from "../secrets.ts";
+import { keyAlone } from "../values/pairs.ts";
+import { Findings, type Place } from "./finding.ts";
 import { blankFault } from "./typos.ts";
 import { PiecewiseParser, type YamlCollection } from "./pieces.ts";
 
@@ -48,6 +50,9 @@ interface Children {
  */
 const BRACKET_IN_TEXT = /^Unexpected flow-(map|seq)-start/;
 
+/** The parser quotes the file after a colon, and that text may be a secret. */
+const EXCERPT = /(?<=\w):( .*)?$/s;
+
 function syntaxFault(code: string, message: string): string {
   if (code === "MULTIPLE_DOCS") {
     return "begins a second document; a configuration is one document, remove the --- line";
@@ -56,7 +61,11 @@ function syntaxFault(code: string, message: string): string {
   if (BRACKET_IN_TEXT.test(message)) {
     return "has a { or [ in the middle of a text; put the whole text in quotes";
   }
-  const sentence = message.split("\n")[0].replace(/:$/, "");
+  if (code === "TAG_RESOLVE_FAILED") {
+    return "begins with !, which YAML reserves; write it in quotes";
+  }
+  if (code === "BAD_DQ_ESCAPE") return "is not YAML: Invalid escape sequence; write \\ as \\\\";
+  const sentence = message.split("\n")[0].replace(EXCERPT, "");
   return `is not YAML: ${sentence}`;
 }
 
@@ -226,7 +235,8 @@ export class DocumentReader {
     const blank = quoted ? undefined : blankFault(text);
     if (blank !== undefined) this.findings.add(place, shown, blank);
     if (!text.isWellFormed()) {
-      this.findings.add(place, shown, "holds half of a character; write valid Unicode", text);
+      const value = holdsSecret(path) ? undefined : text;
+      this.findings.add(place, shown, "holds half of a character; write valid Unicode", value);
     }
     return { form: "scalar", place, text, quoted, include };
   }
@@ -235,7 +245,11 @@ export class DocumentReader {
   #refuseMark(place: Place, key: string | undefined, says: string, written: string): void {
     if (!holdsSecret(key)) return this.findings.add(place, key, says, written);
     const mark = /^[*&]/.test(written) ? written[0] : "!";
-    this.findings.add(place, key, `begins with ${mark}, which YAML reserves; write it in quotes`);
+    this.findings.add(
+      place,
+      key,
+      `begins with ${mark}, which YAML reserves; write a text in quotes, and use no aliases`,
+    );
   }
 
   #addChildren(yaml: YAMLMap | YAMLSeq, children: Children, path: string, depth: number): void {
@@ -257,7 +271,7 @@ export class DocumentReader {
         continue;
       }
       const key = this.#shared(String(yamlKey.value ?? ""));
-      const below = path === "" ? key : `${path}.${key}`;
+      const below = path === "" ? key : `${path}.${holdsSecret(path) ? keyAlone(key) : key}`;
       if (key === "<<") {
         const says = "is a merge key, which is not read here; write the keys out";
         this.findings.add(keyPlace, below, says);

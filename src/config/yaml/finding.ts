@@ -1,3 +1,4 @@
+import { hideSecrets } from "../secrets.ts";
 import { typosIn } from "./typos.ts";
 import { quoted, visible } from "../../platform/text/visible.ts";
 
@@ -11,15 +12,8 @@ export interface Place {
   readonly column: number;
   /** The environment variables that the value uses. */
   readonly variable?: string;
-}
-
-/** The keys under which people write a secret, rightly or by mistake. */
-const SECRET_KEY =
-  /^(broker\.auth\.(jwt(\.secret)?$|http\.(headers|body)\b)|bridges\..+\.(signing_secret$|headers\b))/;
-
-/** Returns true if an error must not quote what is written under this key. */
-export function holdsSecret(key: string | undefined): boolean {
-  return key !== undefined && SECRET_KEY.test(key);
+  /** What errors quote in place of the value, if that may be a secret. */
+  readonly shown?: string;
 }
 
 interface Finding {
@@ -99,8 +93,8 @@ export class Findings {
 function sentence(finding: Finding): string {
   const { place, key, value, message } = finding;
   const parts = place.line === 0 ? [] : [`${place.line}:${place.column}`];
-  if (key !== undefined) parts.push(visible(key));
-  if (value !== undefined) parts.push(quoted(value));
+  if (key !== undefined) parts.push(visible(hideSecrets(key)));
+  if (value !== undefined) parts.push(quoted(place.shown ?? hideSecrets(value)));
   if (place.variable !== undefined) parts.push(`(from ${place.variable})`);
   parts.push(visible(message));
   return parts.join(" ");

@@ -33,7 +33,7 @@ const TYPOS: readonly (readonly [RegExp, (found: string) => string])[] = [
     (key) => `has no space after the colon of ${key}; write "${key}: " and then the value`,
   ],
   [/^(```)/d, () => "is the fence of a Markdown block; remove the line"],
-  [/^ *([a-z_]\w*) *=/d, (key) => `has = after ${key}; write "${key}: " and then the value`],
+  [/^ *([a-z_]\w*) *=(?!=*$)/d, (key) => `has = after ${key}; write "${key}: " and then the value`],
   [/: +([“”„‘’])/d, (mark) => `has the typographic quotation mark ${mark}; write a plain "`],
   [/(\r)./d, () => "ends a line with a carriage return alone; save the file with Unix line ends"],
 ];

@@ -5,6 +5,7 @@ import {
   type ServerAddress,
   serverText,
 } from "../../config/values/postgresql_url.ts";
+import { looksLikePath } from "../../config/secrets.ts";
 import { awaitFiles } from "../../platform/answering_files.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { withoutBlankLines } from "../../platform/text/secret_text.ts";
@@ -419,9 +420,7 @@ interface ServerLogin {
  * characters. In all other cases it expects the unchanged form.
  */
 export function credentialsOf(url: PostgresqlUrl, file: string | undefined): ServerLogin[] {
-  const password = file === undefined
-    ? url.password ?? ""
-    : withoutBlankLines(Deno.readTextFileSync(unlessLocked(file)));
+  const password = file === undefined ? url.password ?? "" : passwordIn(file);
   const methods = url.parameters.get("require_auth");
   const prepared = password.replace(SPACES, " ").replace(IGNORED, "").normalize("NFKC");
   const allowsScram = methods === undefined ||
@@ -429,4 +428,13 @@ export function credentialsOf(url: PostgresqlUrl, file: string | undefined): Ser
   const unchanged = { password, methods };
   if (prepared === password || !allowsScram) return [unchanged];
   return [{ password: prepared, methods: "scram-sha-256" }, unchanged];
+}
+
+function passwordIn(file: string): string {
+  try {
+    return withoutBlankLines(Deno.readTextFileSync(unlessLocked(file)));
+  } catch (error) {
+    if (looksLikePath(file) || !(error instanceof Deno.errors.NotFound)) throw error;
+    throw new Error("the password file is not there; name a file that holds the password");
+  }
 }
