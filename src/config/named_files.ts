@@ -48,6 +48,15 @@ export class NamedFiles {
     }
   }
 
+  /** Hides the names that may be secrets in a message. The files of `inUse` are known to be files. */
+  hideNames(message: string, inUse: NamedFiles): string {
+    for (const [file, [{ place: { shown } }]] of this.#mentions) {
+      if (shown === undefined || inUse.#mentions.has(file)) continue;
+      message = message.replaceAll(`${file} `, () => `${shown} `);
+    }
+    return message;
+  }
+
   check(readFile: ReadFile, findings: Findings): void {
     for (const file of this.#mentions.keys()) this.read(file, readFile, findings);
   }

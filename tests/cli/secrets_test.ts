@@ -336,3 +336,18 @@ Deno.test("02b 16 --passwd shows no password and no hash, whatever goes wrong", 
   assertNone(said, "--passwd");
   Deno.removeSync(place.directory, { recursive: true });
 });
+
+Deno.test("a reload does not log a password that is written in place of its file", async () => {
+  await using broker = await BrokerProcess.start((place) => configurationText(place));
+  const peer = `http://127.0.0.1:${freePort()}/`;
+  const app = {
+    peer,
+    user: "u",
+    password_file: "hush",
+    topics: [{ direction: "out", filter: "a" }],
+  };
+  broker.configure((place) => `${configurationText(place)}bridges: ${JSON.stringify({ app })}\n`);
+  broker.signal("SIGHUP");
+  await broker.line(/nothing was reloaded.*bridge app: .* cannot be read/);
+  assert.doesNotMatch(broker.lines.join("\n"), /hush/);
+});

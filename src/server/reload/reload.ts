@@ -77,7 +77,7 @@ export async function reload(
     for (const prepare of parts) changes.push(await prepare(loading.configuration, next));
     for (const change of changes) await change.open?.();
   } catch (error) {
-    log.error("nothing was reloaded", { error: errorText(error) });
+    log.error("nothing was reloaded", { error: now.files.hideNames(errorText(error), old.files) });
     return false;
   }
   const before = running.inForce;
