@@ -6,6 +6,7 @@ import type { Exception } from "./exception.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
 const IMPORT_LINE = '^(import |} from ")';
+const TESTS_EXAMPLES = /\/(manual|examples)\//;
 const READS_EXAMPLES = /rfcs\/|README|manual|fixtures\/(?!stored)/;
 
 export interface Release {
@@ -101,6 +102,6 @@ export function changedSince({ commit }: Release, folder: string): (path: string
       .map(([, , path]) => path),
   );
   return (path) =>
-    changed.has(path) ||
+    changed.has(path) || TESTS_EXAMPLES.test(path) ||
     READS_EXAMPLES.test(Deno.readTextFileSync(`${folder}/${path}`).replace(COMMENT, ""));
 }
