@@ -150,9 +150,10 @@ Deno.test("K11 on a full disk a dead sensor is told, unless devices are shut out
       100,
     );
   disk.fill();
-  await until("a refusal", async () => (await site.offer(filler))[0] === 0x97);
-  await site.restart("kill");
-  disk.fill();
+  await until("no room for the smallest row", async () => {
+    await site.offer(["zigbee/filler", { more: "x".repeat(9_000) }]);
+    return (await site.offer(["zigbee/filler", {}]))[0] === 0x97;
+  });
   await site.offer(["zigbee/quiet", {}]);
   assert.deepEqual(await told(1), ["Alert silent"]);
 
