@@ -48,6 +48,10 @@ export abstract class BridgeBase {
   /** The protocol of the link, or undefined while the link is down. */
   abstract get protocol(): "5" | "3.1.1" | "http" | undefined;
 
+  get isRateLimited(): boolean {
+    return false;
+  }
+
   protected abstract get awaitsAnswer(): boolean;
 
   protected abstract begin(): void;

@@ -1,4 +1,3 @@
-import { topicLevelOf } from "../broker/presence/reports.ts";
 import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";
 import { some } from "../platform/text/some.ts";
 import { ALERTS } from "../topics/filter.ts";
@@ -8,7 +7,7 @@ import { report } from "./report.ts";
 /** When a stall begins to count towards an alert, and when the page shows it. */
 const STALL_MS = { counted: 2_000, shown: 30_000 };
 
-/** A webhook with a backlog has recovered once no request has failed for this long. */
+/** A rate-limited webhook with a backlog has recovered once no request has failed for this long. */
 const RECOVERY_SECONDS = 120;
 
 export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
@@ -18,9 +17,9 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
   if (connected && more.parked_topics > 0) {
     const topics = some(more.parked_topics, "topic");
     yield critical("bridge", name, says(`has parked ${topics}: ${reason}`));
-  } else if (lag === 1 && owesOwnResolution(bridge)) {
+  } else if (lag === 1 && bridge.isRateLimited && owesRecovery(bridge)) {
     // An alert for this would cause the next such message, and use up a receiver's daily limit.
-    if (reason) yield warning("bridge", name, says(`waits to report its recovery: ${reason}`));
+    if (reason) yield warning("bridge", name, says(`waits to report a recovery: ${reason}`));
   } else if (reason) {
     yield critical("bridge", name, says(`is ${connected ? "held" : state}: ${reason}`));
   } else if (!connected) {
@@ -29,15 +28,16 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
     const text = says("is connected but delivers nothing. Check the peer's permissions and log");
     yield (bridge.stall.ms < STALL_MS.shown ? doubt : critical)("bridge", name, text);
   } else if (lag > 0) {
-    const isRecovering = more.protocol === "http" && more.state_seconds < RECOVERY_SECONDS;
-    if (isRecovering || more.sent === 0 && more.in_flight > 0) yield doubt("bridge", name);
+    const isRecovering = bridge.isRateLimited && more.state_seconds < RECOVERY_SECONDS;
+    const isUntried = more.sent === 0 && (more.protocol === "http" || more.in_flight > 0);
+    if (isRecovering || isUntried) yield doubt("bridge", name);
   }
 }
 
-function owesOwnResolution({ rules, deps: { settings } }: BridgeBase): boolean {
-  const own = `${ALERTS}broker/bridge/${topicLevelOf(settings.name, true)}`;
+function owesRecovery({ rules }: BridgeBase): boolean {
   return rules.flatMap(({ sources }) => sources).some(({ lane: { first } }) =>
-    first !== undefined && (first.localTopic ?? first.topic) === own &&
+    first !== undefined &&
+    (first.localTopic ?? first.topic).startsWith(`${ALERTS}broker/bridge/`) &&
     first.payload.length > 0 &&
     JSON.parse(new TextDecoder().decode(first.payload)).state === "resolved"
   );

@@ -16,6 +16,10 @@ export class Slowdown {
 
   constructor(private readonly longestMs: number) {}
 
+  lasts(now: number): boolean {
+    return this.#limitedSince !== undefined || now < this.#endsAt;
+  }
+
   limited(now: number): void {
     this.#limitedSince ??= now;
   }

@@ -114,6 +114,10 @@ export class Webhook extends BridgeBase {
     return new Note(this.home, reader, "values", "receiver");
   }
 
+  override get isRateLimited(): boolean {
+    return this.#slowdown.lasts(this.deps.context.clock.monotonic());
+  }
+
   override reloaded(): void {
     this.#receiver.forgetSecrets();
     if (!this.deps.gone) return;
