@@ -12,9 +12,9 @@ import { within } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
 const HOLD = `import fcntl, os, signal, sys
-signal.signal(signal.SIGIO, lambda *_: print("opened", flush=True))
+signal.signal(signal.SIGIO, lambda *_: os.write(1, b"opened"))
 fcntl.fcntl(os.open(sys.argv[1], os.O_RDWR), fcntl.F_SETLEASE, fcntl.F_WRLCK)
-print("held", flush=True)
+os.write(1, b"held")
 sys.stdin.read()`;
 
 async function hung(path: string) {
