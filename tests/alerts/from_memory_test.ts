@@ -150,3 +150,26 @@ Deno.test("K11 changes get out of a provider that is at its max_bytes", async ()
   await site.offer(...readings(...values));
   await expectValues([phone, durable], ...values);
 });
+
+Deno.test("K11 a bridge that reconnects does not undo a change with the stored state", async () => {
+  await using centre = await AlertSite.start(undefined, { edit: (all) => delete all.ingest });
+  await using site = await AlertSite.start(HOT, {
+    edit(document) {
+      const topics = [{ direction: "out", filter: ALL, topic: "north/$#" }];
+      const peer = `tcp://127.0.0.1:${centre.broker.port}`;
+      document.bridges = { up: { peer, client_id: "up", topics } };
+    },
+  });
+  using before = await Watcher.at(centre.broker.port, "north/#");
+  await site.publish(...readings(1, -2));
+  await expectValues([before], 1, -2);
+  refuseWrites(site);
+  await site.offer(...readings(3));
+  await expectValues([before], 1, -2, 3);
+  await centre.restart("stop");
+  await until("the comparison of values", async () => {
+    const { bridges: [{ reconnects, healing }] } = await site.get("bridges");
+    return reconnects > 0 && !healing;
+  });
+  assert.deepEqual(Object.values(await centre.retained("north/#")), ["firing"]);
+});

@@ -105,8 +105,8 @@ export class BridgeLane implements HoldOwner {
   /** The rule's `max_qos`, if it has one. */
   maxQos: QoS | undefined;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
-  /** The deliveries of `addUnstored` whose stored copies are yet to come, by topic and message id. */
-  readonly #unstored = new Map<string, Map<string, Promise<void>>>();
+  /** The messages of `addUnstored` whose stored copies are yet to come, by topic, oldest first. */
+  readonly #unstored = new Map<string, { message: AddressedMessage; delivery: Promise<void> }[]>();
 
   /**
    * @param stored true if the messages are also in storage. If false, a message that the peer
@@ -165,19 +165,25 @@ export class BridgeLane implements HoldOwner {
   /** Sends a message before it is stored, in place of its stored copy. Resolves when it is done. */
   addUnstored(message: AddressedMessage): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    this.#unstored.getOrInsert(message.topic, new Map()).set(message.messageId, promise);
+    this.#unstored.getOrInsert(message.topic, []).push({ message, delivery: promise });
     this.#enter({ message, perishable: false, unstored: true, done: resolve });
     return promise;
   }
 
   add(parcel: Parcel): void {
-    const { topic, messageId } = parcel.message;
+    const { topic, messageId, timestamp } = parcel.message;
     const ahead = this.#unstored.size === 0 ? undefined : this.#unstored.get(topic);
     if (ahead === undefined) return this.#enter(parcel);
-    const delivery = ahead.get(messageId);
-    ahead.delete(messageId);
+    const newest = ahead.at(-1)!.message;
+    // A copy of the stored value would take the peer back to an older state.
+    if (parcel.replacedBy && timestamp < newest.timestamp) {
+      return this.#enter({ ...parcel, message: newest });
+    }
+    const index = ahead.findIndex(({ message }) => message.messageId === messageId);
+    const delivery = ahead[index]?.delivery;
+    ahead.splice(0, index + 1);
     // Another message may be an older one. The copies must then follow it, so that they come last.
-    if (delivery === undefined || ahead.size === 0) this.#unstored.delete(topic);
+    if (delivery === undefined || ahead.length === 0) this.#unstored.delete(topic);
     if (delivery === undefined) this.#enter(parcel);
     else void delivery.then(() => parcel.done());
   }
