@@ -120,7 +120,8 @@ function ruleLines({ table, topic, field, by }: Plotted, draft: RuleDraft): stri
   for (let i = 2; names.includes(name); i++) name = `${stem}_${i}`;
   const lasting = draft.condition === "silent_for" ? undefined : draft.for.trim() || undefined;
   const keys = { table, topic, by, value: field, [draft.condition]: draft.limit, for: lasting };
-  const written = Object.entries(keys)
+  const advised = { keep_firing_for: lasting ?? "10m", repeat_interval: "12h" };
+  const written = Object.entries({ ...keys, ...advised })
     .flatMap(([key, text]) => text === undefined ? [] : `${key}: ${yamlValue(text)}`);
   const rule = `${name}: {${written.join(", ")}}\n`;
   if (column !== undefined) return " ".repeat(column - 1) + rule;

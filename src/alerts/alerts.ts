@@ -1,5 +1,6 @@
 import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
+import type { Sessions } from "../broker/lifecycle/sessions.ts";
 import { topicLevelOf } from "../broker/presence/reports.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import type { Routes } from "../broker/routes.ts";
@@ -8,21 +9,23 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { errorText } from "../platform/log/log.ts";
 import { memory } from "../platform/memory/account.ts";
-import { toMilliseconds } from "../platform/time/clock.ts";
 import type { Timer } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import { ALERTS } from "../topics/filter.ts";
+import { deviceBytes, type DeviceNote, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
 import { AlertJournal } from "./journal.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
 import { removeResolved, retainAgain, retainedFiring } from "./retained.ts";
-import { ALERTS_HOLDER, deviceBytes, TableRules } from "./table_rules.ts";
-import { type DeviceNote, RuleWatch, type WatchClock, type WatchedDevice } from "./watch.ts";
+import { CHECKPOINT_MS, RunningTime, type TimeNote } from "./running_time.ts";
+import { Senders } from "./senders.ts";
+import { ALERTS_HOLDER } from "./table_rule.ts";
+import { TableRules } from "./table_rules.ts";
+import { RuleWatch, type WatchDependencies } from "./watch.ts";
 
 const TICK_MS = 1_000;
 
-/** If a tick comes this late, the process has stood still, and could not have heard a device. */
-const STALL_MS = 5_000;
+const TIME_NOTE = "time";
 
 const SWEEP_MS = 3_600_000;
 
@@ -36,6 +39,7 @@ const PATIENCE_MS = 5_000;
 export interface AlertsCore {
   readonly context: Context;
   readonly publisher: Publisher;
+  readonly sessions: Sessions;
   readonly routes: Routes<Channel>;
   readonly providers: ReadonlyMap<string, Provider>;
 }
@@ -59,14 +63,14 @@ export interface FiringAlert extends AlertMessage {
 /** Assembles the rules, the broker's own alerts and the journal, and gives them their time. */
 export class Alerts {
   readonly tables: TableRules;
-  readonly #clock: WatchClock;
+  readonly time: RunningTime;
+  readonly #deps: WatchDependencies;
   readonly #hearing: Hearing;
   #own: RuleWatch | undefined;
   /** The notes of earlier runs, until the first `configure` hands them to the rules. */
   #stored: DeviceNote[] | undefined;
-  #deafMs = 0;
-  #hearingSince = 0;
-  #tickedAt: number;
+  #checkpointAt: number;
+  #hasTimeNote: boolean;
   #retentionMs = Infinity;
   #tick: Timer | undefined;
   #sweep: Timer | undefined;
@@ -78,20 +82,18 @@ export class Alerts {
     provider: Provider,
     ingest: () => Ingest | undefined,
     notes: ReadonlyMap<string, unknown>,
+    brokerId: string,
   ) {
-    const { context, context: { clock } } = core;
+    const { context, context: { clock, log } } = core;
     this.#hearing = new Hearing(context, core.providers, provider);
-    this.#tickedAt = clock.monotonic();
-    this.#clock = {
-      monotonic: () => clock.monotonic(),
-      listening: () => clock.monotonic() - this.#deafMs,
-      unbrokenMs: () => clock.monotonic() - this.#hearingSince,
-      wall: () => toMilliseconds(clock.wall()),
-    };
-    const judged = notes.entries().filter(([key]) => key.startsWith("rule/"))
-      .map(([key, condition]) => [key.slice("rule/".length), condition] as const);
+    this.time = new RunningTime(clock, notes.get(TIME_NOTE) as TimeNote | undefined);
+    this.#checkpointAt = this.time.running();
+    this.#hasTimeNote = notes.has(TIME_NOTE);
+    const deps = { journal, time: this.time, log, brokerId };
+    this.#deps = deps;
+    const senders = new Senders((clientId) => core.sessions.get(clientId));
     const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);
-    this.tables = new TableRules(context, journal, this.#clock, store, new Map(judged));
+    this.tables = new TableRules(context, deps, senders, store, notes);
     this.#stored = [...notes].filter(([key, note]) => key.startsWith("device/") && note)
       .map(([, note]) => note as DeviceNote);
   }
@@ -119,7 +121,7 @@ export class Alerts {
     );
     journal.mayBeReplaced = () =>
       databases.some(({ lost, unconfirmed }) => lost || configuration.standby && unconfirmed);
-    const alerts = new Alerts(core, journal, provider, ingest, notes);
+    const alerts = new Alerts(core, journal, provider, ingest, notes, configuration.brokerId);
     memory.add({
       name: ALERTS_HOLDER,
       measure: (report) => {
@@ -143,14 +145,20 @@ export class Alerts {
    */
   configure({ alerts, retained, brokerId }: Configuration, routedSince: number): Promise<void> {
     const { journal, tables } = this;
-    this.#hearingSince = Math.max(this.#hearingSince, routedSince);
+    this.time.routedSince(routedSince);
     tables.configure(alerts?.rules ?? []);
-    if (!alerts?.broker) this.#own = void this.#own?.close("alerts.broker was switched off");
-    else {
+    if (!alerts?.broker) {
+      this.#own?.close("alerts.broker was switched off");
+      this.#own = undefined;
+    } else {
       const sentence = ({ value }: WatchedDevice, firing: boolean) =>
         `${brokerId} ${firing ? "reports" : "no longer reports"}: ${value}`;
-      const terms = { forMs: PROBLEM_MS, sentence };
-      this.#own ??= new RuleWatch(BROKER_RULE, "", terms, journal, this.#clock);
+      const { repeatIntervalMs } = alerts;
+      const terms = { subjects: [""], forMs: PROBLEM_MS, repeatIntervalMs, sentence };
+      this.#own ??= new RuleWatch(BROKER_RULE, terms, this.#deps);
+      this.#own.configure(terms);
+      // A start or a reload may have ended a problem, so periods wait for the next findings.
+      this.#own.paused = true;
     }
     const isStart = this.#stored !== undefined;
     if (isStart) this.#restore(this.#stored!);
@@ -164,21 +172,25 @@ export class Alerts {
 
   #restore(notes: readonly DeviceNote[]): void {
     this.#stored = undefined;
-    const groups = Map.groupBy(notes, ({ rule, subject }) => `${rule} ${subject}`);
-    for (const ofRule of groups.values()) {
-      const [{ rule, subject }] = ofRule;
-      const named = this.watches.find(({ name }) => name === rule);
-      const watch = named?.subject === subject
-        ? named
-        : new RuleWatch(rule, subject, { sentence: () => "" }, this.journal, this.#clock);
-      for (const note of ofRule) watch.restore(note);
-      if (watch !== named) watch.close(`the rule was ${named ? "changed" : "removed"}`);
+    const watches = new Map(this.watches.map((watch) => [watch.name, watch]));
+    for (const note of notes) {
+      const watch = watches.get(note.rule);
+      if (watch?.isAbout([note.subject, ...note.aliases ?? []])) watch.restore(note);
+      else this.#end(note, note.announced, `the rule was ${watch ? "changed" : "removed"}`);
     }
+    if (watches.size === 0) this.#checkpoint(0);
+  }
+
+  /** Deletes a state that no rule in force has, and resolves it if it was announced. */
+  #end(state: DeviceNote | AlertMessage, announced: AlertMessage | undefined, why: string): void {
+    const watch = new RuleWatch(state.rule, { subjects: [], sentence: () => "" }, this.#deps);
+    watch.end(Object.assign(watch.add(state), { announced }), why);
   }
 
   /** Begins to count time and to publish. Call it once the sessions are restored. */
   async start(): Promise<void> {
     this.journal.start();
+    this.time.listen();
     this.#tickLater();
     await this.#patiently(this.#sweepNow());
   }
@@ -186,24 +198,35 @@ export class Alerts {
   #tickLater(): void {
     this.#tick = this.core.context.timers.after(TICK_MS, () => {
       this.#tickLater();
-      const { journal } = this;
-      const now = this.#clock.monotonic();
-      const isDeaf = this.#hearing.isDeaf(journal.failing);
-      if (isDeaf || now - this.#tickedAt > STALL_MS) {
-        this.#deafMs += now - this.#tickedAt;
-        this.#hearingSince = now;
+      this.#endPeriods();
+      if (this.time.running() - this.#checkpointAt >= CHECKPOINT_MS) {
+        this.#checkpoint(CHECKPOINT_MS);
       }
-      this.#tickedAt = now;
-      for (const watch of this.watches) watch.tick();
-      journal.flush();
-      journal.retry();
+      this.journal.flush();
+      this.journal.retry();
     }, "roughly");
+  }
+
+  #endPeriods(): void {
+    this.time.tick(this.#hearing.isDeaf(this.journal.failing));
+    for (const watch of this.watches) watch.tick();
+  }
+
+  /** The time is noted last, so that a kill in between makes no period longer. */
+  #checkpoint(openMs: number): void {
+    this.#checkpointAt = this.time.running();
+    this.tables.checkpoint();
+    const isNeeded = this.watches.map((watch) => watch.checkpoint(openMs)).includes(true);
+    if (isNeeded) this.journal.note(TIME_NOTE, this.time.note);
+    else if (this.#hasTimeNote) this.journal.note(TIME_NOTE, undefined);
+    this.#hasTimeNote = isNeeded;
   }
 
   /** Takes all that is wrong in the broker. What is not listed is well. */
   found(findings: readonly BrokerFinding[]): void {
     const watch = this.#own;
     if (watch === undefined) return;
+    watch.paused = false;
     const texts = new Map<string, string | undefined>();
     for (const { kind, subject, text } of findings) {
       const topic = `${kind}/${topicLevelOf(subject, true)}`;
@@ -215,8 +238,7 @@ export class Alerts {
       if (device.holds && !stays) watch.judge(device, false);
     }
     for (const [topic, value] of texts) {
-      const reading = { topic, value, time: 0 };
-      if (value) watch.report(watch.find(reading) ?? watch.add(reading), reading, true);
+      if (value) watch.report(watch.find({ topic }) ?? watch.add({ topic }), value, true);
     }
     this.journal.flush();
   }
@@ -276,9 +298,7 @@ export class Alerts {
     // These states have lost their notes, for example because the tables were moved.
     for (const [topic, { message }] of wasQuiet && journal.count === changes ? retained : []) {
       if (before.has(topic) || routes.holder(topic)) continue;
-      const watch = new RuleWatch(message.rule, "", { sentence: () => "" }, journal, this.#clock);
-      const device = Object.assign(watch.add(message), { announced: message });
-      watch.end(device, "the broker has lost its state");
+      this.#end(message, message, "the broker has lost its state");
     }
     journal.flush();
     await Promise.all(writes);
@@ -290,7 +310,10 @@ export class Alerts {
     this.#tick?.cancel();
     this.#sweep?.cancel();
     this.tables.stop();
+    if (this.#tick !== undefined) this.#endPeriods();
     this.#tellOfLostStorage();
+    this.#checkpoint(0);
+    this.journal.flush();
     await this.#patiently(this.journal.quiet());
     this.journal.stop();
   }
@@ -301,9 +324,10 @@ export class Alerts {
     for (const [name, { lost }] of this.core.providers) {
       if (lost === undefined || watch === undefined) continue;
       const value = `Storage ${name} is lost, and the broker stops: ${lost}`;
-      const reading = { topic: `storage/${topicLevelOf(name, true)}`, value, time: 0 };
+      const topic = `storage/${topicLevelOf(name, true)}`;
+      watch.paused = false;
       watch.configure({ ...watch.terms, forMs: 0 });
-      watch.report(watch.find(reading) ?? watch.add(reading), reading, true);
+      watch.report(watch.find({ topic }) ?? watch.add({ topic }), value, true);
     }
   }
 

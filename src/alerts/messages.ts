@@ -1,11 +1,11 @@
-/** The topics, payloads and sentences in which alerts are announced. */
+/** The topics and payloads in which alerts are announced. */
 import { topicLevelOf } from "../broker/presence/reports.ts";
-import type { AlertRule } from "../config/resolve/alerts.ts";
 import { writeDuration } from "../config/values/units.ts";
-import { quoted, visible } from "../platform/text/visible.ts";
+import { visible } from "../platform/text/visible.ts";
 import { utf8Length } from "../storage/record.ts";
 import { ALERTS } from "../topics/filter.ts";
-import { type DeviceName, meets, type ReadingValue } from "./readings.ts";
+import type { ReadingValue } from "./conditions.ts";
+import type { DeviceName } from "./readings.ts";
 
 /** The payload of an alert's message. */
 export interface AlertMessage extends DeviceName {
@@ -15,6 +15,9 @@ export interface AlertMessage extends DeviceName {
   /** When the condition began to hold, or when the alert was resolved, in RFC 3339 form. */
   readonly since: string;
   readonly text: string;
+  /** The broker's id, and when it made the message. A message that 0.3.0 stored has neither. */
+  readonly broker?: string;
+  readonly time?: string;
 }
 
 /** A longer topic is replaced by its hash, so that the alert's topic fits MQTT and an index. */
@@ -39,25 +42,8 @@ export function deviceText({ topic, by }: DeviceName): string {
   return visible(name.length > LONGEST_NAME ? `${name.slice(0, LONGEST_NAME)}...` : name);
 }
 
-/** Says why an alert of `rule` fires, or why it no longer does. */
-export function sentenceOf(
-  rule: AlertRule,
-  device: DeviceName & { readonly value?: ReadingValue },
-  firing: boolean,
-): string {
-  const { above, below, silentForMs, forMs } = rule;
-  const [name, { value }] = [deviceText(device), device];
-  if (silentForMs !== undefined) {
-    if (!firing) return `${name} reports again`;
-    return `${name} has sent ${rule.value ? `no ${rule.value.name}` : "nothing"} for ${
-      writeDuration(silentForMs)
-    }`;
-  }
-  const is = `${rule.value!.name} of ${name} is ${
-    typeof value === "string" ? quoted(value) : value
-  }`;
-  if (!firing || !meets(rule, value!)) return is;
-  const lasting = forMs ? ` for ${writeDuration(forMs)}` : "";
-  if (rule.equals !== undefined) return lasting ? `${is}, and has been${lasting}` : is;
-  return `${is}, ${Number(value) > above! ? `above ${above}` : `below ${below}`}${lasting}`;
+/** Rounds down to the largest unit of which there are at least two. */
+export function roughDuration(ms: number): string {
+  const unit = [86_400_000, 3_600_000, 60_000].find((each) => ms >= 2 * each) ?? 1_000;
+  return writeDuration(Math.floor(ms / unit) * unit);
 }

@@ -1,14 +1,18 @@
 /** Finds in a row what a rule is about: the device, its value and its time. */
-import { numberMeant } from "../config/checks/alerts.ts";
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
 import { queriedColumn } from "../ingest/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
-import { numberOf, RowValues } from "../storage/tables/column_values.ts";
+import { RowValues } from "../storage/tables/column_values.ts";
 import type { Document } from "../storage/tables/document.ts";
+import { comparable, type ReadingValue } from "./conditions.ts";
 
-export type ReadingValue = string | number | boolean;
+/** As in queries, an earlier time comes from a clock that is not set. */
+export const FIRST_VALID_TIME = Date.UTC(1975, 0);
+
+/** A wrong time zone puts a clock less far ahead than this. */
+const MOST_AHEAD_MS = 86_400_000;
 
 export interface DeviceName {
   readonly topic: string;
@@ -21,6 +25,10 @@ export interface DeviceReading extends DeviceName {
   readonly value?: ReadingValue;
   /** In Unix milliseconds, and never later than the receipt. */
   readonly time: number;
+  /** The time that the device gave, if it is valid. */
+  readonly dated?: number;
+  /** The row's `_received_at`. */
+  readonly receivedAt: number;
 }
 
 const keySources = new WeakMap<RuleColumn, ColumnSource>();
@@ -44,11 +52,14 @@ export class WatchedRow {
     const value = cell === undefined || cell === null ? cell : comparable(rule, cell);
     const by = rule.by && this.#cell(rule.by);
     if (value === null || by === null) return undefined;
-    const dated = rule.silentForMs === undefined ? this.#cell(rule.time) as number | null : null;
+    const given = rule.time.source && this.#cell(rule.time);
+    const isValid = typeof given === "number" && given >= FIRST_VALID_TIME &&
+      given <= receivedAt + MOST_AHEAD_MS;
+    const dated = isValid ? given : undefined;
     const time = Math.min(dated ?? receivedAt, receivedAt);
     // A query shows true and false as 1 and 0 in a column of numbers.
     const name = typeof by === "boolean" && rule.by!.type !== undefined ? Number(by) : by;
-    return { topic, by: name?.toString().toWellFormed(), value, time };
+    return { topic, by: name?.toString().toWellFormed(), value, time, dated, receivedAt };
   }
 
   #cell(column: RuleColumn): ReadingValue | null {
@@ -95,20 +106,6 @@ function pathNamed(object: unknown, name: string): string[] | undefined {
   }
 }
 
-/** Returns null for a value that the rule cannot compare, such as "unavailable" with a number. */
-function comparable({ value, equals, silentForMs }: AlertRule, cell: ReadingValue) {
-  if (typeof cell !== "string" || silentForMs !== undefined) return cell;
-  if (equals === undefined) return numberOf(cell);
-  const isText = value!.type === "TEXT" || numberMeant(equals) === undefined;
-  return isText || numberMeant(cell) !== undefined ? cell : null;
-}
-
-export function meets(rule: AlertRule, value: ReadingValue): boolean {
-  const { above = Infinity, below = -Infinity, equals } = rule;
-  if (equals === undefined) return Number(value) > above || Number(value) < below;
-  const text = String(value);
-  if (text === equals || rule.value!.type === "TEXT") return text === equals;
-  // Two integers that are too long for floating point could seem equal.
-  const number = numberMeant(text) ?? NaN;
-  return number === numberMeant(equals) && Math.abs(number) <= Number.MAX_SAFE_INTEGER;
+export function deviceKey({ topic, by }: DeviceName): string {
+  return by === undefined ? topic : `${topic}\0${by}`;
 }

@@ -8,9 +8,10 @@ import {
   type IngestStore,
   type RowChoice,
 } from "../storage/ingest.ts";
+import { crc32c } from "../storage/snapshot/crc32c.ts";
 import { matches } from "../topics/filter.ts";
-import { type DeviceReading, WatchedRow } from "./readings.ts";
-import { deviceKey } from "./watch.ts";
+import { currentOf } from "./order.ts";
+import { deviceKey, type DeviceReading, WatchedRow } from "./readings.ts";
 
 /**
  * A last reading is looked for among this many of a topic's newest rows, so that a value that a
@@ -22,8 +23,17 @@ const LARGEST_PAGE = 500;
 
 const IMPORTED: RowChoice = { ...EVERY_ROW, among: new Map([["_message_id", [IMPORTED_ID]]]) };
 
-/** The newest reading of each device, by `deviceKey`. */
-type LastReadings = Map<string, DeviceReading>;
+export interface StoredReading extends DeviceReading {
+  /** The checksum of the row's document, which for JSON is that of the payload. */
+  readonly checksum?: number;
+  /** The time of an older reading that has arrived after this one. */
+  readonly lateTime?: number;
+}
+
+/** The current reading of each device, by `deviceKey`. */
+export type LastReadings = Map<string, StoredReading>;
+
+const encoder = new TextEncoder();
 
 /**
  * Returns the devices that have rows, each with the time of its last one. Imported rows are left out.
@@ -44,7 +54,9 @@ export async function storedDevices(
     for (const [, time, name, cell] of rows) {
       const topic = name as string;
       if (isKey) keepNewer(found, storedRow(topic, time, null, `${cell}`).readingFor(naming));
-      else if (cell !== null) keepNewer(found, { topic, by: cell?.toString(), time });
+      else if (cell !== null) {
+        keepNewer(found, { topic, by: cell?.toString(), time, receivedAt: time });
+      }
     }
   }
   return found;
@@ -65,24 +77,38 @@ export async function lastReadings(
   const table = store.tables.findIndex(({ name }) => name === rules[0].table);
   const topics = await storedDevices(store, { ...rules[0], by: undefined }, EVERY_ROW);
   const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
+  const isSilence = (i: number) => rules[i].condition.kind === "silence";
   for (const { topic, time } of topics.values()) {
     let open = [...rules.keys()].filter((i) => matches(rules[i].topic ?? topic, topic));
+    const seen = rules.map((): (StoredReading & { id: number })[] => []);
     let before: IngestPlace | undefined;
     for (let read = 0, limit = 2; open.length > 0 && goesOn(); limit *= 7) {
       limit = Math.min(limit, LARGEST_PAGE);
       const page = await store.query({ table, topic, to: time + 1, conditions: [], before, limit });
-      for (const { receivedAt, messageId, doc } of page.rows) {
+      for (const { id, receivedAt, messageId, doc } of page.rows) {
         if (messageId === IMPORTED_ID) continue;
         const row = storedRow(topic, receivedAt, messageId, doc);
-        for (const i of open) keepNewer(found[i], row.readingFor(rules[i]));
+        const checksum = crc32c(encoder.encode(doc));
+        for (const i of open) {
+          const reading = row.readingFor(rules[i]);
+          if (reading !== undefined) seen[i].push({ ...reading, id, checksum });
+        }
       }
       if ((before = page.next) === undefined) break;
       read += limit;
       // No reading is dated after its receipt, so older rows cannot have a later one.
-      const isFound = (i: number) => (found[i].get(topic)?.time ?? -1) >= before!.receivedAt;
+      const isFound = (i: number) =>
+        seen[i].some(({ time }) => isSilence(i) || time >= before!.receivedAt);
       open = open.filter((i) =>
         rules[i].by ? read < share : read < ROWS_SEARCHED.ofATopic && !isFound(i)
       );
+    }
+    for (const [i, all] of seen.entries()) {
+      for (const [key, readings] of Map.groupBy(all.sort((a, b) => b.id - a.id), deviceKey)) {
+        const [last] = readings;
+        const current = isSilence(i) ? last : currentOf(readings);
+        found[i].set(key, current === last ? last : { ...current, lateTime: last.time });
+      }
     }
   }
   return found;
@@ -98,7 +124,7 @@ export async function hasRows(store: IngestStore, name: string): Promise<boolean
 function keepNewer(found: LastReadings, reading: DeviceReading | undefined): void {
   if (reading === undefined) return;
   const key = deviceKey(reading);
-  if (reading.time > (found.get(key)?.time ?? -Infinity)) found.set(key, reading);
+  if (reading.receivedAt > (found.get(key)?.receivedAt ?? -Infinity)) found.set(key, reading);
 }
 
 function storedRow(topic: string, time: number, id: string | null, doc: string): WatchedRow {

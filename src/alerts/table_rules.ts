@@ -1,98 +1,87 @@
-import { columnsOf } from "../config/ingest/table.ts";
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import type { Context } from "../broker/context.ts";
 import { LONGEST_READ_BYTES } from "../ingest/payloads/decoded.ts";
 import { Serial } from "../platform/async/serial.ts";
 import { errorText } from "../platform/log/log.ts";
-import { memory } from "../platform/memory/account.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import { documentOf } from "../storage/tables/document.ts";
 import { isAlert, matches } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
-import { sentenceOf } from "./messages.ts";
-import { type DeviceName, type DeviceReading, meets, WatchedRow } from "./readings.ts";
+import { signatureOf, subjectsOf } from "./conditions.ts";
+import { erasedTest } from "./erased.ts";
+import { type DeviceName, WatchedRow } from "./readings.ts";
+import type { Senders } from "./senders.ts";
 import { hasRows, lastReadings, storedDevices } from "./stored_rows.ts";
-import { deviceKey, RuleWatch, type WatchClock, type WatchedDevice } from "./watch.ts";
-
-/** The most devices that one rule watches. Half of the places are kept for those that are not well. */
-const MOST_DEVICES = 200_000;
-
-export const ALERTS_HOLDER = "alerts";
+import { TableRule } from "./table_rule.ts";
+import type { WatchDependencies } from "./watch.ts";
 
 const READ_AGAIN_MS = 10_000;
 
-interface WatchedRule {
-  readonly rule: AlertRule;
-  readonly watch: RuleWatch;
-  /** True until a new or changed condition has been applied to the last readings. */
-  judging: boolean;
-}
+/** The notes that hold the signature with which a rule has read its table, and has had a reading. */
+const RULE_NOTE = /^(?:rule|matched)\/(.*)/;
 
-export function deviceBytes({ topic, by = "" }: DeviceName): number {
-  return 250 + topic.length + 2 * by.length;
-}
-
-/** A rule that keeps its subject keeps its alerts, whatever else changes. */
-function subjectOf({ table, by, value, silentForMs }: AlertRule): string {
-  return JSON.stringify([table, by?.name, value?.name, silentForMs !== undefined]);
-}
-
-function conditionOf(rule: AlertRule): string {
-  const { topic, value, above, below, equals } = rule;
-  return JSON.stringify([subjectOf(rule), topic, value, above, below, equals]);
-}
-
-/** Applies the rules of tables to new rows, and to the stored ones that a rule has not seen. */
+/** Keeps the rules in force, and brings them new rows, stored rows and deletions. */
 export class TableRules {
-  /** The monotonic time at which a rule last had no room for a device. */
-  crowdedAt = -Infinity;
-  #rules = new Map<string, WatchedRule>();
-  #byTable = new Map<string, WatchedRule[]>();
+  #rules = new Map<string, TableRule>();
+  #byTable = new Map<string, TableRule[]>();
+  readonly #signatures: Map<string, unknown>;
   /** A deletion must not overlap a search, which would bring its devices back. */
   readonly #reading = new Serial();
   #stopped = false;
 
-  /** @param judged the condition that each rule has last applied to the stored rows */
   constructor(
     private readonly context: Context,
-    private readonly journal: AlertJournal,
-    private readonly clock: WatchClock,
+    private readonly deps: WatchDependencies & { readonly journal: AlertJournal },
+    private readonly senders: Senders,
     /** Resolves to the store once it has the rows that were waiting for a commit. */
     private readonly store: () => Promise<IngestStore>,
-    private readonly judged: Map<string, unknown>,
-  ) {}
+    notes: ReadonlyMap<string, unknown>,
+  ) {
+    this.#signatures = new Map(notes.entries().filter(([key]) => RULE_NOTE.test(key)));
+  }
 
-  get all(): Iterable<WatchedRule> {
+  get all(): Iterable<TableRule> {
     return this.#rules.values();
   }
 
   /** Puts `rules` in force. Call `catchUp` afterwards. */
   configure(rules: readonly AlertRule[]): void {
+    this.checkpoint();
     const before = this.#rules;
     for (const [name, { watch }] of before) {
       const rule = rules.find((each) => each.name === name);
-      if (rule !== undefined && subjectOf(rule) === watch.subject) continue;
+      if (rule !== undefined && watch.isAbout(subjectsOf(rule))) continue;
       watch.close(rule === undefined ? "the rule was removed" : "the rule was changed");
       before.delete(name);
     }
-    for (const [name, condition] of this.judged) {
-      if (rules.some((rule) => rule.name === name && conditionOf(rule) === condition)) continue;
-      this.judged.delete(name);
-      this.journal.note(`rule/${name}`, undefined);
+    for (const [key, signature] of this.#signatures) {
+      const [, name] = RULE_NOTE.exec(key)!;
+      if (rules.some((rule) => rule.name === name && signatureOf(rule) === signature)) continue;
+      this.#signatures.delete(key);
+      this.deps.journal.note(key, undefined);
     }
     this.#rules = new Map(rules.map((rule) => {
-      const sentence = (device: WatchedDevice, firing: boolean) => sentenceOf(rule, device, firing);
-      const terms = { ...rule, sentence };
-      const watch = before.get(rule.name)?.watch ??
-        new RuleWatch(rule.name, subjectOf(rule), terms, this.journal, this.clock);
-      watch.configure(terms);
-      const judging = !this.judged.has(rule.name);
-      watch.paused = judging && rule.silentForMs === undefined;
-      return [rule.name, { rule, watch, judging }];
+      const watched = before.get(rule.name) ?? new TableRule(rule, this.deps);
+      watched.configure(rule);
+      watched.judging = !this.#signatures.has(`rule/${rule.name}`);
+      watched.matched = this.#signatures.has(`matched/${rule.name}`);
+      if (!watched.isSilence) watched.watch.paused = watched.judging;
+      return [rule.name, watched];
     }));
     this.#byTable = Map.groupBy(this.all, ({ rule }) => rule.table);
+  }
+
+  checkpoint(): void {
+    for (const { rule, matched } of this.all) if (matched) this.#sign("matched", rule);
+  }
+
+  #sign(kind: "rule" | "matched", rule: AlertRule): void {
+    const key = `${kind}/${rule.name}`;
+    if (this.#signatures.has(key)) return;
+    this.#signatures.set(key, signatureOf(rule));
+    this.deps.journal.note(key, signatureOf(rule));
   }
 
   /**
@@ -100,131 +89,83 @@ export class TableRules {
    * @param isStart true if the devices and the times of their last readings are not yet known
    */
   async catchUp(isStart: boolean): Promise<void> {
-    for (const [table, rules] of this.#byTable) {
-      const needy = rules.filter(({ judging }) => judging || isStart);
-      for (const { rule: { topic }, watch } of needy) {
-        for (const device of topic === undefined ? [] : watch.devices.values()) {
-          if (!matches(topic!, device.topic)) watch.end(device, "the rule was changed");
-        }
+    const rules = [...this.all].filter((each) => isStart ? each.needsRows : each.judging);
+    for (const { rule: { topic }, watch, isSilence } of rules) {
+      // A device may have reported between its last note and a kill.
+      if (isStart && isSilence) watch.paused = true;
+      for (const device of topic === undefined ? [] : watch.devices.values()) {
+        if (!matches(topic!, device.topic)) watch.end(device, "the rule was changed");
       }
-      if (needy.length > 0) await this.#read(table, needy.map(({ watch }) => watch));
+    }
+    for (const [table, ofTable] of Map.groupBy(rules, ({ rule }) => rule.table)) {
+      await this.#read(table, ofTable);
     }
   }
 
-  async #read(table: string, watches: readonly RuleWatch[]): Promise<void> {
+  async #read(table: string, rules: readonly TableRule[]): Promise<void> {
     const { log, timers } = this.context;
     try {
-      await this.#reading.run(() => this.#recall(table, watches));
+      await this.#reading.run(() => this.#recall(table, rules));
     } catch (error) {
       if (this.#stopped) return;
       log.error("alerts cannot read their table and try again", { table, error: errorText(error) });
-      timers.after(READ_AGAIN_MS, () => void this.#read(table, watches));
+      timers.after(READ_AGAIN_MS, () => void this.#read(table, rules));
     } finally {
-      this.journal.flush();
+      for (const { isSilence, watch } of rules) if (isSilence) watch.paused = false;
+      this.deps.journal.flush();
     }
   }
 
-  async #recall(table: string, watches: readonly RuleWatch[]): Promise<void> {
+  async #recall(table: string, asked: readonly TableRule[]): Promise<void> {
     const store = await this.store();
-    const rules = this.#byTable.get(table)?.filter(({ watch }) => watches.includes(watch)) ?? [];
-    const searched = rules.filter(({ rule, judging }) =>
-      rule.value && (judging || rule.silentForMs !== undefined || rule.canBeLate)
-    );
-    const goesOn = () => !this.#stopped;
-    const found = await lastReadings(store, searched.map(({ rule }) => rule), goesOn);
-    for (const watched of rules) {
-      const { rule, watch } = watched;
-      const readings = rule.value === undefined
-        ? await storedDevices(store, rule)
-        : found[searched.indexOf(watched)];
+    const inForce = (each: TableRule) => this.#rules.get(each.rule.name) === each;
+    const all = asked.filter(inForce);
+    const rules = all.map(({ rule }) => rule);
+    const found = await lastReadings(store, rules, () => !this.#stopped);
+    for (const [i, watched] of all.entries()) {
+      const rule = rules[i];
+      const others = rule.value === undefined ? await storedDevices(store, rule) : [];
       if (this.#stopped) return;
-      const now = this.#rules.get(rule.name);
-      if (readings === undefined || now?.watch !== watch) continue;
       // A reload that has changed the condition in the meantime reads the rows once more.
-      if (conditionOf(now.rule) !== conditionOf(rule)) continue;
-      const isNew = now.judging;
-      this.#learn(now, readings);
+      if (!inForce(watched) || signatureOf(watched.rule) !== signatureOf(rule)) continue;
+      const isNew = watched.judging;
+      watched.recall(new Map([...others, ...found[i]]), (name) => this.#isDismissed(table, name));
+      watched.judging = watched.watch.paused = false;
+      this.#sign("rule", rule);
       // The check of the configuration cannot know the topics of devices or the keys of payloads.
-      if (isNew && watch.devices.size === 0 && await hasRows(store, table)) {
-        this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {
-          rule: rule.name,
-          table,
-        });
-      }
+      if (watched.matched || !await hasRows(store, table)) continue;
+      watched.hasRows = true;
+      if (!isNew) continue;
+      this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {
+        rule: rule.name,
+        table,
+      });
     }
-  }
-
-  #learn(watched: WatchedRule, readings: ReadonlyMap<string, DeviceReading>): void {
-    const { rule, watch } = watched;
-    const holds = ({ value }: Pick<DeviceReading, "value">) =>
-      rule.silentForMs === undefined && meets(rule, value!);
-    for (const reading of readings.values()) {
-      if (isAlert(reading.topic)) continue;
-      const silentMs = Math.min(this.clock.wall() - reading.time, this.clock.unbrokenMs());
-      const device = watch.find(reading) ??
-        this.#admit(watched, reading, holds(reading), Math.max(0, silentMs));
-      if (device === undefined || reading.time < device.time) continue;
-      // What has arrived during the search is newer, unless the table shows that it was late.
-      const wasLate = rule.canBeLate && reading.time > device.time &&
-        reading.time <= this.clock.wall();
-      if (device.heard && !wasLate) continue;
-      if (device.heard && !device.dismissed && rule.silentForMs === undefined) {
-        watch.report(device, reading, holds(reading));
-      }
-      Object.assign(device, { value: reading.value, time: reading.time });
-      if (watched.judging && this.#isDismissed(rule.table, device)) watch.end(device, "", true);
-    }
-    for (const [key, device] of watch.devices) {
-      if (device.dismissed) {
-        if (!readings.has(key)) watch.end(device, "");
-      } else if (watched.judging && rule.silentForMs === undefined && device.value !== undefined) {
-        if (holds(device) !== device.holds) watch.judge(device, holds(device));
-      }
-    }
-    if (!watched.judging) return;
-    watched.judging = watch.paused = false;
-    this.judged.set(rule.name, conditionOf(rule));
-    this.journal.note(`rule/${rule.name}`, conditionOf(rule));
   }
 
   #isDismissed(table: string, name: DeviceName): boolean {
     return this.#byTable.get(table)!.some(({ watch }) => watch.find(name)?.dismissed);
   }
 
-  /** Takes a new row of `table`. It neither waits nor keeps the payload. */
-  take(table: string, { topic, payload, timestamp, messageId }: BorrowedMessage): void {
-    const rules = this.#byTable.get(table);
+  /** Takes the new rows of a message. It neither waits nor keeps a payload. */
+  take(
+    message: BorrowedMessage,
+    rows: readonly (readonly [table: string, row: BorrowedMessage])[],
+    isRedelivery: boolean,
+  ): void {
     // Alerts about the rows of alerts could cause each other without end.
-    if (rules === undefined || isAlert(topic)) return;
-    const document = () =>
-      payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : documentOf(payload);
-    const row = new WatchedRow(topic, toMilliseconds(timestamp), messageId || null, document);
-    for (const watched of rules) {
-      const { rule, watch } = watched;
-      if (rule.topic !== undefined && !matches(rule.topic, topic)) continue;
-      const reading = row.readingFor(rule);
-      if (reading === undefined) continue;
-      const isSilence = rule.silentForMs !== undefined;
-      const holds = !isSilence && meets(rule, reading.value!);
-      const device = watch.find(reading) ?? this.#admit(watched, reading, holds);
-      if (device === undefined) continue;
-      // A last reading in the future means that the clock was set back, and so it bars nothing.
-      if (!isSilence && reading.time < device.time && device.time <= this.clock.wall()) continue;
-      watch.report(device, reading, holds);
+    if (isAlert(message.topic)) return;
+    let from;
+    for (const [table, { topic, payload, timestamp, messageId }] of rows) {
+      const rules = this.#byTable.get(table);
+      if (rules === undefined) continue;
+      from ??= this.senders.provenanceOf(message, isRedelivery);
+      const document = () =>
+        payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : documentOf(payload);
+      const row = new WatchedRow(topic, toMilliseconds(timestamp), messageId || null, document);
+      for (const rule of rules) rule.take(row, from);
     }
-    this.journal.flush();
-  }
-
-  #admit({ rule, watch }: WatchedRule, name: DeviceName, holds: boolean, silentMs = 0) {
-    const isNeeded = holds || rule.silentForMs !== undefined;
-    const hasRoom = watch.devices.size < (isNeeded ? MOST_DEVICES : MOST_DEVICES / 2) &&
-      memory.admits(ALERTS_HOLDER, deviceBytes(name), "broker", ALERTS_HOLDER);
-    if (hasRoom) return watch.add(name, silentMs);
-    if (!isNeeded) return undefined;
-    this.crowdedAt = this.clock.monotonic();
-    this.context.log.warn("an alert rule has no room for more devices; narrow its topic", {
-      rule: rule.name,
-    });
+    this.deps.journal.flush();
   }
 
   /**
@@ -236,7 +177,8 @@ export class TableRules {
     for (const { watch } of this.all) {
       for (const device of watch.devices.values()) {
         if (device.topic !== topic || by !== undefined && device.by !== by) continue;
-        watch.end(device, "an operator dismissed it", found = true);
+        watch.end(device, "an operator dismissed it", true);
+        found = true;
       }
     }
     return found;
@@ -258,7 +200,7 @@ export class TableRules {
         }
       }
       // A full disk must not fail a deletion, which is the way to make room.
-      await this.journal.stored();
+      await this.deps.journal.stored();
       return erased;
     });
   }
@@ -266,35 +208,4 @@ export class TableRules {
   stop(): void {
     this.#stopped = true;
   }
-}
-
-/**
- * Returns the function that tells, after a deletion, which devices it has meant. A choice by topic,
- * level or `by` names them, even if retention has taken their rows. Any other choice means those
- * that lose their last row.
- */
-async function erasedTest(
-  store: IngestStore,
-  rule: AlertRule,
-  choice: RowChoice,
-): Promise<() => Promise<(device: DeviceName) => boolean>> {
-  const columns = columnsOf(store.tables.find(({ name }) => name === rule.table)!);
-  const readers = [...choice.among].map(([name, allowed]) => {
-    const source = columns.find((column) => column.name === name)?.source;
-    const level = source && "level" in source ? source.level : undefined;
-    const texts = allowed.map(String);
-    if (name === rule.by?.name) return ({ by }: DeviceName) => texts.includes(by!);
-    if (name !== "_topic" && level === undefined) return undefined;
-    return ({ topic }: DeviceName) => texts.includes(level ? topic.split("/")[level - 1] : topic);
-  });
-  if (choice.conditions.length === 0 && !readers.includes(undefined)) {
-    const isNamed = (device: DeviceName) =>
-      matches(choice.filter ?? device.topic, device.topic) && readers.every((is) => is!(device));
-    return () => Promise.resolve(isNamed);
-  }
-  const touched = await storedDevices(store, rule, choice);
-  return async () => {
-    const left = await storedDevices(store, rule);
-    return (device) => touched.has(deviceKey(device)) && !left.has(deviceKey(device));
-  };
 }

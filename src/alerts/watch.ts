@@ -1,6 +1,10 @@
+import type { Log } from "../platform/log/log.ts";
+import type { ReadingValue } from "./conditions.ts";
+import { type DeviceNote, isWell, noteOf, type WatchedDevice } from "./device.ts";
 import type { AlertJournal } from "./journal.ts";
-import { type AlertMessage, alertTopicOf, deviceText } from "./messages.ts";
-import type { DeviceName, DeviceReading, ReadingValue } from "./readings.ts";
+import { type AlertMessage, alertTopicOf, deviceText, roughDuration } from "./messages.ts";
+import { deviceKey, type DeviceName } from "./readings.ts";
+import type { RunningTime } from "./running_time.ts";
 
 /** Beyond this many firing alerts of a rule, one further alert says how many more there are. */
 const MOST_FIRING = 1_000;
@@ -11,48 +15,25 @@ const COUNT_PAUSE_MS = { first: 1_000, longest: 3_600_000 };
 /** The device that stands for the alerts beyond `MOST_FIRING`. No topic is empty. */
 const OTHERS: DeviceName = { topic: "" };
 
-export interface WatchClock {
-  monotonic(): number;
-  /** Like `monotonic`, but it stands still while the broker cannot take messages. */
-  listening(): number;
-  /** How long the broker has taken the messages of all devices without a break. */
-  unbrokenMs(): number;
-  /** In Unix milliseconds. It only dates messages. */
-  wall(): number;
+/** An alert flaps if it fires so many times, each within the pause after its last resolution. */
+const FLAPPING = { times: 5, pauseMs: 3_600_000 };
+
+export interface WatchDependencies {
+  readonly journal: Pick<AlertJournal, "note" | "hasRoom">;
+  readonly time: RunningTime;
+  readonly log: Log;
+  readonly brokerId: string;
 }
 
 /** What a watch needs to know of its rule. */
 export interface WatchTerms {
+  /** The names of what the rule watches. A rule that keeps none of them needs a new watch. */
+  readonly subjects: readonly string[];
+  readonly repeatIntervalMs?: number;
   readonly forMs?: number;
   readonly keepFiringForMs?: number;
   readonly silentForMs?: number;
   sentence(device: WatchedDevice, firing: boolean): string;
-}
-
-/** What storage keeps of a device, while it is not simply well. */
-export interface DeviceNote extends DeviceName {
-  readonly rule: string;
-  /** The `subject` of the watch. */
-  readonly subject: string;
-  value?: ReadingValue;
-  /** The time of the last reading. */
-  time: number;
-  holds: boolean;
-  active: boolean;
-  dismissed: boolean;
-  /** When the condition began to hold, in Unix milliseconds. */
-  since: number;
-  /** The message that has announced the alert, until the one that resolves it. */
-  announced?: AlertMessage;
-}
-
-export interface WatchedDevice extends DeviceNote {
-  /** True once the device has reported to this watch. */
-  heard: boolean;
-  /** The time of the last report by `WatchClock.listening`. */
-  heardAt: number;
-  /** The monotonic time at which `holds` last changed. */
-  changedAt: number;
 }
 
 /**
@@ -62,28 +43,26 @@ export interface WatchedDevice extends DeviceNote {
  * well --holds--> pending --for--> active --no longer holds--> still active --keep_firing_for--> well
  * ```
  *
- * An active alert is announced, unless the rule has too many or too many changes wait. All periods
- * are measured on monotonic clocks, so they begin anew at a start.
+ * An active alert is announced, unless the rule has too many or too many changes wait.
  */
 export class RuleWatch {
   readonly devices = new Map<string, WatchedDevice>();
-  /** True while `holds` may be that of an earlier condition. No period runs out meanwhile. */
+  /** True while `holds` may be outdated. No period runs out meanwhile. */
   paused = false;
+  /** The running time at which an alert last flapped. */
+  flappedAt = -Infinity;
   readonly #announced = new Set<WatchedDevice>();
   /** The devices whose announcement, or whose resolution, has to wait. */
   readonly #waiting = new Set<WatchedDevice>();
   #others: WatchedDevice;
   #othersPause = { ms: 0, endsAt: 0 };
-  /** No period of a device runs out before this monotonic time. */
+  /** No period of a device runs out before this running time. */
   #dueAt = Infinity;
 
-  /** @param subject what the rule watches. A rule that gets another subject needs a new watch. */
   constructor(
     readonly name: string,
-    readonly subject: string,
     public terms: WatchTerms,
-    private readonly journal: Pick<AlertJournal, "note" | "hasRoom">,
-    private readonly clock: WatchClock,
+    private readonly deps: WatchDependencies,
   ) {
     this.#others = this.#made(OTHERS);
   }
@@ -101,29 +80,34 @@ export class RuleWatch {
     return [this.#others, ...this.#announced].flatMap(({ announced }) => announced ?? []);
   }
 
+  isAbout(subjects: readonly string[]): boolean {
+    return subjects.some((subject) => this.terms.subjects.includes(subject));
+  }
+
   configure(terms: WatchTerms): void {
+    const before = this.terms;
     this.terms = terms;
     this.#dueAt = 0;
+    const periods = ["forMs", "keepFiringForMs", "silentForMs"] as const;
+    if (periods.some((key) => terms[key] !== before[key])) this.flappedAt = -Infinity;
+    if (`${terms.subjects}` === `${before.subjects}`) return;
+    for (const device of this.#noted()) this.note(device);
   }
 
   find(name: DeviceName): WatchedDevice | undefined {
     return this.devices.get(deviceKey(name));
   }
 
-  /** @param silentMs how long the device is known to have been silent */
-  add(name: DeviceName, silentMs = 0): WatchedDevice {
+  add(name: DeviceName): WatchedDevice {
     const device = this.#made(name);
-    const { silentForMs = Infinity } = this.terms;
-    device.heardAt -= silentMs;
     this.devices.set(deviceKey(name), device);
-    this.#dueAt = Math.min(this.#dueAt, device.changedAt + silentForMs - silentMs);
+    this.#dueAt = Math.min(this.#dueAt, device.changedAt + (this.terms.silentForMs ?? Infinity));
     return device;
   }
 
   #made({ topic, by }: DeviceName): WatchedDevice {
+    const now = this.deps.time.running();
     return {
-      rule: this.name,
-      subject: this.subject,
       topic,
       by,
       value: undefined,
@@ -134,78 +118,133 @@ export class RuleWatch {
       since: 0,
       announced: undefined,
       heard: false,
-      heardAt: this.clock.listening(),
-      changedAt: this.clock.monotonic(),
+      flaps: 0,
+      stored: "outdated",
+      heardAt: this.deps.time.listening(),
+      changedAt: now,
+      beganAt: now,
+      announcedAt: now,
     };
   }
 
-  restore(note: DeviceNote): void {
-    const device = Object.assign(note.topic === "" ? this.#others : this.add(note), note);
+  restore({ rule: _rule, subject, aliases: _aliases, periods, ...state }: DeviceNote): void {
+    const device = Object.assign(state.topic === "" ? this.#others : this.add(state), state);
+    if (periods === undefined) device.beganAt -= Math.max(0, this.deps.time.wall() - state.since);
+    device.stored = "current";
+    for (const key of ["heardAt", "changedAt", "beganAt", "announcedAt"] as const) {
+      // After a kill, a note can be ahead of the stored running time.
+      const from = periods?.[key] ?? Infinity;
+      if (from <= device[key]) device[key] = from;
+      else device.stored = "outdated";
+    }
+    if (periods?.heardAt === undefined && state.receivedAt) {
+      this.heardBefore(device, state.receivedAt);
+    }
+    if (subject !== this.terms.subjects[0]) this.note(device);
     if (device === this.#others) return;
     if (device.announced !== undefined) this.#announced.add(device);
     if (device.active !== (device.announced !== undefined)) this.#waiting.add(device);
     this.#dueAt = 0;
   }
 
-  /** Takes a reading that has just arrived. */
-  report(device: WatchedDevice, { value, time }: DeviceReading, holds: boolean): void {
-    // A period may have run out since the last tick. The end of a silence needs no alert, though.
-    if (device.holds !== device.active && !this.paused) this.#advance(device);
-    const { dismissed } = device;
-    device.value = value;
-    device.time = time;
-    device.dismissed = false;
-    device.heard = true;
-    if (this.terms.silentForMs !== undefined) device.heardAt = this.clock.listening();
-    if (holds !== device.holds || dismissed) this.judge(device, holds);
+  /** Counts a device's silence from a stored row. */
+  heardBefore(device: WatchedDevice, receivedAt: number): void {
+    device.heardAt = this.deps.time.listening() - this.deps.time.listenedSince(receivedAt);
+    device.stored = "outdated";
+    this.#dueAt = 0;
   }
 
-  judge(device: WatchedDevice, holds: boolean): void {
-    if (holds !== device.holds) device.changedAt = this.clock.monotonic();
+  /**
+   * Takes a reading that has just arrived.
+   * @param origin when a gateway received it, if periods are to count by that time too
+   */
+  report(
+    device: WatchedDevice,
+    value: ReadingValue | undefined,
+    holds: boolean,
+    origin?: number,
+  ): void {
+    // A period may have run out since the last tick. The end of a silence needs no alert, though.
+    if (device.holds !== device.active && !this.paused) {
+      const lastedMs = origin && device.changedAtOrigin ? origin - device.changedAtOrigin : 0;
+      device.changedAt = Math.min(device.changedAt, this.deps.time.running() - lastedMs);
+      this.#advance(device);
+    }
+    const { dismissed } = device;
+    device.value = value;
+    device.dismissed = false;
+    device.heard = true;
+    if (device.stored === "current") device.stored = "outdated";
+    if (this.terms.silentForMs !== undefined) device.heardAt = this.deps.time.listening();
+    if (holds !== device.holds || dismissed) this.judge(device, holds, origin);
+  }
+
+  judge(device: WatchedDevice, holds: boolean, origin?: number): void {
+    if (holds !== device.holds) device.changedAt = this.deps.time.running();
+    device.changedAtOrigin = origin;
     device.holds = holds;
-    this.#note(device);
+    this.note(device);
     this.#advance(device);
   }
 
   /** Ends the periods that have run out. Call it every second. */
   tick(): void {
     if (this.paused) return;
-    if (this.#dueAt <= this.clock.monotonic()) {
+    if (this.#dueAt <= this.deps.time.running()) {
       this.#dueAt = Infinity;
       const { silentForMs } = this.terms;
-      const now = { monotonic: this.clock.monotonic(), listening: this.clock.listening() };
+      const now = { running: this.deps.time.running(), listening: this.deps.time.listening() };
       for (const device of this.devices.values()) {
         if (device.holds !== device.active) this.#advance(device);
         if (silentForMs === undefined || device.holds || device.dismissed) continue;
         const leftMs = device.heardAt + silentForMs - now.listening;
         if (leftMs <= 0) this.judge(device, true);
-        else this.#dueAt = Math.min(this.#dueAt, now.monotonic + leftMs);
+        else this.#dueAt = Math.min(this.#dueAt, now.running + leftMs);
       }
     }
     for (const device of this.#waiting) this.#announce(device);
     this.#countOthers();
+    if (this.terms.repeatIntervalMs) this.#repeat(this.terms.repeatIntervalMs);
+  }
+
+  #repeat(intervalMs: number): void {
+    const now = this.deps.time.running();
+    for (const device of this.#announced) {
+      if (now - device.announcedAt < intervalMs || !this.deps.journal.hasRoom) continue;
+      const says = this.terms.sentence(device, device.holds);
+      const lasted = roughDuration(now - device.beganAt);
+      this.#publish(device, true, device.value ?? null, `${says}. The alert has lasted ${lasted}`);
+    }
   }
 
   #advance(device: WatchedDevice): void {
     const { forMs = 0, keepFiringForMs = 0, silentForMs } = this.terms;
-    const now = this.clock.monotonic();
+    const now = this.deps.time.running();
     const dueAt = device.changedAt + (device.holds ? forMs : keepFiringForMs);
     this.#dueAt = Math.min(this.#dueAt, now + (silentForMs ?? Infinity));
     if (device.holds === device.active) return;
     if (dueAt > now) return void (this.#dueAt = Math.min(this.#dueAt, dueAt));
     device.active = device.holds;
-    const wall = this.clock.wall();
-    if (silentForMs === undefined) device.since = wall - (now - device.changedAt);
-    else if (device.heard) device.since = wall - (this.clock.listening() - device.heardAt);
-    else device.since = Math.min(device.time, wall - silentForMs);
-    this.#note(device);
+    if (device.active) this.#begin(device, now);
+    this.note(device);
     this.#announce(device);
+  }
+
+  #begin(device: WatchedDevice, now: number): void {
+    const { time } = this.deps;
+    const isSilence = this.terms.silentForMs !== undefined;
+    const lastedMs = isSilence ? time.listening() - device.heardAt : now - device.changedAt;
+    const recorded = isSilence && !device.heard ? device.receivedAt : device.changedAtOrigin;
+    device.beganAt = now - lastedMs;
+    device.since = Math.min(time.wall() - lastedMs, recorded ?? Infinity);
+    device.flaps = now - device.announcedAt < FLAPPING.pauseMs ? device.flaps + 1 : 1;
+    if (device.flaps >= FLAPPING.times) this.flappedAt = now;
   }
 
   #announce(device: WatchedDevice): void {
     const { active, value = null } = device;
     if (active === (device.announced !== undefined)) return void this.#waiting.delete(device);
-    if (!this.journal.hasRoom || active && this.#announced.size >= MOST_FIRING) {
+    if (!this.deps.journal.hasRoom || active && this.#announced.size >= MOST_FIRING) {
       return void this.#waiting.add(device);
     }
     this.#waiting.delete(device);
@@ -215,8 +254,8 @@ export class RuleWatch {
   #countOthers(): void {
     const others = this.#others;
     const count = this.#announced.size < MOST_FIRING ? 0 : this.#unannounced;
-    const now = this.clock.monotonic();
-    if (count === (others.announced?.value ?? 0) || !this.journal.hasRoom) return;
+    const now = this.deps.time.running();
+    if (count === (others.announced?.value ?? 0) || !this.deps.journal.hasRoom) return;
     if (count === 0) {
       this.#othersPause = { ms: 0, endsAt: 0 };
       return this.#publish(others, false, 0, "every alert has its own message again");
@@ -224,7 +263,7 @@ export class RuleWatch {
     if (now < this.#othersPause.endsAt) return;
     const ms = Math.min(COUNT_PAUSE_MS.longest, 2 * this.#othersPause.ms || COUNT_PAUSE_MS.first);
     this.#othersPause = { ms, endsAt: now + ms };
-    if (others.announced === undefined) others.since = this.clock.wall();
+    if (others.announced === undefined) others.since = this.deps.time.wall();
     this.#publish(others, true, count, `${count} more firing, besides the first ${MOST_FIRING}`);
   }
 
@@ -233,44 +272,72 @@ export class RuleWatch {
     Object.assign(device, { holds: false, active: false, dismissed, value: undefined });
     this.#waiting.delete(device);
     if (!dismissed) this.devices.delete(deviceKey(device));
-    if (device.announced === undefined) return this.#note(device);
-    const name = device === this.#others ? "the count of further alerts" : deviceText(device);
+    if (device.announced === undefined) return this.note(device);
+    const name = device.topic === "" ? "the count of further alerts" : deviceText(device);
     this.#publish(device, false, null, `${name} is no longer watched, because ${why}`);
   }
 
   /** Ends all alerts. The watch must not be used afterwards. */
   close(why: string): void {
-    for (const device of [...this.devices.values(), this.#others]) {
-      const { holds, active, dismissed, announced } = device;
-      if (holds || active || dismissed || announced) this.end(device, why);
-    }
+    for (const device of this.#noted()) this.end(device, why);
   }
 
   #publish(device: WatchedDevice, firing: boolean, value: ReadingValue | null, says: string): void {
-    const { rule, topic, by } = device;
+    const { name: rule, deps: { time, log, brokerId } } = this;
+    const { topic, by } = device;
+    const wall = time.wall();
     const message: AlertMessage = {
       state: firing ? "firing" : "resolved",
       rule,
       topic,
       by,
       value,
-      since: new Date(firing ? device.since : this.clock.wall()).toISOString(),
+      since: new Date(firing ? device.since : wall).toISOString(),
       text: `${firing ? "Alert" : "Resolved"} ${rule}: ${says}.`,
+      broker: brokerId,
+      time: new Date(wall).toISOString(),
     };
+    const fields = { rule, topic, by, text: says };
+    if (!firing) log.info("an alert is resolved", fields);
+    else if (device.announced === undefined) log.info("an alert is firing", fields);
+    device.announcedAt = time.running();
     device.announced = firing ? message : undefined;
     if (firing && device !== this.#others) this.#announced.add(device);
     else this.#announced.delete(device);
-    this.#note(device, message);
+    this.note(device, message);
   }
 
-  #note(device: WatchedDevice, message?: AlertMessage): void {
-    const { heard: _heard, heardAt: _heardAt, changedAt: _changedAt, ...note } = device;
-    const isWell = !note.holds && !note.active && !note.dismissed && note.announced === undefined;
-    const key = `device/${alertTopicOf(this.name, device)}`;
-    this.journal.note(key, isWell ? undefined : note, message);
+  /**
+   * Brings the notes up to date, and returns false if there are none.
+   * @param openMs a well device that was heard within this time gets an open note, so that one that
+   *   reports often costs no further write
+   */
+  checkpoint(openMs: number): boolean {
+    const [devices, now] = [this.#noted(), this.deps.time.listening()];
+    for (const device of devices) {
+      const isOpen = device.heard && isWell(device) && now - device.heardAt < openMs;
+      const stored = isOpen ? "open" : "current";
+      if (device.stored !== stored) this.note(device, undefined, stored);
+    }
+    return devices.length > 0;
   }
-}
 
-export function deviceKey({ topic, by }: DeviceName): string {
-  return by === undefined ? topic : `${topic}\0${by}`;
+  #noted(): WatchedDevice[] {
+    return [...this.devices.values(), this.#others].filter((device) => this.#needsNote(device));
+  }
+
+  #needsNote(device: WatchedDevice): boolean {
+    return !isWell(device) || this.terms.silentForMs !== undefined && this.find(device) === device;
+  }
+
+  note(
+    device: WatchedDevice,
+    message?: AlertMessage,
+    stored: "open" | "current" = "current",
+  ): void {
+    const { name, terms: { subjects } } = this;
+    device.stored = stored;
+    const note = this.#needsNote(device) ? noteOf(device, name, subjects) : undefined;
+    this.deps.journal.note(`device/${alertTopicOf(name, device)}`, note, message);
+  }
 }

@@ -18,7 +18,11 @@ import { WaitingRows } from "./waiting_rows.ts";
 
 /** Is told of each row when its message is accepted, before the row is handed to storage. */
 interface RowWatcher {
-  readonly take: (table: string, message: BorrowedMessage) => void;
+  readonly take: (
+    message: BorrowedMessage,
+    rows: readonly (readonly [table: string, row: BorrowedMessage])[],
+    isRedelivery: boolean,
+  ) => void;
 }
 
 interface OrderedRoute extends TableRoute {
@@ -197,9 +201,9 @@ export class Ingest implements Copying {
     if (this.watcher === undefined) return copies;
     if (request !== undefined) copies.onRefused = () => this.#refused.add(message, request);
     if (request ? this.#refused.take(message, request) : this.#heard.has(message)) return copies;
-    for (const row of copies.rows) {
-      if (row.kind === "ingest") this.watcher.take(this.tables[row.table].name, row.message);
-    }
+    const rows = copies.rows.filter((row) => row.kind === "ingest")
+      .map((row) => [this.tables[row.table].name, row.message] as const);
+    this.watcher.take(message, rows, request?.dup === true);
     return copies;
   }
 }

@@ -52,7 +52,10 @@ Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing w
   );
   const { qos, body } = await watcher.first("$SYS/alerts/freezer/zigbee2mqtt/freezer");
   const example = JSON.parse(/```json\n([^`]*)```/.exec(MANUAL)![1].replace("10m", "1s"));
-  assert.deepEqual([qos, body], [1, { ...example, since: body.since }]);
+  const { since, broker, time } = body;
+  assert.deepEqual([qos, body], [1, { ...example, since, broker, time }]);
+  assert.ok(Date.parse(time) - Date.parse(since) >= 990);
+  await site.broker.line(new RegExp(`broker=${broker} msg="an alert is firing" rule=freezer`));
   assert.ok(MANUAL.replaceAll("\n", " ").includes(told.find(({ rule }) => rule === "leak")!.text));
   const metrics = (await site.request("/metrics")).body;
   assert.match(metrics, /^saguin_alerts_firing\{rule="leak"\} 1$/m);

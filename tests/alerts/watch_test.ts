@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import type { AlertMessage } from "../../src/alerts/messages.ts";
-import { type DeviceNote, RuleWatch } from "../../src/alerts/watch.ts";
+import type { DeviceNote } from "../../src/alerts/device.ts";
+import { CHECKPOINT_MS, RunningTime } from "../../src/alerts/running_time.ts";
+import { RuleWatch } from "../../src/alerts/watch.ts";
 import { seeded } from "../support/random.ts";
 
 const DEVICE = { topic: "a", value: 1, time: 0 };
@@ -13,15 +15,19 @@ const events = fc.array(fc.constantFrom("", "", "", "meets", "fails", "start"), 
   maxLength: 80,
 });
 
+function watchOf(terms: object, journal: object, time: RunningTime): RuleWatch {
+  const deps = { journal, time, log: { info() {} }, brokerId: "edge" };
+  return new RuleWatch("rule", { ...terms, subjects: [""], sentence: () => "" }, deps);
+}
+
 /** Returns whether the last message says "firing", for each second. */
 function played(terms: object, all: readonly string[]): boolean[] {
   let [now, firing] = [0, false];
   let stored: DeviceNote | undefined;
+  let [downMs, time] = [0, undefined];
   const clock = {
-    monotonic: () => now,
-    listening: () => now,
-    unbrokenMs: () => 0,
-    wall: () => Math.abs(Math.sin(now)) * 1e12,
+    monotonic: () => now + downMs,
+    wall: () => BigInt(Math.round(Math.abs(Math.sin(now)) * 1e18)),
   };
   const journal = {
     hasRoom: true,
@@ -31,7 +37,11 @@ function played(terms: object, all: readonly string[]): boolean[] {
     },
   };
   const started = () => {
-    const watch = new RuleWatch("rule", "", { ...terms, sentence: () => "" }, journal, clock);
+    const earlier = time?.note;
+    downMs += 77_000;
+    time = new RunningTime(clock, earlier);
+    time.listen();
+    const watch = watchOf(terms, journal, time);
     if (stored === undefined) watch.add(DEVICE);
     else watch.restore(stored);
     return watch;
@@ -39,21 +49,22 @@ function played(terms: object, all: readonly string[]): boolean[] {
   let watch = started();
   return all.map((event, second) => {
     now = second * 1_000;
-    if (event === "start") watch = started();
-    else if (event !== "") {
-      watch.report(watch.find(DEVICE)!, DEVICE, event === "meets" && !("silentForMs" in terms));
+    if (event === "start") {
+      watch.checkpoint(0);
+      watch = started();
+    } else if (event !== "") {
+      watch.report(watch.find(DEVICE)!, 1, event === "meets" && !("silentForMs" in terms));
     }
     watch.tick();
     return firing;
   });
 }
 
-Deno.test("K3 for and keep_firing_for run out without a message, and count anew from a start", () => {
+Deno.test("K3 for and keep_firing_for run out without a message, and count on after a start", () => {
   const property = fc.property(fc.nat(4), fc.nat(4), events, (pending, keep, all) => {
     let [holds, since, firing] = [false, 0, false];
     const expected = all.map((event, second) => {
       const settle = () => firing = second - since >= (holds ? pending : keep) ? holds : firing;
-      if (event === "start") since = second;
       settle();
       if (event === (holds ? "fails" : "meets")) [holds, since] = [!holds, second];
       return settle();
@@ -64,15 +75,30 @@ Deno.test("K3 for and keep_firing_for run out without a message, and count anew 
   fc.assert(property, { seed: seeded("periods").below(2 ** 31), numRuns: 300 });
 });
 
-Deno.test("K3 silence counts from the last message or the start, and a firing alert stays", () => {
+Deno.test("K3 silence counts from the last message, without the downtime, and a firing alert stays", () => {
   const property = fc.property(fc.integer({ min: 1, max: 5 }), events, (period, all) => {
     let [since, firing] = [0, false];
     const expected = all.map((event, second) => {
-      if (event !== "") since = second;
-      if (event !== "" && event !== "start") firing = false;
+      if (event !== "" && event !== "start") [since, firing] = [second, false];
       return firing ||= second - since >= period;
     });
     assert.deepEqual(played({ silentForMs: period * 1_000 }, all), expected);
   });
   fc.assert(property, { seed: seeded("silence").below(2 ** 31), numRuns: 300 });
+});
+
+Deno.test("K13 checkpoints note a device once while it reports, and once when it has stopped", () => {
+  let now = 0;
+  const time = new RunningTime({ monotonic: () => now, wall: () => 0n });
+  time.listen();
+  const heardAt = [];
+  const journal = { note: (_key, note) => heardAt.push(note.periods.heardAt) };
+  const watch = watchOf({ silentForMs: 86_400_000 }, journal, time);
+  const device = watch.add(DEVICE);
+  for (let round = 0; round < 10; round++) {
+    now += CHECKPOINT_MS;
+    if (round < 5) watch.report(device, 1, false);
+    watch.checkpoint(CHECKPOINT_MS);
+  }
+  assert.deepEqual(heardAt, [undefined, 5 * CHECKPOINT_MS]);
 });

@@ -9,5 +9,14 @@ export const RELEASE_169433F4: Release = {
     ...LATER_EXCEPTIONS,
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
+    {
+      file: "alerts/alerts_test.ts",
+      reason: "a test that forbids additions",
+      detail: "An alert's message also has the fields broker and time.",
+      replace: [[
+        "since: body.since }",
+        "since: body.since, broker: body.broker, time: body.time }",
+      ]],
+    },
   ],
 };

@@ -17,14 +17,23 @@ export interface AlertsConfiguration extends Fields<"alerts"> {
   readonly rules: readonly AlertRule[];
 }
 
-export interface AlertRule extends Fields<"alerts.rules.*"> {
+export type AlertCondition =
+  | { readonly kind: "range"; readonly above?: number; readonly below?: number }
+  | { readonly kind: "equals"; readonly text: string }
+  | { readonly kind: "silence"; readonly ms: number };
+
+export interface AlertRule
+  extends Omit<Fields<"alerts.rules.*">, "above" | "below" | "equals" | "silentForMs"> {
   readonly name: string;
+  readonly condition: AlertCondition;
+  /** The words of the file, which stay when the table's columns change. */
+  readonly written: { readonly value?: string; readonly by?: string };
   readonly value: RuleColumn | undefined;
   readonly by: RuleColumn | undefined;
   /** The column that dates a reading. */
   readonly time: RuleColumn;
-  /** True if the device or another broker dates the readings, so that they can arrive out of order. */
-  readonly canBeLate: boolean;
+  /** True if a route of the table has `received_at: origin`. */
+  readonly byOrigin: boolean;
 }
 
 /** A column of the table, or a key of the payloads if `type` is undefined. */
@@ -60,18 +69,33 @@ export function ruleColumn(table: IngestTable, word: string): RuleColumn | undef
 
 export function resolveAlerts(settings: Settings): AlertsConfiguration | undefined {
   const block = settings.blocks.get("alerts");
-  return block && {
-    ...fieldsOf(block, "alerts"),
-    rules: block.list("rules").map((rule) => resolveRule(rule, settings)),
+  if (block === undefined) return undefined;
+  const fields = fieldsOf(block, "alerts");
+  const rules = block.list("rules").map((rule) => resolveRule(rule, settings, fields));
+  return { ...fields, rules };
+}
+
+function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">): AlertRule {
+  const table = tableNamed(settings, rule.text("table"))!;
+  const fields = fieldsOf(rule, "alerts.rules.*");
+  const written = { value: rule.text("value"), by: rule.text("by") };
+  const [value, by] = [written.value, written.by]
+    .map((word) => word === undefined ? undefined : ruleColumn(table, word));
+  return {
+    ...fields,
+    name: rule.name,
+    condition: conditionOf(fields),
+    repeatIntervalMs: fields.repeatIntervalMs ?? common.repeatIntervalMs,
+    written,
+    value,
+    by,
+    time: ruleColumn(table, timeColumnOf(table))!,
+    byOrigin: routesTo(settings, table.name).some((each) => each.text("received_at") === "origin"),
   };
 }
 
-function resolveRule(rule: Block, settings: Settings): AlertRule {
-  const table = tableNamed(settings, rule.text("table"))!;
-  const [value, by] = [rule.text("value"), rule.text("by")]
-    .map((word) => word === undefined ? undefined : ruleColumn(table, word));
-  const time = ruleColumn(table, timeColumnOf(table))!;
-  const canBeLate = time.source !== undefined ||
-    routesTo(settings, table.name).some((route) => route.text("received_at") === "origin");
-  return { ...fieldsOf(rule, "alerts.rules.*"), name: rule.name, value, by, time, canBeLate };
+function conditionOf(fields: Fields<"alerts.rules.*">): AlertCondition {
+  const { above, below, equals, silentForMs } = fields;
+  if (silentForMs !== undefined) return { kind: "silence", ms: silentForMs };
+  return equals === undefined ? { kind: "range", above, below } : { kind: "equals", text: equals };
 }

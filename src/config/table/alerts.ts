@@ -10,6 +10,11 @@ export const ALERT_KEYS = [
     default: "false",
     doc: "Whether the broker's own problems are alerts too.",
   },
+  {
+    path: "alerts.repeat_interval",
+    kind: seconds("0s"),
+    doc: "How often a firing alert is announced again.",
+  },
   { path: "alerts.rules", kind: { of: "named", noun: "rule" }, doc: "The rules, by name." },
   { path: "alerts.rules.*.table", kind: text, required: true, doc: "The table to watch." },
   { path: "alerts.rules.*.topic", kind: filter, doc: "Limits the rule to these topics." },
@@ -42,5 +47,10 @@ export const ALERT_KEYS = [
     path: "alerts.rules.*.keep_firing_for",
     kind: seconds("0s"),
     doc: "How long an alert outlasts its condition.",
+  },
+  {
+    path: "alerts.rules.*.repeat_interval",
+    kind: seconds("0s"),
+    doc: "Overrides `alerts.repeat_interval`. `0s` means never.",
   },
 ] as const satisfies readonly Key[];

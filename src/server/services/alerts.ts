@@ -5,13 +5,14 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import type { Scrape } from "../../operations/stats.ts";
 import type { Family } from "../../platform/exposition.ts";
-import type { Doubt, Problem } from "../../platform/problem.ts";
+import { type Doubt, type Problem, warning } from "../../platform/problem.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 
 /** How often the broker is examined while all is well, and while something is wrong. */
 const EXAMINE_MS = { well: 2_500, wrong: 1_000 };
 
 const CROWDED_SHOWN_MS = 3_600_000;
+const FLAPPING_SHOWN_MS = 86_400_000;
 const REFUSED_SHOWN_MS = 5_000;
 
 /** The parts of the process that alerts watch. A reload can add tables. */
@@ -89,15 +90,40 @@ export class AlertService {
   }
 
   problems(): Problem[] {
-    const { journal, tables } = this.alerts;
+    const { journal, tables, time } = this.alerts;
     const now = this.broker.context.clock.monotonic();
     const texts = [];
     if (journal.waiting > 0 && now - journal.refusedAt < REFUSED_SHOWN_MS) {
       texts.push("Alerts are sent only from memory: storage is full or failing");
     }
-    if (now - tables.crowdedAt < CROWDED_SHOWN_MS) {
+    if ([...tables.all].some(({ crowdedAt }) => time.running() - crowdedAt < CROWDED_SHOWN_MS)) {
       texts.push("An alert rule has no room for more devices: the log names it");
     }
-    return texts.map((text) => ({ kind: "alerts", severity: "critical", subject: "", text }));
+    return [
+      ...texts.map((text): Problem => ({
+        kind: "alerts",
+        severity: "critical",
+        subject: "",
+        text,
+      })),
+      ...this.#ofRules(),
+    ];
+  }
+
+  /** The texts name no device, because an operator may lack the right to read its table. */
+  *#ofRules(): Iterable<Problem> {
+    const { tables, time } = this.alerts;
+    for (const { rule: { name }, watch, hasRows, matched, judging } of tables.all) {
+      if (hasRows && !matched && !judging) {
+        const text =
+          `Alert rule ${name} matches no row of its table: check its topic, value and by`;
+        yield warning("rule_unmatched", name, text);
+      }
+      if (time.running() - watch.flappedAt < FLAPPING_SHOWN_MS) {
+        const text =
+          `Alert rule ${name} fires and resolves again and again: add or raise keep_firing_for`;
+        yield warning("rule_flapping", name, text);
+      }
+    }
   }
 }

@@ -27,7 +27,7 @@ class Sensor {
   #aheadMs = 0;
   #readings = 0;
   #sinceFall = Infinity;
-  #last = {};
+  #last = { ts: "" };
 
   constructor(private readonly rule: RuleName, name: string) {
     this.topic = `${rule}/${name}`;
@@ -48,12 +48,17 @@ class Sensor {
 
   /** A late reading is single only if the one before it was current. */
   late(isWarm: boolean): Report[] {
-    if (this.#sinceFall < 3) return [];
+    if (this.#sinceFall < 3 || !this.#isValid) return [];
     return [{ topic: this.topic, payload: this.#payload(isWarm, 600_000) }];
   }
 
-  repeat(): Report {
-    return { topic: this.topic, payload: this.#last };
+  repeat(): Report[] {
+    return this.#isValid ? [{ topic: this.topic, payload: this.#last }] : [];
+  }
+
+  /** A time of 1970 counts as the time of receipt, so it shows neither lateness nor a repeat. */
+  get #isValid(): boolean {
+    return this.#last.ts >= "1975";
   }
 
   #payload(isWarm: boolean, ageMs: number) {
@@ -98,10 +103,10 @@ function withClock(
     if (hour % 216 === fallsAt + 144) sensor.setClock(Date.now());
     const isBad = troubled(hour);
     // A gateway repeats the cached state of a dead sensor, also after each reboot.
-    if (rule === "silent" && isBad) return hour % 6 === 0 ? [sensor.repeat()] : [];
+    if (rule === "silent" && isBad) return hour % 6 === 0 ? sensor.repeat() : [];
     const reports = [sensor.measure(isBad)];
     if (rule === "silent" || hour % 2 === 0) return reports;
-    if (random.chance(0.1)) reports.push(sensor.repeat());
+    if (random.chance(0.1)) reports.push(...sensor.repeat());
     if (random.chance(0.15)) reports.push(...sensor.late(!isBad));
     return reports;
   };

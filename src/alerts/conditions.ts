@@ -1,0 +1,100 @@
+/** What each kind of condition compares, says and stores. */
+import { numberMeant } from "../config/checks/alerts.ts";
+import { columnName } from "../config/ingest/names.ts";
+import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
+import { writeDuration } from "../config/values/units.ts";
+import { quoted } from "../platform/text/visible.ts";
+import { numberOf } from "../storage/tables/column_values.ts";
+
+export type ReadingValue = string | number | boolean;
+
+/** Returns null for a value that the rule cannot compare, such as "unavailable" with a number. */
+export function comparable(rule: AlertRule, cell: ReadingValue): ReadingValue | null {
+  if (typeof cell !== "string") return cell;
+  switch (rule.condition.kind) {
+    case "silence":
+      return cell;
+    case "range":
+      return numberOf(cell);
+    case "equals": {
+      const isText = rule.value!.type === "TEXT" || numberMeant(rule.condition.text) === undefined;
+      return isText || numberMeant(cell) !== undefined ? cell : null;
+    }
+  }
+}
+
+export function meets(rule: AlertRule, value: ReadingValue | undefined): boolean {
+  const { condition } = rule;
+  switch (condition.kind) {
+    case "silence":
+      return false;
+    case "range": {
+      const { above = Infinity, below = -Infinity } = condition;
+      return Number(value) > above || Number(value) < below;
+    }
+    case "equals": {
+      const text = String(value);
+      if (text === condition.text || rule.value!.type === "TEXT") return text === condition.text;
+      // Two integers that are too long for floating point could seem equal.
+      const number = numberMeant(text) ?? NaN;
+      return number === numberMeant(condition.text) && Math.abs(number) <= Number.MAX_SAFE_INTEGER;
+    }
+  }
+}
+
+/** Says why an alert of `rule` fires, or why it no longer does. */
+export function sentenceOf(
+  rule: AlertRule,
+  device: string,
+  value: ReadingValue | undefined,
+  firing: boolean,
+): string {
+  const { condition, forMs } = rule;
+  if (condition.kind === "silence") {
+    if (!firing) return `${device} reports again`;
+    const missing = rule.value ? `no ${rule.value.name}` : "nothing";
+    return `${device} has sent ${missing} for ${writeDuration(condition.ms)}`;
+  }
+  const shown = typeof value === "string" ? quoted(value) : value;
+  const is = `${rule.value!.name} of ${device} is ${shown}`;
+  if (!firing || !meets(rule, value)) return is;
+  const lasting = forMs ? ` for ${writeDuration(forMs)}` : "";
+  switch (condition.kind) {
+    case "equals":
+      return lasting ? `${is}, and has been${lasting}` : is;
+    case "range": {
+      const { above = Infinity, below } = condition;
+      return `${is}, ${Number(value) > above ? `above ${above}` : `below ${below}`}${lasting}`;
+    }
+  }
+}
+
+/**
+ * Returns the texts that name what a rule watches: by its columns, by its own words, and by the
+ * payload's keys. A rule that keeps one of them keeps its alerts, whatever else changes.
+ */
+export function subjectsOf({ table, by, value, written, condition }: AlertRule): string[] {
+  const keyOf = ({ name, source }: RuleColumn) =>
+    columnName(source && "path" in source ? source.path.join(".") : name);
+  const namings = [
+    [by?.name, value?.name],
+    [written.by, written.value],
+    [by && keyOf(by), value && keyOf(value)],
+  ];
+  const isSilence = condition.kind === "silence";
+  return [...new Set(namings.map((names) => JSON.stringify([table, ...names, isSilence])))];
+}
+
+/** Returns a text, which is stored, that changes if the last readings must be judged again. */
+export function signatureOf(rule: AlertRule): string {
+  const { topic, value, condition } = rule;
+  const common = [subjectsOf(rule)[0], topic, value];
+  switch (condition.kind) {
+    case "silence":
+      return JSON.stringify([...common, null, null, null]);
+    case "range":
+      return JSON.stringify([...common, condition.above, condition.below, null]);
+    case "equals":
+      return JSON.stringify([...common, null, null, condition.text]);
+  }
+}

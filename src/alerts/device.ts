@@ -1,0 +1,76 @@
+/** What a rule knows of one device, in memory and in storage. */
+import type { ReadingValue } from "./conditions.ts";
+import type { AlertMessage } from "./messages.ts";
+import type { LateReading } from "./order.ts";
+import type { DeviceName } from "./readings.ts";
+
+interface DeviceState extends DeviceName {
+  /** The `value`, `time` and `dated` of the current reading, and the `origin` of its message. */
+  value?: ReadingValue;
+  time: number;
+  dated?: number;
+  origin?: number;
+  /** The `_received_at` of the last row, even if that was a repeat. */
+  receivedAt?: number;
+  /** The checksum of the last retained payload from a bridge. */
+  checksum?: number;
+  holds: boolean;
+  /** The origin time of the reading that last changed `holds`, if the table has origin times. */
+  changedAtOrigin?: number;
+  active: boolean;
+  dismissed: boolean;
+  /** When the condition began to hold, in Unix milliseconds. */
+  since: number;
+  /** The message that has announced the alert, until the one that resolves it. */
+  announced?: AlertMessage;
+}
+
+/** The running times from which a device's periods count. */
+interface DevicePeriods {
+  /** The last report, by the listening time. */
+  heardAt: number;
+  /** The last change of `holds`. */
+  changedAt: number;
+  /** The moment that `since` names. */
+  beganAt: number;
+  announcedAt: number;
+}
+
+/** What storage keeps of a device that is not simply well, or whose silence is watched. */
+export interface DeviceNote extends DeviceState {
+  readonly rule: string;
+  /** The first of the watch's `subjects`, and the others. */
+  readonly subject: string;
+  readonly aliases?: readonly string[];
+  /** A period that is missing counts from the start. */
+  readonly periods?: Partial<DevicePeriods>;
+}
+
+export interface WatchedDevice extends DeviceState, DevicePeriods {
+  /** True once the device has reported to this watch. */
+  heard: boolean;
+  late?: LateReading;
+  /** How often it has fired in quick succession. */
+  flaps: number;
+  /** The state of its note. An "open" one has no `heardAt`, so reports do not outdate it. */
+  stored: "current" | "outdated" | "open";
+}
+
+export function isWell({ holds, active, dismissed, announced }: DeviceState): boolean {
+  return !holds && !active && !dismissed && announced === undefined;
+}
+
+export function noteOf(
+  device: WatchedDevice,
+  rule: string,
+  subjects: readonly string[],
+): DeviceNote {
+  const { heard: _heard, late: _late, flaps: _flaps, stored, ...rest } = device;
+  const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
+  const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };
+  return { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };
+}
+
+export function deviceBytes({ topic, by = "" }: DeviceName): number {
+  return 380 + topic.length + 2 * by.length;
+}

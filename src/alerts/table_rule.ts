@@ -1,0 +1,171 @@
+import type { AlertRule } from "../config/resolve/alerts.ts";
+import { memory } from "../platform/memory/account.ts";
+import { isAlert, matches } from "../topics/filter.ts";
+import { meets, sentenceOf, subjectsOf } from "./conditions.ts";
+import { deviceBytes, type WatchedDevice } from "./device.ts";
+import { deviceText } from "./messages.ts";
+import { clockHasFallen } from "./order.ts";
+import {
+  type DeviceName,
+  type DeviceReading,
+  FIRST_VALID_TIME,
+  type WatchedRow,
+} from "./readings.ts";
+import type { Provenance } from "./senders.ts";
+import type { LastReadings, StoredReading } from "./stored_rows.ts";
+import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
+
+/** The most devices that one rule watches. Half of the places are kept for those that are not well. */
+const MOST_DEVICES = 200_000;
+
+export const ALERTS_HOLDER = "alerts";
+
+/** Decides which readings count for one rule, and gives them to its watch. */
+export class TableRule {
+  readonly watch: RuleWatch;
+  /** True until a new or changed condition has been applied to the last readings. */
+  judging = false;
+  /** True once the condition has had a reading, in this run or an earlier one. */
+  matched = false;
+  /** True once the table is known to have rows. */
+  hasRows = false;
+  /** The running time at which it last had no room for a device. */
+  crowdedAt = -Infinity;
+
+  constructor(public rule: AlertRule, private readonly deps: WatchDependencies) {
+    this.watch = new RuleWatch(rule.name, termsOf(rule), deps);
+  }
+
+  configure(rule: AlertRule): void {
+    this.rule = rule;
+    this.watch.configure(termsOf(rule));
+  }
+
+  get isSilence(): boolean {
+    return this.rule.condition.kind === "silence";
+  }
+
+  /** False if the notes have all that the rule needs after a start. */
+  get needsRows(): boolean {
+    const { time, byOrigin, repeatIntervalMs } = this.rule;
+    return this.judging || !this.matched || this.isSilence || time.source !== undefined ||
+      byOrigin || Boolean(repeatIntervalMs) && this.watch.active > 0;
+  }
+
+  take(row: WatchedRow, from: Provenance): void {
+    const { rule, watch } = this;
+    this.hasRows = true;
+    if (rule.topic !== undefined && !matches(rule.topic, row.topic)) return;
+    const reading = row.readingFor(rule);
+    if (reading === undefined) return;
+    const known = watch.find(reading);
+    const device = known ?? this.#admit(reading);
+    this.matched = true;
+    if (device === undefined) return;
+    device.receivedAt = reading.receivedAt;
+    if (this.isSilence && isRepeat(device, reading, from) || this.#isLate(device, reading, from)) {
+      // After a kill, the row alone would not show that a bridge has repeated it.
+      const isPlainRepeat = reading.dated !== undefined && reading.dated === device.dated;
+      if (this.isSilence && !isPlainRepeat) watch.note(device);
+      return;
+    }
+    device.time = reading.time;
+    device.dated = reading.dated;
+    device.late = undefined;
+    device.origin = from.origin;
+    device.checksum = from.checksum ?? device.checksum;
+    const origin = rule.byOrigin && (from.origin ?? 0) >= FIRST_VALID_TIME
+      ? from.origin
+      : undefined;
+    watch.report(device, reading.value, meets(rule, reading.value), origin);
+    // A start may not find a rare value among the rows.
+    if (known === undefined && this.isSilence && rule.value) watch.note(device, undefined, "open");
+  }
+
+  #isLate(device: WatchedDevice, reading: DeviceReading, { relayed, origin }: Provenance): boolean {
+    const { time } = this.deps;
+    // A last reading in the future means that our clock was set back, and so it bars nothing.
+    if (reading.time >= device.time || device.time > time.wall()) return false;
+    const isNew = (origin ?? 0) > (device.origin ?? device.time);
+    const novelty = isNew ? "new" : relayed ? "doubtful" : undefined;
+    if (this.isSilence && novelty !== "doubtful") return false;
+    return !clockHasFallen(device, reading, time.running(), novelty);
+  }
+
+  /** Takes the last stored readings. Only a new or changed condition judges them. */
+  recall(readings: LastReadings, isDismissed: (device: DeviceName) => boolean): void {
+    const { rule, watch } = this;
+    for (const reading of readings.values()) {
+      if (isAlert(reading.topic)) continue;
+      this.matched = true;
+      const device = watch.find(reading) ?? this.#admit(reading);
+      if (device === undefined) continue;
+      if (this.isSilence) this.#recallSilence(device, reading);
+      else this.#recallValue(device, reading);
+      if (this.judging && !device.heard && isDismissed(device)) watch.end(device, "", true);
+    }
+    for (const [key, device] of watch.devices) {
+      this.matched = true;
+      if (device.dismissed) {
+        if (!readings.has(key)) watch.end(device, "");
+      } else if (this.judging && !this.isSilence && device.value !== undefined) {
+        const holds = meets(rule, device.value);
+        if (holds !== device.holds) watch.judge(device, holds);
+      }
+    }
+  }
+
+  #recallSilence(device: WatchedDevice, reading: StoredReading): void {
+    const { value, time, dated, receivedAt, checksum } = reading;
+    if (device.heard || dated !== undefined && dated === device.dated) return;
+    if (receivedAt <= (device.receivedAt ?? -Infinity)) return;
+    Object.assign(device, { value, time, dated, receivedAt, checksum });
+    this.watch.heardBefore(device, receivedAt);
+    if (this.rule.value && this.judging) this.watch.note(device);
+  }
+
+  #recallValue(device: WatchedDevice, reading: StoredReading): void {
+    const { rule, deps: { time } } = this;
+    if (device.heard) {
+      // What has arrived during the search is newer, unless the table shows that it was late.
+      const canBeLate = rule.time.source !== undefined || rule.byOrigin;
+      if (!canBeLate || reading.time <= device.time || reading.time > time.wall()) return;
+      if (!device.dismissed) this.watch.report(device, reading.value, meets(rule, reading.value));
+    } else if (
+      reading.time < device.time && reading.receivedAt <= (device.receivedAt ?? Infinity)
+    ) {
+      return;
+    }
+    device.value = reading.value;
+    device.time = reading.time;
+    if (reading.lateTime !== undefined) {
+      device.late = { time: reading.lateTime, at: time.running() };
+    }
+  }
+
+  #admit(reading: DeviceReading): WatchedDevice | undefined {
+    const { rule, watch, deps: { time, log } } = this;
+    const isNeeded = this.isSilence || meets(rule, reading.value);
+    const hasRoom = watch.devices.size < (isNeeded ? MOST_DEVICES : MOST_DEVICES / 2) &&
+      memory.admits(ALERTS_HOLDER, deviceBytes(reading), "broker", ALERTS_HOLDER);
+    if (hasRoom) return watch.add(reading);
+    if (!isNeeded) return undefined;
+    this.crowdedAt = time.running();
+    log.warn("an alert rule has no room for more devices; narrow its topic", { rule: rule.name });
+  }
+}
+
+function isRepeat(device: WatchedDevice, { dated }: DeviceReading, from: Provenance): boolean {
+  if (dated !== undefined) return dated === device.dated;
+  if (from.origin !== undefined) return from.origin === device.origin;
+  return from.onConnecting === true && from.checksum === device.checksum;
+}
+
+function termsOf(rule: AlertRule): WatchTerms {
+  return {
+    ...rule,
+    subjects: subjectsOf(rule),
+    silentForMs: rule.condition.kind === "silence" ? rule.condition.ms : undefined,
+    sentence: (device, firing) => sentenceOf(rule, deviceText(device), device.value, firing),
+  };
+}

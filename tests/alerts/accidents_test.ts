@@ -1,0 +1,130 @@
+/** Rules through restarts, backlogs, repeats and changes of columns, on the executable. */
+import assert from "node:assert/strict";
+import * as YAML from "yaml";
+import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
+import { retainedText } from "../../src/storage/notes.ts";
+import { published } from "../support/clients.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+import { AlertSite } from "./site.ts";
+
+const HOT = { table: "zigbee", value: "temp", above: 8 };
+
+function bridgeTo(site: AlertSite) {
+  const properties = { userProperties: [[...BRIDGE_GREETING]] };
+  return WireClient.connected(site.broker.port, { clientId: "north", properties });
+}
+
+Deno.test("K3 a thaw within a backlog is told, a short one is not, and a replay changes nothing", async () => {
+  await using site = await AlertSite.start({ rules: { hot: { ...HOT, for: "25m" } } }, {
+    edit: ({ ingest }) => ingest.routes[1].received_at = "origin",
+  });
+  const from = Date.now() - 86_400_000;
+  const backlog = async (topic: string) => {
+    using bridge = await bridgeTo(site);
+    for (const [n, temp] of [1, 9, 1, 10, 11, 12, 2].entries()) {
+      const payload = JSON.stringify({ temp });
+      const relay = { id: crypto.randomUUID(), qos: 1, trail: "north", receivedMs: from + n * 6e5 };
+      const userProperties = headersOf(relay, retainedText(topic, payload));
+      await published(bridge, topic, payload, { properties: { userProperties } });
+    }
+  };
+  await backlog("zigbee/a");
+  const [{ since }] = await site.expect("hot/zigbee/a firing 12", "hot/zigbee/a resolved 2");
+  assert.equal(Date.parse(since), from + 3 * 6e5);
+  await backlog("zigbee/a");
+  await backlog("zigbee/b");
+  await site.expect("hot/zigbee/b firing 12", "hot/zigbee/b resolved 2");
+});
+
+Deno.test("K4 a bridge's unchanged retained value ends a silence only if it is not the connection's first", async () => {
+  const rules = { hot: HOT, silent: { table: "zigbee", topic: "zigbee/a", silent_for: "1s" } };
+  await using site = await AlertSite.start({ rules });
+  const connect = async (...payloads: string[]) => {
+    using bridge = await bridgeTo(site);
+    for (const payload of payloads) await published(bridge, "zigbee/a", payload, { retain: true });
+  };
+  await connect("ON");
+  await site.expect("silent/zigbee/a firing null");
+  await connect("ON");
+  rules.silent.silent_for = "1h";
+  await site.restart("kill");
+  await connect("ON");
+  await site.publish(["zigbee/marker", { temp: 9 }]);
+  await site.expect("hot/zigbee/marker firing 9");
+  await connect("ON", "ON");
+  await site.expect("silent/zigbee/a resolved null");
+});
+
+Deno.test("K6 kills and changes of columns keep an alert, and a probe whose last value is long ago", async () => {
+  const probe = { table: "zigbee", value: "Air.Temp" };
+  const rules = { hot: { ...probe, above: 8 }, dead: { ...probe, silent_for: "1h" } };
+  await using site = await AlertSite.start({ rules });
+  await site.publish(["zigbee/a", { Air: { Temp: 9 } }], ...Array(200).fill(["zigbee/a", {}]));
+  await site.expect("hot/zigbee/a firing 9");
+  const route = site.document.ingest.routes[1];
+  route.columns = { "Air.Temp": "REAL" };
+  await site.reload();
+  route.columns = { warmth: { type: "REAL", from: "Air.Temp" } };
+  rules.hot.value = "warmth";
+  rules.dead.silent_for = "1s";
+  await site.restart("kill");
+  await site.expect("dead/zigbee/a firing 9");
+  assert.equal((await site.get("alerts")).alerts.length, 2);
+});
+
+Deno.test("K15 repeat_interval announces the current value again, unless the rule switches it off", async () => {
+  const rules = { hot: HOT, once: { ...HOT, repeat_interval: "0s" } };
+  await using site = await AlertSite.start({ repeat_interval: "1s", rules });
+  await site.publish(["zigbee/a", { temp: 9 }], ["zigbee/a", { temp: 12 }]);
+  await site.restart("kill");
+  const before = (await site.told()).length;
+  const told = await until("repeats", async () => {
+    const all = await site.told();
+    return all.length > Math.max(2, before) + 1 && all;
+  });
+  const { hot, once } = Object.groupBy(told, ({ rule }) => rule);
+  assert.match(hot.at(-1).text, /is 12, above 8\. The alert has lasted \d+s\.$/);
+  assert.deepEqual([hot.at(-1).value, hot.at(-1).since, once.length], [12, hot[0].since, 1]);
+});
+
+Deno.test("K16 the page names a rule that matches nothing and one that flaps, until they are corrected", async () => {
+  const rules = { hot: { ...HOT }, typo: { ...HOT, value: "tmep", above: 50 } };
+  await using site = await AlertSite.start({ rules });
+  const listed = (expected: string) =>
+    until(expected, async () => {
+      const { problems } = await site.get("overview/status");
+      return problems.filter(({ kind }) => kind.startsWith("rule_"))
+        .map(({ kind, subject }) => `${kind} ${subject}`).join() === expected;
+    });
+  await listed("");
+  await site.publish(["zigbee/a", { temp: 1 }]);
+  await listed("rule_unmatched typo");
+  await site.restart("kill");
+  await listed("rule_unmatched typo");
+  for (let n = 0; n < 5; n++) {
+    await site.publish(["zigbee/a", { temp: 9 }], ["zigbee/a", { temp: 1 }]);
+  }
+  await listed("rule_flapping hot,rule_unmatched typo");
+  rules.hot.keep_firing_for = "1h";
+  rules.typo.value = "temp";
+  await site.reload();
+  await listed("");
+});
+
+Deno.test("K4 the manual's rules find an unavailable device and a dead probe", async () => {
+  const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/alerts.md", import.meta.url));
+  const [, block] = /accidents_test.ts -->\n```yaml\n([^`]*)/.exec(manual)!;
+  const { ingest, alerts } = YAML.parse(block.replaceAll(/for: \w+/g, "for: 1s"));
+  await using site = await AlertSite.start(alerts, {
+    edit: (document) => document.ingest.routes.push(...ingest.routes),
+  });
+  await site.publish(
+    ["zigbee2mqtt/door/availability", { state: "offline" }],
+    ["zigbee2mqtt/freezer", { temperature: -19 }],
+  );
+  await site.expect(
+    "offline/zigbee2mqtt/door/availability firing offline",
+    "probe/zigbee2mqtt/freezer firing -19",
+  );
+});
