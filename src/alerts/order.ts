@@ -28,8 +28,9 @@ export function clockHasFallen(
 ): boolean {
   const { late } = device;
   const [measuredMs, passedMs] = late ? [time - late.time, now - late.at] : [0, 0];
-  // Old records come faster than they were measured.
-  const isReplay = novelty === "doubtful" && measuredMs > 1.25 * passedMs + BURST_MS;
+  // Old records come faster than they were measured, or begin again further back.
+  const isReplay = novelty === "doubtful" &&
+    (measuredMs > 1.25 * passedMs + BURST_MS || measuredMs <= -SMALL_FALL_MS);
   if (late === undefined || isReplay) {
     device.late = { time, at: now };
     return false;
@@ -41,7 +42,12 @@ export function clockHasFallen(
 
 /** Returns the current one of a device's stored readings, which are given last arrival first. */
 export function currentOf<R extends DeviceReading>(readings: readonly R[]): R {
-  const newer = (a: R, b: R) => b.time > a.time ? b : a;
-  const [newest, recent] = [readings.reduce(newer), readings.slice(0, 2).reduce(newer)];
-  return newest.time - recent.time >= SMALL_FALL_MS ? recent : newest;
+  let device = { time: -Infinity, current: readings[0] };
+  for (const reading of readings.toReversed()) {
+    const { time, receivedAt } = reading;
+    if (time >= device.time || clockHasFallen(device, reading, receivedAt, undefined)) {
+      device = { time, current: reading };
+    }
+  }
+  return device.current;
 }

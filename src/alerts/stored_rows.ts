@@ -64,22 +64,26 @@ export async function storedDevices(
 
 /**
  * Returns the last readings for each of the rules of one table. Imported rows are left out.
+ * @param wanted for each rule the topics to search, or undefined for all that it matches
  * @param goesOn returns false if the search is to be given up
  * @throws StorageFailure
  */
 export async function lastReadings(
   store: IngestStore,
   rules: readonly AlertRule[],
+  wanted: readonly (ReadonlySet<string> | undefined)[],
   goesOn: () => boolean,
 ): Promise<LastReadings[]> {
   const found = rules.map((): LastReadings => new Map());
-  if (rules.length === 0) return found;
+  if (wanted.every((topics) => topics?.size === 0)) return found;
   const table = store.tables.findIndex(({ name }) => name === rules[0].table);
   const topics = await storedDevices(store, { ...rules[0], by: undefined }, EVERY_ROW);
   const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
   const isSilence = (i: number) => rules[i].condition.kind === "silence";
   for (const { topic, time } of topics.values()) {
-    let open = [...rules.keys()].filter((i) => matches(rules[i].topic ?? topic, topic));
+    let open = [...rules.keys()].filter((i) =>
+      wanted[i]?.has(topic) ?? matches(rules[i].topic ?? topic, topic)
+    );
     const seen = rules.map((): (StoredReading & { id: number })[] => []);
     let before: IngestPlace | undefined;
     for (let read = 0, limit = 2; open.length > 0 && goesOn(); limit *= 7) {

@@ -63,7 +63,9 @@ export class TableRule {
     this.matched = true;
     if (device === undefined) return;
     device.receivedAt = reading.receivedAt;
-    if (this.isSilence && isRepeat(device, reading, from) || this.#isLate(device, reading, from)) {
+    const repeats = this.isSilence && isRepeat(device, reading, from);
+    if (repeats) device.late = undefined;
+    if (repeats || this.#isLate(device, reading, from)) {
       // After a kill, the row alone would not show that a bridge has repeated it.
       const isPlainRepeat = reading.dated !== undefined && reading.dated === device.dated;
       if (this.isSilence && !isPlainRepeat) watch.note(device);
@@ -90,6 +92,13 @@ export class TableRule {
     const novelty = isNew ? "new" : relayed ? "doubtful" : undefined;
     if (this.isSilence && novelty !== "doubtful") return false;
     return !clockHasFallen(device, reading, time.running(), novelty);
+  }
+
+  /** Returns the topics on which a device has a later row than the rule knows of. */
+  topicsWithNews(lastRows: LastReadings): Set<string> {
+    const news = lastRows.values()
+      .filter((row) => row.receivedAt > (this.watch.find(row)?.receivedAt ?? -Infinity));
+    return new Set(news.map(({ topic }) => topic));
   }
 
   /** Takes the last stored readings. Only a new or changed condition judges them. */

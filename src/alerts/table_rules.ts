@@ -121,10 +121,15 @@ export class TableRules {
     const inForce = (each: TableRule) => this.#rules.get(each.rule.name) === each;
     const all = asked.filter(inForce);
     const rules = all.map(({ rule }) => rule);
-    const found = await lastReadings(store, rules, () => !this.#stopped);
+    const lastRows = [];
+    for (const rule of rules) {
+      lastRows.push(rule.value ? undefined : await storedDevices(store, rule));
+    }
+    const wanted = lastRows.map((rows, i) => rows && all[i].topicsWithNews(rows));
+    const found = await lastReadings(store, rules, wanted, () => !this.#stopped);
     for (const [i, watched] of all.entries()) {
       const rule = rules[i];
-      const others = rule.value === undefined ? await storedDevices(store, rule) : [];
+      const others = lastRows[i] ?? [];
       if (this.#stopped) return;
       // A reload that has changed the condition in the meantime reads the rows once more.
       if (!inForce(watched) || signatureOf(watched.rule) !== signatureOf(rule)) continue;

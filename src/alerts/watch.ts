@@ -9,6 +9,9 @@ import type { RunningTime } from "./running_time.ts";
 /** Beyond this many firing alerts of a rule, one further alert says how many more there are. */
 const MOST_FIRING = 1_000;
 
+/** Repeats take only half of the journal, so that a long outage of storage leaves room for changes. */
+const MOST_WAITING_TO_REPEAT = 5_000;
+
 /** The count of further alerts is announced again after a pause, which doubles up to the longest. */
 const COUNT_PAUSE_MS = { first: 1_000, longest: 3_600_000 };
 
@@ -19,7 +22,7 @@ const OTHERS: DeviceName = { topic: "" };
 const FLAPPING = { times: 5, pauseMs: 3_600_000 };
 
 export interface WatchDependencies {
-  readonly journal: Pick<AlertJournal, "note" | "hasRoom">;
+  readonly journal: Pick<AlertJournal, "note" | "hasRoom" | "waiting">;
   readonly time: RunningTime;
   readonly log: Log;
   readonly brokerId: string;
@@ -210,7 +213,8 @@ export class RuleWatch {
   #repeat(intervalMs: number): void {
     const now = this.deps.time.running();
     for (const device of this.#announced) {
-      if (now - device.announcedAt < intervalMs || !this.deps.journal.hasRoom) continue;
+      if (this.deps.journal.waiting >= MOST_WAITING_TO_REPEAT) return;
+      if (now - device.announcedAt < intervalMs) continue;
       const says = this.terms.sentence(device, device.holds);
       const lasted = roughDuration(now - device.beganAt);
       this.#publish(device, true, device.value ?? null, `${says}. The alert has lasted ${lasted}`);

@@ -128,3 +128,31 @@ Deno.test("K4 the manual's rules find an unavailable device and a dead probe", a
     "probe/zigbee2mqtt/freezer firing -19",
   );
 });
+
+Deno.test("K1 a changed rule does not take an upload of old readings for a fallen clock", async () => {
+  const rules = { hot: { ...HOT, table: "plant" } };
+  await using site = await AlertSite.start({ rules });
+  const ago = (hours: number, temp: number) =>
+    ["plant/a", { ts: Date.now() - hours * 3_600_000, temp }] as const;
+  await site.publish(ago(0, 12), ago(5, 1), ago(4, 2));
+  await site.expect("hot/plant/a firing 12");
+  rules.hot.above = 9;
+  await site.restart("stop");
+  await site.publish(ago(0, 3));
+  await site.expect("hot/plant/a resolved 3");
+});
+
+Deno.test("K4 old records that a bridge sends at each connection end no silence", async () => {
+  const rules = { silent: { table: "plant", silent_for: "2s" } };
+  await using site = await AlertSite.start({ rules });
+  const now = Date.now();
+  for (const round of [0, 1, 2]) {
+    using bridge = await bridgeTo(site);
+    for (const ts of [now - 3_600_000, now]) {
+      await published(bridge, "plant/a", JSON.stringify({ ts }));
+    }
+    await site.publish([`plant/marker${round}`, {}]);
+    const first = round === 0 ? ["silent/plant/a firing null"] : [];
+    await site.expect(...first, `silent/plant/marker${round} firing null`);
+  }
+});

@@ -14,6 +14,7 @@ Deno.test("K1 a fallen clock is told from late readings and from a replay", () =
     ["a fall within a backlog", "new", 3_600, 300, 0, 1],
     ["a replay over a slow link", "doubtful", 86_400, 60, 5, -1],
     ["a replay of a fast sensor", "doubtful", 86_400, 0.5, 0.15, -1],
+    ["replays that begin further back", "doubtful", 86_400, -600, 30, -1],
   ] as const;
   for (const [name, novelty, fall, step, pause, firstTaken] of cases) {
     const device = { time: 1.8e12 };

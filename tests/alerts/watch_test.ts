@@ -102,3 +102,20 @@ Deno.test("K13 checkpoints note a device once while it reports, and once when it
   }
   assert.deepEqual(heardAt, [undefined, 5 * CHECKPOINT_MS]);
 });
+
+Deno.test("K15 repeats leave room for changes while storage takes nothing", () => {
+  let now = 0;
+  const time = new RunningTime({ monotonic: () => now, wall: () => 0n });
+  const journal = {
+    waiting: 0,
+    hasRoom: true,
+    note(_key, _note, message) {
+      if (message !== undefined) this.hasRoom = ++this.waiting < 10_000;
+    },
+  };
+  const watch = watchOf({ repeatIntervalMs: 60_000 }, journal, time);
+  watch.report(watch.add(DEVICE), 1, true);
+  for (; now < 8 * 86_400_000; now += 60_000) watch.tick();
+  watch.report(watch.add({ topic: "b" }), 1, true);
+  assert.equal(watch.firing().length, 2);
+});

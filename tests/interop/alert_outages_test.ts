@@ -163,3 +163,34 @@ Deno.test("K11 on a full disk a dead sensor is told, unless devices are shut out
   await site.offer(["zigbee/quiet", {}], ["zigbee/sink", { water_leak: true }]);
   assert.deepEqual(await told(3), ["Alert silent", "Resolved silent", "Alert leak"]);
 });
+
+Deno.test("K3 after a kill, periods go on from the last checkpoint", async () => {
+  const rules = {
+    leak: { ...LEAK, for: "1d" },
+    silent: { table: "zigbee", silent_for: "1d" },
+    // This rule measures the broker's time. Its first repeat comes after the checkpoint.
+    timer: { ...LEAK, repeat_interval: "11m" },
+  };
+  const command = ["env", executable()];
+  await using site = await AlertSite.start({ rules }, { command });
+  await site.publish(["zigbee/sink", { water_leak: true }]);
+  await site.expect("timer/zigbee/sink firing true");
+  command.splice(1, 0, `LD_PRELOAD=${FAKETIME}`, "FAKETIME=+0 x50");
+  await site.restart("stop");
+  await until(
+    "the repeat",
+    () => site.told().then(({ length }) => length > 1, () => false),
+    120_000,
+    500,
+  );
+  command.splice(1, 2);
+  // A busy machine stalls the fast broker, and a stall is no silence.
+  rules.silent.silent_for = "2m";
+  rules.leak.for = "10m";
+  await site.restart("kill");
+  await site.expect(
+    "timer/zigbee/sink firing true",
+    "leak/zigbee/sink firing true",
+    "silent/zigbee/sink firing null",
+  );
+});
