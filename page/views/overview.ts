@@ -33,6 +33,8 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     presence: ["clients"],
     client_id: ["clients", { "clients.filter": name }],
     reload: ["overview"],
+    rule_unmatched: ["tables"],
+    rule_flapping: ["tables"],
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
     refused: ["refused", { "refused.filter": name }],

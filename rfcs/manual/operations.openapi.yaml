@@ -153,6 +153,8 @@ paths:
                       type: object
                       required: [state, rule, topic, value, since, text]
                       properties:
+                        broker: {type: string}
+                        time: {type: string}
                         state: {type: string}
                         rule: {type: string}
                         topic: {type: string}
