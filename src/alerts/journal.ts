@@ -146,8 +146,11 @@ export class AlertJournal {
    * that a reading has caused are stored by the time that the reading is acknowledged.
    */
   flush(): void {
-    if (this.failing) return;
-    while (this.#due.size > 0) this.#write();
+    while (this.#due.size > 0) {
+      // Storage may take readings again before the next retry, so one small write tries it now.
+      if (this.failing && (this.#writes.size > 0 || this.waiting > AT_ONCE)) return;
+      this.#write();
+    }
   }
 
   /** Flushes, and resolves to false if storage has refused the notes for now. */
@@ -231,6 +234,9 @@ export class AlertJournal {
   /** Resolves when all that is due has been written, or has failed and gone out from memory. */
   async quiet(): Promise<void> {
     this.#passOn();
+    // Storage may have recovered since the last try.
+    await Promise.all(this.#writes);
+    this.retry();
     while (this.#writes.size > 0 || this.#round) await Promise.all([...this.#writes, this.#round]);
     this.#passOn();
     await this.#deliveries;

@@ -60,7 +60,7 @@ export class ProblemList {
     } else if (file?.flushFailing) {
       yield says(`Storage ${name} cannot be flushed to its disk. The log says why`);
     } else if (recurrence.lasts(now)) {
-      yield says(`Storage ${name} fails to write or read. Check its disk; the log names the error`);
+      yield says(`Storage ${name} fails to write or read. Check its disk or server, and the log`);
     }
   }
 

@@ -4,6 +4,7 @@ import * as YAML from "yaml";
 import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
 import { retainedText } from "../../src/storage/notes.ts";
 import { published } from "../support/clients.ts";
+import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { AlertSite } from "./site.ts";
@@ -155,4 +156,20 @@ Deno.test("K4 old records that a bridge sends at each connection end no silence"
     const first = round === 0 ? ["silent/plant/a firing null"] : [];
     await site.expect(...first, `silent/plant/marker${round} firing null`);
   }
+});
+
+Deno.test("K11 a stop right after storage has recovered stores the waiting changes", async () => {
+  await using site = await AlertSite.start({ rules: { hot: HOT } });
+  await site.publish(["zigbee/a", { temp: 9 }]);
+  await site.expect("hot/zigbee/a firing 9");
+  using database = openDatabase(site.broker.database);
+  database.exec(
+    "CREATE TRIGGER no BEFORE INSERT ON latest_values BEGIN SELECT RAISE(ABORT, 'no'); END",
+  );
+  await site.offer(["zigbee/a", { temp: 1 }]);
+  await site.broker.line(/alerts wait for their storage/);
+  database.exec("DROP TRIGGER no");
+  await site.restart("stop");
+  await site.publish(["zigbee/a", { temp: 10 }]);
+  await site.expect("hot/zigbee/a resolved 1", "hot/zigbee/a firing 10");
 });
