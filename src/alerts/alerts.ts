@@ -91,7 +91,7 @@ export class Alerts {
     this.#hasTimeNote = notes.has(TIME_NOTE);
     const deps = { journal, time: this.time, log, brokerId };
     this.#deps = deps;
-    const senders = new Senders((clientId) => core.sessions.get(clientId));
+    const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));
     const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);
     this.tables = new TableRules(context, deps, senders, store, notes);
     this.#stored = [...notes].filter(([key, note]) => key.startsWith("device/") && note)

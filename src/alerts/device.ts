@@ -12,7 +12,7 @@ interface DeviceState extends DeviceName {
   origin?: number;
   /** The `_received_at` of the last row, even if that was a repeat. */
   receivedAt?: number;
-  /** The checksum of the last retained payload from a bridge. */
+  /** The last `checksum` that one of its messages had. */
   checksum?: number;
   holds: boolean;
   /** The origin time of the reading that last changed `holds`, if the table has origin times. */

@@ -4,48 +4,52 @@ import type { DeviceReading } from "./readings.ts";
 /** A clock that falls back by less soon catches up by itself, unless it stands still. */
 const SMALL_FALL_MS = 60_000;
 
+/** No reading is this late, so its clock has been reset. */
+const RESET_MS = 365 * 86_400_000;
+
 /** Readings that arrive within this time may be one upload of old ones. */
 const BURST_MS = 1_000;
 
-/** The first of the readings in a row that are older than their device's current one. */
-export interface LateReading {
-  readonly time: number;
+/** A reading that is older than its device's current one. */
+export interface LateReading extends Pick<DeviceReading, "time" | "value"> {
   /** The running time of its arrival. */
   readonly at: number;
+  /** When a gateway received it, if it is no record that was sent before. */
+  readonly origin?: number;
 }
 
 /**
- * Takes a reading that is older than the device's current one, and returns true if it shows, with
- * those just before it, that the clock has fallen back.
- * @param now the running time
- * @param novelty what a bridge has shown about the message. It is undefined for a device's own.
+ * Returns true if a late reading shows, with those just before it, that the clock has fallen back.
+ * It keeps the first of such a series in `device.late`.
  */
 export function clockHasFallen(
   device: { readonly time: number; late?: LateReading },
-  { time }: DeviceReading,
-  now: number,
-  novelty: "new" | "doubtful" | undefined,
+  reading: LateReading,
+  mayBeResent: boolean,
 ): boolean {
-  const { late } = device;
-  const [measuredMs, passedMs] = late ? [time - late.time, now - late.at] : [0, 0];
-  // Old records come faster than they were measured, or begin again further back.
-  const isReplay = novelty === "doubtful" &&
-    (measuredMs > 1.25 * passedMs + BURST_MS || measuredMs <= -SMALL_FALL_MS);
-  if (late === undefined || isReplay) {
-    device.late = { time, at: now };
-    return false;
-  }
-  if (device.time - time < SMALL_FALL_MS) return passedMs >= SMALL_FALL_MS;
-  if (novelty === "new" || passedMs >= BURST_MS) return true;
-  return novelty === undefined && measuredMs > 0 && measuredMs < SMALL_FALL_MS;
+  const first = device.late;
+  device.late = reading;
+  if (first === undefined) return false;
+  if (device.time - Math.max(first.time, reading.time) > RESET_MS) return true;
+  const measuredMs = reading.time - first.time;
+  const passedMs = reading.origin && first.origin
+    ? reading.origin - first.origin
+    : reading.at - first.at;
+  const isInStep = Math.abs(measuredMs - passedMs) < passedMs / 4 + BURST_MS;
+  if (measuredMs <= -SMALL_FALL_MS || mayBeResent && measuredMs > 0 && !isInStep) return false;
+  device.late = first;
+  const isSame = measuredMs === 0 && reading.value === first.value;
+  if (isSame && mayBeResent) return false;
+  if (isSame || device.time - reading.time < SMALL_FALL_MS) return passedMs >= SMALL_FALL_MS;
+  return passedMs >= BURST_MS || !mayBeResent && measuredMs > 0 && isInStep;
 }
 
 /** Returns the current one of a device's stored readings, which are given last arrival first. */
 export function currentOf<R extends DeviceReading>(readings: readonly R[]): R {
   let device = { time: -Infinity, current: readings[0] };
   for (const reading of readings.toReversed()) {
-    const { time, receivedAt } = reading;
-    if (time >= device.time || clockHasFallen(device, reading, receivedAt, undefined)) {
+    const { time, value, receivedAt: at } = reading;
+    if (time >= device.time || clockHasFallen(device, { time, value, at }, false)) {
       device = { time, current: reading };
     }
   }

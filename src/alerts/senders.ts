@@ -1,6 +1,8 @@
 import { RECEIVED_HEADER, timeIn } from "../broker/first_receipt.ts";
+import type { Sending } from "../broker/publishing/copies.ts";
 import type { ClientLink } from "../broker/session/link.ts";
 import type { Session } from "../broker/session/session.ts";
+import type { Clock } from "../platform/time/clock.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import { crc32c } from "../storage/snapshot/crc32c.ts";
 
@@ -13,38 +15,44 @@ export interface Provenance {
   readonly relayed: boolean;
   /** When the first saguin received it, in Unix milliseconds by that broker's clock. */
   readonly origin?: number;
-  /** The checksum of a retained payload from a bridge that gives no `origin`. */
+  /** The checksum of a payload that has several rows, or that a bridge may send on connecting. */
   readonly checksum?: number;
-  /** True if that is the topic's first retained payload on a new connection. */
-  readonly onConnecting?: boolean;
+  /** How long ago a newly connected bridge first sent this topic's retained value. */
+  readonly sinceResendMs?: number;
 }
 
 /** Tells the messages of bridges from those of devices. */
 export class Senders {
-  readonly #retainedTopics = new WeakMap<ClientLink, Set<string>>();
+  /** The monotonic time of each topic's first retained message on a connection. */
+  readonly #firstRetained = new WeakMap<ClientLink, Map<string, number>>();
 
-  constructor(private readonly sessionOf: (clientId: string) => Session | undefined) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly sessionOf: (clientId: string) => Session | undefined,
+  ) {}
 
-  /** Call it once for each message. */
-  provenanceOf(message: BorrowedMessage, isRedelivery: boolean): Provenance {
+  provenanceOf(message: BorrowedMessage, sending: Sending | undefined, rows: number): Provenance {
     const { bridge, headers, clientId, retain, topic, payload } = message;
     const origin = bridge === "" ? undefined : timeIn(headers, RECEIVED_HEADER);
-    if (origin !== undefined) return { relayed: true, origin };
+    const checksum = rows > 1 || bridge !== "" && origin === undefined
+      ? crc32c(payload)
+      : undefined;
+    if (sending?.arrival?.snapshot) return { relayed: true, origin, checksum, sinceResendMs: 0 };
     const session = this.sessionOf(clientId);
     const link = session?.lifetime.bridge ? session.link : undefined;
-    const relayed = isRedelivery || bridge !== "" || link !== undefined;
-    if (link === undefined || !retain) return { relayed };
-    return { relayed, checksum: crc32c(payload), onConnecting: this.#isFirst(link, topic) };
+    const relayed = sending?.dup === true || bridge !== "" || link !== undefined;
+    if (link === undefined || !retain || origin !== undefined) return { relayed, origin, checksum };
+    return { relayed, checksum: crc32c(payload), sinceResendMs: this.#sinceFirst(link, topic) };
   }
 
-  #isFirst(link: ClientLink, topic: string): boolean {
+  #sinceFirst(link: ClientLink, topic: string): number | undefined {
     if ((link.traffic?.().seconds ?? Infinity) > CONNECTING_SECONDS) {
-      this.#retainedTopics.delete(link);
-      return false;
+      this.#firstRetained.delete(link);
+      return undefined;
     }
-    const topics = this.#retainedTopics.get(link) ?? new Set();
-    if (topics.has(topic)) return false;
-    this.#retainedTopics.set(link, topics.add(topic));
-    return true;
+    const now = this.clock.monotonic();
+    const times = this.#firstRetained.get(link) ?? new Map<string, number>();
+    if (!times.has(topic)) this.#firstRetained.set(link, times.set(topic, now));
+    return now - times.get(topic)!;
   }
 }

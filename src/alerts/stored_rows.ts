@@ -26,8 +26,8 @@ const IMPORTED: RowChoice = { ...EVERY_ROW, among: new Map([["_message_id", [IMP
 export interface StoredReading extends DeviceReading {
   /** The checksum of the row's document, which for JSON is that of the payload. */
   readonly checksum?: number;
-  /** The time of an older reading that has arrived after this one. */
-  readonly lateTime?: number;
+  /** An older reading that has arrived after this one. */
+  readonly late?: DeviceReading;
 }
 
 /** The current reading of each device, by `deviceKey`. */
@@ -111,7 +111,7 @@ export async function lastReadings(
       for (const [key, readings] of Map.groupBy(all.sort((a, b) => b.id - a.id), deviceKey)) {
         const [last] = readings;
         const current = isSilence(i) ? last : currentOf(readings);
-        found[i].set(key, current === last ? last : { ...current, lateTime: last.time });
+        found[i].set(key, current === last ? last : { ...current, late: last });
       }
     }
   }

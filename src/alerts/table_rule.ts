@@ -63,12 +63,16 @@ export class TableRule {
     this.matched = true;
     if (device === undefined) return;
     device.receivedAt = reading.receivedAt;
-    const repeats = this.isSilence && isRepeat(device, reading, from);
-    if (repeats) device.late = undefined;
+    const repeats = rule.condition.kind === "silence" &&
+      isRepeat(device, reading, from, rule.condition.ms);
+    if (repeats) {
+      device.late = undefined;
+      device.dated ??= reading.dated;
+    }
     if (repeats || this.#isLate(device, reading, from)) {
       // After a kill, the row alone would not show that a bridge has repeated it.
-      const isPlainRepeat = reading.dated !== undefined && reading.dated === device.dated;
-      if (this.isSilence && !isPlainRepeat) watch.note(device);
+      const isShownByRow = repeats && reading.dated !== undefined;
+      if (this.isSilence && !isShownByRow) watch.note(device);
       return;
     }
     device.time = reading.time;
@@ -89,9 +93,10 @@ export class TableRule {
     // A last reading in the future means that our clock was set back, and so it bars nothing.
     if (reading.time >= device.time || device.time > time.wall()) return false;
     const isNew = (origin ?? 0) > (device.origin ?? device.time);
-    const novelty = isNew ? "new" : relayed ? "doubtful" : undefined;
-    if (this.isSilence && novelty !== "doubtful") return false;
-    return !clockHasFallen(device, reading, time.running(), novelty);
+    const mayBeResent = relayed && !isNew;
+    if (this.isSilence && !mayBeResent) return false;
+    const late = { ...reading, at: time.running(), origin: isNew ? origin : undefined };
+    return !clockHasFallen(device, late, mayBeResent);
   }
 
   /** Returns the topics on which a device has a later row than the rule knows of. */
@@ -147,9 +152,9 @@ export class TableRule {
     }
     device.value = reading.value;
     device.time = reading.time;
-    if (reading.lateTime !== undefined) {
-      device.late = { time: reading.lateTime, at: time.running() };
-    }
+    const { late } = reading;
+    device.late = late &&
+      { ...late, at: time.running() - Math.max(0, time.wall() - late.receivedAt) };
   }
 
   #admit(reading: DeviceReading): WatchedDevice | undefined {
@@ -164,10 +169,21 @@ export class TableRule {
   }
 }
 
-function isRepeat(device: WatchedDevice, { dated }: DeviceReading, from: Provenance): boolean {
-  if (dated !== undefined) return dated === device.dated;
+function isRepeat(
+  device: WatchedDevice,
+  { dated }: DeviceReading,
+  from: Provenance,
+  silentForMs: number,
+): boolean {
+  const isSamePayload = from.checksum !== undefined && from.checksum === device.checksum;
+  if (dated !== undefined) {
+    // The table may have got its time column since the last reading.
+    if (device.dated === undefined) return device.holds && dated <= device.time;
+    return dated === device.dated || isSamePayload && dated < device.dated;
+  }
   if (from.origin !== undefined) return from.origin === device.origin;
-  return from.onConnecting === true && from.checksum === device.checksum;
+  // mosquitto sends a copy for each of its attempts to connect. A live device soon sends another.
+  return isSamePayload && (from.sinceResendMs ?? Infinity) <= silentForMs / 4;
 }
 
 function termsOf(rule: AlertRule): WatchTerms {

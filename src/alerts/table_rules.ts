@@ -1,5 +1,6 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import type { Context } from "../broker/context.ts";
+import type { Sending } from "../broker/publishing/copies.ts";
 import { LONGEST_READ_BYTES } from "../ingest/payloads/decoded.ts";
 import { Serial } from "../platform/async/serial.ts";
 import { errorText } from "../platform/log/log.ts";
@@ -156,7 +157,7 @@ export class TableRules {
   take(
     message: BorrowedMessage,
     rows: readonly (readonly [table: string, row: BorrowedMessage])[],
-    isRedelivery: boolean,
+    sending: Sending | undefined,
   ): void {
     // Alerts about the rows of alerts could cause each other without end.
     if (isAlert(message.topic)) return;
@@ -164,7 +165,7 @@ export class TableRules {
     for (const [table, { topic, payload, timestamp, messageId }] of rows) {
       const rules = this.#byTable.get(table);
       if (rules === undefined) continue;
-      from ??= this.senders.provenanceOf(message, isRedelivery);
+      from ??= this.senders.provenanceOf(message, sending, rows.length);
       const document = () =>
         payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : documentOf(payload);
       const row = new WatchedRow(topic, toMilliseconds(timestamp), messageId || null, document);

@@ -21,7 +21,7 @@ interface RowWatcher {
   readonly take: (
     message: BorrowedMessage,
     rows: readonly (readonly [table: string, row: BorrowedMessage])[],
-    isRedelivery: boolean,
+    sending: Sending | undefined,
   ) => void;
 }
 
@@ -203,7 +203,7 @@ export class Ingest implements Copying {
     if (request ? this.#refused.take(message, request) : this.#heard.has(message)) return copies;
     const rows = copies.rows.filter((row) => row.kind === "ingest")
       .map((row) => [this.tables[row.table].name, row.message] as const);
-    this.watcher.take(message, rows, request?.dup === true);
+    this.watcher.take(message, rows, request);
     return copies;
   }
 }

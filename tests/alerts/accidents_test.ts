@@ -38,7 +38,7 @@ Deno.test("K3 a thaw within a backlog is told, a short one is not, and a replay 
   await site.expect("hot/zigbee/b firing 12", "hot/zigbee/b resolved 2");
 });
 
-Deno.test("K4 a bridge's unchanged retained value ends a silence only if it is not the connection's first", async () => {
+Deno.test("K4 a bridge's unchanged retained value ends no silence on connecting, but does so later", async () => {
   const rules = { hot: HOT, silent: { table: "zigbee", topic: "zigbee/a", silent_for: "1s" } };
   await using site = await AlertSite.start({ rules });
   const connect = async (...payloads: string[]) => {
@@ -50,11 +50,16 @@ Deno.test("K4 a bridge's unchanged retained value ends a silence only if it is n
   await connect("ON");
   rules.silent.silent_for = "1h";
   await site.restart("kill");
-  await connect("ON");
+  await connect("ON", "ON");
   await site.publish(["zigbee/marker", { temp: 9 }]);
   await site.expect("hot/zigbee/marker firing 9");
-  await connect("ON", "ON");
-  await site.expect("silent/zigbee/a resolved null");
+  rules.silent.silent_for = "1s";
+  await site.reload();
+  using bridge = await bridgeTo(site);
+  await until("a live device to end its silence", async () => {
+    await published(bridge, "zigbee/a", "ON", { retain: true });
+    return (await site.told()).some(({ state }) => state === "resolved");
+  });
 });
 
 Deno.test("K6 kills and changes of columns keep an alert, and a probe whose last value is long ago", async () => {
@@ -172,4 +177,24 @@ Deno.test("K11 a stop right after storage has recovered stores the waiting chang
   await site.restart("stop");
   await site.publish(["zigbee/a", { temp: 10 }]);
   await site.expect("hot/zigbee/a resolved 1", "hot/zigbee/a firing 10");
+});
+
+Deno.test("K4 a repeated batch ends no silence, nor does a repeat after a time column was added", async () => {
+  const rules = {
+    hot: HOT,
+    single: { table: "zigbee", topic: "zigbee/a", silent_for: "1s" },
+    batch: { table: "plant", silent_for: "1s" },
+  };
+  await using site = await AlertSite.start({ rules }, {
+    edit: ({ ingest }) => ingest.routes[0].each = "rows",
+  });
+  const rows = [0, 600, 1_200].map((seconds) => ({ ts: 1_700_000_000 + seconds }));
+  const send = () => site.publish(["zigbee/a", rows[0]], ["plant/a", { rows }]);
+  await send();
+  await site.expect("single/zigbee/a firing null", "batch/plant/a firing null");
+  site.document.ingest.routes[1].columns = { ts: "TIMESTAMP", temp: "REAL" };
+  await site.restart("stop");
+  await send();
+  await site.publish(["zigbee/marker", { temp: 9 }]);
+  await site.expect("hot/zigbee/marker firing 9");
 });

@@ -123,6 +123,7 @@ export class Screening {
   async #refuses(packet: Incoming, request: RelayedRequest): Promise<boolean> {
     const { broker: { peers: { values, reports } }, healer: { conflicts }, subscriptions } = this;
     const snapshot = this.#maySnapshot(packet);
+    request.arrival!.snapshot = snapshot;
     if (snapshot) subscriptions.sawRetained(packet.topic);
     const hash = payloadHash(packet.payload);
     const { topic } = request;

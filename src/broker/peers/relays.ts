@@ -85,6 +85,8 @@ export interface Arrival {
   readonly expiredMs?: number;
   /** True if the message is a value that this broker has had before, so that it gets no rows. */
   repeated?: boolean;
+  /** True if it may be a retained message that answers the SUBSCRIBE of our bridge. */
+  snapshot?: boolean;
 }
 
 /** A publish that may have come from another broker. */

@@ -67,7 +67,7 @@ export interface Sending {
   readonly packetId?: number;
   /** True if it may have been sent before, with the same `packetId`. */
   readonly dup?: boolean;
-  readonly arrival?: { readonly id: string | undefined };
+  readonly arrival?: { readonly id: string | undefined; readonly snapshot?: boolean };
 }
 
 export interface Rights {
