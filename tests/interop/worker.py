@@ -1,8 +1,11 @@
-"""A queue worker in paho: takes jobs, does them, answers each. Ends when none came for two seconds.
+"""A queue worker in paho: takes jobs, does them, answers each, and replies to a requester that asks for it.
 
 Usage: worker.py [answer], where the answer is "ack" (done; the default) or "return" (offer it again).
+It ends when no job came for PATIENCE_S seconds, which is 2 unless that variable is set. With "inf" it runs
+until it loses the broker, so let a service restart it.
 """
 
+import base64
 import os
 import signal
 import sys
@@ -13,7 +16,7 @@ from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
 ANSWER = sys.argv[1] if len(sys.argv) > 1 else "ack"
-PATIENCE_S = 2
+PATIENCE_S = float(os.environ.get("PATIENCE_S", "2"))
 
 # As `head` expects of what it reads from: end without a word when nobody reads on.
 signal.signal(signal.SIGPIPE, signal.SIG_DFL)
@@ -25,16 +28,28 @@ def on_connect(client, userdata, flags, code, properties):
     client.subscribe("$saguin/queue/jobs", qos=1)
 
 
+def send(client, topic, payload, correlation):
+    properties = Properties(PacketTypes.PUBLISH)
+    if correlation:
+        properties.CorrelationData = correlation
+    client.publish(topic, payload, qos=1, properties=properties)
+
+
 def on_message(client, userdata, job):
     global last
     last = time.monotonic()
-    attempt = dict(job.properties.UserProperty)["saguin-attempt"]
-    # One write a line: two workers may share a pipe.
-    line = f"{job.topic} {job.payload.decode()} (attempt {attempt}): {ANSWER}\n"
-    print(line, end="", flush=True)
-    reply = Properties(PacketTypes.PUBLISH)
-    reply.CorrelationData = job.properties.CorrelationData
-    client.publish(job.properties.ResponseTopic, ANSWER, qos=1, properties=reply)
+    labels = dict(job.properties.UserProperty)
+    # The broker drops the interval once it has run out, so the worker needs no clock.
+    expired = "saguin-expires" in labels and not hasattr(job.properties, "MessageExpiryInterval")
+    answer = "ack" if expired else ANSWER
+    if not expired:
+        # This is the work. One write a line: two workers may share a pipe.
+        text = job.payload.decode(errors="replace")
+        print(f"{job.topic} {text} (attempt {labels['saguin-attempt']}): {answer}\n", end="", flush=True)
+    if answer == "ack" and "saguin-response-topic" in labels:
+        correlation = base64.b64decode(labels.get("saguin-correlation-data", ""))
+        send(client, labels["saguin-response-topic"], "expired" if expired else "done", correlation)
+    send(client, job.properties.ResponseTopic, answer, job.properties.CorrelationData)
 
 
 worker = mqtt.Client(client_id=f"worker-{os.getpid()}", protocol=mqtt.MQTTv5)
@@ -42,5 +57,6 @@ worker.on_connect = on_connect
 worker.on_message = on_message
 worker.connect("127.0.0.1", int(os.environ.get("MQTT_PORT", "1883")))
 while time.monotonic() < last + PATIENCE_S:
-    worker.loop(0.1)
+    if worker.loop(0.1) != mqtt.MQTT_ERR_SUCCESS:
+        sys.exit("the connection to the broker was lost")
 worker.disconnect()

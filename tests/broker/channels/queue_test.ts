@@ -147,6 +147,8 @@ Deno.test("D14.8 an offer keeps what was published and adds what an answer needs
     ["saguin-timestamp", String(START)],
     ["saguin-expires", String(START + 10_000)],
     ["saguin-attempt", "1"],
+    ["saguin-response-topic", "theirs"],
+    ["saguin-correlation-data", btoa("theirs")],
   ]);
   assert.equal(offer.expiry, 10);
 });

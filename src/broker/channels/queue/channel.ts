@@ -12,6 +12,7 @@ import {
   type JobVerdict,
   verdictOf,
 } from "./delivery.ts";
+import { withRequester } from "./requester.ts";
 import { QueueWorker, type Worker, type WorkerEvents, Workers } from "./worker.ts";
 import { JobOutcomes, type QueueStatistics } from "./outcomes.ts";
 import { UnresolvedDeadLetters } from "./unresolved_dead_letters.ts";
@@ -265,7 +266,8 @@ export class QueueChannel implements WorkerEvents {
   }
 
   delivery(offer: Offer, worker: QueueWorker, deliveryId: string) {
-    return jobDelivery(this.name, offer, worker, deliveryId, this.context.clock);
+    const job = jobDelivery(this.name, offer, worker, deliveryId, this.context.clock);
+    return withRequester(job, worker.session.link!, this.context.limits);
   }
 
   // ------------------------------------------------------------------------- acknowledgement, answer
