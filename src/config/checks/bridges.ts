@@ -89,6 +89,9 @@ class BridgeChecks {
     if (direction === "in" && row.flag("relay")) {
       this.#refuse(row, "relay", "is for what goes out; move it to the other bridge's out rule");
     }
+    if ((direction === "in" || isWebhook) && row.flag("resend_lost")) {
+      this.#refuse(row, "resend_lost", "is for what goes out to another saguin; remove it");
+    }
     if (direction === "both") {
       const says = "does not go with direction both, which keeps every topic as it is; " +
         "remove it, or write one rule in and one out";

@@ -56,6 +56,7 @@ export interface BridgeRule {
   readonly topic: string | undefined;
   /** True if the rule also forwards the messages that other bridges of this broker received. */
   readonly relay: boolean;
+  readonly resendLost?: true;
   /**
    * If set, the rule works like a subscription at this QoS: messages at QoS 0 never wait for the
    * link, and the retained values are exchanged at each connect instead.
@@ -116,6 +117,7 @@ function resolveRules(bridge: Block, row: Block): BridgeRule[] {
     filter,
     topic: row.text("topic"),
     relay: row.flag("relay") === true,
+    ...row.flag("resend_lost") && { resendLost: true },
     ...maxQos !== undefined && { maxQos },
     keep: direction === "in" || bytes === undefined || maxQos === 0
       ? undefined

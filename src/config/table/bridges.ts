@@ -322,6 +322,12 @@ export const BRIDGE_KEYS = [
     default: "false",
     doc: "Whether this outbound rule also forwards what came over other bridges.",
   },
+  {
+    path: "bridges.*.topics.resend_lost",
+    kind: flag,
+    default: "false",
+    doc: "Whether this outbound rule resends the `append` records that a saguin peer has lost.",
+  },
 ] as const satisfies readonly Key[];
 
 function shownPeer(text: string): string {
