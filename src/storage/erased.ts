@@ -1,7 +1,10 @@
 /**
  * The empty placeholder for a message that an operator deletes from a log. It keeps the offset and
  * the timestamp, so consumers do not report lost messages. A real gap always means corruption.
+ *
+ * A record that was lost to damage has the same placeholder with a mark, and readers count it.
  */
+import type { Nanoseconds } from "../platform/time/clock.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "./record.ts";
 
 /**
@@ -11,15 +14,41 @@ import { type Message, NO_HEADERS, NO_PROPERTIES } from "./record.ts";
 export const ERASED_TOPIC = "$";
 export const ERASED_SIZE = ERASED_TOPIC.length;
 
+const EMPTY = {
+  topic: ERASED_TOPIC,
+  messageId: "",
+  headers: NO_HEADERS,
+  properties: NO_PROPERTIES,
+  bridge: "",
+  clientId: "",
+};
+
 export function erased(message: Message): Message {
+  return { ...message, ...EMPTY, payload: new Uint8Array(0) };
+}
+
+/** Stands in `bridge`, which adds nothing to the size and is empty in an erased record. */
+const LOST_MARK = "$lost";
+
+/**
+ * Returns the placeholder for a lost record, of `ERASED_SIZE`. Readers find it by its topic, so the
+ * log's topic index must be built from the placeholder and not copied.
+ * @param timestamp that of the next surviving record, or else of the one before. With 0, the
+ *   placeholder would end retention by age.
+ */
+export function lost(timestamp: Nanoseconds): Message {
   return {
-    ...message,
-    topic: ERASED_TOPIC,
-    messageId: "",
-    headers: NO_HEADERS,
-    properties: NO_PROPERTIES,
+    ...EMPTY,
     payload: new Uint8Array(0),
-    bridge: "",
-    clientId: "",
+    bridge: LOST_MARK,
+    timestamp,
+    retain: false,
+    qos: 1,
+    groupCopy: false,
+    onlyFor: "",
   };
+}
+
+export function isLost({ topic, bridge }: Pick<Message, "topic" | "bridge">): boolean {
+  return topic === ERASED_TOPIC && bridge === LOST_MARK;
 }
