@@ -59,6 +59,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
           publishCommit: { kind: "collecting" },
           readConnections: 2,
           flushIntervalMs: 150,
+          onDamage: "keep",
           lockTimeoutMs: 60_000,
         }],
         ["ram", {

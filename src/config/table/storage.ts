@@ -179,6 +179,14 @@ export const STORAGE_KEYS = [
     doc: "How often commits are flushed to disk. A power cut can lose those that are not.",
   },
   {
+    path: "broker.storage.providers.*.on_damage",
+    kind: word("an answer to damage", "keep", "salvage"),
+    default: "keep",
+    only: SQLITE,
+    doc: "With `salvage`, the broker replaces a damaged database by what can still be read. " +
+      "It stops for this, so a service must restart it.",
+  },
+  {
     path: "broker.storage.providers.*.backup_dir",
     kind: path,
     only: SQLITE,
