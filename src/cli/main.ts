@@ -35,6 +35,7 @@ import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
 import { takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce } from "../platform/async/steps.ts";
 import type { RetainedWarnings } from "./retained_warnings.ts";
+import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
 
 export interface Dependencies {
   /**
@@ -354,16 +355,18 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
       return await on.start(loaded.configuration, loaded.credentials, loaded.settings, readyFile);
     } catch (thrown) {
       error = failure(thrown);
-      on.stderr(`saguin: ${error}\n`);
+      // Standard error gives the advice a line of its own.
+      const cause = error.replace(`; ${SALVAGE_ADVICE}`, "");
+      on.stderr(`saguin: ${cause}\n`);
       if (!loaded.settings.complete && error.includes("cannot listen on")) {
         on.stderr(
           "-p PORT chooses another port for MQTT, and SAGUIN_HTTP_PORT one for the page.\n",
         );
       }
-      if (error.includes("database disk image is malformed")) {
+      if (cause !== error) {
         on.stderr(
           "The file is damaged. saguin --check-storage FILE checks it, and " +
-            "saguin --restore BACKUP FILE replaces it.\n",
+            `saguin --restore BACKUP FILE replaces it.\n${SALVAGE_ADVICE}.\n`,
         );
       }
     }

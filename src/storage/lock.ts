@@ -13,7 +13,7 @@ const SQLITE_READONLY = 8;
 const SQLITE_CORRUPT = 11;
 const SQLITE_FULL = 13;
 const SQLITE_CANTOPEN = 14;
-const SQLITE_NOTADB = 26;
+export const SQLITE_NOTADB = 26;
 
 /**
  * A file lock which ensures that only one broker at a time uses a database file or snapshot

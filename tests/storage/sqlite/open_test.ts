@@ -147,7 +147,7 @@ Deno.test("S89 tables without a version are refused", () =>
 Deno.test("S89 what is no database is refused by name", () =>
   inTempDir(async (file) => {
     Deno.writeTextFileSync(file, "a diary, not a database. ".repeat(400));
-    assert.equal(await refusal(file), "storage FILE: is not a SQLite database");
+    assert.match(await refusal(file), /^storage FILE: is not a SQLite database; saguin --salvage/);
   }));
 
 Deno.test("S78 a channel stored as another type stops the open and changes nothing", () =>

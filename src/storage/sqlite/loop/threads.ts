@@ -25,6 +25,7 @@ export class Threads {
     private readonly options: ThreadsOptions,
     private readonly watch: () => Pick<FileWatch, "missing" | "opened"> | undefined,
     private readonly died: (cause: Error) => void,
+    private readonly damaged?: (error: string) => void,
   ) {}
 
   get count(): number {
@@ -37,6 +38,7 @@ export class Threads {
       spawn(workerName(role, provider)),
       this.died,
       (said, fields) => log.info(said, { provider, path, ...fields }),
+      this.damaged,
     );
     this.#links.push(link);
     if (role === "reader") this.#readers.push(link as WorkerLink<unknown>);

@@ -40,9 +40,15 @@ export class WorkerLink<Request> {
   /**
    * `died` is called once if the thread exits unexpectedly. All pending requests are failed first.
    */
-  constructor(private readonly worker: Worker, died: (cause: Error) => void, say?: Say) {
+  constructor(
+    private readonly worker: Worker,
+    died: (cause: Error) => void,
+    say?: Say,
+    damaged?: (error: string) => void,
+  ) {
     worker.onmessage = ({ data }) => {
       if (data.said !== undefined) say?.(data.said, data.fields);
+      else if (data.damage !== undefined) damaged?.(data.damage);
       else if (data.mailbox !== undefined) this.#mailbox = new Mailbox(data.mailbox);
       else this.#waiting.shift()?.(data, undefined);
     };

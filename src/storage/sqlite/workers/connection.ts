@@ -9,6 +9,7 @@ import { PAGE_SIZE } from "../page_size.ts";
 import { cached } from "./statements.ts";
 import { unlessLocked } from "../../../platform/locked_files.ts";
 import { refuseEmptied } from "../log_file.ts";
+import { advisedText, reportDamage } from "../damage.ts";
 
 /** How long a statement waits when another program holds the write lock. */
 export const BUSY_TIMEOUT_MS = 5000;
@@ -52,9 +53,11 @@ export function cannotGrowLogIndex(error: unknown): boolean {
   return (error as { errcode?: unknown } | undefined)?.errcode === SQLITE_IOERR_SHMSIZE;
 }
 
+/** Every failed request of a storage thread ends here, so this also reports damage. */
 export function failureOf(error: unknown, filePath: string): Failure {
+  reportDamage(error);
   const full = isFull(error);
-  const text = errorText(error);
+  const text = advisedText(error);
   return {
     kind: full ? "full" : "failed",
     text: full ? `storage ${filePath}: no room left` : `storage ${filePath}: ${text}`,

@@ -1,7 +1,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { removeIfThere } from "../../../platform/files.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
-import { createPrivate, sqliteCode } from "../../lock.ts";
+import { createPrivate, SQLITE_NOTADB, sqliteCode } from "../../lock.ts";
 import { type Message, recordSize } from "../../record.ts";
 import { BOUNDED_PAGE_SIZE, PAGE_SIZE } from "../page_size.ts";
 import { isFull, openForWriting, pragma, sizeOf } from "./connection.ts";
@@ -21,8 +21,6 @@ import type { StoreSpec } from "../../contract.ts";
 import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 import { iterate } from "./statements.ts";
 import { refuseEmptied } from "../log_file.ts";
-
-const SQLITE_NOTADB = 26;
 
 const SEGMENTS_A_TRANSACTION = 64;
 /**
@@ -205,7 +203,9 @@ export function isEmpty(database: DatabaseSync): boolean {
     if (fault !== undefined && fault !== "new") throw new Error(fault);
     return fault === "new";
   } catch (error) {
-    if (sqliteCode(error) === SQLITE_NOTADB) throw new Error("is not a SQLite database");
+    if (sqliteCode(error) === SQLITE_NOTADB) {
+      throw new Error("is not a SQLite database", { cause: error });
+    }
     throw error;
   }
 }

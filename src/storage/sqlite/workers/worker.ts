@@ -7,6 +7,7 @@ import { roleOf } from "../worker_name.ts";
 import { SqliteWriter } from "./writes/writer.ts";
 import type { PublishAnswer } from "../../database/messages.ts";
 import { bufferCollector, collectGarbage } from "../../../platform/memory/garbage.ts";
+import { onFirstDamage } from "../damage.ts";
 
 /**
  * How long the writer thread blocks while it waits for the next batch of publishes in shared
@@ -31,6 +32,7 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const scope = globalThis as unknown as WorkerScope;
   const role = roleOf(scope.name);
   const say: Say = (said, fields) => scope.postMessage({ said, fields });
+  onFirstDamage((damage) => scope.postMessage({ damage }));
   const part = role === "writer"
     ? new SqliteWriter(undefined, say)
     : role === "reader"

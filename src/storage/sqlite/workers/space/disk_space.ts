@@ -6,6 +6,7 @@ import { type FreeSpace, freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../
 import { BUSY_TIMEOUT_MS, isFull, LOG_KEPT_BYTES, pragma, sizeOf } from "../connection.ts";
 import { ReserveFile } from "./reserve_file.ts";
 import type { SqliteTransactions } from "../writes/transactions.ts";
+import { reportDamage } from "../../damage.ts";
 
 const KIB = 1024;
 
@@ -233,6 +234,7 @@ export class DiskSpace {
     try {
       return work();
     } catch (error) {
+      reportDamage(error);
       // A disk that stays full is reported by the write that it refuses.
       if (!isFull(error)) this.say("cannot adjust storage to its free space", fieldsOf(error));
       return undefined;

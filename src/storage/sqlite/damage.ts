@@ -1,0 +1,30 @@
+/** Recognises a damaged database by SQLite's code, and tells the main thread of it. */
+import { errorText } from "../../platform/log/log.ts";
+import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
+
+export const SALVAGE_ADVICE = "saguin --salvage DAMAGED NEW copies what can still be read";
+
+let listener: ((error: string) => void) | undefined;
+
+/** Returns true if SQLite has reported damage, in this error or in one of its causes. */
+export function showsDamage(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  return isDamaged(error) || sqliteCode(error) === SQLITE_NOTADB || showsDamage(error.cause);
+}
+
+/** Returns the text of an error, and with damage also the command that helps. */
+export function advisedText(error: unknown): string {
+  return errorText(error) + (showsDamage(error) ? `; ${SALVAGE_ADVICE}` : "");
+}
+
+/** `tell` hears of the first damage on this thread, which serves one database. */
+export function onFirstDamage(tell: (error: string) => void): void {
+  listener = tell;
+}
+
+/** A storage thread calls this with every error that it survives. Only damage is passed on. */
+export function reportDamage(error: unknown): void {
+  if (!showsDamage(error)) return;
+  listener?.(errorText(error));
+  listener = undefined;
+}
