@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import { withoutStep } from "../platform/time/clock.ts";
 import { AccessControl } from "../auth/acl/access.ts";
 import { PublishBudgets } from "../auth/publish_rates.ts";
 import { BRIDGE_NOTES } from "../config/resolve/bridges.ts";
@@ -203,7 +204,14 @@ export class Broker {
       broadcast.forget();
       for (const session of this.sessions.registry.ofUser(user)) session.permissionsChanged();
     });
-    this.#sweeps = new Sweeps(context, configuration, this.#channels, retained, this.sessions);
+    this.#sweeps = new Sweeps(
+      context,
+      configuration,
+      this.#channels,
+      retained,
+      retainedProvider,
+      this.sessions,
+    );
   }
 
   /** The number of broadcasts that are still owed. Messages in channels are not counted. */
@@ -346,10 +354,15 @@ export class Broker {
       next,
       this.#channels,
       this.#retained,
+      this.#providers.get(next.retained.storage)!,
       this.sessions,
       this.#sweeps,
     );
     void this.#sweeps.start();
+  }
+
+  sweepNow(): void {
+    void withoutStep(this.context.clock, () => this.#sweeps.ageSweep());
   }
 
   /** Returns false if the client is not connected. */

@@ -4,7 +4,13 @@ import type {
   Configuration,
   ProviderConfiguration,
 } from "../config/configuration.ts";
-import { ageOf, fromMilliseconds, type Nanoseconds, systemClock } from "../platform/time/clock.ts";
+import {
+  ageOf,
+  fromMilliseconds,
+  isUndated,
+  type Nanoseconds,
+  systemClock,
+} from "../platform/time/clock.ts";
 import { errorText } from "../platform/log/log.ts";
 import { RETAINED } from "../storage/contract.ts";
 import { decodeChannels } from "../storage/snapshot/decode.ts";
@@ -76,6 +82,7 @@ export function retainedWarnings(
 function deletes(channel: ChannelConfiguration, timestamp: Nanoseconds): boolean {
   if (channel.type !== "latest") return true;
   return channel.retentionPeriodMs !== undefined && timestamp !== 0n &&
+    !isUndated(timestamp, systemClock.wall()) &&
     ageOf(timestamp, systemClock.wall()) > fromMilliseconds(channel.retentionPeriodMs);
 }
 

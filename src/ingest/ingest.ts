@@ -15,6 +15,7 @@ import { IngestRetention } from "./retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance.ts";
 import { WaitingRows } from "./waiting_rows.ts";
+import { UndatedRetention } from "../broker/undated.ts";
 
 /** Is told of each row when its message is accepted, before the row is handed to storage. */
 interface RowWatcher {
@@ -89,7 +90,8 @@ export class Ingest implements Copying {
       const own = routes.filter((route) => route.table === table.name);
       return { ...table, waitMs: Math.max(0, ...own.map(({ waitMs = 0 }) => waitMs)) };
     });
-    return new IngestRetention(swept, this.store, this.context, mayTrim);
+    const undated = new UndatedRetention(this.provider, this.context);
+    return new IngestRetention(swept, this.store, this.context, mayTrim, undated);
   }
 
   async #routesOf(
@@ -150,6 +152,10 @@ export class Ingest implements Copying {
 
   start(): void {
     this.maintenance.start();
+    this.#retention.start();
+  }
+
+  sweepNow(): void {
     this.#retention.start();
   }
 

@@ -15,6 +15,7 @@ import { removeChosen } from "./removal.ts";
 import { IdleTables } from "./rollups/idle_tables.ts";
 import { KeptRollup } from "./rollups/rollup.ts";
 import type { WaitingRows } from "./waiting_rows.ts";
+import { UndatedRetention } from "../broker/undated.ts";
 
 const ROLLUP_EVERY_MS = 2_000;
 
@@ -227,7 +228,8 @@ export class IngestMaintenance {
   async #catchUp(kept: KeptRollup): Promise<void> {
     const { clock, log } = this.context;
     const { name } = kept.rollup;
-    const removed = await kept.trim(toMilliseconds(clock.wall()));
+    const undated = new UndatedRetention(this.provider, this.context);
+    const removed = await kept.trim(toMilliseconds(clock.wall()), undated);
     if (removed > 0) log.info("retention removed rows", { table: name, removed });
     await this.#placeEarlyRows(kept);
     const isDue = this.#everyWhile();

@@ -1,9 +1,11 @@
 import type { Context } from "../broker/context.ts";
 import type { IngestTableConfiguration } from "../config/configuration.ts";
-import { toMilliseconds, withoutStep } from "../platform/time/clock.ts";
+import { datedFrom, toMilliseconds, withoutStep } from "../platform/time/clock.ts";
 import { errorText } from "../platform/log/log.ts";
 import type { Timer } from "../platform/time/timers.ts";
-import type { IngestStore } from "../storage/ingest.ts";
+import { IMPORTED_ID, type IngestStore } from "../storage/ingest.ts";
+import { EVERY_ROW, removeAll } from "./removal.ts";
+import type { UndatedRetention } from "../broker/undated.ts";
 
 const SHORTEST_SWEEP_MS = 1_000;
 
@@ -37,6 +39,7 @@ export class IngestRetention {
     private readonly context: Context,
     /** Adds a table's rows to its rollups. If it returns false, no rows are deleted this time. */
     private readonly mayTrim: (table: number) => Promise<boolean>,
+    private readonly undated: UndatedRetention,
   ) {
     this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs, waitMs = 0 }, table) =>
       periodMs === undefined
@@ -60,6 +63,7 @@ export class IngestRetention {
 
   #arm(): void {
     if (this.#stopped) return;
+    this.#timer?.cancel();
     this.#timer = this.context.timers.after(this.#everyMs, () => this.#begin());
   }
 
@@ -85,17 +89,19 @@ export class IngestRetention {
   }
 
   async #trim(
-    { name, table }: SweptTable,
+    { name, table, periodMs }: SweptTable,
     before: number,
     after: number | undefined,
   ): Promise<void> {
+    const dated = Math.min(before, toMilliseconds(datedFrom(this.context.clock.wall())));
     let removed = 0;
     try {
       while (!this.#stopped) {
-        const some = await this.store.trim(table, before, after);
+        const some = await this.store.trim(table, before, after, dated);
         removed += some;
         if (some === 0) break;
       }
+      removed += await this.#trimUndated(name, dated, periodMs);
     } catch (error) {
       // During shutdown the provider refuses the sweep, which needs no log line.
       if (this.#stopped) return;
@@ -105,5 +111,25 @@ export class IngestRetention {
       });
     }
     if (removed > 0) this.context.log.info("retention removed rows", { table: name, removed });
+  }
+
+  /** Trims the rows from before `to`. Only the imported ones among them are truly that old. */
+  async #trimUndated(table: string, to: number, periodMs: number): Promise<number> {
+    const scan = { ...EVERY_ROW, table, time: "_received_at", to, columns: ["_message_id"] };
+    const name = `table/${table}`;
+    let [removed, end] = [0, 0];
+    let below: number | undefined;
+    for await (const rows of this.store.scan(scan)) {
+      const expired: number[] = [];
+      for (const [id, , messageId] of rows) {
+        if (messageId !== IMPORTED_ID) below ??= await this.undated.expiredBelow(name, 0, periodMs);
+        if (messageId === IMPORTED_ID || id < below!) expired.push(id);
+        else end = Math.max(end, id + 1);
+      }
+      removed += await removeAll(this.store, table, expired);
+    }
+    if (end > 0) await this.undated.expiredBelow(name, end, periodMs);
+    else if (below !== undefined) await this.undated.forget(name);
+    return removed;
   }
 }

@@ -133,6 +133,10 @@ export async function startBroker(
       timers,
       log,
       () => broker.peers.reports.watchClock(),
+      () => {
+        broker.sweepNow();
+        services.features.ingest?.sweepNow();
+      },
     );
     stop.progress = () => stopProgress(providers);
     stop.running();

@@ -296,6 +296,9 @@ export interface TopicScan {
   next(max: number): Promise<readonly string[]>;
 }
 
+/** Returns true if a value stays although its timestamp is old enough for its removal. */
+export type Spares = (offset: Offset, timestamp: Nanoseconds) => boolean;
+
 export interface LatestStore extends RecordStore {
   readonly kind: "latest";
   /** The number of stored topics, including those with a deletion marker. */
@@ -316,7 +319,7 @@ export interface LatestStore extends RecordStore {
   /** Lists the topics that match no filter in `outside`. Those with a deleted value are skipped. */
   topics(outside: readonly string[]): TopicScan;
   /** Removes values and deletion markers that are older than these times. 0n removes nothing. */
-  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed>;
+  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds, spares?: Spares): Promise<Removed>;
   /** Removes the values whose Message Expiry Interval has run out. */
   removeExpired(now: Nanoseconds): Promise<Removed>;
   /** A value is removed only if it still has the given offset, so a newer one is kept. */

@@ -192,8 +192,9 @@ export interface IngestStore {
    * @param before rows received before this time (Unix ms) are expired
    * @param after a time in the future. A row dated after this time got its date from a wrong clock,
    *   and is deleted too, unless the row was written since the broker started.
+   * @param from rows received before this time stay
    */
-  trim(table: number, before: number, after?: number): Promise<number>;
+  trim(table: number, before: number, after?: number, from?: number): Promise<number>;
   /** Runs a query in small steps, so that it does not block other reads for long. */
   query(query: IngestQuery): Promise<IngestAnswer>;
   /**

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { replaceFile } from "../../src/platform/files.ts";
 import { assertClockSteps, onSqlite } from "../ingest/wrong_clocks.ts";
+import { assertUndatedAtCentre, assertUndatedRetention } from "./undated.ts";
 import {
   BrokerProcess,
   configurationText,
@@ -197,6 +198,16 @@ for (const provider of ["sqlite", "memory"] as const) {
     });
   }
 }
+
+for (const provider of ["sqlite", "memory"] as const) {
+  Deno.test(`M9 retention counts from when an unset clock is right: ${provider}`, () =>
+    assertUndatedRetention({ provider }, onSqlite));
+}
+
+Deno.test(
+  "M9 a bridge's buffer and the centre's table keep the readings of 1970",
+  assertUndatedAtCentre,
+);
 
 Deno.test("N31 a rollup follows the rows that a clock step moves, also across a kill", () =>
   assertClockSteps(onSqlite));

@@ -1,13 +1,11 @@
 /** Turns the claims of a token whose signature is good into a login, or into a refusal. */
 import { ANY_VALUE } from "../../config/table/jwt.ts";
+import { EARLIEST_TRUE_TIME } from "../../platform/time/clock.ts";
 import { type Narrowing, readTopicRules, rightsFor } from "../acl/login_topics.ts";
 import type { RuleClient } from "../acl/rule_conditions.ts";
 import { isInMilliseconds } from "../expiry.ts";
 import type { LoginRights, SourceAnswer } from "../source.ts";
 import type { JwtConfiguration } from "./keys.ts";
-
-/** A clock that shows an earlier time has not been set, because this code did not exist yet. */
-export const EARLIEST_TRUE_TIME = Date.UTC(2026, 0, 1);
 
 /**
  * The least leeway before `nbf`. Issuers write the current time there, so without it a clock that is

@@ -3,7 +3,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../config/walk.ts";
 import type { Problem } from "../../platform/problem.ts";
 import type { Family } from "../../platform/exposition.ts";
-import { toMilliseconds } from "../../platform/time/clock.ts";
+import { EARLIEST_TRUE_TIME, toMilliseconds } from "../../platform/time/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { PreparedReload } from "../../config/prepared_reload.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -11,7 +11,7 @@ import { ALGORITHMS } from "../../config/table/jwt.ts";
 import { NarrowingLog } from "../acl/login_topics.ts";
 import type { Lapse } from "../login.ts";
 import type { Identity, LoginAttempt, LoginSource, SourceAnswer, SourceHost } from "../source.ts";
-import { EARLIEST_TRUE_TIME, judgeClaims, refusal } from "./claims.ts";
+import { judgeClaims, refusal } from "./claims.ts";
 import { KeyServer } from "./key_server.ts";
 import {
   type JwtConfiguration,

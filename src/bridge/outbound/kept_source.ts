@@ -8,6 +8,7 @@ import { type BorrowedMessage, type Offset, recordSize } from "../../storage/rec
 import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
 import type { BridgeSource, OutboundRule } from "./rule.ts";
+import { UndatedRetention } from "../../broker/undated.ts";
 
 const REMOVED_AT_ONCE = 10_000;
 
@@ -172,8 +173,14 @@ export class KeptSource implements BridgeSource {
     if (rule.deps.stopped || keep === undefined || store.floor() === store.next()) return;
     const own = keep.store === store.channel;
     if (keep.written) return void await store.trim(0n, own ? keep.bytes : undefined);
-    const before = rule.deps.context.clock.wall() - fromMilliseconds(DEFAULT_KEEP_MS);
+    const { context } = rule.deps;
+    const now = context.clock.wall();
+    const undated = new UndatedRetention(this.provider, context);
+    const kept = await undated.firstKept(store, now, DEFAULT_KEEP_MS);
+    // A cutoff from before a step back of the clock would delete everything.
+    if (context.clock.wall() < now) return;
+    await store.trim(now - fromMilliseconds(DEFAULT_KEEP_MS), undefined, kept);
     const spare = Math.max(1, store.bytes() - this.buffer.room.excess);
-    await store.trim(before > 0n ? before : 0n, own ? Math.min(keep.bytes, spare) : spare);
+    await store.trim(0n, own ? Math.min(keep.bytes, spare) : spare);
   }
 }

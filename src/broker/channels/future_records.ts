@@ -8,6 +8,7 @@ import {
   type Clock,
   fromMilliseconds,
   isFromTheFuture,
+  isUndated,
   type Nanoseconds,
 } from "../../platform/time/clock.ts";
 import type { AppendStore, LatestStore, Removed } from "../../storage/contract.ts";
@@ -75,7 +76,8 @@ export async function trimFuture(
   if (end <= floor) return total;
   if (runMs <= periodMs) {
     const behind = await stampAt(store, after);
-    if (behind === 0n || behind >= clock.wall() - fromMilliseconds(periodMs)) return total;
+    if (behind === 0n || isUndated(behind, clock.wall())) return total;
+    if (behind >= clock.wall() - fromMilliseconds(periodMs)) return total;
   }
   if (!await moveReaders(end)) return total;
   for (let from = floor; from < end; from += OFFSETS_A_REMOVAL) {

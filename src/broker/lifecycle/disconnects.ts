@@ -88,8 +88,8 @@ export class Disconnects {
    * published.
    */
   #storeAfterWill(session: Session): Promise<void> {
-    void this.deps.wills.retries.done(session.clientId)?.then(() => this.#storeDisconnect(session));
-    return this.#storeDisconnect(session);
+    void this.deps.wills.retries.done(session.clientId)?.then(() => this.storeDisconnect(session));
+    return this.storeDisconnect(session);
   }
 
   #logShortenedDelay({ clientId: client, will: { armed: will } }: Session): void {
@@ -149,7 +149,7 @@ export class Disconnects {
   /** Cancels the Will of an offline session. A session that was kept only for its Will ends. */
   async cancelWill(session: Session): Promise<void> {
     this.deps.wills.resumed(session, false);
-    if (session.durable) await this.#storeDisconnect(session);
+    if (session.durable) await this.storeDisconnect(session);
     else await this.registry.inTurn(session.clientId, () => this.teardown.end(session));
   }
 
@@ -177,7 +177,7 @@ export class Disconnects {
 
   // --------------------------------------------------------------------------------------- storing
 
-  async #storeDisconnect(session: Session): Promise<void> {
+  async storeDisconnect(session: Session): Promise<void> {
     const release = await this.registry.acquire(session.clientId);
     try {
       if (session.link === undefined && !session.ended) await this.#write(session);
@@ -200,7 +200,7 @@ export class Disconnects {
     this.#unwritten.add(session);
     if (this.#stopping) return;
     retryLater(this.context.timers, () => {
-      if (session.link === undefined && !session.ended) void this.#storeDisconnect(session);
+      if (session.link === undefined && !session.ended) void this.storeDisconnect(session);
       else this.#unwritten.delete(session);
     });
   }
@@ -238,7 +238,7 @@ export class Disconnects {
       session.lifetime.awaySince = this.context.clock.wall();
       writes.push(session);
     }
-    await Promise.all(writes.map((session) => this.#storeDisconnect(session)));
+    await Promise.all(writes.map((session) => this.storeDisconnect(session)));
     await this.teardown.pendingCleanup.stop();
   }
 }

@@ -1,4 +1,4 @@
-import { NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
+import { isUndated, NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
 import { loadingCollector } from "../../platform/memory/loading.ts";
 import { defaultMemoryLimit } from "../../platform/memory/process_memory.ts";
 import type { GroupImage, InFlight, SessionImage, SessionStore } from "../../storage/contract.ts";
@@ -271,6 +271,8 @@ export class Restoration {
     let checked = 0;
     for (const session of this.#sessions.keys()) {
       if (++checked % SESSIONS_A_READ === 0) this.#limitGarbage();
+      const undated = isUndated(session.lifetime.awaySince, now);
+      if (undated) session.lifetime.awaySince = now;
       const awayMs = Math.max(0, Number((now - session.lifetime.awaySince) / NANOSECONDS_PER_MS));
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;
@@ -286,6 +288,7 @@ export class Restoration {
       }
       this.context.counters.sessionsRestored++;
       disconnects.armExpiry(session, leftMs);
+      if (undated) void disconnects.storeDisconnect(session);
       if (session.will.armed === undefined || session.will.due === 0n) continue;
       // The clock may have gone back since the last run.
       const dueMs = Number((session.will.due - now) / NANOSECONDS_PER_MS);

@@ -3,7 +3,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import { fromMilliseconds, type Nanoseconds, withoutStep } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import type { LatestStore, Removed } from "../../storage/contract.ts";
+import type { LatestStore, Provider, Removed } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Context } from "../context.ts";
@@ -11,6 +11,7 @@ import type { Channel } from "../channels/channel.ts";
 import { trimInSteps } from "../channels/append/retention.ts";
 import { firstKeptLetter } from "../channels/queue/dead_letter_age.ts";
 import type { Sessions } from "./sessions.ts";
+import { UndatedRetention } from "../undated.ts";
 
 const SIZE_SWEEP_MS = 1_000;
 
@@ -59,6 +60,7 @@ export class Sweeps {
     configuration: Configuration,
     private readonly channels: readonly Channel[],
     private readonly retained: LatestStore,
+    private readonly retainedProvider: Provider,
     private readonly sessions: Pick<Sessions, "loadPositions">,
     /** The object that this one replaces after a reload. */
     earlier?: Sweeps,
@@ -159,11 +161,11 @@ export class Sweeps {
       if (channel.kind !== "append") await this.#guard(channel.name, () => channel.sweep(now));
     }
     const periodMs = this.#retainedPeriodMs;
-    if (periodMs === undefined) return;
+    const undated = new UndatedRetention(this.retainedProvider, this.context);
     await this.#sweep(
       { name: this.retained.channel, retentionRemoved: 0 },
       "age",
-      () => this.retained.trim(now - fromMilliseconds(periodMs), 0n),
+      () => undated.trimLatest(this.retained, "values", now, periodMs),
     );
   }
 
@@ -171,11 +173,12 @@ export class Sweeps {
     const { channel, periodMs, firstOfRun, hasDeadLetters } = append;
     const { store } = channel;
     if (periodMs === undefined || store.floor() === store.next()) return;
+    const undated = new UndatedRetention(channel.provider, this.context);
     let kept: Offset | undefined;
     if (hasDeadLetters) {
       // If a letter cannot be read, the timestamps decide, so that it does not stop retention.
       await this.#guard(channel.name, async () => {
-        kept = await firstKeptLetter(store, { now, periodMs, runMs, firstOfRun });
+        kept = await firstKeptLetter(store, { now, periodMs, runMs, firstOfRun }, undated);
       });
     }
     // A dead letter has the timestamp of its job, which may come from any earlier run.
@@ -187,6 +190,7 @@ export class Sweeps {
         () => trimFuture(store, this.context.clock, periodMs, runMs, moveReaders, kept),
       );
     }
+    if (!hasDeadLetters) kept = await undated.firstKept(store, now, periodMs);
     const before = now - fromMilliseconds(periodMs);
     await this.#sweep(channel, "age", () => this.#trim(channel, before, undefined, kept));
     channel.trimmed();

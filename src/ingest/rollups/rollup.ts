@@ -1,5 +1,6 @@
 import { columnsOf, type IngestTable, type Rollup } from "../../config/ingest/table.ts";
 import { Buckets, EARLIEST, LATEST, Zone } from "../../platform/time/buckets.ts";
+import { datedFrom, fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type {
@@ -18,6 +19,7 @@ import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "../removal.ts"
 import { RollupCorrections } from "./corrections.ts";
 import { isCounted, RollupSource } from "./source.ts";
 import { Tally } from "../tally.ts";
+import type { UndatedRetention } from "../../broker/undated.ts";
 
 /** Up to this many rows, a search for early times costs too little to store a note of it. */
 const MOST_SEARCHED_AGAIN = 10_000;
@@ -42,7 +44,7 @@ export class KeptRollup {
   /** The rows up to this id were counted by an earlier run, so no clock step moves them. */
   #upToAtStart: number | undefined;
   #placed = false;
-  /** No bucket is left before this time. */
+  /** The last cutoff that retention has dealt with. */
   #trimmedTo: number | undefined;
   #source: RollupSource;
   readonly #writes = new Serial();
@@ -196,18 +198,40 @@ export class KeptRollup {
   }
 
   /** Returns the number of rows deleted. */
-  async trim(now: number): Promise<number> {
+  async trim(now: number, undated: UndatedRetention): Promise<number> {
     const { name: table } = this.rollup;
     const to = this.#cutoff(now);
-    if (to === undefined) return 0;
+    if (to === undefined || to === this.#trimmedTo) return 0;
     const { upTo, since = EARLIEST } = await this.#known();
+    if (await this.#keepsUndated(now, undated)) {
+      this.#trimmedTo = to;
+      return 0;
+    }
     // A cutoff in the future comes from a wrong clock. Reset it, or it would exclude all current
     // rows.
     if (to > since || since > now) await this.#change([], false, { upTo, since: to });
-    if (to === this.#trimmedTo) return 0;
     const removed = await removeChosen(this.store, { ...EVERY_ROW, table, time: BUCKET, to });
     this.#trimmedTo = to;
     return removed;
+  }
+
+  /**
+   * Returns true if the last cutoff came from an unset clock, and the buckets of that time are still
+   * kept. A rollup has no holes, so all its buckets wait, under a single mark.
+   */
+  async #keepsUndated(now: number, undated: UndatedRetention): Promise<boolean> {
+    const { name: table, retentionPeriodMs: periodMs = 0 } = this.rollup;
+    const { since = LATEST } = await this.#known();
+    const to = toMilliseconds(datedFrom(fromMilliseconds(now)));
+    if (since + periodMs >= to) return false;
+    const scan = { ...EVERY_ROW, table, time: BUCKET, to, columns: [] };
+    for await (const rows of this.store.scan(scan)) {
+      if (rows.length === 0) continue;
+      if (await undated.expiredBelow(`table/${table}`, 1, periodMs) === 0) return true;
+      await undated.forget(`table/${table}`);
+      break;
+    }
+    return false;
   }
 
   /**

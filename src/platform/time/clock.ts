@@ -61,6 +61,25 @@ export function ageOf(stamp: Nanoseconds, now: Nanoseconds): Nanoseconds {
   return age > 0n ? age : 0n;
 }
 
+/** A clock that shows an earlier time has not been set, because this code did not exist yet. */
+export const EARLIEST_TRUE_TIME = Date.UTC(2026, 0, 1);
+
+const TRUE_FROM = fromMilliseconds(EARLIEST_TRUE_TIME);
+const DECADE = fromMilliseconds(3_650 * 86_400_000);
+
+/**
+ * Returns the earliest timestamp that shows an age. A clock that is never set still measures ages,
+ * but not from a boot that began in another decade.
+ */
+export function datedFrom(now: Nanoseconds): Nanoseconds {
+  return now >= TRUE_FROM ? TRUE_FROM : now - DECADE;
+}
+
+/** Returns true if a timestamp comes from an unset clock, and so says nothing about an age. */
+export function isUndated(stamp: Nanoseconds, now: Nanoseconds): boolean {
+  return stamp !== 0n && adjustForClockStep(stamp) < datedFrom(now);
+}
+
 export function toMilliseconds(at: Nanoseconds): number {
   return Number(at / NANOSECONDS_PER_MS);
 }

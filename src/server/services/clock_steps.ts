@@ -1,5 +1,5 @@
 import type { IngestMaintenance } from "../../ingest/maintenance.ts";
-import { systemClock, toMilliseconds } from "../../platform/time/clock.ts";
+import { datedFrom, systemClock, toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Timers } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -14,6 +14,7 @@ export function followClockSteps(
   timers: Timers,
   log: Log,
   stepped: () => void,
+  sweep: () => void,
 ): void {
   systemClock.follow(async (step) => {
     const fields = { by_ms: toMilliseconds(step.by) };
@@ -26,6 +27,8 @@ export function followClockSteps(
     );
     moved.resolve();
     await rollups?.done;
+    // A machine that always boots in 1970 may never run until the next regular sweep.
+    if (step.from < datedFrom(systemClock.wall())) sweep();
     const failed = outcomes.find((outcome) => outcome.status === "rejected");
     if (failed === undefined) log.info("stored times follow the clock", fields);
     else {log.error("some stored times stay as the clock was before it was set", {

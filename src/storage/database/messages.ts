@@ -149,6 +149,7 @@ export type Write =
     readonly table: number;
     readonly before: number;
     readonly after?: number;
+    readonly from?: number;
   };
 
 export interface ChannelPosition extends Position {
@@ -311,7 +312,7 @@ export interface ValueSetsAnswer {
 }
 
 export interface DueAnswer extends Pick<ValuesAnswer, "left"> {
-  readonly values: { readonly topic: string; readonly offset: Offset }[];
+  readonly values: { topic: string; offset: Offset; timestamp: Nanoseconds }[];
 }
 
 export interface TopicsAnswer {

@@ -1,6 +1,6 @@
 import { adjustForClockStep, type Nanoseconds } from "../../platform/time/clock.ts";
 import { matches } from "../../topics/filter.ts";
-import type { LatestStore, Removed, Scan, StorageFailure, TopicScan } from "../contract.ts";
+import type { LatestStore, Removed, Scan, Spares, StorageFailure, TopicScan } from "../contract.ts";
 import { literalsOf } from "../index/levels.ts";
 import { expiryOf, type RemovalCutoffs } from "../index/value_summary.ts";
 import {
@@ -100,8 +100,8 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     if (record !== undefined) yield record;
   }
 
-  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed> {
-    return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n });
+  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds, spares?: Spares): Promise<Removed> {
+    return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n }, spares);
   }
 
   /** After the clock has jumped, the timestamps in the blocks' summaries are wrong. */
@@ -113,13 +113,14 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     return this.#remove({ valuesBefore: 0n, deletionsBefore: 0n, expiredAt: now });
   }
 
-  async #remove(due: RemovalCutoffs): Promise<Removed> {
+  async #remove(due: RemovalCutoffs, spares?: Spares): Promise<Removed> {
     let removed = 0;
     let freed = 0;
     let looked = 0;
     for (const block of this.#values.blocks((summary) => summary.mayBeDue(due))) {
       for (const record of block.places) {
         if (record === undefined || !isDue(record, due)) continue;
+        if (spares?.(record.offset, record.message.timestamp)) continue;
         freed += this.#takeOut(record);
         removed++;
       }

@@ -11,6 +11,7 @@ import {
   assertOneSearch,
   type Sql,
 } from "../../ingest/wrong_clocks.ts";
+import { assertUndatedRetention } from "../undated.ts";
 import { runToEnd } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { until } from "../../support/wait.ts";
@@ -122,6 +123,11 @@ for (const index of ["", "[device, ts, value]"]) {
 Deno.test("N30 only one start searches a large table for the early rows of a rollup", async () => {
   await dropSchema();
   await assertOneSearch(onServer, server.url);
+});
+
+Deno.test("M9 retention counts from when an unset clock is right", async () => {
+  await dropSchema();
+  await assertUndatedRetention({ url: server.url }, onServer);
 });
 
 Deno.test("N31 a rollup follows the rows that a clock step moves, also across a kill", async () => {

@@ -1,5 +1,5 @@
 import type { ShareConfiguration } from "../../../config/configuration.ts";
-import { ageOf, toMilliseconds } from "../../../platform/time/clock.ts";
+import { ageOf, isUndated, toMilliseconds } from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
 import { rangesEnd } from "../../../storage/acknowledged_ranges.ts";
@@ -180,7 +180,7 @@ export class ConsumerGroups {
     channels: readonly AppendChannel[],
     handovers: readonly RestoredHandover[],
   ): Promise<void> {
-    const { clock, limits } = this.context;
+    const { clock, limits, log } = this.context;
     const ages = new Map<string, number>();
     for (const channel of channels) {
       const { store } = channel;
@@ -191,7 +191,18 @@ export class ConsumerGroups {
         if (name === undefined || sharedInner(name) === undefined) continue;
         const sound = rangesEnd(offset, acknowledgedRanges) <= store.next();
         this.#add(name, channel, sound ? position : { offset: Math.min(offset, store.next()) });
-        const ageMs = toMilliseconds(ageOf(lastSeen, clock.wall()));
+        const now = clock.wall();
+        const undated = isUndated(lastSeen, now);
+        if (undated) {
+          await store.savePosition({ ...position, lastSeen: now }, "departed").catch((error) =>
+            log.error("a retention sweep failed; it runs again at its next turn", {
+              channel: channel.name,
+              reader,
+              error: errorText(error),
+            })
+          );
+        }
+        const ageMs = undated ? 0 : toMilliseconds(ageOf(lastSeen, now));
         ages.set(name, Math.min(ages.get(name) ?? Infinity, ageMs));
       }
     }

@@ -1,4 +1,9 @@
-import { ageOf, fromMilliseconds, type Nanoseconds } from "../../../platform/time/clock.ts";
+import {
+  ageOf,
+  fromMilliseconds,
+  isUndated,
+  type Nanoseconds,
+} from "../../../platform/time/clock.ts";
 import type { LatestStore, Provider } from "../../../storage/contract.ts";
 import {
   type BorrowedMessage,
@@ -14,6 +19,7 @@ import { CommitOrder } from "./commit_order.ts";
 import { LatestView, type ViewRequest } from "./view.ts";
 import { Outgoing } from "../../session/outgoing.ts";
 import { FEW_READERS, SENT_AT_ONCE } from "../../destination.ts";
+import { UndatedRetention } from "../../undated.ts";
 
 const CACHED_TOPICS = 8_192;
 
@@ -180,30 +186,29 @@ export class LatestChannel {
       ? deletionRetentionPeriodMs
       : retentionPeriodMs;
     if (periodMs === undefined || message.timestamp === 0n) return false;
-    return ageOf(message.timestamp, this.context.clock.wall()) > fromMilliseconds(periodMs);
+    const now = this.context.clock.wall();
+    return !isUndated(message.timestamp, now) &&
+      ageOf(message.timestamp, now) > fromMilliseconds(periodMs);
   }
 
   /** @throws StorageFailure; the next sweep tries again */
   async sweep(now: Nanoseconds): Promise<void> {
     const { retentionPeriodMs, deletionRetentionPeriodMs } = this.policy;
-    if (retentionPeriodMs === undefined && deletionRetentionPeriodMs === undefined) return;
-    const { removed, freed } = await this.store.trim(
-      cutoff(now, retentionPeriodMs),
-      cutoff(now, deletionRetentionPeriodMs),
+    const undated = new UndatedRetention(this.provider, this.context);
+    const values = await undated.trimLatest(this.store, "values", now, retentionPeriodMs);
+    const markers = await undated.trimLatest(
+      this.store,
+      "deletions",
+      now,
+      deletionRetentionPeriodMs,
     );
+    const removed = values.removed + markers.removed;
     if (removed === 0) return;
     this.retentionRemoved += removed;
     this.context.log.info("retention removed values of a channel", {
       channel: this.name,
       removed,
-      bytes: freed,
+      bytes: values.freed + markers.freed,
     });
   }
-}
-
-/** Returns 0n if no period is set. */
-function cutoff(now: Nanoseconds, periodMs: number | undefined): Nanoseconds {
-  if (periodMs === undefined) return 0n;
-  const before = now - fromMilliseconds(periodMs);
-  return before > 0n ? before : 0n;
 }

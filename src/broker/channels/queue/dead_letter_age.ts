@@ -5,11 +5,13 @@
 import {
   fromMilliseconds,
   isFromTheFuture,
+  isUndated,
   type Nanoseconds,
 } from "../../../platform/time/clock.ts";
 import type { AppendStore } from "../../../storage/contract.ts";
 import type { Message, Offset } from "../../../storage/record.ts";
 import { DIED_AT } from "./dead_letter.ts";
+import type { UndatedRetention } from "../../undated.ts";
 
 const MOST_A_PAGE = 256;
 const PAGE_BYTES = 1024 * 1024;
@@ -27,6 +29,7 @@ interface DeadLetterSweep {
 export async function firstKeptLetter(
   store: AppendStore,
   { now, periodMs, runMs, firstOfRun }: DeadLetterSweep,
+  undated: UndatedRetention,
 ): Promise<Offset> {
   const hasRunLonger = runMs > periodMs;
   const end = hasRunLonger ? store.next() : firstOfRun;
@@ -34,6 +37,7 @@ export async function firstKeptLetter(
     isFromTheFuture(died, now)
       ? hasRunLonger
       : offset < end && died < now - fromMilliseconds(periodMs);
+  let undatedBelow: Offset | undefined;
   let from = store.floor();
   // Most sweeps stop at the first letter, so the pages begin small.
   for (let size = 1; from < end; size = Math.min(MOST_A_PAGE, 4 * size)) {
@@ -44,7 +48,12 @@ export async function firstKeptLetter(
     }
     if (page.records.length === 0) break;
     for (const { offset, message } of page.records) {
-      if (!isExpired(offset, diedAt(message))) return offset;
+      const died = diedAt(message);
+      if (!isExpired(offset, died)) return offset;
+      if (isUndated(died, now)) {
+        undatedBelow ??= await undated.expiredBelow(store.channel, end, periodMs);
+        if (offset >= undatedBelow) return offset;
+      }
       from = offset + 1;
     }
   }

@@ -108,6 +108,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   async trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<Removed> {
     let removed = 0;
     let freed = 0;
+    if (below !== undefined && below <= this.state.floor) return { removed, freed };
     if (!await this.#hasSomethingToTrim(before, maxBytes)) return { removed, freed };
     for (let more = true; more;) {
       const trimmed = await this.deps.writes.write<Removed & { readonly more: boolean }>(

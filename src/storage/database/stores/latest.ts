@@ -1,5 +1,5 @@
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
-import type { LatestStore, Removed, Scan, ScanFilter, TopicScan } from "../../contract.ts";
+import type { LatestStore, Removed, Scan, ScanFilter, Spares, TopicScan } from "../../contract.ts";
 import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
 import type { RemovalCutoffs } from "../../index/value_summary.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
@@ -105,8 +105,8 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     return { next: page };
   }
 
-  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds): Promise<Removed> {
-    return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n });
+  trim(valuesBefore: Nanoseconds, deletionsBefore: Nanoseconds, spares?: Spares): Promise<Removed> {
+    return this.#remove({ valuesBefore, deletionsBefore, expiredAt: 0n }, spares);
   }
 
   removeExpired(now: Nanoseconds): Promise<Removed> {
@@ -117,7 +117,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
    * A read connection finds the due values first, and the write connection then deletes them. If a
    * topic gets a new value in between, the new value is kept.
    */
-  async #remove(due: RemovalCutoffs): Promise<Removed> {
+  async #remove(due: RemovalCutoffs, spares?: Spares): Promise<Removed> {
     const { reads } = this.deps;
     const walk = new ValueWalk(reads, this.state.index, EVERY_TOPIC, due);
     let removed = 0;
@@ -127,7 +127,8 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
         reads.read<DueAnswer>({ op: "dueValues", ...step, ...due })
       );
       if (answer === undefined) break;
-      const went = await this.removeMany(answer.values);
+      const values = answer.values.filter(({ offset, timestamp }) => !spares?.(offset, timestamp));
+      const went = await this.removeMany(values);
       removed += went.removed;
       freed += went.freed;
     }

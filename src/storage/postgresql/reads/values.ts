@@ -68,7 +68,7 @@ export async function dueValues(
 ): Promise<DueAnswer> {
   const times: Value[] = [read.valuesBefore, read.deletionsBefore, read.expiredAt];
   const [rows] = await runner.run([[
-    `SELECT topic, "offset" FROM latest_values WHERE channel = $1 AND ${
+    `SELECT topic, "offset", timestamp FROM latest_values WHERE channel = $1 AND ${
       inRange("$3", "$4")
     } AND timestamp > 0
       AND (timestamp < CASE WHEN length(payload) > 0 THEN $5::bigint ELSE $6 END OR ${EXPIRY} <= $7)
@@ -79,7 +79,7 @@ export async function dueValues(
     ...times,
   ]]);
   return {
-    values: rows.map(([topic, offset]) => ({ topic, offset })),
+    values: rows.map(([topic, offset, at]) => ({ topic, offset, timestamp: BigInt(at) })),
     left: leftAfter(read, rows[read.rows - 1]?.[0]),
   };
 }

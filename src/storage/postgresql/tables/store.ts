@@ -67,8 +67,8 @@ export class PostgresqlIngest implements IngestStore, Runner {
     return this.maintenances.map(({ table }) => table);
   }
 
-  trim(table: number, before: number, after?: number): Promise<number> {
-    return this.writes.write("maintenance", { op: "trimIngested", table, before, after });
+  trim(table: number, before: number, after?: number, from?: number): Promise<number> {
+    return this.writes.write("maintenance", { op: "trimIngested", table, before, after, from });
   }
 
   remove(table: string, ids: readonly number[]): Promise<number> {

@@ -78,12 +78,13 @@ export class TableWrites {
             quoted(table.name)
           } WHERE ${test} ORDER BY _received_at LIMIT ${TRIM_ROWS})`;
         return counting(
-          `DELETE FROM ${quoted(table.name)} WHERE _id = ANY(${some("_received_at < $1")} || ${
-            some("_received_at > $2 AND _id + 0 <= $3")
-          })`,
+          `DELETE FROM ${quoted(table.name)} WHERE _id = ANY(${
+            some("_received_at >= $4 AND _received_at < $1")
+          } || ${some("_received_at > $2 AND _id + 0 <= $3")})`,
           Math.ceil(write.before),
           write.after && Math.floor(write.after),
           highestId,
+          write.from ?? Number.MIN_SAFE_INTEGER,
         );
       }
       case "removeIngested":

@@ -56,8 +56,8 @@ export class SqliteIngest implements IngestStore {
     private readonly clock: Pick<Clock, "monotonic">,
   ) {}
 
-  trim(table: number, before: number, after?: number): Promise<number> {
-    return this.writes.write("maintenance", { op: "trimIngested", table, before, after });
+  trim(table: number, before: number, after?: number, from?: number): Promise<number> {
+    return this.writes.write("maintenance", { op: "trimIngested", table, before, after, from });
   }
 
   remove(table: string, ids: readonly number[]): Promise<number> {

@@ -87,7 +87,7 @@ export class IngestRows {
     this.#trims = tables.map(({ name }) =>
       database.prepare(
         `DELETE FROM ${quoted(name)} WHERE _id IN (SELECT _id FROM ${quoted(name)} ` +
-          `WHERE _received_at < ? ORDER BY _received_at LIMIT ${TRIM_ROWS})`,
+          `WHERE _received_at >= ? AND _received_at < ? ORDER BY _received_at LIMIT ${TRIM_ROWS})`,
       )
     );
   }
@@ -192,8 +192,8 @@ export class IngestRows {
    * @param before rows received before this time are expired
    * @param after rows with a timestamp after this time count as wrongly dated
    */
-  trim(table: number, before: number, after?: number): number {
-    const old = Number(this.#trims[table].run(before).changes);
+  trim(table: number, before: number, after?: number, from = -Infinity): number {
+    const old = Number(this.#trims[table].run(from, before).changes);
     return old > 0 || after === undefined ? old : this.stamps.trimFuture(table, after);
   }
 }

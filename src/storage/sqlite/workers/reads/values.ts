@@ -64,7 +64,7 @@ const MATCHING = `SELECT offset, ${COLUMNS} ${IN_RANGE} AND topic GLOB (? || '')
 
 const SQL = {
   nth: `SELECT topic ${IN_RANGE} ORDER BY topic LIMIT 1 OFFSET ?`,
-  due: `SELECT topic, offset ${IN_RANGE} AND timestamp > 0 AND ` +
+  due: `SELECT topic, offset, CAST(timestamp AS TEXT) ${IN_RANGE} AND timestamp > 0 AND ` +
     `(timestamp < CASE WHEN length(payload) > 0 THEN ? ELSE ? END OR ${EXPIRY_SQL} <= ?)`,
 };
 
@@ -129,8 +129,8 @@ export class ValueReads {
     const values: DueAnswer["values"] = [];
     const left = this.#step(channel, read, (start, end) => {
       const rows = this.#sql.due.all(channel, start, end, valuesBefore, deletionsBefore, expiredAt);
-      for (const [topic, offset] of rows as unknown as SelectedRow[]) {
-        values.push({ topic, offset });
+      for (const [topic, offset, timestamp] of rows as unknown as SelectedRow[]) {
+        values.push({ topic, offset, timestamp: BigInt(timestamp) });
       }
       return undefined;
     });

@@ -88,7 +88,7 @@ export class Writes {
       case "eraseRecords":
         return this.#eraseRecords(this.channels.at(write.store), write.offsets);
       case "trimIngested":
-        return this.rows.ingest!.trim(write.table, write.before, write.after);
+        return this.rows.ingest!.trim(write.table, write.before, write.after, write.from);
       case "restampTable":
         return this.#stamps.ofTable(write.table, write.step, write.at);
       case "restampRecords":

@@ -1,0 +1,127 @@
+/**
+ * The retention of undated records and rows, whose times come from an unset clock. They keep those
+ * times. The first sweep that finds them stores a mark, and their retention counts from it.
+ */
+import { errorText } from "../platform/log/log.ts";
+import {
+  ageOf,
+  datedFrom,
+  fromMilliseconds,
+  isUndated,
+  type Nanoseconds,
+} from "../platform/time/clock.ts";
+import type { AppendStore, LatestStore, Provider, Removed } from "../storage/contract.ts";
+import { noted, noteRow, storeRows } from "../storage/notes.ts";
+import type { Offset } from "../storage/record.ts";
+import type { Context } from "./context.ts";
+
+/** The internal store of the marks. It is made only if something is undated. */
+const MARKS = "$saguin/undated";
+
+/** A further mark replaces the newest one, which only delays a deletion. */
+const MOST_MARKS = 32;
+
+/** Says that everything below an offset or row id was stored by a time, which is in nanoseconds. */
+type Mark = readonly [below: number, at: string];
+
+export class UndatedRetention {
+  constructor(private readonly provider: Provider, private readonly context: Context) {}
+
+  /**
+   * Starts the retention of all that is undated below `end`, unless it has begun. Returns the offset
+   * or row id below which it has ended. A failure is logged and ends nothing.
+   */
+  async expiredBelow(name: string, end: number, periodMs: number): Promise<number> {
+    const { provider } = this;
+    const now = this.context.clock.wall();
+    try {
+      await provider.addStores([{ channel: MARKS, kind: "latest" }]);
+      const store = provider.latest(MARKS);
+      const note = await store.get(name);
+      const marks = ((note && noted(note.message) as Mark[]) ?? [])
+        .filter(([, at]) => !isUndated(BigInt(at), now));
+      const over = marks.findLastIndex(([, at]) =>
+        ageOf(BigInt(at), now) > fromMilliseconds(periodMs)
+      );
+      if (end > (marks.at(-1)?.[0] ?? 0)) {
+        const kept = marks.slice(Math.max(0, over)).slice(0, MOST_MARKS - 1);
+        const row = { ...noteRow(store, name, [...kept, [end, `${now}`]]), usesReserve: true };
+        // A full disk must not prevent the deletion that frees it.
+        await storeRows(provider, [row]).catch((error) => this.#failed(name, error));
+      }
+      return marks[over]?.[0] ?? 0;
+    } catch (error) {
+      this.#failed(name, error);
+      return 0;
+    }
+  }
+
+  /** Removes the marks that `expiredBelow` has read, so that the ids may be used again. */
+  async forget(name: string): Promise<void> {
+    const store = this.provider.latest(MARKS);
+    const note = await store.get(name);
+    if (note !== undefined) await store.removeMany([{ topic: name, offset: note.offset }]);
+  }
+
+  /** Returns the offset of the first record that must not be deleted for its age. */
+  async firstKept(store: AppendStore, now: Nanoseconds, periodMs: number): Promise<Offset> {
+    const { channel } = store;
+    const next = store.next();
+    const before = now - fromMilliseconds(periodMs);
+    const dated = before < datedFrom(now) ? before : datedFrom(now);
+    if (dated <= 0n || store.floor() === next) return next;
+    const allUndated = async (from: Offset, to: Offset) =>
+      (await store.firstAtOrAfter(dated, from)).offset >= to;
+    try {
+      // An undated record is older than any dated one after it. The last records have no such bound,
+      // so they are marked before retention reaches them.
+      if (await allUndated(next - 1, next)) await this.expiredBelow(channel, next, periodMs);
+      const { offset: end } = await store.firstAtOrAfter(before);
+      let [low, high] = [store.floor(), end - 1];
+      if (high < low || !await allUndated(high, end)) return end;
+      // This searches for the start of the undated records, which is usually the floor.
+      for (let tried = low; low < high; tried = Math.floor((low + high) / 2)) {
+        if (await allUndated(tried, end)) high = tried;
+        else low = tried + 1;
+      }
+      return Math.max(low, await this.expiredBelow(channel, end, periodMs));
+    } catch (error) {
+      // Times that cannot be read count as undated, so that damage only delays retention.
+      this.#failed(channel, error);
+      return this.expiredBelow(channel, next, periodMs);
+    }
+  }
+
+  /** Deletes the values, or the deletion markers, whose retention has ended. */
+  async trimLatest(
+    store: LatestStore,
+    kind: "values" | "deletions",
+    now: Nanoseconds,
+    periodMs: number | undefined,
+  ): Promise<Removed> {
+    if (periodMs === undefined) return { removed: 0, freed: 0 };
+    const before = now - fromMilliseconds(periodMs);
+    let [lowest, end] = [Infinity, 0];
+    const trim = (keptFrom: Offset) =>
+      store.trim(kind === "values" ? before : 0n, kind === "values" ? 0n : before, (offset, at) => {
+        if (offset < keptFrom || !isUndated(at, now)) return false;
+        lowest = Math.min(lowest, offset);
+        end = Math.max(end, offset + 1);
+        return true;
+      });
+    const dated = await trim(0);
+    const below = end === 0
+      ? 0
+      : await this.expiredBelow(`${kind}/${store.channel}`, end, periodMs);
+    if (below <= lowest) return dated;
+    const { removed, freed } = await trim(below);
+    return { removed: dated.removed + removed, freed: dated.freed + freed };
+  }
+
+  #failed(channel: string, error: unknown): void {
+    this.context.log.error("a retention sweep failed; it runs again at its next turn", {
+      channel,
+      error: errorText(error),
+    });
+  }
+}
