@@ -5,6 +5,7 @@ import { Recurrence } from "../platform/time/recurrence.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
+import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
 
 /** This matches the Prometheus alert in `fixtures/prometheus`. */
 const NEARLY_FULL = 0.85;
@@ -52,13 +53,17 @@ export class ProblemList {
     const { errors, file } = provider.statistics();
     const { errors: before = 0, recurrence = new Recurrence() } = this.#failures.get(name) ?? {};
     this.#failures.set(name, { errors, recurrence });
-    // A damaged file refuses some reads or writes, while others succeed in between.
+    // A failing disk refuses some reads or writes, while others succeed in between.
     if (errors > before || failing) recurrence.failed(now);
     const says = (text: string) => critical("storage", name, text);
     if (unconfirmed) {
       yield says(`The database of storage ${name} does not answer. Check its server and network`);
     } else if (file?.flushFailing) {
       yield says(`Storage ${name} cannot be flushed to its disk. The log says why`);
+    } else if (provider.damaged) {
+      yield says(
+        `Storage ${name} fails to write or read part of its damaged file. ${SALVAGE_ADVICE}`,
+      );
     } else if (recurrence.lasts(now)) {
       yield says(`Storage ${name} fails to write or read. Check its disk or server, and the log`);
     }

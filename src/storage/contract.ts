@@ -538,6 +538,10 @@ export interface Provider {
   readonly unconfirmed?: boolean;
   /** True from a write that a full disk or a fault has refused until the next commit. */
   readonly failing?: boolean;
+  /** True once SQLite has reported damage in the open file. */
+  readonly damaged?: boolean;
+  /** Takes the news of damage, also from a connection that is not the provider's. */
+  foundDamage?(error: string): void;
   /** Rises when the provider as a whole refuses a write, also at its `max_bytes`. */
   readonly refusedWrites: number;
   /** True while the database has left a write unanswered for too long. */

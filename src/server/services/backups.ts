@@ -11,6 +11,7 @@ import type { Timer } from "../../platform/time/timers.ts";
 import { backupsAmong } from "../../storage/backup/names.ts";
 import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import type { Scrape } from "../../operations/stats.ts";
+import type { Provider } from "../../storage/contract.ts";
 
 /**
  * The least delay before the first backup, because clients reconnect and keep the broker busy. A
@@ -38,8 +39,10 @@ export class BackupService {
   }
 
   /** @param prepare commits what waits in memory, before each backup */
-  start(prepare?: () => unknown): void {
-    for (const schedule of this.#schedules) void schedule.start(prepare);
+  start(prepare?: () => unknown, opened?: ReadonlyMap<string, Provider>): void {
+    for (const schedule of this.#schedules) {
+      void schedule.start(prepare, opened?.get(schedule.provider.name));
+    }
   }
 
   /** Cancels running backups, and waits until they no longer read their databases. */
@@ -85,6 +88,7 @@ class BackupSchedule {
   #timer: Timer | undefined;
   #last: RunningBackup | undefined;
   #prepare: (() => unknown) | undefined;
+  #source: Provider | undefined;
   #stopped = false;
 
   constructor(
@@ -99,7 +103,8 @@ class BackupSchedule {
     return Math.floor((this.context.clock.monotonic() - this.#goodAt) / 1_000);
   }
 
-  async start(prepare?: () => unknown): Promise<void> {
+  async start(prepare?: () => unknown, source?: Provider): Promise<void> {
+    this.#source = source;
     this.#prepare = prepare;
     const { clock } = this.context;
     const { name, backupDir, backupIntervalMs } = this.provider;
@@ -155,6 +160,7 @@ class BackupSchedule {
       this.#plan(Math.max(backupIntervalMs - ms, ms));
     } catch (error) {
       this.#failed(errorText(error));
+      if (this.#last?.sourceDamaged) this.#source?.foundDamage?.(errorText(error));
       this.#plan(Math.min(RETRY_MS, backupIntervalMs));
     }
   }

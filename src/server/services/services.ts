@@ -171,7 +171,7 @@ export class Services {
     http?.serve(this.#broker, admission);
     this.#serveOperators(settings, startedAt);
     bridges?.start();
-    backups?.start(() => this.features.ingest?.tables.waiting.commit());
+    backups?.start(() => this.features.ingest?.tables.waiting.commit(), this.#broker.providers);
     this.#certificates.start();
   }
 

@@ -21,6 +21,8 @@ export class RunningBackup {
   readonly made: Promise<MadeBackup>;
   /** True while the thread or a write is under way. That can outlast `made` on a hung disk. */
   busy = true;
+  /** True if the backup has failed, and SQLite finds damage in the database itself. */
+  sourceDamaged = false;
   /** Resolves when the thread has finished reading the database. */
   readonly read: Promise<void>;
   readonly #worker: Worker;
@@ -85,6 +87,7 @@ export class RunningBackup {
     this.#stopCollecting();
     this.#worker.terminate();
     Promise.resolve(this.#copying).then(() => this.busy = false);
+    this.sourceDamaged = "error" in news && news.sourceDamaged === true;
     if ("error" in news) this.#outcome.reject(new Error(news.error));
     else this.#outcome.resolve(news.made);
   }

@@ -1,5 +1,5 @@
 /** Makes one backup on a worker thread. The thread that started it copies the files. */
-import { removeIfThere } from "../../platform/files.ts";
+import { behindLinks, removeIfThere } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
 import {
@@ -11,6 +11,8 @@ import {
   removePartial,
 } from "./copy.ts";
 import { backupName, backupsAmong } from "./names.ts";
+import { SALVAGE_ADVICE, showsDamage } from "../sqlite/damage.ts";
+import { openInPlace, pragma } from "../sqlite/workers/connection.ts";
 
 interface ScheduledTarget {
   readonly provider: string;
@@ -41,7 +43,7 @@ export type BackupNews =
   | { readonly checking: string }
   | { readonly collected: true }
   | { readonly made: MadeBackup }
-  | { readonly error: string };
+  | { readonly error: string; readonly sourceDamaged?: boolean };
 
 export async function answerBackup(
   { database, target, cancelled, collect }: BackupRequest,
@@ -54,10 +56,12 @@ export async function answerBackup(
     collectGarbage();
     tell({ collected: true });
   };
+  let isCopied = false;
   const progress: CopyProgress = {
     inBroker: typeof target !== "string",
     copied: heedBroker,
     checking(part) {
+      isCopied = true;
       heedBroker();
       tell({ checking: part });
     },
@@ -72,7 +76,21 @@ export async function answerBackup(
   try {
     tell({ made: await (typeof target === "string" ? make(target) : makeNext(target, make)) });
   } catch (error) {
-    tell({ error: errorText(error) });
+    const isSuspect = (isCopied || showsDamage(error)) && Atomics.load(cancelled, 0) === 0;
+    if (isSuspect && hasDamage(database, check)) {
+      tell({ error: `${errorText(error)}; ${SALVAGE_ADVICE}`, sourceDamaged: true });
+    } else tell({ error: errorText(error) });
+  }
+}
+
+/** Asks SQLite about the source itself, because a bad copy can be the fault of the backup's disk. */
+function hasDamage(path: string, check: CopyCheck): boolean {
+  const name = check === "full" ? "integrity_check" : "quick_check";
+  try {
+    using database = openInPlace(behindLinks(path));
+    return pragma(database, `${name}(1)`)[name] !== "ok";
+  } catch (error) {
+    return showsDamage(error);
   }
 }
 

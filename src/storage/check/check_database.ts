@@ -17,6 +17,7 @@ import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } fr
 import { SegmentCheck } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
+import { SALVAGE_ADVICE, showsDamage } from "../sqlite/damage.ts";
 
 const SQLITE_NOTADB = 26;
 const MOST_PAGE_FAULTS = 20;
@@ -46,6 +47,7 @@ export function checkDatabase(path: string, report: CheckReport): CheckedCounts 
       ? "is not a SQLite database"
       : `cannot be read to its end: ${(error as Error).message}`;
     report.finding(`${path} ${says}`);
+    if (showsDamage(error)) report.note(SALVAGE_ADVICE);
     return { channels: 0, entries: 0, sessions: 0 };
   } finally {
     database.close();
@@ -83,6 +85,7 @@ class DatabaseCheck {
     this.#entries += checkIngestTables(this.database, this.#pagesDamaged, this.report);
     this.report.progress("sessions");
     const sessions = checkSessionRows(this.database, this.#log, this.report);
+    if (this.#pagesDamaged) this.report.note(SALVAGE_ADVICE);
     const names = channels.map(({ name }) => name);
     return { channels: countChannels(names), entries: this.#entries, sessions };
   }

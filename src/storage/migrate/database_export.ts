@@ -38,6 +38,7 @@ import { pageSizeNote } from "./page_size_note.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";
 import { readRanges } from "../acknowledged_ranges.ts";
+import { advisedText } from "../sqlite/damage.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -112,7 +113,7 @@ export class DatabaseExport implements StorageExport {
       for (const beside of created) removeIfThere(beside);
       const why = sqliteCode(error) === SQLITE_NOTADB
         ? "is not a SQLite database"
-        : (error as Error).message;
+        : advisedText(error);
       throw refusal(`${path}: ${why}`, error);
     }
   }

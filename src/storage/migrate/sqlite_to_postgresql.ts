@@ -6,7 +6,6 @@ import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../config/ingest/names.ts";
 import type { ColumnType } from "../../config/ingest/table.ts";
 import { behindLinks } from "../../platform/files.ts";
-import { errorText } from "../../platform/log/log.ts";
 import { ProviderLock, sqliteCode } from "../lock.ts";
 import { upgradeTables } from "../postgresql/ownership/claim.ts";
 import { sqlState, type Target } from "../postgresql/connection.ts";
@@ -48,6 +47,7 @@ import { pageSizeNote } from "./page_size_note.ts";
 import { refusal, sourceDatabase } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
+import { advisedText } from "../sqlite/damage.ts";
 
 const ROWS_A_STATEMENT = 4_000;
 const BYTES_A_STATEMENT = 4 * 1024 * 1024;
@@ -93,7 +93,9 @@ export async function sqliteToPostgresql(
   } catch (error) {
     // `asOwner` names the server in every error, also in one of the file.
     const { cause } = error as Error;
-    throw sqliteCode(cause) === undefined ? error : refusal(`${path}: ${errorText(cause)}`, cause);
+    throw sqliteCode(cause) === undefined
+      ? error
+      : refusal(`${path}: ${advisedText(cause)}`, cause);
   } finally {
     file?.close();
     lock?.abandon();
@@ -121,7 +123,7 @@ function openNewest(path: string, report: TableReport): DatabaseSync {
     runSteps(copy, AMQP_TABLES.steps, amqp, undefined);
     return copy;
   } catch (error) {
-    throw refusal(`${path}: ${errorText(error)}`, error);
+    throw refusal(`${path}: ${advisedText(error)}`, error);
   }
 }
 

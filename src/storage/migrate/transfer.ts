@@ -11,6 +11,7 @@ import {
 } from "../contract.ts";
 import { FIRST_OFFSET } from "../record.ts";
 import type { MigrationOutcome, MigrationReport } from "./report.ts";
+import { advisedText } from "../sqlite/damage.ts";
 
 const ENTRIES_PER_REPORT = 1000;
 
@@ -58,7 +59,7 @@ export async function transfer(
     } catch (error) {
       failed++;
       report.failed(
-        error instanceof StorageFailure ? error.message : `${failure(name)}: ${errorText(error)}`,
+        error instanceof StorageFailure ? error.message : `${failure(name)}: ${advisedText(error)}`,
       );
     }
   }

@@ -27,6 +27,7 @@ import { WriteQueue } from "../../database/writes/queue.ts";
 import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
+import { SALVAGE_ADVICE } from "../damage.ts";
 
 /**
  * An index usually keeps the new entries of one device together on one page. A transaction writes
@@ -101,6 +102,7 @@ interface OpenSqlite extends OpenDatabase {
  */
 export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";
+  damaged = false;
   #awaitedLock: ProviderLock | undefined;
   #pages = 0;
   #freePages = 0;
@@ -118,6 +120,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       options,
       () => this.deps?.watch,
       (cause) => this.#died(cause),
+      (error) => this.foundDamage(error),
     );
     if (options.publishCommit.kind === "interval") this.hurry = () => this.opened().writes.hurry();
   }
@@ -173,6 +176,13 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       lock.abandon();
       throw error;
     }
+  }
+
+  foundDamage(error: string): void {
+    if (this.damaged) return;
+    this.damaged = true;
+    const { name: provider, filePath: path, log } = this.options;
+    log.error("a database is damaged", { provider, path, error, advice: SALVAGE_ADVICE });
   }
 
   flush(): Promise<void> {
