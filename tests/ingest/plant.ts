@@ -35,7 +35,8 @@ export class Plant implements AsyncDisposable {
     const hash = writeHash(await hashPassword(new TextEncoder().encode("secret")));
     Deno.writeTextFileSync(
       `${place.directory}/operators`,
-      `operator:${hash}\npanel:${hash}:/v1/operations/ingest/readings\n`,
+      `operator:${hash}\npanel:${hash}:/v1/operations/ingest/readings\n` +
+        `viewer:${hash}:/v1/operations/messages\n`,
       { mode: 0o600 },
     );
     plant.broker = await BrokerProcess.start(plant.#text(config), place, command);

@@ -71,9 +71,16 @@ export async function assertUndatedRetention(storage: BrokerOptions, sql: Sql): 
     await plant.publish([[`plant/x/${name}`, { value: 1 }], [`state/x/${name}`, "1"]]);
     if (hasTables) await until("the rollup", async () => (await rows("hourly")).includes(name));
   };
-  const names = async (channel: string) => {
-    const { body } = await plant.request(`channels/${channel}/messages`);
-    return [...body.matchAll(/"topic": ?"[^"]*x\/(\w)/g)].map(([, name]) => name).sort().join("");
+  const names = async (prefix: string) => {
+    let found = "";
+    for (const name of "abcdefjk") {
+      const route = prefix === "state" ? "last" : "records";
+      const path = `messages/${route}?topic=${prefix}/x/${name}`;
+      const { status, body } = await plant.request(path, "GET", "viewer");
+      assert.equal(status, 200, body);
+      if (body.includes('"payload"')) found += name;
+    }
+    return found;
   };
   const has = async (kept: string) => {
     for (const channel of ["plant", "state"]) await becomes(channel, () => names(channel), kept);
@@ -115,7 +122,7 @@ export async function assertUndatedRetention(storage: BrokerOptions, sql: Sql): 
   await has("abc");
   using back = await durable();
   await taken(back, "live", "queued");
-  assert.equal(await names("jobs__dlq"), "j");
+  assert.equal(await names("jobs/__dlq"), "j");
 
   // A further boot in 1970 does not renew the retention of the earlier ones.
   await boot(broker, IN_1970);
@@ -129,14 +136,14 @@ export async function assertUndatedRetention(storage: BrokerOptions, sql: Sql): 
   await write("e");
   await boot(broker, day(16));
   await has("de");
-  assert.equal(await names("jobs__dlq"), "k");
+  assert.equal(await names("jobs/__dlq"), "k");
 
   // This clock is set while the broker runs, long before a regular sweep.
   await boot(broker, IN_1970);
   await write("f");
   setClock(broker, day(27));
   await has("f");
-  await becomes("the dead letters", () => names("jobs__dlq"), "");
+  await becomes("the dead letters", () => names("jobs/__dlq"), "");
   if (hasTables) await becomes("the rollup", () => rows("hourly"), "f");
 }
 
@@ -155,7 +162,7 @@ export async function assertUndatedAtCentre(): Promise<void> {
   const marks = "SELECT 1 FROM latest_values WHERE channel = '$saguin/undated'";
   using database = openDatabase(gateway.broker.database, { readOnly: true });
   await until("a sweep of the buffer", () => database.prepare(marks).get());
-  await boot(centre.broker, day(0));
+  await boot(centre.broker, day(0), "kill");
   await gateway.bridge(({ sent }) => sent === 1);
   centre.sql(
     "INSERT INTO readings (_topic, _received_at, _message_id, doc) " +

@@ -69,6 +69,10 @@ export class IngestService {
     this.#ingest!.start();
   }
 
+  sweepNow(): void {
+    this.#ingest?.sweepNow();
+  }
+
   get maintenance(): Ingest["maintenance"] | undefined {
     return this.#ingest?.maintenance;
   }
