@@ -53,6 +53,7 @@ export interface CopySummary extends Partial<CheckedCounts> {
  * Copies the database `source` to the new file `target`, which only its owner can read. The copy
  * holds every transaction that was committed before the call. The check blocks the thread.
  *
+ * @param write fills the empty file, by default with the pages of `source`
  * @throws StorageFailure, or an error of SQLite or the operating system. `target` is then absent.
  */
 export async function backUp(
@@ -60,6 +61,7 @@ export async function backUp(
   target: string,
   progress: CopyProgress,
   kind: CopyCheck = "full",
+  write?: (partial: string) => void,
 ): Promise<CopySummary> {
   sourceDatabase(source);
   freeForDatabase(target);
@@ -75,7 +77,7 @@ export async function backUp(
     freeForDatabase(target);
     Deno.renameSync(partial, target);
   };
-  return await copyChecked(source, target, progress, install, kind);
+  return await copyChecked(source, target, progress, install, kind, write);
 }
 
 /**
@@ -89,6 +91,7 @@ export async function copyChecked(
   progress: CopyProgress,
   install: (partial: string) => void,
   kind: CopyCheck = "full",
+  write = (partial: string): void | Promise<void> => copyPages(source, partial, progress),
 ): Promise<CopySummary> {
   const partial = target + PARTIAL;
   if (source.endsWith(PARTIAL) || behindLinks(source).endsWith(PARTIAL)) {
@@ -97,7 +100,7 @@ export async function copyChecked(
   using _lock = lockPartial(partial);
   try {
     using file = Deno.openSync(partial, { createNew: true, write: true, mode: 0o600 });
-    await copyPages(source, partial, progress);
+    await write(partial);
     progress.checking("the copy");
     leaveWalMode(partial);
     const counts = check(source, partial, progress, kind);

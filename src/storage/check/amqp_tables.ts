@@ -43,6 +43,8 @@ const FINDINGS: readonly AmqpFinding[] = [
   [3, "has bodies of no message", "'body ' || id", FAULT.bodyOfNoMessage],
 ];
 
+export const AMQP_FAULTS = FINDINGS.map(([, , , fault]) => fault);
+
 export function checkAmqpTables(database: DatabaseSync, report: CheckReport): void {
   const version = partVersion(database, AMQP_TABLES);
   const findings = new CheckFindings(report, "AMQP");

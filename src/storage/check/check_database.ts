@@ -23,7 +23,7 @@ const SQLITE_NOTADB = 26;
 const MOST_PAGE_FAULTS = 20;
 const ENTRIES_PER_REPORT = 10_000;
 
-const TABLES: Record<StoreKind, string> = {
+export const TABLES: Record<StoreKind, string> = {
   append: "records",
   latest: "latest_values",
   queue: "queue_items",

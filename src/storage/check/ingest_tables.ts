@@ -30,7 +30,7 @@ export function checkIngestTables(
     const { n } = database.prepare(`SELECT count(*) AS n FROM ${quoted(table)}`)
       .get() as { n: number };
     rows += n;
-    for (const [kind, wrong] of FAULTS) {
+    for (const [kind, wrong] of ROW_FAULTS) {
       const faulty = `SELECT _id FROM ${quoted(table)} WHERE ${wrong}`;
       for (const { _id } of checkedRows(database, faulty)) {
         findings.add(kind, `_id ${_id}`);
@@ -95,7 +95,7 @@ function indexedBy(database: DatabaseSync, table: string, columns: readonly stri
   return index === undefined ? "" : `INDEXED BY ${quoted(`${index.name}`)}`;
 }
 
-const FAULTS: readonly (readonly [kind: string, where: string])[] = [
+export const ROW_FAULTS: readonly (readonly [kind: string, where: string])[] = [
   ["has documents that are no JSON", "NOT json_valid(doc)"],
   [
     "has rows of no topic",

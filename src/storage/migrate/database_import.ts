@@ -216,7 +216,7 @@ class NewDatabase {
 }
 
 /** The order is that of `MESSAGE_COLUMNS`. */
-function columns(message: Message): ImportValue[] {
+export function columns(message: Message): ImportValue[] {
   return [
     message.messageId,
     message.timestamp,

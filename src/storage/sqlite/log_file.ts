@@ -23,7 +23,7 @@ export function frameBytesOf(header: Uint8Array): number {
 export function refuseEmptied(path: string): void {
   try {
     // SQLite takes a file of one byte for an empty one.
-    if (Deno.statSync(path).size > 1 || !hasCommit(`${path}-wal`)) return;
+    if (Deno.statSync(path).size > 1 || !hasCommit(`${path}-wal`, 0)) return;
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return;
     throw error;
@@ -35,13 +35,17 @@ export function refuseEmptied(path: string): void {
   );
 }
 
-function hasCommit(path: string): boolean {
+export function hasCommit(path: string, afterFrames: number): boolean {
   using log = Deno.openSync(path);
   const [header, frame] = [new Uint8Array(LOG.headerBytes), new Uint8Array(FRAME.headerBytes)];
   log.readSync(header);
   const [frameBytes, { size }] = [frameBytesOf(header), log.statSync()];
   if (frameBytes < SMALLEST_PAGE_BYTES) return false;
-  for (let at = LOG.headerBytes; at + frameBytes <= size; at += frameBytes) {
+  for (
+    let at = LOG.headerBytes + afterFrames * frameBytes;
+    at + frameBytes <= size;
+    at += frameBytes
+  ) {
     log.seekSync(at, Deno.SeekMode.Start);
     log.readSync(frame);
     const commits = new DataView(frame.buffer).getUint32(FRAME.commitAt) !== 0;

@@ -17,7 +17,7 @@ import type { IndexProgress } from "../../ingest.ts";
 import { editSchema, indexOn, isInSchema } from "./index_list.ts";
 import { cached } from "../workers/statements.ts";
 
-const SCAFFOLD = "saguin_scaffold_";
+export const SCAFFOLD = "saguin_scaffold_";
 const EVENTS = ["INSERT", "UPDATE", "DELETE"] as const;
 
 const ROWS_A_STATEMENT = 500;

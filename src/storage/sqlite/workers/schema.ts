@@ -140,12 +140,16 @@ export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
 /** One transaction creates everything, so a crash cannot leave half a schema. */
 export function createSchema(database: DatabaseSync, revision: string, now: bigint): void {
   atomically(database, () => {
-    for (const statement of TABLES.split(";\n")) {
-      if (statement.trim() !== "") database.prepare(statement).run();
-    }
+    createOldestTables(database);
     database.prepare("INSERT INTO meta VALUES (?, ?)").run(revision, now);
     upgradeSchema(database, OLDEST_SCHEMA, undefined);
   });
+}
+
+export function createOldestTables(database: DatabaseSync): void {
+  for (const statement of TABLES.split(";\n")) {
+    if (statement.trim() !== "") database.prepare(statement).run();
+  }
 }
 
 export function upgradeSchema(

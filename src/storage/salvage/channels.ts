@@ -1,0 +1,148 @@
+/** Works out each channel's counters from all that has survived, and fills the gaps of its log. */
+import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
+import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
+import { BROADCAST_LOG, type StoreKind } from "../contract.ts";
+import { lost } from "../erased.ts";
+import { IN_BROADCAST_LOG } from "../in_flight.ts";
+import { TABLES } from "../check/check_database.ts";
+import { columns } from "../migrate/database_import.ts";
+import { FIRST_OFFSET, type Offset } from "../record.ts";
+import { MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
+import { cached, iterate } from "../sqlite/workers/statements.ts";
+import { WILD_OFFSET } from "./sound_rows.ts";
+import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
+
+/** No record with its index entry is smaller, which bounds the length of a log. */
+const LEAST_RECORD_BYTES = 32;
+
+const MISSING_OFFSETS =
+  `SELECT b AS offset FROM ${MISSING} WHERE of IN ('records', 'queue_items') ` +
+  `AND a = ?1 AND typeof(b) = 'integer' AND b BETWEEN 1 AND ${WILD_OFFSET}`;
+
+/** The offsets of channel ?1 that other rows show as used. */
+const USED = `SELECT saguin_end_of(offset, beyond) - 1 AS offset FROM positions WHERE channel = ?1
+  UNION ALL SELECT offset FROM session_inflight WHERE iif(${IN_BROADCAST_LOG},
+    ?1 = '${BROADCAST_LOG}', instr(share_group || '/', '$channel/' || ?1 || '/') = 1)
+  UNION ALL SELECT cursor - 1 FROM share_groups WHERE ?1 = '${BROADCAST_LOG}'
+  UNION ALL SELECT offset FROM share_returned WHERE ?1 = '${BROADCAST_LOG}'`;
+
+const DEAD_JOBS =
+  "SELECT CAST(value ->> 1 AS INTEGER) AS offset FROM records, json_each(headers) " +
+  `WHERE channel = ?1 || '${DEAD_LETTER_SUFFIX}' AND value ->> 0 = 'saguin-dlq-offset'`;
+
+const BYTES = `SELECT total(length(payload) + octet_length(topic) + octet_length(message_id) +
+  iif(headers IS NULL, 0, (SELECT total(octet_length(atom)) FROM json_tree(headers))))
+  FROM records WHERE channel = ?1`;
+
+export function repairChannels(salvaging: Salvaging): void {
+  const { target, losses } = salvaging;
+  target.function(
+    "saguin_end_of",
+    (offset, beyond) => rangesEnd(offset as Offset, readRanges(beyond).acknowledgedRanges),
+  );
+  const kinds = new Map<string, StoreKind>();
+  const add = (kind: string, select: string) => {
+    for (const name of namesOf(target, select)) {
+      if (!kinds.has(name)) kinds.set(name, kind as StoreKind);
+    }
+  };
+  for (const kind in TABLES) add(kind, `SELECT name FROM channels WHERE kind = '${kind}'`);
+  for (const [kind, table] of Object.entries(TABLES)) {
+    add(kind, `SELECT DISTINCT channel AS name FROM ${table}`);
+    if (!losses.touches("channels")) continue;
+    add(kind, `SELECT DISTINCT a AS name FROM ${MISSING} WHERE of = '${table}' AND a GLOB '?*'`);
+  }
+  add("append", "SELECT DISTINCT channel AS name FROM positions");
+  add("append", `SELECT '${BROADCAST_LOG}' AS name FROM sessions LIMIT 1`);
+  for (const name of [...kinds.keys()].filter((name) => name.endsWith(DEAD_LETTER_SUFFIX))) {
+    const queue = name.slice(0, -DEAD_LETTER_SUFFIX.length);
+    if (!kinds.has(queue) && cached(target, DEAD_JOBS).get(queue)) kinds.set(queue, "queue");
+  }
+  for (const [name, kind] of kinds) repairChannel(salvaging, name, kind);
+}
+
+function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): void {
+  const { target, losses } = salvaging;
+  const table = TABLES[kind];
+  const isLog = kind === "append" && name !== BROADCAST_LOG;
+  const rows = `SELECT offset FROM ${table} WHERE channel = ?1`;
+  const counter = (sql: string) => `SELECT ${sql} AS offset FROM channels WHERE name = ?1`;
+  const [least, most] = isLog ? possibleOffsets(salvaging, name) : [0, WILD_OFFSET];
+  const possible = `offset BETWEEN ${least} AND ${most}`;
+  const find = (end: "min" | "max", selects: string[]) =>
+    selects.flatMap((select) =>
+      cached(target, `SELECT ${end}(offset) AS n FROM (${select}) WHERE ${possible}`)
+        .get(name)!.n as Offset | null ?? []
+    );
+  const dead = kind === "queue" ? [DEAD_JOBS] : [];
+  const wrong = [`NOT ${possible}`, ...dead.map((jobs) => `offset IN (${jobs})`)].join(" OR ");
+  cached(target, `DELETE FROM ${table} WHERE channel = ?1 AND (${wrong})`).run(name);
+  const counted = find("max", [counter("next - 1")]);
+  if (counted.length === 0) {
+    losses.notes.push(
+      `channel ${name}: its counters are lost; cannot tell its last offset for sure`,
+    );
+  }
+  const missing = counted.length === 0 ? [MISSING_OFFSETS] : [];
+  const next = Math.max(0, ...counted, ...find("max", [rows, USED, ...missing, ...dead])) + 1;
+  const floors = name === BROADCAST_LOG ? [rows] : [rows, counter("floor"), ...missing];
+  const unknown = kind !== "append" && counted.length === 0;
+  const floor = unknown ? FIRST_OFFSET : Math.min(next, ...find("min", floors));
+  if (isLog) fillGaps(salvaging, name, floor, next);
+  else if (kind === "latest") {
+    const select = `SELECT 1 FROM ${MISSING} WHERE of = ? AND a = ?`;
+    for (const _ of iterate(target, select, [table, name])) losses.addRecords(name, 1);
+  } else {
+    for (const { offset } of iterate(target, `${MISSING_OFFSETS} ORDER BY 1`, [name])) {
+      losses.addRecords(name, 1, offset as Offset);
+    }
+  }
+  cached(target, `DELETE FROM ${MISSING} WHERE of = ? AND a = ?`).run(table, name);
+  const bytes = kind === "append" ? BYTES : 0;
+  cached(target, `REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, (${bytes}))`)
+    .run(name, kind, next, floor);
+}
+
+/** An offset is garbled if the file could not hold all records from there to the log's middle. */
+function possibleOffsets({ file, target }: Salvaging, name: string): [Offset, Offset] {
+  const records = "FROM records WHERE channel = ?1";
+  const middle = cached(
+    target,
+    `SELECT coalesce(
+      (SELECT next FROM channels WHERE name = ?1 AND next - floor BETWEEN 0 AND ?2),
+      (SELECT offset ${records} ORDER BY 1 LIMIT 1 OFFSET (SELECT (count(*) - 1) / 2 ${records})),
+      (SELECT floor FROM channels WHERE name = ?1), (${MISSING_OFFSETS}),
+      (SELECT max(offset) FROM positions WHERE channel = ?1), 0) AS n`,
+  );
+  const reach = Math.ceil(file.bytes / LEAST_RECORD_BYTES);
+  const offset = middle.get(name, reach)!.n as Offset;
+  return [offset - reach, offset + reach];
+}
+
+function fillGaps(salvaging: Salvaging, name: string, floor: Offset, next: Offset): void {
+  const { target, losses } = salvaging;
+  const first = (where: string, from: Offset) =>
+    cached(
+      target,
+      `SELECT offset, timestamp FROM records r WHERE channel = ?1 AND ${where} LIMIT 1`,
+      "bigints",
+    ).get(name, from) as { offset: bigint; timestamp: bigint } | undefined;
+  const endsRun = "NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 AND offset = r.offset + 1)";
+  const insert = cached(
+    target,
+    `INSERT INTO records (channel, offset, topic, ${MESSAGE_COLUMNS}, group_copy) ` +
+      `VALUES (?, ?, ?, ${MESSAGE_COLUMNS.replace(/\w+/g, "?")}, 0)`,
+  );
+  let timeBefore = BigInt(Date.now()) * 1_000_000n;
+  for (let at = floor; at < next;) {
+    const after = first("offset >= ?2 ORDER BY offset", at);
+    const end = Number(after?.offset ?? next);
+    const placeholder = lost(after?.timestamp ?? timeBefore);
+    if (at < end) losses.addRecords(name, end - at, at);
+    for (; at < end; at++) insert.run(name, at, placeholder.topic, ...columns(placeholder));
+    const last = first(`offset >= ?2 AND ${endsRun} ORDER BY offset`, at);
+    if (last === undefined) return;
+    at = Number(last.offset) + 1;
+    timeBefore = last.timestamp;
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * Opens a damaged database under another name, so that SQLite touches no file beside it. That name
+ * is a hard link where possible, since a small disk has no room for a third copy.
+ */
+import { Buffer } from "node:buffer";
+import { DatabaseSync } from "node:sqlite";
+import { removeIfThere } from "../../platform/files.ts";
+import { BESIDE_DATABASE, refusal } from "../migrate/places.ts";
+import { hasCommit, LOG } from "../sqlite/log_file.ts";
+import { editSchema } from "../sqlite/tables/index_list.ts";
+import { pragma, sizeOf } from "../sqlite/workers/connection.ts";
+import { schemaFault, schemaVersion } from "../sqlite/workers/schema.ts";
+
+/** A row of `sqlite_schema`. */
+export interface SchemaObject {
+  readonly type: string;
+  readonly name: string;
+  readonly table: string;
+  readonly root: bigint;
+  readonly sql: string | null;
+}
+
+const HEADER_PAGES_AT = 28;
+const SHM_FRAMES_AT = 16;
+const LOG_MAGIC = 0x377f0682;
+const COPIED_BYTES = 4096;
+
+export class DamagedFile {
+  database!: DatabaseSync;
+  version = 0;
+  pageSize = 0;
+  /** The size before any truncation. */
+  bytes = 0;
+  /** SQLite ignores all commits behind a damaged place of the write-ahead log. */
+  lostCommits = false;
+
+  constructor(private readonly source: string, readonly path: string) {}
+
+  open(): void {
+    if (sizeOf(this.source) <= 1) throw refusal(`nothing can be read: ${this.source} is empty`);
+    this.#place(linkOrCopy);
+    this.#connect(true);
+    const fault = schemaFault(this.database);
+    if (fault === "new") throw refusal(`${this.source} is empty; name a database of saguin`);
+    if (fault !== undefined) throw refusal(`${this.source}: ${fault}`);
+    this.version = schemaVersion(this.database);
+    this.pageSize = Number(pragma(this.database, "page_size").page_size);
+    const stated = bytesAt(this.path, HEADER_PAGES_AT, 4).readUint32BE() * this.pageSize;
+    this.bytes = Math.max(stated, sizeOf(this.path) + sizeOf(`${this.path}-wal`));
+    this.lostCommits = hasLostCommits(this.path);
+    if (sizeOf(this.path) % this.pageSize === 0) return;
+    this.#copy();
+    this.#connect(true);
+  }
+
+  /** SQLite knows no table behind a damaged page of the schema, so a copy gets a new schema. */
+  redefine(objects: readonly SchemaObject[]): void {
+    this.#copy();
+    // The new schema must not take the numbers of pages that were cut off.
+    const lengthen = () => Deno.truncateSync(this.path, this.bytes - this.bytes % this.pageSize);
+    lengthen();
+    this.#connect(false);
+    pragma(this.database, "wal_checkpoint(TRUNCATE)");
+    this.database.close();
+    lengthen();
+    {
+      using empty = new DatabaseSync(`${this.path}-empty`);
+      empty.exec(`PRAGMA page_size=${this.pageSize}; CREATE VIEW v AS SELECT 1; DROP VIEW v`);
+      const first = bytesAt(`${this.path}-empty`, 0, this.pageSize);
+      using file = Deno.openSync(this.path, { write: true });
+      file.writeSync(first.fill(0, HEADER_PAGES_AT, HEADER_PAGES_AT + 4));
+    }
+    this.#connect(false);
+    pragma(this.database, "synchronous=OFF");
+    addToSchema(this.database, objects);
+    this.#connect(true);
+  }
+
+  /** SQLite would fill half a page with zeros, and so change the row at the cut. */
+  #copy(): void {
+    this.#place(copyReadable);
+    Deno.truncateSync(this.path, sizeOf(this.path) - sizeOf(this.path) % this.pageSize);
+  }
+
+  #place(put: (from: string, to: string) => void): void {
+    this[Symbol.dispose]();
+    put(this.source, this.path);
+    if (sizeOf(`${this.source}-wal`) > 0) copyReadable(`${this.source}-wal`, `${this.path}-wal`);
+  }
+
+  #connect(readOnly: boolean): void {
+    if (this.database?.isOpen) this.database.close();
+    const options = { readOnly, defensive: false };
+    this.database = new DatabaseSync(this.path, options);
+    // With this, SQLite takes a truncated file and a damaged schema.
+    pragma(this.database, "writable_schema=ON");
+    if (readOnly) this.database.prepare("BEGIN").run();
+  }
+
+  [Symbol.dispose](): void {
+    if (this.database?.isOpen) this.database.close();
+    for (const side of [...BESIDE_DATABASE, "-empty", ""]) removeIfThere(this.path + side);
+  }
+}
+
+export function addToSchema(database: DatabaseSync, objects: readonly SchemaObject[]): void {
+  editSchema(database, () => {
+    const insert = database.prepare("INSERT INTO sqlite_schema VALUES (?, ?, ?, ?, ?)");
+    for (const { type, name, table, root, sql } of objects) {
+      insert.run(type, name, table, root, sql);
+    }
+  });
+}
+
+export function bytesAt(path: string, at: number, length: number): Buffer {
+  using file = Deno.openSync(path);
+  const bytes = Buffer.alloc(length);
+  readAt(file, at, bytes);
+  return bytes;
+}
+
+/** A sector that the disk cannot read becomes zeros. */
+function readAt(file: Deno.FsFile, at: number, bytes: Uint8Array): void {
+  try {
+    file.seekSync(at, Deno.SeekMode.Start);
+    file.readSync(bytes.fill(0));
+  } catch (error) {
+    if (Object(error).code !== "EIO") throw error;
+  }
+}
+
+function linkOrCopy(from: string, to: string): void {
+  try {
+    Deno.linkSync(from, to);
+  } catch {
+    copyReadable(from, to);
+  }
+}
+
+function copyReadable(from: string, to: string): void {
+  using source = Deno.openSync(from);
+  using copy = Deno.openSync(to, { createNew: true, write: true, mode: 0o600 });
+  const [bytes, { size }] = [new Uint8Array(COPIED_BYTES), source.statSync()];
+  for (let at = 0; at < size; at += copy.writeSync(bytes.subarray(0, size - at))) {
+    readAt(source, at, bytes);
+  }
+}
+
+function hasLostCommits(path: string): boolean {
+  if (sizeOf(`${path}-wal`) <= LOG.headerBytes) return false;
+  const header = bytesAt(`${path}-wal`, 0, LOG.headerBytes);
+  const frames = bytesAt(`${path}-shm`, SHM_FRAMES_AT, 4).readUint32LE();
+  return frames === 0 && !isLogHeader(header) || hasCommit(`${path}-wal`, frames);
+}
+
+/** The checksum is that of https://sqlite.org/fileformat.html#checksum_algorithm. */
+function isLogHeader(header: Buffer): boolean {
+  let [one, two] = [0, 0];
+  for (let at = 0; at < 24; at += 8) {
+    one = (one + header.readUint32LE(at) + two) >>> 0;
+    two = (two + header.readUint32LE(at + 4) + one) >>> 0;
+  }
+  return header.readUint32BE() === LOG_MAGIC && header.readUint32BE(28) === two;
+}

@@ -1,0 +1,88 @@
+import type { CopySummary } from "../backup/copy.ts";
+import type { Offset } from "../record.ts";
+
+/** Stored data whose loss can give somebody a right, if the configuration uses that data. */
+export type RightAtRisk = "users" | "amqp_permissions" | "token_keys";
+
+export interface ChannelLoss {
+  readonly channel: string;
+  count: number;
+  /** Empty for a `latest` channel, whose index does not have the offsets. */
+  readonly offsets: [first: Offset, last: Offset][];
+}
+
+export interface TableLoss {
+  readonly table: string;
+  readonly rows: number;
+}
+
+export interface SalvageReport extends CopySummary {
+  readonly rights: readonly RightAtRisk[];
+  readonly lostRecords: readonly ChannelLoss[];
+  readonly lostRows: readonly TableLoss[];
+  /** Sentences on the losses that cannot be counted. */
+  readonly uncounted: readonly string[];
+}
+
+export class Losses {
+  readonly channels = new Map<string, ChannelLoss>();
+  readonly tables = new Map<string, number>();
+  /** The tables that may have lost more rows than were counted. */
+  readonly unsure = new Set<string>();
+  readonly notes: string[] = [];
+
+  addRecords(channel: string, count: number, first?: Offset): void {
+    const loss = this.channels.get(channel) ?? { channel, count: 0, offsets: [] };
+    this.channels.set(channel, loss);
+    loss.count += count;
+    if (first === undefined) return;
+    const before = loss.offsets.at(-1);
+    if (before?.[1] === first - 1) before[1] += count;
+    else loss.offsets.push([first, first + count - 1]);
+  }
+
+  addRows(table: string, count: number): void {
+    if (count > 0) this.tables.set(table, (this.tables.get(table) ?? 0) + count);
+  }
+
+  touches(table: string): boolean {
+    return this.unsure.has(table) || this.tables.has(table);
+  }
+
+  summary(): Pick<SalvageReport, "lostRecords" | "lostRows" | "uncounted"> {
+    return {
+      lostRecords: [...this.channels.values()],
+      lostRows: Array.from(this.tables, ([table, rows]) => ({ table, rows })),
+      uncounted: [
+        ...this.notes,
+        ...Array.from(this.unsure, (table) => `table ${table}: cannot tell how many rows are lost`),
+      ],
+    };
+  }
+}
+
+const RISKS: Record<RightAtRisk, string> = {
+  users: "run-time users or their last changes may be lost: a deleted user could return, " +
+    "or a name could fall to another source of logins",
+  amqp_permissions: "stored AMQP permissions or their last changes may be lost: " +
+    "a restriction could be gone",
+  token_keys: "the last change of the keys for tokens may be lost: " +
+    "a withdrawn key could be valid until the keys are fetched again",
+};
+
+/** Returns a line for each loss, with the risks to rights first. */
+export function describeLosses(report: SalvageReport, mostRanges = Infinity): string[] {
+  const some = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+  const lines = [
+    ...report.rights.map((right) => RISKS[right]),
+    ...report.lostRecords.map(({ channel, count, offsets }) => {
+      const ranges = offsets.slice(0, mostRanges).map((ends) => [...new Set(ends)].join("-"));
+      if (offsets.length > mostRanges) ranges.push(`and more up to ${offsets.at(-1)![1]}`);
+      const where = ranges.length === 0 ? "" : `, offsets ${ranges.join(", ")}`;
+      return `channel ${channel}: lost ${some(count, "record")}${where}`;
+    }),
+    ...report.lostRows.map(({ table, rows }) => `table ${table}: lost ${some(rows, "row")}`),
+    ...report.uncounted,
+  ];
+  return lines.length > 0 ? lines : ["no loss was found"];
+}

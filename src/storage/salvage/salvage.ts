@@ -1,0 +1,99 @@
+/** Copies all that SQLite can still read of a damaged database into a sound one. */
+import { DatabaseSync } from "node:sqlite";
+import { behindLinks } from "../../platform/files.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { collectGarbage } from "../../platform/memory/garbage.ts";
+import { backUp, type CopyProgress } from "../backup/copy.ts";
+import { isDamaged, sqliteCode } from "../lock.ts";
+import { refusal } from "../migrate/places.ts";
+import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
+import { pragma } from "../sqlite/workers/connection.ts";
+import { OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
+import { atomically, hasTable, versionAfter } from "../sqlite/workers/upgrade.ts";
+import { repairChannels } from "./channels.ts";
+import { DamagedFile } from "./damaged_file.ts";
+import { Definitions } from "./definitions.ts";
+import { raiseSequences, removeOrphans, setRollupsAside } from "./dependents.ts";
+import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
+import { removeGarbledUsers, rightsAtRisk } from "./rights.ts";
+import { copyTable, CREATE_MISSING, MISSING, type Salvaging } from "./table_copy.ts";
+
+const SQLITE_NOTADB = 26;
+const CACHE_KIB = 16 * 1024;
+/** After so many bytes, progress is reported and the rows' buffers are freed. */
+const STEP_BYTES = 16 * 1024 * 1024;
+
+/**
+ * Writes the new file `target` as a backup is written: private, checked, and under its name only
+ * when it is complete. It blocks the thread. The caller must hold the provider's lock, and have no
+ * connection to `damaged`. A second call removes what a killed one has left.
+ *
+ * @throws StorageFailure if nothing can be read, or an error of SQLite or the operating system, as
+ *   for a full disk. `target` is then absent.
+ */
+export async function salvage(
+  damaged: string,
+  target: string,
+  progress: CopyProgress,
+): Promise<SalvageReport> {
+  const losses = new Losses();
+  let rights: RightAtRisk[] = [];
+  const summary = await backUp(damaged, target, progress, "full", (partial) => {
+    using file = new DamagedFile(behindLinks(damaged), `${partial}-source`);
+    try {
+      file.open();
+    } catch (error) {
+      if (!isDamaged(error) && sqliteCode(error) !== SQLITE_NOTADB) throw error;
+      throw refusal(`nothing can be read of ${damaged}: ${errorText(error)}`, error);
+    }
+    using database = new DatabaseSync(partial, { enableForeignKeyConstraints: false });
+    pragma(database, `page_size=${file.pageSize}`);
+    pragma(database, `cache_size=-${CACHE_KIB}`);
+    pragma(database, "synchronous=OFF");
+    const salvaging = { file, target: database, losses, copied: counting(progress, file.bytes) };
+    progress.copied(0, file.bytes);
+    rights = atomically(database, () => fill(salvaging));
+    progress.copied(file.bytes, file.bytes);
+  });
+  return { ...summary, rights, ...losses.summary() };
+}
+
+function counting(progress: CopyProgress, total: number): (bytes: number) => void {
+  let [done, reported] = [0, 0];
+  return (bytes) => {
+    done += bytes;
+    if (done - reported < STEP_BYTES) return;
+    reported = done;
+    collectGarbage();
+    progress.copied(Math.min(done, total), total);
+  };
+}
+
+function fill(salvaging: Salvaging): RightAtRisk[] {
+  const { file, target, losses } = salvaging;
+  if (file.lostCommits) {
+    losses.notes.push(
+      "the -wal file is damaged: its last commits are lost; cannot tell what they held",
+    );
+  }
+  const definitions = new Definitions(file, target, losses);
+  const { tables, ownTables, whole } = definitions;
+  target.prepare(CREATE_MISSING).run();
+  for (const table of tables) copyTable(salvaging, table, ownTables.has(table));
+  if (file.version === OLDEST_SCHEMA) upgradeSchema(target, OLDEST_SCHEMA, undefined);
+  if (hasTable(target, AMQP_TABLES.knownBy)) {
+    target.prepare("INSERT INTO saguin_parts VALUES (?, ?)")
+      .run(AMQP_TABLES.name, versionAfter(1, AMQP_TABLES.steps));
+  }
+  removeGarbledUsers(salvaging);
+  const rights = rightsAtRisk(salvaging, whole);
+  repairChannels(salvaging);
+  removeOrphans(salvaging, tables);
+  raiseSequences(salvaging);
+  if (!whole || losses.touches("saguin_rollups")) setRollupsAside(salvaging, tables);
+  const missing = target.prepare(`SELECT of, count(*) AS n FROM ${MISSING} GROUP BY of`).all();
+  for (const { of, n } of missing) losses.addRows(of as string, n as number);
+  target.prepare(`DROP TABLE ${MISSING}`).run();
+  definitions.finish();
+  return rights;
+}
