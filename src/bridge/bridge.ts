@@ -43,7 +43,8 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   readonly #status: BridgeLane;
   readonly #screening: Screening;
   #announcing = false;
-  #peerIsSaguin = false;
+  /** Whether a saguin was last found at each address. */
+  readonly #isSaguin = new Map<string, boolean>();
   readonly #said = new Set<string>();
   #carriedBefore = 0;
 
@@ -125,7 +126,8 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   ): void {
     const { settings, context } = this.deps;
     context.log.debug("a bridge tries to connect", { bridge: settings.name, mqtt_level: level });
-    this.#connection = new PeerConnection(settings, level, this, context, greeting, asBridge);
+    const dialled = { ...settings, peer: this.deps.addresses.current };
+    this.#connection = new PeerConnection(dialled, level, this, context, greeting, asBridge);
     void this.#connection.run();
   }
 
@@ -137,7 +139,8 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     const { deps, deps: { settings, context } } = this;
     const connection = this.#connection!;
     const downMs = this.change(true);
-    const fields = { bridge: settings.name, peer: settings.peer.text, protocol: this.protocol };
+    const peer = deps.addresses.current.text;
+    const fields = { bridge: settings.name, peer, protocol: this.protocol };
     if (deps.whyDown === undefined) context.log.info("bridge link up", fields);
     else deps.warn("bridge link up again", { ...fields, down_ms: downMs });
     if (settings.tryPrivate && connection.level === 4 && !connection.asBridge) {
@@ -145,14 +148,18 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     }
     deps.whyDown = undefined;
     this.connections++;
-    this.#peerIsSaguin = terms.relays;
+    deps.addresses.connected();
+    this.#isSaguin.set(peer, terms.relays);
     this.#said.clear();
     this.#carriedBefore = deps.sent + deps.received;
-    this.inbox.opened(connection, terms.sessionPresent);
-    this.subscriptions.opened(connection, terms);
+    // A session at another address may be the same one, as at a standby, or an older one of
+    // another broker. Only a saguin gives its messages ids that tell them apart.
+    const moved = this.healer.memory.moveTo(peer);
+    this.inbox.opened(connection, terms.sessionPresent && (!moved || terms.relays));
+    this.subscriptions.opened(connection, terms, moved);
     this.#screening.placed = terms.features.has("values");
-    this.healer.opened(connection, terms);
-    this.outbox.opened(connection, terms);
+    this.healer.opened(connection, terms, moved);
+    this.outbox.opened(connection, terms, moved);
     this.#announce();
     this.tick();
   }
@@ -191,6 +198,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
 
   ended({ reason, kind }: ConnectionLoss): void {
     const { deps, deps: { settings, connected } } = this;
+    const peer = deps.addresses.current.text;
     if (connected) this.#lost({ reason, kind });
     if (deps.stopped) return;
     if (kind === "version" && settings.level === undefined && this.#connection!.level === 5) {
@@ -200,15 +208,16 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     // Every later attempt sends the User Properties again, because the refusal may have had another
     // cause, and two saguin brokers need the properties to detect duplicates.
     const { level, greeting } = this.#connection!;
-    if (kind === "properties" && level === 5 && greeting && !this.#peerIsSaguin) {
+    if (kind === "properties" && level === 5 && greeting && !this.#isSaguin.get(peer)) {
       return this.#connect(5, false);
     }
-    deps.whyDown = reason;
+    deps.whyDown = deps.addresses.failed(reason);
     this.outbox.dropUnkept();
-    this.retry.failed();
-    if (this.#said.has(reason) || this.#said.size >= MOST_REASONS) return;
-    this.#said.add(reason);
-    const fields = { bridge: settings.name, peer: settings.peer.text, reason };
+    if (kind !== "resend" && deps.addresses.advance()) this.#connect();
+    else this.retry.failed();
+    if (this.#said.has(peer + reason) || this.#said.size >= MOST_REASONS) return;
+    this.#said.add(peer + reason);
+    const fields = { bridge: settings.name, peer, reason };
     if (connected) deps.warn("bridge link down", fields);
     else deps.warn("a bridge cannot connect and keeps trying", fields);
   }

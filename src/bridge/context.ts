@@ -2,6 +2,7 @@ import type { Context } from "../broker/context.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import type { LogFields } from "../platform/log/log.ts";
 import type { Message } from "../storage/record.ts";
+import { PeerAddresses } from "./addresses.ts";
 
 type UnsentCause =
   | "peer_refused"
@@ -14,6 +15,7 @@ type UnsentCause =
   | "retention";
 
 export class BridgeContext {
+  readonly addresses: PeerAddresses;
   /** True once the broker is shutting down. No new storage operations may start. */
   stopped = false;
   connected = false;
@@ -66,7 +68,9 @@ export class BridgeContext {
   /** When each cause of dropped messages was last logged, in monotonic milliseconds. */
   readonly #saidAt = new Map<string, number>();
 
-  constructor(readonly settings: BridgeConfiguration, readonly context: Context) {}
+  constructor(readonly settings: BridgeConfiguration, readonly context: Context) {
+    this.addresses = new PeerAddresses(settings.peers);
+  }
 
   warn(msg: string, fields?: LogFields): void {
     this.context.log.warn(msg, { bridge: this.settings.name, ...fields });
@@ -118,8 +122,7 @@ export class BridgeContext {
   }
 
   callOperator(reason: string): void {
-    const { name: bridge, peer } = this.settings;
-    const fields = { bridge, peer: peer.text, reason };
+    const fields = { bridge: this.settings.name, peer: this.addresses.current.text, reason };
     this.context.log.error("a bridge has stopped and needs a person", fields);
   }
 

@@ -51,13 +51,14 @@ export class BridgeRoutes {
 
   /** Each rule has one line, followed by an example topic and any warnings. */
   summary(): string {
-    const lines = this.configuration.bridges.flatMap(({ name, peer, rules, webhook }) =>
+    const lines = this.configuration.bridges.flatMap(({ name, peers, rules, webhook }) =>
       rules.flatMap((rule, at) => {
         const mapping = new TopicMapping(rule.filter, rule.topic);
+        const peer = peers.map(({ text }) => text).join(" or ");
         const says = [
           ...goes(rule, "in") ? [`lands in ${this.#places(mapping.image, "in", rule)}`] : [],
           ...goes(rule, "out")
-            ? [`carries ${this.#carried(rule, peer.text, webhook !== undefined)}`]
+            ? [`carries ${this.#carried(rule, peer, webhook !== undefined)}`]
             : [],
         ];
         return [

@@ -1,5 +1,5 @@
 /** Keeps small JSON values of a bridge, such as its list of subscriptions, in an internal store. */
-import { BRIDGE_NOTES } from "../config/resolve/bridges.ts";
+import { BRIDGE_NOTES, type BridgeConfiguration } from "../config/resolve/bridges.ts";
 import type { Provider } from "../storage/contract.ts";
 import { noteRow, storeRows } from "../storage/notes.ts";
 
@@ -26,5 +26,28 @@ export class Note<T> {
     return storeRows(this.provider, [
       noteRow(this.provider.latest(BRIDGE_NOTES), this.#topic, value),
     ]);
+  }
+}
+
+/** A note about the peer. Each address has a copy, so the note outlives a change of their list. */
+export class PeerNote<T> {
+  readonly #copies: readonly Note<T>[];
+
+  constructor(provider: Provider, bridge: BridgeConfiguration, prefix = "", ...more: string[]) {
+    const { name, peers, clientId } = bridge;
+    this.#copies = peers.map(({ text }) =>
+      new Note(provider, name, prefix + text, clientId, ...more)
+    );
+  }
+
+  /** @throws StorageFailure */
+  async read(): Promise<T | undefined> {
+    const values = await Promise.all(this.#copies.map((copy) => copy.read()));
+    return values.find((value) => value !== undefined);
+  }
+
+  /** @throws StorageFailure */
+  async write(value: T): Promise<void> {
+    await Promise.all(this.#copies.map((copy) => copy.write(value)));
   }
 }

@@ -18,7 +18,7 @@ export function report(bridge: BridgeBase) {
   const parked = parking.totals();
   return {
     name: settings.name,
-    peer: settings.peer.text,
+    peer: deps.addresses.current.text,
     client_id: mqtt ? settings.clientId : null,
     state: stateOf(bridge),
     connected: deps.connected,

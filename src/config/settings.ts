@@ -20,6 +20,8 @@ export interface Setting {
   readonly written: boolean;
   /** True for a default that has no effect in its section. It is not printed. */
   readonly unused?: true;
+  /** The `text` of each item, if a list was written in the place of a single value. */
+  readonly itemTexts?: readonly string[];
 }
 
 export class Block {
@@ -80,6 +82,7 @@ export class Block {
 
   texts(key: string): readonly string[] {
     const value = this.value(key);
+    if (typeof value === "string") return [value];
     return Array.isArray(value) ? value : [];
   }
 

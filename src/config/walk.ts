@@ -82,7 +82,8 @@ class Walker {
       if (entry.key !== "type") this.#entry(block, schema, entry, type);
     }
     const near = (key: string) => {
-      const node = written.get(key)?.value;
+      const value = written.get(key)?.value;
+      const node = value?.form === "list" ? value.items[0] : value;
       return node?.form === "scalar" ? node.text : undefined;
     };
     for (const [name, child] of schema.children) {
@@ -120,8 +121,27 @@ class Walker {
       this.#refuseInclude(entry.value, path);
       return;
     }
-    if (isScalarKind(key.kind)) this.#scalar(block, entry.key, key, entry.value, path);
+    if (key.itemFault && entry.value.form === "list") {
+      this.#scalars(block, entry.key, key, entry.value, path);
+    } else if (isScalarKind(key.kind)) this.#scalar(block, entry.key, key, entry.value, path);
     else this.#collection(block, entry, child, key, path);
+  }
+
+  /** Reads each item as a single value, so that its secrets are hidden in the same way. */
+  #scalars(block: Block, name: string, key: Key, { items, place }: ListNode, path: string): void {
+    const shown = new Map<string, string>();
+    const fault = (text: string) =>
+      shown.has(text) ? "is written twice; remove one" : key.itemFault!(text);
+    for (const [at, item] of items.entries()) {
+      const own = new Block(`${path}[${at + 1}]`, item.place);
+      this.#scalar(own, name, { ...key, kind: { of: "text", fault } }, item, own.path);
+      if (!own.blamed) shown.set(own.text(name)!, own.settings.get(name)!.text);
+    }
+    if (items.length === 0) this.findings.add(place, path, "is an empty list; write at least one");
+    if (items.length === 0 || shown.size < items.length) return block.refuse(name);
+    const [value, itemTexts] = [[...shown.keys()], [...shown.values()]];
+    const text = itemTexts.join(", ");
+    block.settings.set(name, { key, path, place, text, value, itemTexts, written: true });
   }
 
   #scalar(block: Block, name: string, key: Key, node: DocumentNode, path: string): void {

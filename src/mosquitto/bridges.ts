@@ -34,14 +34,16 @@ export function translateBridges(
     const name = freeName(wanted, bridges);
     const bridge = translate(section, broker, name, move);
     if (bridge === undefined) continue;
-    const session = `${bridge.peer} ${bridge.client_id}`;
-    if (sessions.has(session)) {
+    const own = [bridge.peer].flat().map((peer) => `${peer} ${bridge.client_id}`);
+    if (own.some((session) => sessions.has(session))) {
       move.note(
         section.head,
         `has the peer and client id of an earlier one: ${LEFT_OUT}; give it its own remote_clientid`,
       );
-    } else bridges.set(name, bridge);
-    sessions.add(session);
+      continue;
+    }
+    bridges.set(name, bridge);
+    for (const session of own) sessions.add(session);
   }
   for (const bridge of bridges.values()) {
     const others = [...bridges.values()].filter((other) => other !== bridge);
@@ -148,22 +150,8 @@ function linkOf(section: Section, name: string, move: MosquittoImport) {
     section.get(`bridge_${each}`)
   );
   const encrypted = file || folder || cert || section.flag("bridge_tls_use_os_certs");
-  const address = section.get("address");
-  const [first, ...others] = (address?.value ?? "").replace(/\s#.*/, "").split(/\s+/);
-  if (others.length > 0) {
-    section.note(
-      "address",
-      "has several peers, and only the first is used; put one name before them",
-    );
-  }
-  const [, host, port = "1883"] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(first)!;
-  const peer = `${encrypted ? "tls" : "tcp"}://${host.includes(":") ? `[${host}]` : host}:${port}`;
-  if (peerFault(peer) !== undefined) {
-    return move.note(
-      address ?? section.head,
-      `names no peer: ${LEFT_OUT}; write address HOST:PORT`,
-    );
-  }
+  const peer = peerOf(section, encrypted ? "tls" : "tcp", move);
+  if (peer === undefined) return undefined;
   const ca = move.authorities(`bridge-${name}`, file, folder, LEFT_OUT);
   const [certFile, keyFile] = [cert, key].map((line) =>
     line && move.read(line, LEFT_OUT, (path) => readText(path) && path)
@@ -184,6 +172,25 @@ function linkOf(section: Section, name: string, move: MosquittoImport) {
     key_file: keyFile,
     alpn: alpnOf(section, !!encrypted),
   };
+}
+
+function peerOf(section: Section, scheme: string, move: MosquittoImport) {
+  const line = section.get("address");
+  const written = (line?.value ?? "").replace(/\s#.*/, "").trim().split(/\s+/).map((address) => {
+    const [, host, port = "1883"] = /^\[?(.*?)\]?(?::(\d+))?$/.exec(address)!;
+    return `${scheme}://${host.includes(":") ? `[${host}]` : host}:${port}`;
+  });
+  const peers = [...new Set(written)].filter((peer) => peerFault(peer) === undefined);
+  const note = (says: string) => move.note(line ?? section.head, says);
+  if (peers.length === 0) return note(`names no peer: ${LEFT_OUT}; write address HOST:PORT`);
+  if (written.some(peerFault)) note("has a wrong address, which is left out; write HOST:PORT");
+  const isRoundRobin = section.flag("round_robin");
+  if (peers.length === 1 && isRoundRobin) {
+    section.note("round_robin", "does nothing with one address; remove it");
+  } else if (peers.length > 1 && !isRoundRobin) {
+    note("has no main peer here: the bridge stays with one that works; write round_robin true");
+  }
+  return peers.length === 1 ? peers[0] : peers;
 }
 
 function alpnOf(section: Section, encrypted: boolean): string | undefined {

@@ -123,11 +123,6 @@ const ADVICE: readonly (readonly [names: string, advice: string, unless?: string
     "automatic",
   ],
   [
-    "round_robin",
-    "has no counterpart: a bridge has one peer; put one name before the brokers",
-    "false",
-  ],
-  [
     "bridge_attempt_unsubscribe bridge_reload_type bridge_max_topic_alias",
     NEEDLESS,
   ],

@@ -48,3 +48,16 @@ Deno.test("R10 a queue that mosquitto lost at a restart is named", () => {
   assert.ok(!isNamed("", "topic a out 0\ntopic b in 1"));
   assert.ok(!isNamed("", "topic a out 1\ncleansession true"));
 });
+
+Deno.test("R10 several addresses become a list, and a main address is remarked on", () => {
+  for (const [key, robin] of [["address", true], ["addresses", false]]) {
+    const { text, said } = translated({
+      "mosquitto.conf": `connection up\n${key} a b:2  ::1:3 [::1]:4 a:1883 c:0 # spare\n` +
+        `round_robin ${robin}\ntopic a in 1\n`,
+    });
+    const peers = ["a:1883", "b:2", "[::1]:3", "[::1]:4"].map((each) => `tcp://${each}`);
+    assert.deepEqual(parse(text("saguin.yaml")!).bridges.up.peer, peers);
+    assert.match(said, /has a wrong address/);
+    assert.equal(/round_robin/.test(said), !robin);
+  }
+});

@@ -113,13 +113,14 @@ export class Healer {
     return this.#link !== undefined && (this.#link.running || this.copier.sending);
   }
 
-  opened(connection: PeerConnection, terms: Terms): void {
+  opened(connection: PeerConnection, terms: Terms, moved: boolean): void {
     const { deps } = this;
+    if (moved) this.#forget();
     const peer = terms.features.has("values") ? new PeerQueries(deps, connection) : undefined;
     const { cleanSession, rules } = deps.settings;
     if (this.memory.connected(terms.sessionPresent || cleanSession) || cleanSession) this.#forget();
     // A clean session cannot show a loss, and nothing shows that of a value at QoS 0.
-    const resends = cleanSession ||
+    const resends = cleanSession || moved && peer === undefined ||
       rules.some(({ direction, maxQos }) => direction !== "in" && maxQos !== undefined);
     const resendsAfter = resends ? deps.context.clock.wall() : undefined;
     // A new session gets the peer's retained messages with its subscriptions. So does a new filter

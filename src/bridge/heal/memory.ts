@@ -4,7 +4,7 @@ import { errorText } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { matches } from "../../topics/filter.ts";
 import type { BridgeContext } from "../context.ts";
-import { Note } from "../notes.ts";
+import { PeerNote } from "../notes.ts";
 
 const MOST_CHANNELS = 1_024;
 
@@ -28,6 +28,8 @@ interface HealingNote {
   readonly handled: [channel: string, upTo: HandledUpTo][];
   /** How far the remote broker's clock was ahead when the values were last compared, in ms. */
   readonly aheadMs?: number;
+  /** The address of the last connection. */
+  readonly address?: string;
 }
 
 /** Stores what a bridge knows about its peer, so that it synchronizes correctly after a restart. */
@@ -37,7 +39,8 @@ export class HealingMemory {
   /** How far the remote broker's clock was ahead before this start, in ms. */
   formerAheadMs: number | undefined;
   #aheadMs: number | undefined;
-  readonly #note: Note<HealingNote>;
+  readonly #note: PeerNote<HealingNote>;
+  #address: string | undefined;
   #met = false;
   #owesValues = false;
   #starts = new Map<string, number>();
@@ -47,8 +50,7 @@ export class HealingMemory {
   #failing = false;
 
   constructor(private readonly deps: BridgeContext, home: Provider) {
-    const { name, peer, clientId } = deps.settings;
-    this.#note = new Note(home, name, peer.text, clientId, "healing");
+    this.#note = new PeerNote(home, deps.settings, "", "healing");
   }
 
   /**
@@ -60,6 +62,7 @@ export class HealingMemory {
     const stored = await this.#note.read();
     this.hadMet = this.#met = stored?.met ?? ranBefore;
     this.formerAheadMs = this.#aheadMs = stored?.aheadMs;
+    this.#address = stored?.address;
     this.#owesValues = stored?.owesValues ?? false;
     this.#starts = new Map(stored?.starts);
     this.#handled = new Map(stored?.handled);
@@ -90,6 +93,17 @@ export class HealingMemory {
     if (Math.abs(aheadMs - (this.#aheadMs ?? Infinity)) < 1_000) return;
     this.#aheadMs = aheadMs;
     this.#dirty = true;
+  }
+
+  /** Records the address of a new connection. Returns true if the last one may have had another. */
+  moveTo(address: string): boolean {
+    if (address === this.#address) return false;
+    const moved = this.#address !== undefined || this.#met && this.deps.settings.peers.length > 1;
+    // Another broker has other records at the same offsets.
+    if (moved) this.#handled.clear();
+    this.#address = address;
+    this.#dirty = true;
+    return moved;
   }
 
   /** Returns true if the remote broker has lost the bridge's MQTT session. */
@@ -154,6 +168,7 @@ export class HealingMemory {
         starts: [...this.#starts],
         handled: [...this.#handled],
         aheadMs: this.#aheadMs,
+        address: this.#address,
       });
       this.#failing = false;
     } catch (error) {

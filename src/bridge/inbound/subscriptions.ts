@@ -6,7 +6,7 @@ import { covers, matches } from "../../topics/filter.ts";
 import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts";
 import type { PeerConnection, Terms } from "../client/connection.ts";
 import { type PeerAcknowledgement, refusalText } from "../client/server_packets.ts";
-import { Note } from "../notes.ts";
+import { PeerNote } from "../notes.ts";
 import { LAST_PUBLISH_ID } from "../outbound/packet_ids.ts";
 import type { BridgeContext } from "../context.ts";
 import { Retry } from "../retry.ts";
@@ -31,16 +31,16 @@ export class PeerSubscriptions {
   readonly #filters: readonly string[];
   /** The highest QoS of each filter whose rules all have one. */
   readonly #limits = new Map<string, number>();
-  readonly #note: Note<string[]>;
+  readonly #note: PeerNote<string[]>;
   #held = new Set<string>();
   /** The filters that were subscribed to with mosquitto's `try_private`. */
   #heldAsBridge = new Set<string>();
-  readonly #asBridgeNote: Note<string[]>;
+  readonly #asBridgeNote: PeerNote<string[]>;
   /** The filters that were subscribed to under a rule's `max_qos`. */
   #heldLimited = new Set<string>();
-  readonly #limitedNote: Note<string[]>;
+  readonly #limitedNote: PeerNote<string[]>;
   /** The JSON text last stored for each list, so that an unchanged list is not written again. */
-  readonly #noted = new Map<Note<string[]>, string>();
+  readonly #noted = new Map<PeerNote<string[]>, string>();
   /** The filters for which a SUBSCRIBE has already been sent. */
   #settled = new Set<string>();
   /** The filters of unanswered SUBSCRIBE and UNSUBSCRIBE packets, by packet identifier. */
@@ -60,16 +60,15 @@ export class PeerSubscriptions {
     home: Provider,
     private readonly feedsLog: (filter: string) => boolean,
   ) {
-    const { name, peer, clientId, rules } = deps.settings;
-    const inbound = rules.filter(({ direction }) => direction !== "out");
+    const inbound = deps.settings.rules.filter(({ direction }) => direction !== "out");
     this.#filters = [...new Set(inbound.map(({ filter }) => filter))];
     for (const [filter, same] of Map.groupBy(inbound, ({ filter }) => filter)) {
       const most = Math.max(...same.map(({ maxQos }) => maxQos ?? Infinity));
       if (most < Infinity) this.#limits.set(filter, most);
     }
-    this.#limitedNote = new Note(home, name, `max_qos ${peer.text}`, clientId);
-    this.#note = new Note(home, name, peer.text, clientId);
-    this.#asBridgeNote = new Note(home, name, `try_private ${peer.text}`, clientId);
+    this.#limitedNote = new PeerNote(home, deps.settings, "max_qos ");
+    this.#note = new PeerNote(home, deps.settings);
+    this.#asBridgeNote = new PeerNote(home, deps.settings, "try_private ");
     this.retry = new Retry(deps.settings, deps.context.timers, () => {
       for (const filter of this.refused.keys()) this.#settled.delete(filter);
       this.#ask();
@@ -90,7 +89,7 @@ export class PeerSubscriptions {
     return this.#asked.size > 0;
   }
 
-  opened(connection: PeerConnection, terms: Terms): void {
+  opened(connection: PeerConnection, terms: Terms, moved: boolean): void {
     const { sessionPresent } = terms;
     if (!sessionPresent && this.#held.size > 0) {
       this.#held.clear();
@@ -101,7 +100,7 @@ export class PeerSubscriptions {
     }
     this.#foundSession = sessionPresent && (this.#foundSession || this.#held.size === 0);
     this.#link = { connection, terms };
-    const held = connection.level === 4 ? [...this.#held] : [];
+    const held = connection.level === 4 && !moved ? [...this.#held] : [];
     const isCurrent = (filter: string) =>
       !this.#needsReplacing(filter) && !this.#limits.has(filter) && !this.#heldLimited.has(filter);
     this.#settled = new Set(held.filter(isCurrent));
@@ -278,7 +277,7 @@ export class PeerSubscriptions {
     this.#store(this.#asBridgeNote, [...this.#heldAsBridge]);
   }
 
-  #store(note: Note<string[]>, filters: string[]): void {
+  #store(note: PeerNote<string[]>, filters: string[]): void {
     const text = JSON.stringify(filters);
     if (text === this.#noted.get(note) || this.deps.stopped) return;
     this.#noted.set(note, text);

@@ -158,7 +158,7 @@ export class BridgeOutbox {
     return this.#flights.values().next().value?.parcel.message;
   }
 
-  opened(connection: PeerConnection, terms: Terms): void {
+  opened(connection: PeerConnection, terms: Terms, moved: boolean): void {
     this.#link = { connection, terms };
     this.#linkedAt = this.deps.context.clock.wall();
     const { deps, deps: { settings, context } } = this;
@@ -176,9 +176,9 @@ export class BridgeOutbox {
     for (const flight of this.#flights.values()) {
       if (this.#expiredUnseen(flight)) this.#rewind(flight);
     }
-    this.#ids.opened(terms.sessionPresent);
+    this.#ids.opened(terms.sessionPresent, moved);
     const flights = [...this.#flights.values()];
-    if (terms.sessionPresent) { for (const flight of flights) this.#again.push(flight); }
+    if (terms.sessionPresent && !moved) { for (const flight of flights) this.#again.push(flight); }
     else {
       this.#flights.clear();
       for (const { lane, parcel } of flights.reverse()) {

@@ -19,9 +19,10 @@ export class PublishIds {
     private readonly release: (packetId: number) => void,
   ) {}
 
-  opened(sessionPresent: boolean): void {
+  opened(sessionPresent: boolean, moved: boolean): void {
     this.#releasing = false;
     if (!sessionPresent) this.#doubtful.clear();
+    else if (moved) { for (let id = 1; id <= QOS_2_IDS; id++) this.#doubtful.add(id); }
   }
 
   forQos1(): number {

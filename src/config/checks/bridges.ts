@@ -47,9 +47,9 @@ class BridgeChecks {
   }
 
   #peer(bridge: Block): void {
-    const written = bridge.text("peer");
-    if (written === undefined) return;
-    const { encrypted, host, port, path } = parsePeer(written);
+    const peers = bridge.texts("peer").map(parsePeer);
+    if (peers.length === 0) return;
+    const encrypted = peers.some((peer) => peer.encrypted);
     for (const key of encrypted ? [] : ["ca_file", "cert_file", "key_file", "alpn"]) {
       this.#refuse(bridge, key, "does nothing for a peer without TLS; write tls:// or wss://");
     }
@@ -57,9 +57,12 @@ class BridgeChecks {
       const says = "would let every public certificate pose as the peer; write ca_file too";
       if (!bridge.refused("ca_file")) this.#refuse(bridge, "verify_host_name", says);
     }
-    const session = JSON.stringify([host, port, path, bridge.text("client_id")]);
-    const other = this.#sessions.get(session);
-    if (other === undefined) return void this.#sessions.set(session, bridge);
+    const clientId = bridge.text("client_id");
+    const sessions = peers.map(({ host, port, path }) =>
+      JSON.stringify([host, port, path, clientId])
+    );
+    const other = sessions.map((session) => this.#sessions.get(session)).find(Boolean);
+    if (other === undefined) return sessions.forEach((each) => this.#sessions.set(each, bridge));
     const says = `is that of bridge ${quoted(other.name)} at the same peer, and each would ` +
       "throw the other out; write another one";
     this.#refuse(bridge, "client_id", says);

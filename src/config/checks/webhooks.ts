@@ -43,7 +43,7 @@ export function checkKindOfPeer(bridge: Block, findings: Findings): void {
     const setting = block.settings.get(key);
     if (setting !== undefined) block.settings.set(key, { ...setting, unused: true });
   };
-  const peer = bridge.text("peer");
+  const peer = bridge.texts("peer").at(0);
   if (peer === undefined) return;
   if (!isWebhookUrl(peer)) {
     const says = "is for a webhook; remove it, or write a peer with http:// or https://";

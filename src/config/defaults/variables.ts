@@ -78,7 +78,8 @@ export function applyKeyVariables(root: MapNode, variables: Variables, findings:
     if (steps === undefined) continue;
     const place = outsideFile(name);
     const { schema, word } = steps.at(-1)!;
-    const single = schema.key !== undefined && isScalarKind(schema.key.kind);
+    const isList = schema.key?.itemFault !== undefined && variables[name].startsWith("[");
+    const single = schema.key !== undefined && isScalarKind(schema.key.kind) && !isList;
     const value = single ? singleValue(variables[name], place) : yamlValue(name, variables[name]);
     const parent = descend(root, steps.slice(0, -1), word);
     if (value === undefined) {

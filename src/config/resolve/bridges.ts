@@ -23,7 +23,9 @@ export const DEFAULT_KEEP_MS = 7 * 24 * 3_600_000;
 
 export interface BridgeConfiguration extends Fields<"bridges.*"> {
   readonly name: string;
+  /** The address to dial. In the loaded configuration it is the first of `peers`. */
   readonly peer: PeerAddress;
+  readonly peers: readonly PeerAddress[];
   /** Set if the peer is an HTTP URL. */
   readonly webhook: WebhookConfiguration | undefined;
   /** The client id at the peer. A webhook has none, and its name stands in for it. */
@@ -82,15 +84,16 @@ export interface BridgeRule {
 export function resolveBridge(bridge: Block): BridgeConfiguration {
   const version = bridge.text("protocol_version");
   const fields = fieldsOf(bridge, "bridges.*");
-  const peer = bridge.text("peer")!;
-  const webhook = isWebhookUrl(peer) ? resolveWebhook(bridge) : undefined;
+  const webhook = isWebhookUrl(bridge.text("peer")) ? resolveWebhook(bridge) : undefined;
+  const peers = bridge.texts("peer").map(webhook === undefined ? parsePeer : webhookPeer);
   const clientId = bridge.text("client_id") ?? bridge.name;
   return {
     ...fields,
     // One batch leaves while the position after the previous batch is being stored.
     receiveMaximum: Math.max(fields.receiveMaximum, 2 * (webhook?.batchRecords ?? 0)),
     name: bridge.name,
-    peer: webhook === undefined ? parsePeer(peer) : webhookPeer(peer),
+    peer: peers[0],
+    peers,
     webhook,
     clientId,
     level: version === "auto" ? undefined : version === "5" ? 5 : 4,

@@ -30,9 +30,11 @@ export const BRIDGE_KEYS = [
       fault: (text: string) => isWebhookUrl(text) ? webhookUrlFault(text) : peerFault(text),
     },
     required: true,
+    itemFault: (text: string) =>
+      isWebhookUrl(text) ? "is a webhook, which takes no list; write one URL" : peerFault(text),
     shown: shownPeer,
     doc: "The other broker as `scheme://host:port`, with `tcp`, `tls`, `ws` or `wss`. The last " +
-      "two may have a path. An `http://` or `https://` URL makes a webhook.",
+      "two may have a path. A list is tried in turn. An `http://` or `https://` URL makes a webhook.",
   },
   {
     path: "bridges.*.client_id",

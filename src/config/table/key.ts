@@ -153,6 +153,8 @@ export interface Key {
   readonly only?: readonly string[];
   /** Explains why the configuration key accepts only certain values. */
   readonly why?: string;
+  /** Lets the key also take a list. Returns an error message if a value cannot be an item. */
+  readonly itemFault?: (text: string) => string | undefined;
   /** Returns a version of the value that is safe to print. */
   readonly shown?: (text: string) => string;
   readonly doc: string;

@@ -194,10 +194,11 @@ export function wanted(kind: Kind): string {
 }
 
 export function asYaml(name: string, setting: Setting): string[] {
+  if (setting.itemTexts) return [`${name}: [${setting.itemTexts.map(quote).join(", ")}]`];
   return treatmentOf(setting.key.kind).yaml?.(name, setting) ??
     [`${name}: ${yamlText(setting.text)}`];
 }
 
 export function asJson(setting: Setting): unknown {
-  return treatmentOf(setting.key.kind).json?.(setting) ?? setting.text;
+  return treatmentOf(setting.key.kind).json?.(setting) ?? setting.itemTexts ?? setting.text;
 }
