@@ -4,7 +4,7 @@
  * import.
  */
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
-import { BACKUP_WORKER } from "./src/storage/backup/names.ts";
+import { BACKUP_WORKER, SALVAGE_WORKER } from "./src/storage/backup/names.ts";
 import { TRIM_WORKER } from "./src/platform/memory/worker_name.ts";
 import { answerReads, READING_WORKER } from "./src/storage/backup/lasting_reader.ts";
 
@@ -23,6 +23,12 @@ if (isStorageWorker(role)) {
   scope.onmessage = async ({ data }) => {
     const { answerBackup } = await import("./src/storage/backup/worker.ts");
     await answerBackup(data, scope);
+  };
+} else if (role === SALVAGE_WORKER) {
+  const scope = globalThis as unknown as Worker;
+  scope.onmessage = async ({ data }) => {
+    const { answerSalvage } = await import("./src/storage/recovery/worker.ts");
+    await answerSalvage(data, (news) => scope.postMessage(news));
   };
 } else if (role === READING_WORKER) {
   answerReads(globalThis as unknown as Worker);

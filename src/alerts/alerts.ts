@@ -50,6 +50,8 @@ export interface BrokerFinding {
   readonly subject: string;
   /** What is wrong. Undefined if it is not yet known whether anything is. */
   readonly text?: string;
+  /** True for an event, which needs no minute to prove that it lasts. */
+  readonly atOnce?: boolean;
 }
 
 /** A firing alert, with what an operator needs to find its plot. */
@@ -228,9 +230,11 @@ export class Alerts {
     if (watch === undefined) return;
     watch.paused = false;
     const texts = new Map<string, string | undefined>();
-    for (const { kind, subject, text } of findings) {
+    const events = new Set<string>();
+    for (const { kind, subject, text, atOnce } of findings) {
       const topic = `${kind}/${topicLevelOf(subject, true)}`;
       texts.set(topic, texts.get(topic) ?? text);
+      if (atOnce) events.add(topic);
     }
     for (const device of watch.devices.values()) {
       // What is not known keeps an alert firing, but does not make it fire.
@@ -239,6 +243,7 @@ export class Alerts {
     }
     for (const [topic, value] of texts) {
       if (value) watch.report(watch.find({ topic }) ?? watch.add({ topic }), value, true);
+      if (events.has(topic)) watch.fireNow(watch.find({ topic })!);
     }
     this.journal.flush();
   }

@@ -190,6 +190,15 @@ export class RuleWatch {
     this.#advance(device);
   }
 
+  /** Fires a pending alert without its period, and announces a firing one whose value is new. */
+  fireNow(device: WatchedDevice): void {
+    const { announced, value = null } = device;
+    if (announced === undefined) this.#advance(device, 0);
+    else if (announced.value !== value && this.deps.journal.hasRoom) {
+      this.#publish(device, true, value, this.terms.sentence(device, true));
+    }
+  }
+
   /** Ends the periods that have run out. Call it every second. */
   tick(): void {
     if (this.paused) return;
@@ -221,8 +230,8 @@ export class RuleWatch {
     }
   }
 
-  #advance(device: WatchedDevice): void {
-    const { forMs = 0, keepFiringForMs = 0, silentForMs } = this.terms;
+  #advance(device: WatchedDevice, forMs = this.terms.forMs ?? 0): void {
+    const { keepFiringForMs = 0, silentForMs } = this.terms;
     const now = this.deps.time.running();
     const dueAt = device.changedAt + (device.holds ? forMs : keepFiringForMs);
     this.#dueAt = Math.min(this.#dueAt, now + (silentForMs ?? Infinity));

@@ -23,8 +23,12 @@ export async function judgeStart(
   strict: boolean,
 ): Promise<StartVerdict> {
   const { configuration } = loaded;
-  const { refusals, passed, unread } = await forecastStart(configuration, { quick: !strict });
-  const warnings: string[] = [];
+  const { refusals, passed, unread, salvaged } = await forecastStart(configuration, {
+    quick: !strict,
+  });
+  const warnings = salvaged.map((name) =>
+    `provider ${name} is damaged, and a start will try to salvage it`
+  );
   for (const provider of passed) {
     try {
       warnings.push(...(await lossesIn(provider, configuration)).map(({ says }) => says));

@@ -23,7 +23,7 @@ interface ProblemName {
 interface ProblemBase extends ProblemName {
   readonly text: string;
   /** Makes a warning an alert too, and says where the alert's name differs from the problem's. */
-  readonly alert?: Partial<ProblemName>;
+  readonly alert?: Partial<ProblemName> & { readonly atOnce?: boolean };
 }
 
 export type ProblemWarning = ProblemBase & { readonly severity: "warning" };

@@ -13,6 +13,7 @@ import { MemoryProvider } from "../storage/memory/provider.ts";
 import type { PostgresqlProvider } from "../storage/postgresql/provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
 import { SqliteProvider, type SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
+import type { Recovery } from "../storage/recovery/recovery.ts";
 
 interface ProviderOptions {
   readonly clock: Clock;
@@ -23,6 +24,7 @@ interface ProviderOptions {
   readonly spawn: (name: string) => Worker;
   /** Loaded only if the configuration uses PostgreSQL. */
   readonly postgresql?: typeof PostgresqlProvider;
+  readonly recoveries?: ReadonlyMap<string, Recovery>;
   /** Called when a provider fails permanently. The broker then stops with an error. */
   readonly onFatal: (error: Error) => void;
 }
@@ -155,6 +157,7 @@ function make(
     log,
     revision,
     ...extensions,
+    recovery: options.recoveries?.get(name),
     spawn,
     onFatal,
   });

@@ -22,6 +22,8 @@ import { awaitLeases, standBy } from "./standby.ts";
 import { StopSteps } from "./stop_steps.ts";
 import { placeTemporaryFiles } from "./temporary_files.ts";
 import { settingWarnings } from "./warnings/settings.ts";
+import { SalvageInterrupted } from "../storage/recovery/recovery.ts";
+import { makeRecoveries } from "./recoveries.ts";
 
 /**
  * Runs a broker until a signal stops it, and returns the exit code. Ports are bound before storage
@@ -80,6 +82,7 @@ export async function startBroker(
     if (!configuration.standby) services.bindForClients();
     operations?.bind();
     for (const socket of sockets) socket.bindFurther(log);
+    services.recoveries = makeRecoveries(configuration, context, services, stop, spawn);
     const providers = makeProviders(configuration, {
       clock,
       timers,
@@ -87,6 +90,7 @@ export async function startBroker(
       revision: REVISION,
       spawn,
       postgresql: await loadPostgresql(configuration),
+      recoveries: services.recoveries,
       onFatal: (error) => {
         stop.fail(error);
         // Disconnect the clients in this event-loop turn, before any of them gets another reply.
@@ -161,6 +165,10 @@ export async function startBroker(
     log.flush();
     log.info("the broker has stopped");
     return allStored ? code : FAILED;
+  } catch (error) {
+    if (!(error instanceof SalvageInterrupted)) throw error;
+    log.info("the broker has stopped");
+    return await stop.requested;
   } finally {
     services.close();
     health.close();

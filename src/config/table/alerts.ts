@@ -8,7 +8,8 @@ export const ALERT_KEYS = [
     path: "alerts.broker",
     kind: flag,
     default: "false",
-    doc: "Whether the broker's own problems are alerts too.",
+    doc:
+      "Whether the broker's own problems are alerts too. `on_damage: salvage` makes `true` the default.",
   },
   {
     path: "alerts.repeat_interval",

@@ -14,6 +14,8 @@ import { type StoredData, Unreadable } from "../../storage/stored_data.ts";
 import { demandFolders } from "../folders.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
 import { openStored } from "./stored.ts";
+import { showsDamage } from "../../storage/sqlite/damage.ts";
+import { wouldSalvage } from "../recoveries.ts";
 
 export interface Forecast {
   /** The errors with which a start would fail, at most one for each provider. */
@@ -22,6 +24,8 @@ export interface Forecast {
   readonly passed: ProviderConfiguration[];
   /** One sentence for each provider whose data could not be read. */
   readonly unread: string[];
+  /** The names of the damaged providers that a start would salvage. */
+  readonly salvaged: string[];
 }
 
 interface ForecastOptions {
@@ -35,7 +39,7 @@ export async function forecastStart(
   configuration: Configuration,
   { running, quick }: ForecastOptions,
 ): Promise<Forecast> {
-  const forecast: Forecast = { refusals: [], passed: [], unread: [] };
+  const forecast: Forecast = { refusals: [], passed: [], unread: [], salvaged: [] };
   try {
     demandFolders(configuration);
   } catch (error) {
@@ -54,7 +58,9 @@ export async function forecastStart(
       const isUnread = error instanceof Unreadable || isReadOnly(error) ||
         provider.type === "memory" && isReadOnly((error as Error).cause);
       if (isUnread) forecast.unread.push(`provider ${name}: ${errorText(error)}`);
-      else forecast.refusals.push(error as Error);
+      else if (showsDamage(error) && wouldSalvage(configuration, provider)) {
+        forecast.salvaged.push(name);
+      } else forecast.refusals.push(error as Error);
     }
   }
   return forecast;

@@ -30,6 +30,7 @@ import { type Prepare, reloadListener, reloadLogLevel } from "../reload/reload.t
 import { reloadBridges } from "../reload/bridges.ts";
 import { reloadChannels, reloadIngest } from "../reload/data.ts";
 import { problemsOf, type SettingWarning } from "../warnings/settings.ts";
+import type { Recovery } from "../../storage/recovery/recovery.ts";
 
 /** How long connections have to receive their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;
@@ -51,6 +52,7 @@ interface Features {
 export class Services {
   readonly sockets: readonly Listener[];
   reloadFailed = false;
+  recoveries: ReadonlyMap<string, Recovery> = new Map();
   readonly #certificates: CertificateWatch;
   readonly #presence: PresenceSwitch;
   readonly #alerts: AlertsSwitch;
@@ -136,6 +138,7 @@ export class Services {
     for (const service of [this.#certificates, sources, backups, presence, alerts, bridges, amqp]) {
       yield* service?.problems() ?? [];
     }
+    for (const recovery of this.recoveries.values()) yield* recovery.problems();
     if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);
     yield* problemsOf(this.#warnings);
   }

@@ -1,6 +1,7 @@
 /** Builds and parses the file names of scheduled backups. */
 
 export const BACKUP_WORKER = "saguin-backup";
+export const SALVAGE_WORKER = "saguin-salvage";
 
 interface BackupName {
   readonly name: string;

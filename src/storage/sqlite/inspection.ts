@@ -114,7 +114,7 @@ export class SqliteInspection implements StoredData {
     const unreadable = isReadOnly(error) || error instanceof Deno.errors.InvalidData ||
       PASSING.includes(sqliteCode(error)!);
     if (unreadable) return new Unreadable(`${this.#path}: ${errorText(error)}`);
-    return new StorageFailure("failed", failureOf(error, this.#path).text);
+    return new StorageFailure("failed", failureOf(error, this.#path).text, { cause: error });
   }
 
   [Symbol.asyncDispose](): Promise<void> {

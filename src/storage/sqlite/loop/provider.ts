@@ -28,6 +28,8 @@ import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
+import { settleSwap } from "../../recovery/swap.ts";
+import type { Recovery } from "../../recovery/recovery.ts";
 
 /**
  * An index usually keeps the new entries of one device together on one page. A transaction writes
@@ -75,6 +77,8 @@ export interface SqliteProviderOptions extends FileAccess {
    * checkpointer.
    */
   readonly spawn: (name: string) => Worker;
+  /** Present with `on_damage: salvage`. */
+  readonly recovery?: Recovery;
   /** Tests replace it to simulate a disk that fails or loses writes. */
   readonly openLog?: (path: string) => SyncedFile;
   /** Called when a worker thread dies. Nothing can be stored after that, so the broker stops. */
@@ -134,13 +138,26 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   }
 
   async open(specs: readonly StoreSpec[]): Promise<void> {
-    const { filePath, name } = this.options;
+    const { filePath, name, recovery } = this.options;
     const lock = this.#awaitedLock ?? ProviderLock.take(filePath + ".lock", name);
     try {
       if (isLocked(filePath)) {
         const says = "another provider uses this file under another name; give each its own";
         throw new StorageFailure("failed", `storage ${filePath}: ${says}`);
       }
+      settleSwap(filePath);
+      if (recovery === undefined) await this.#openLocked(specs, lock);
+      else await recovery.open(() => this.#openLocked(specs, lock));
+    } catch (error) {
+      lock.abandon();
+      throw error;
+    }
+  }
+
+  async #openLocked(specs: readonly StoreSpec[], lock: ProviderLock): Promise<void> {
+    const { filePath, name } = this.options;
+    this.damaged = false;
+    try {
       const publishWaits = new SharedArrayBuffer(4);
       const writer = this.#threads.start<WriterRequest>("writer");
       const available = await availableBeside(filePath);
@@ -173,7 +190,6 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       sayUnclaimed(opened.unclaimed, name, this.options.log);
     } catch (error) {
       this.#threads.terminate();
-      lock.abandon();
       throw error;
     }
   }
@@ -183,6 +199,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     this.damaged = true;
     const { name: provider, filePath: path, log } = this.options;
     log.error("a database is damaged", { provider, path, error, advice: SALVAGE_ADVICE });
+    this.options.recovery?.foundDamage();
   }
 
   flush(): Promise<void> {

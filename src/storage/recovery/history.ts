@@ -1,0 +1,75 @@
+/** What the broker remembers of its salvages. It is a file, since the database cannot be trusted. */
+import { statfsSync } from "node:fs";
+import { basename, dirname } from "node:path/posix";
+import { replaceFile } from "../../platform/files.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { inodeAt } from "../lock.ts";
+import { freeSpaceOf } from "../sqlite/free_space.ts";
+import { sizeOf } from "../sqlite/workers/connection.ts";
+
+/** Power cuts may interrupt many attempts, but one that kills the process must not go on for ever. */
+const MOST_ATTEMPTS = 20;
+
+/** A disk that damages more files than this in a day is beyond help. */
+export const MOST_SALVAGES = 3;
+
+/** The new database needs room for its write-ahead log too. */
+const SPARE_BYTES = 1024 * 1024;
+
+export interface SalvageHistory {
+  /** The inode of the file that is known to be damaged, or -1. */
+  readonly damaged: number;
+  /** Why the last salvage of that file failed, or an empty text. */
+  readonly failure: string;
+  /** The recent stops for a salvage, and beginnings of one. */
+  readonly attempts: number;
+  /** The recent salvages that came to an end, good or bad. */
+  readonly salvages: number;
+  /** The running time since the last attempt. The wall clock of a gateway can be anything. */
+  readonly ranMs: number;
+  /** What was lost, newest first. `kept` names the folder with the damaged files. */
+  readonly reports: readonly { readonly kept: string; readonly lost: string }[];
+}
+
+const NO_HISTORY: SalvageHistory = {
+  damaged: -1,
+  failure: "",
+  attempts: 0,
+  salvages: 0,
+  ranMs: 0,
+  reports: [],
+};
+
+const fileOf = (path: string) => `${path}.salvage.json`;
+
+export function readHistory(path: string): SalvageHistory {
+  try {
+    const read: SalvageHistory = JSON.parse(Deno.readTextFileSync(fileOf(path)));
+    const { damaged, attempts, salvages, ranMs, failure, reports } = read;
+    const texts = [failure, ...reports.flatMap(({ kept, lost }) => [kept, lost])];
+    const isValid = [damaged, attempts, salvages, ranMs].every(Number.isFinite) &&
+      texts.every((text) => typeof text === "string");
+    if (!isValid) throw new Error("a value is missing");
+    return damaged === inodeAt(path) ? read : { ...read, damaged: -1, failure: "" };
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return NO_HISTORY;
+    // Without its counts, the broker could stop again and again.
+    const failure = `${basename(fileOf(path))} cannot be read: ${errorText(error)}`;
+    return { ...NO_HISTORY, attempts: 1, failure };
+  }
+}
+
+export function writeHistory(path: string, history: SalvageHistory): void {
+  replaceFile(fileOf(path), new TextEncoder().encode(JSON.stringify(history) + "\n"), 0o640);
+}
+
+/** Returns the reason why a start would not try a salvage, if there is one. */
+export function obstacleAtStart(path: string, history: SalvageHistory): string | undefined {
+  if (history.attempts >= MOST_ATTEMPTS || history.salvages >= MOST_SALVAGES) {
+    const why = history.failure || "it was tried too often, so check the disk";
+    return `${why}; remove ${basename(fileOf(path))} and restart to try again`;
+  }
+  const needed = sizeOf(path) + sizeOf(`${path}-wal`) + SPARE_BYTES;
+  const { available } = freeSpaceOf(statfsSync(dirname(path)));
+  return available < needed ? "the disk has no room for a copy" : undefined;
+}

@@ -1,0 +1,178 @@
+/**
+ * Carries out `on_damage: salvage` for one database. Only a start salvages, under the provider's lock.
+ * A running broker notes the damage and stops, unless it would come back no better.
+ */
+import { basename, dirname } from "node:path/posix";
+import { errorText, type Log } from "../../platform/log/log.ts";
+import { type Problem, warning } from "../../platform/problem.ts";
+import type { Timers } from "../../platform/time/timers.ts";
+import { inodeAt } from "../lock.ts";
+import { lookAt } from "../migrate/places.ts";
+import {
+  MOST_SALVAGES,
+  obstacleAtStart,
+  readHistory,
+  type SalvageHistory,
+  writeHistory,
+} from "./history.ts";
+import { commitSwap, nextKeptFolder, prepareSwap, settleSwap } from "./swap.ts";
+
+/** After so much running time the counts begin again, and the alert may end. */
+const REMEMBERED_MS = 86_400_000;
+const REVIEW_MS = 600_000;
+
+export interface RecoveryOptions {
+  readonly provider: string;
+  readonly path: string;
+  readonly log: Log;
+  readonly timers: Timers;
+  /** Writes the new database, and returns a text that says what was lost. */
+  salvage(target: string): Promise<string>;
+  /** Returns the reason if a quick look shows that a salvage would be refused. */
+  foresee(): string | undefined;
+  /** Stops the broker in order, with the status of a failure. */
+  restart(why: Error): void;
+  /** True while an alert may not have got through. */
+  isCutOff(): boolean;
+}
+
+/** A stop signal has ended a salvage. The next start begins it again. */
+export class SalvageInterrupted extends Error {}
+
+export class Recovery {
+  #history!: SalvageHistory;
+  #isOpen = false;
+  #sawDamage = false;
+  /** Why the damaged file is still in use. */
+  #obstacle: string | undefined;
+
+  constructor(private readonly options: RecoveryOptions) {}
+
+  /** Salvages before `attempt` if damage is known, or between two calls if the first meets it. */
+  async open(attempt: () => Promise<void>): Promise<void> {
+    const { path } = this.options;
+    const history = readHistory(path);
+    const reports = history.reports.filter(({ kept }) => lookAt(`${dirname(path)}/${kept}`));
+    this.#history = { ...history, reports };
+    const isKnown = history.damaged !== -1;
+    if (isKnown) await this.#salvage();
+    try {
+      await attempt();
+    } catch (error) {
+      if (isKnown || !this.#sawDamage || !await this.#salvage()) throw error;
+      await attempt();
+    }
+    this.#isOpen = true;
+    if (this.#sawDamage) this.#restartIfUseful();
+    this.#reviewLater();
+  }
+
+  foundDamage(): void {
+    this.#sawDamage = true;
+    if (this.#isOpen) this.#restartIfUseful();
+  }
+
+  *problems(): Iterable<Problem> {
+    const { provider } = this.options;
+    const texts = this.#history.reports.map(({ kept, lost }) =>
+      `Storage ${provider} was damaged and is salvaged: ${lost}. The old file is in ${kept}`
+    );
+    if (texts.length > 0) {
+      yield { ...warning("salvage", provider, texts.join(". Earlier: ")), alert: { atOnce: true } };
+    }
+    if (this.#obstacle !== undefined) {
+      const text = `Storage ${provider} is damaged and is not salvaged: ${this.#obstacle}`;
+      yield { ...warning("not_salvaged", provider, text), alert: {} };
+    }
+  }
+
+  /** Returns true if the file was replaced. */
+  async #salvage(): Promise<boolean> {
+    const { provider, path, log } = this.options;
+    const { reports, salvages } = this.#history;
+    if (!this.#begin(() => obstacleAtStart(path, this.#history))) return false;
+    log.info("a damaged database is being salvaged", { provider, path });
+    const kept = nextKeptFolder(path);
+    let lost: string;
+    try {
+      lost = await this.options.salvage(prepareSwap(path));
+      // A start drops this report if a kill has prevented the swap, since its folder is missing.
+      this.#save({ reports: [{ kept: basename(kept), lost }, ...reports].slice(0, MOST_SALVAGES) });
+      commitSwap(path);
+    } catch (error) {
+      if (error instanceof SalvageInterrupted) throw error;
+      settleSwap(path);
+      this.#saveOrWarn({ reports, salvages: salvages + 1, failure: errorText(error) });
+      this.#leaveDamaged(errorText(error));
+      return false;
+    }
+    settleSwap(path);
+    log.warn("a damaged database was salvaged", { provider, path, kept, lost });
+    this.#saveOrWarn({ salvages: salvages + 1, damaged: -1, failure: "" });
+    this.#sawDamage = false;
+    return true;
+  }
+
+  #restartIfUseful(): void {
+    const { path, foresee, restart } = this.options;
+    const obstacle = () =>
+      this.#history.failure || obstacleAtStart(path, this.#history) || foresee();
+    if (this.#begin(obstacle)) {
+      restart(new Error(`storage ${path} is damaged, and the next start salvages it`));
+    }
+  }
+
+  /** Notes the damage for later starts. Returns true if an attempt may begin, and is counted. */
+  #begin(findObstacle: () => string | undefined): boolean {
+    let obstacle: string | undefined;
+    try {
+      obstacle = findObstacle();
+      const damaged = inodeAt(this.options.path) ?? -1;
+      if (!obstacle) this.#save({ damaged, attempts: this.#history.attempts + 1, ranMs: 0 });
+      else if (damaged !== this.#history.damaged) this.#save({ damaged });
+    } catch (error) {
+      obstacle ??= errorText(error);
+    }
+    if (obstacle) this.#leaveDamaged(obstacle);
+    return !obstacle;
+  }
+
+  #leaveDamaged(why: string): void {
+    const { provider, path, log } = this.options;
+    if (why !== this.#obstacle) {
+      log.error("a damaged database is not salvaged", { provider, path, why });
+    }
+    this.#obstacle = why;
+  }
+
+  #reviewLater(): void {
+    this.options.timers.after(REVIEW_MS, () => {
+      this.#reviewLater();
+      this.#countTime();
+      // The disk may have room by now.
+      if (this.#obstacle !== undefined) this.#restartIfUseful();
+    }, "roughly");
+  }
+
+  #countTime(): void {
+    const { attempts, ranMs, reports } = this.#history;
+    if (attempts === 0) {
+      if (reports.length > 0 && !this.options.isCutOff()) this.#saveOrWarn({ reports: [] });
+    } else if (ranMs < REMEMBERED_MS) this.#saveOrWarn({ ranMs: ranMs + REVIEW_MS });
+    else this.#saveOrWarn({ attempts: 0, salvages: 0, ...!this.#obstacle && { failure: "" } });
+  }
+
+  #save(change: Partial<SalvageHistory>): void {
+    this.#history = { ...this.#history, ...change };
+    writeHistory(this.options.path, this.#history);
+  }
+
+  #saveOrWarn(change: Partial<SalvageHistory>): void {
+    try {
+      this.#save(change);
+    } catch (error) {
+      const { provider, log } = this.options;
+      log.warn("cannot write the history of salvages", { provider, error: errorText(error) });
+    }
+  }
+}
