@@ -13,6 +13,7 @@ import { openLeavingNoFile, pragma } from "../storage/sqlite/workers/connection.
 import { inUse } from "./places.ts";
 import type { Services } from "./services/services.ts";
 import type { Signals } from "./signals.ts";
+import { editSchema } from "../storage/sqlite/tables/index_list.ts";
 
 const PROGRESS_EVERY_MS = 5_000;
 
@@ -67,14 +68,15 @@ function foresee(path: string, rights: readonly RightAtRisk[]): string | undefin
   let part = "the file's header";
   try {
     using database = openLeavingNoFile(path);
-    // With this, SQLite takes a truncated file and a damaged schema.
-    pragma(database, "writable_schema=ON");
-    pragma(database, "user_version");
-    part = "the stored users or permissions";
-    if (rights.includes("users")) database.prepare(SELECT_USERS).all();
-    if (rights.includes("amqp_permissions")) {
-      database.prepare("SELECT * FROM saguin_amqp_definition").all();
-    }
+    // In this mode SQLite takes a truncated file and a damaged schema. Nothing is written.
+    editSchema(database, () => {
+      pragma(database, "user_version");
+      part = "the stored users or permissions";
+      if (rights.includes("users")) database.prepare(SELECT_USERS).all();
+      if (rights.includes("amqp_permissions")) {
+        database.prepare("SELECT * FROM saguin_amqp_definition").all();
+      }
+    });
   } catch (error) {
     return `${part} cannot be read: ${errorText(error)}`;
   }
