@@ -74,7 +74,7 @@ Deno.test("S290 a start salvages behind a link, keeps each damaged file, and tel
     damage();
     const folder = `real.db.damaged-${kept.size + 1}`;
     kept.set(folder, Deno.readFileSync(real));
-    const checked = await runToEnd(["--check-config", broker.configurationPath]);
+    const checked = await runToEnd(["--check-config", broker.configurationPath, "--strict"]);
     assert.match(checked.stderr, /a start will try to salvage it/);
     assert.equal(checked.code, 0);
     await broker.startAgain();
@@ -104,7 +104,7 @@ Deno.test("S290 damaged sessions cost one start, and a file of zeros is never re
 
   const zeros = new Uint8Array(8_192);
   Deno.writeFileSync(broker.database, zeros);
-  assert.equal((await runToEnd(["--check-config", broker.configurationPath])).code, 1);
+  assert.equal((await runToEnd(["--check-config", broker.configurationPath, "--strict"])).code, 1);
   await assert.rejects(broker.startAgain(), /is not salvaged.*nothing can be read/);
   assert.deepEqual(Deno.readFileSync(broker.database), zeros);
   assert.deepEqual(foldersIn(broker.directory), ["broker.db.damaged-1"]);
