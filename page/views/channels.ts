@@ -159,7 +159,7 @@ interface LossRow {
 
 const LOST: List<LossRow> = {
   id: "lost",
-  title: "Records lost to retention",
+  title: "Records lost to retention or damage",
   route: "position-lost/list",
   key: (row) => `${row.channel} ${row.reader}`,
   empty: "No returning reader has lost records since the broker started.",

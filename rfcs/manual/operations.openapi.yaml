@@ -82,6 +82,7 @@ paths:
         - broadcast_refused: the link was down or the peer refused it, and no channel or buffer had a copy.
         - live_queue_full: the link was too slow for the 32 MiB of unstored messages that wait in memory.
         - keep_full, retention: a full buffer or the channel's retention deleted it first.
+        - damage: a damaged database lost it.
         - expired: its Message Expiry Interval, or the retention period of its latest channel, had passed.
         - superseded: the topic had a newer value.
         - unmappable: the rule gave an empty topic, or one with a leading $ that the rule does not spell out.
@@ -282,7 +283,7 @@ paths:
   /v1/operations/position-lost:
     get:
       tags: [monitoring]
-      summary: List the readers that missed records through retention.
+      summary: List the readers that missed records through retention, or with the `cause` damage.
       responses:
         "200":
           description: The answer.

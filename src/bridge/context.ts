@@ -51,7 +51,7 @@ export class BridgeContext {
   sent = 0;
   received = 0;
   loopsSkipped = 0;
-  readonly unsent: Record<UnsentCause, number> & { denied?: number } = {
+  readonly unsent: Record<UnsentCause, number> & { denied?: number; damage?: number } = {
     peer_refused: 0,
     broadcast_refused: 0,
     unmappable: 0,
@@ -80,6 +80,10 @@ export class BridgeContext {
     const total = this.unsent[cause] = (this.unsent[cause] ?? 0) + count;
     if (!this.#due(`out ${cause}`, topic, reason)) return;
     this.warn("a bridge did not send a record", { cause, topic, reason, total });
+  }
+
+  lostToDamage(topic: string, count: number): void {
+    this.notSent("damage", topic, "a damaged database lost records before they were sent", count);
   }
 
   /** Returns true, and counts a drop, if the ACL leaves out a message of this local topic. */

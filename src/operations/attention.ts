@@ -175,15 +175,13 @@ function* ofTheLastHour(
       `${word} of ${clients} were refused in the last hour: ${reasons}`,
     );
   }
-  for (
-    const name of new Set(
-      [...counters.positionLosses.values()].filter(lately).map(({ channel }) => channel),
-    )
-  ) {
+  const losses = counters.positionLosses.values().filter(lately);
+  for (const [name, ofChannel] of Map.groupBy(losses, ({ channel }) => channel)) {
+    const causes = [...new Set(ofChannel.map(({ cause }) => cause))].join(" and ");
     yield warning(
       "records_lost",
       name,
-      `A reader lost records of ${name} to retention in the last hour`,
+      `A reader lost records of ${name} to ${causes} in the last hour`,
     );
   }
 }

@@ -66,7 +66,7 @@ export const CHANNEL_FIGURES: readonly ChannelFigure[] = [
   {
     metric: counter(
       "saguin_channel_position_lost_total",
-      "Times that retention deleted records which a reader had not read.",
+      "Times that retention or damage took records which a reader had not read.",
     ),
     append: ({ positionsLost }) => positionsLost,
     any: () => 0,

@@ -159,7 +159,8 @@ export class Healer {
     void this.memory.save();
     const { unsent, unstored } = this.deps;
     // A dropped message may have been the last change of a value.
-    const drops = unsent.keep_full + unsent.live_queue_full + unsent.broadcast_refused +
+    const drops = unsent.keep_full + (unsent.damage ?? 0) + unsent.live_queue_full +
+      unsent.broadcast_refused +
       unstored.queue_full;
     if (drops !== this.#drops) this.#again();
     this.#drops = drops;

@@ -15,6 +15,7 @@ import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
 import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/time/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { Serial } from "../../platform/async/serial.ts";
+import { ERASED_TOPIC, isLost } from "../../storage/erased.ts";
 import { noted, noteRow, retainedText, storeRows } from "../../storage/notes.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { otherEventOf } from "../../topics/presence_order.ts";
@@ -56,6 +57,8 @@ interface HeldTopic extends HeldNote {
   joined: boolean;
   /** True if retention has deleted unsent records of the topic. */
   trimmed: boolean;
+  /** True if records among the unsent ones were lost to damage. */
+  damaged?: boolean;
   running: boolean;
   /** Set if the remote broker has refused a record in the current batch of this topic. */
   refusal: PeerRefusal | undefined;
@@ -307,12 +310,16 @@ export class HeldTopics {
     const other = otherEventOf(held.topic);
     const topics = other && this.rule.carries(other) ? [held.topic, other] : [held.topic];
     while (held.offset <= held.last && this.#isCurrent(held)) {
-      const page = await store.readMatching(held.offset, topics, most, READ_BYTES);
+      const filters = held.damaged ? topics : [...topics, ERASED_TOPIC];
+      const page = await store.readMatching(held.offset, filters, most, READ_BYTES);
       if (page.belowFloor) {
         held.trimmed = true;
         held.offset = page.floor;
         continue;
       }
+      held.damaged ||= page.records.some((each) =>
+        each.offset <= held.last && isLost(each.message)
+      );
       const records = page.records.filter(({ offset, message }) =>
         offset <= held.last && topics.includes(message.topic) && !held.accepted.includes(offset)
       );
@@ -376,7 +383,10 @@ export class HeldTopics {
   }
 
   #remove(held: HeldTopic): void {
-    if (held.trimmed && held.records > 0) this.log.lost(held.topic, held.records);
+    if (held.records > 0) {
+      if (held.trimmed) this.log.lost(held.topic, held.records);
+      else if (held.damaged) this.rule.deps.lostToDamage(held.topic, held.records);
+    }
     this.#count(held, -held.records);
     if (held.hold !== undefined) this.lane.parking.release(held.hold, false);
     this.#topics.delete(held.topic);

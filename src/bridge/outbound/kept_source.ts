@@ -67,6 +67,7 @@ export class KeptSource implements BridgeSource {
       perishable: true,
       passed: (position, floor) =>
         rule.deps.notSent("keep_full", rule.filter, "more waited than keep", floor - position),
+      passedGap: (start, end) => rule.deps.lostToDamage(rule.filter, end - start),
       lost: (topic, count) =>
         rule.deps.notSent("keep_full", topic, "a parked topic waited too long", count),
     }, lane);

@@ -32,6 +32,8 @@ export interface Readable {
   readonly waits?: () => boolean;
   /** Called when the records from `position` up to `floor` were deleted before they were read. */
   readonly passed: (position: Offset, floor: Offset) => void;
+  /** Called when the records from `start` up to `end` were lost to damage. */
+  readonly passedGap: (start: Offset, end: Offset) => void;
   /** Called when `count` records of a topic were deleted while they waited for a retry. */
   readonly lost: (topic: string, count: number) => void;
 }
@@ -78,7 +80,13 @@ export class LogSource implements BridgeSource {
   ) {
     const { reader, deps: { context: { clock, drain } } } = rule;
     const filters = [rule.filter];
-    this.#cursor = new AppendCursor(log.channel, stored ?? log.start, () => filters, log.passed);
+    this.#cursor = new AppendCursor(
+      log.channel,
+      stored ?? log.start,
+      () => filters,
+      log.passed,
+      log.passedGap,
+    );
     this.#readSize = new ReadSize(rule.deps.context);
     this.held = new HeldTopics(rule, log, lane);
     const save = saveTo(log.channel.store, reader, clock);

@@ -139,6 +139,10 @@ function readable(
       const reason = `retention removed records of ${channel.name} before they were sent`;
       deps.notSent("retention", filter, reason, floor - position);
     },
+    passedGap: (start, end) => {
+      channel.passedGap(reader, "bridge", start, end);
+      deps.lostToDamage(filter, end - start);
+    },
     lost: (topic, count) =>
       deps.notSent("retention", topic, "retention removed records of a parked topic", count),
   };

@@ -5,12 +5,13 @@ import { cutToBytes } from "../refusals/refused_clients.ts";
 /** A loss that does not fit in the table is still logged. */
 const MOST_LOSSES = 1_000;
 
-/** An event in which retention deleted records that a reader had not read yet. */
+/** An event in which retention or damage took records that a reader had not read yet. */
 export interface Passing {
   /** The reader's name: `mqtt:<client id>`, `bridge:<rule>` or `group:<name>`. */
   readonly reader: string;
   readonly channel: string;
   readonly kind: "consumer" | "session" | "bridge" | "group";
+  readonly cause: "retention" | "damage";
   /** True if the reader was notified. */
   readonly reported: boolean;
   readonly position: Offset;
@@ -23,6 +24,7 @@ export interface PositionLoss {
   readonly channel: string;
   /** As of the last loss. */
   kind: Passing["kind"];
+  cause: Passing["cause"];
   lastPosition: Offset;
   lastFloor: Offset;
   lastSeen: Nanoseconds;
@@ -33,7 +35,7 @@ export interface PositionLoss {
 }
 
 /**
- * A table of the readers whose unread records were deleted by retention. Its size is limited. When
+ * A table of the readers whose unread records were deleted or lost. Its size is limited. When
  * it is full, it keeps the readers that lost the most records.
  */
 export class PositionLosses {
@@ -56,13 +58,14 @@ export class PositionLosses {
 
   /** The reader's name is truncated to `longest` bytes. */
   add(passing: Passing, longest: number): void {
-    const { channel, kind, reported, position, floor, at } = passing;
+    const { channel, kind, cause, reported, position, floor, at } = passing;
     const reader = cutToBytes(passing.reader, longest);
     const key = `${channel}\0${reader}`;
     const missed = floor - position;
     const known = this.#losses.get(key);
     if (known !== undefined) {
       known.kind = kind;
+      known.cause = cause;
       known.lastPosition = position;
       known.lastFloor = floor;
       known.lastSeen = at;
@@ -76,6 +79,7 @@ export class PositionLosses {
       reader,
       channel,
       kind,
+      cause,
       lastPosition: position,
       lastFloor: floor,
       lastSeen: at,

@@ -3,7 +3,7 @@
  * stopped, so that each session can resend them.
  */
 import { type InFlight, sessionReader } from "../../storage/contract.ts";
-import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { ERASED_TOPIC, isLost } from "../../storage/erased.ts";
 import { groupReader } from "../../storage/readers.ts";
 import {
   type Message,
@@ -115,7 +115,7 @@ async function readUnanswered(
     const page = await channel.store.readFrom(from, READ_RECORDS, READ_BYTES);
     for (const { offset, message } of page.belowFloor ? [] : page.records) {
       readUpTo = offset;
-      if (wanted.has(offset) && message.topic !== ERASED_TOPIC) {
+      if (wanted.has(offset) && (message.topic !== ERASED_TOPIC || isLost(message))) {
         found.set(offset, ownedMessage(message));
       }
     }
@@ -152,6 +152,8 @@ class ChannelRestoration {
       abandon(row);
       if (channel.kind === "append" && row.offset < channel.store.floor()) {
         channel.passed(groupReader(row.group), "group", row.offset, row.offset + 1);
+      } else if (channel.kind === "append" && this.#isLost(row.offset)) {
+        channel.passedGap(groupReader(row.group), "group", row.offset, row.offset + 1);
       }
     }
     if (channel.kind === "latest") {
@@ -180,12 +182,20 @@ class ChannelRestoration {
         continue;
       }
       if (counts) consumer.restoreDone(row.offset);
+      if (counts && this.#isLost(row.offset)) {
+        channel.passedGap(sessionReader(session.clientId), "consumer", row.offset, row.offset + 1);
+      }
       abandon(row, consumer.origin);
     }
   }
 
   #isGone({ state, offset }: SessionRow): boolean {
-    return state === "sent" && !this.messages.has(offset);
+    return state === "sent" && (!this.messages.has(offset) || this.#isLost(offset));
+  }
+
+  #isLost(offset: Offset): boolean {
+    const message = this.messages.get(offset);
+    return message !== undefined && isLost(message);
   }
 
   #entry(row: SessionRow, source: WindowSource): WindowEntry {

@@ -72,9 +72,16 @@ export class RecordReader {
         return store.next();
       },
     };
-    this.#log = new AppendCursor(committed, this.#at, () => filters, (at, floor) => {
-      this.#overtaken(at, floor);
-    });
+    this.#log = new AppendCursor(
+      committed,
+      this.#at,
+      () => filters,
+      (at, floor) => this.#overtaken(at, floor),
+      (start, end) => {
+        if (start >= this.end) return;
+        channel.passedGap(rights.caller.name, "consumer", start, Math.min(end, this.end));
+      },
+    );
   }
 
   get at(): Offset {

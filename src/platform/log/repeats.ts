@@ -65,6 +65,7 @@ export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "retention removed records a group had not been sent",
   "retention removed records an HTTP reader had not been sent",
   "retention removed records",
+  "a reader went past records that were lost to damage",
   "retention removed rows",
   "retention removed values of a channel",
   "the certificate of a listener expires soon",

@@ -45,7 +45,7 @@ export class AppendChannel {
   /** Dead letters that a queue has moved to this channel are not counted. */
   published = 0;
   retentionRemoved = 0;
-  /** The number of times that retention deleted records before a subscriber had read them. */
+  /** The number of times that retention or damage took records before a subscriber had read them. */
   positionsLost = 0;
   readonly tail = new Tail();
   /**
@@ -214,7 +214,7 @@ export class AppendChannel {
   }
 
   /**
-   * Records, for the statistics, that retention deleted records before a subscriber had read them.
+   * Records, for the statistics, that records were gone before a subscriber had read them.
    * @param reader the session, or the name of the consumer group or bridge rule
    * @param position the first lost offset
    */
@@ -223,6 +223,7 @@ export class AppendChannel {
     kind: Passing["kind"],
     position: Offset,
     floor: Offset,
+    cause: Passing["cause"] = "retention",
   ): void {
     const { counters, clock, limits } = this.context;
     this.positionsLost++;
@@ -230,6 +231,7 @@ export class AppendChannel {
       reader: typeof reader === "string" ? reader : sessionReader(reader.clientId),
       channel: this.name,
       kind,
+      cause,
       // A reconnecting client learns of the loss from Session Present 0. A connected one cannot be
       // notified.
       reported: kind === "session",
@@ -237,6 +239,17 @@ export class AppendChannel {
       floor,
       at: clock.wall(),
     }, limits.maxTopicLength);
+  }
+
+  /** Counts and logs that a reader went past the lost records from `start` up to `end`. */
+  passedGap(reader: string, kind: Passing["kind"], start: Offset, end: Offset): void {
+    this.passed(reader, kind, start, end, "damage");
+    this.context.log.warn("a reader went past records that were lost to damage", {
+      channel: this.name,
+      reader,
+      offset: start,
+      lost: end - start,
+    });
   }
 
   get start(): Offset {

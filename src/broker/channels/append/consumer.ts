@@ -23,6 +23,7 @@ interface ConsumedChannel extends ReadChannel {
   readonly upgradesQos: boolean;
   downgraded(record: StoredRecord, reader: string): void;
   passed(session: Session, kind: "consumer", position: Offset, floor: Offset): void;
+  passedGap(reader: string, kind: "consumer", start: Offset, end: Offset): void;
 }
 
 /**
@@ -66,6 +67,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
       start,
       () => this.#filtersToRead(),
       (position, floor) => this.#overtaken(position, floor),
+      (start, end) => channel.passedGap(sessionReader(session.clientId), "consumer", start, end),
     );
     const { clientId, lifetime } = session;
     const save = saveTo(

@@ -1,5 +1,5 @@
 import { type AppendStore, StorageFailure } from "../../../storage/contract.ts";
-import { ERASED_TOPIC } from "../../../storage/erased.ts";
+import { ERASED_TOPIC, isLost } from "../../../storage/erased.ts";
 import { matchesAny } from "../../../storage/index/selector.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import { readAhead, type ReadPage } from "../../read_ahead.ts";
@@ -35,17 +35,24 @@ export class AppendCursor {
   /** If this changes during a storage read, the result of that read is ignored. */
   #epoch = 0;
   #owedAt: Offset = 0;
+  /** The start of the run of lost records that is being passed, and has not been reported yet. */
+  #gapStart: Offset | undefined;
+  /** The offset after the newest lost record that was passed. Those below it do not count again. */
+  #gapEnd: Offset = 0;
 
   /**
    * @param filters returns the topic filters, or undefined to read every record. Call `drop()` when
    *   the filters change.
    * @param passed called when retention has deleted unread records
+   * @param passedGap called for each run of records that were lost to damage. Their topics are not
+   *   known, so the filters do not matter.
    */
   constructor(
     private readonly channel: ReadChannel,
     start: Offset,
     private readonly filters: () => readonly string[] | undefined,
     private readonly passed: (position: Offset, floor: Offset) => void,
+    private readonly passedGap: (start: Offset, end: Offset) => void,
   ) {
     this.#at = start;
   }
@@ -61,6 +68,12 @@ export class AppendCursor {
 
   /** Returns the next matching record if it is in memory, and moves the cursor to its offset. */
   peek(): StoredRecord | undefined {
+    const record = this.#find();
+    if (record !== undefined || this.#at > this.#gapEnd || !this.behind) this.#reportGap();
+    return record;
+  }
+
+  #find(): StoredRecord | undefined {
     const page = this.#page;
     if (page !== undefined) {
       for (const { records } = page; this.#pageAt < records.length; this.#pageAt++) {
@@ -68,6 +81,7 @@ export class AppendCursor {
         if (record.offset < this.#at) continue;
         this.#at = record.offset;
         if (record.message.topic !== ERASED_TOPIC) return record;
+        if (isLost(record.message)) this.#passLost(record.offset);
         this.#at++;
       }
       this.#searchedTo = page.end;
@@ -80,6 +94,18 @@ export class AppendCursor {
       const filters = this.filters();
       if (filters === undefined || matchesAny(filters, record.message.topic)) return record;
     }
+  }
+
+  #passLost(offset: Offset): void {
+    if (offset < this.#gapEnd) return;
+    if (offset > this.#gapEnd) this.#reportGap();
+    this.#gapStart ??= offset;
+    this.#gapEnd = offset + 1;
+  }
+
+  #reportGap(): void {
+    if (this.#gapStart !== undefined) this.passedGap(this.#gapStart, this.#gapEnd);
+    this.#gapStart = undefined;
   }
 
   *upcoming(): Generator<Message> {
@@ -102,6 +128,7 @@ export class AppendCursor {
 
   /** Discards the buffered records and the result of any read in progress. */
   drop(): void {
+    this.#reportGap();
     this.#leavePage();
     this.#searchedTo = this.#owedAt = 0;
     this.#epoch++;
@@ -139,7 +166,7 @@ export class AppendCursor {
       if (record === undefined) {
         if (!this.behind) break;
         fetched = true;
-        await this.fetch(SEARCH_RECORDS);
+        await this.fetch(this.#gapStart === undefined ? SEARCH_RECORDS : READ_RECORDS);
       } else if (owes(record)) this.#owedAt = record.offset;
       else this.#at++;
     }
@@ -155,7 +182,7 @@ export class AppendCursor {
    */
   async fetch(records = READ_RECORDS): Promise<void> {
     const { store, end } = this.channel;
-    const [from, epoch, filters] = [this.#at, this.#epoch, this.filters()];
+    const [from, epoch, filters] = [this.#at, this.#epoch, this.filters()?.concat(ERASED_TOPIC)];
     const page = await readAhead.take({ store, from, filters, records, bytes: READ_BYTES });
     if (this.#at !== from || this.#epoch !== epoch) return readAhead.release(page);
     this.#leavePage();

@@ -128,6 +128,11 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       stored.offset,
       () => filters,
       (position, floor) => this.#passed(position, floor),
+      (start, end) => {
+        // A lost QoS 2 handover was counted at the start, and is among the acknowledged records.
+        while (start < end && this.#acknowledged.covers(start)) start++;
+        if (start < end) channel.passedGap(groupReader(group.name), "group", start, end);
+      },
     );
     this.#acknowledged = new Acknowledged(stored);
     this.#attempts = new GroupAttempts(options.limit?.maxAttempts);

@@ -1,3 +1,4 @@
+import { isLost } from "../../../storage/erased.ts";
 import { Buffer } from "node:buffer";
 import type { QueueChannel } from "../../../broker/channels/queue/channel.ts";
 import { adjustForClockStep, type Clock, toMilliseconds } from "../../../platform/time/clock.ts";
@@ -149,7 +150,7 @@ export function deadLettersOf({ unresolved }: QueueChannel): Retriable {
           const headers = new Map(message.headers);
           return {
             id: offset,
-            state: headers.get("saguin-dlq-reason") ?? "erased",
+            state: headers.get("saguin-dlq-reason") ?? (isLost(message) ? "lost" : "erased"),
             by: "",
             attempts: Number(headers.get("saguin-dlq-attempts") ?? 0),
             atMs: Date.parse(headers.get("saguin-dlq-at") ?? ""),

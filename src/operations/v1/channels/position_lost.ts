@@ -4,7 +4,7 @@ import { type HttpResponse, jsonResponse } from "../../../listeners/http/message
 import { MOST_ROWS, timestamp } from "../rows.ts";
 
 /**
- * Lists the readers whose unread records retention has deleted. Those that missed the most come
+ * Lists the readers whose unread records were deleted or lost. Those that missed the most come
  * first.
  */
 export function positionLost(losses: PositionLosses): HttpResponse {
@@ -24,6 +24,7 @@ export function lossRow(loss: PositionLoss) {
     reader: loss.reader,
     channel: loss.channel,
     kind: loss.kind,
+    ...loss.cause === "damage" && { cause: loss.cause },
     reported: loss.reported,
     count: loss.count,
     records_missed: loss.recordsMissed,
