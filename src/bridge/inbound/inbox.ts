@@ -4,6 +4,7 @@ import { arrivalOf, type RelayedRequest } from "../../broker/peers/relays.ts";
 import { JointWrite, SINGLY_AFTER_FAILURE } from "../../broker/publishing/joint_write.ts";
 import type { Refusal } from "../../broker/refusals/reason.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
+import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Message } from "../../storage/record.ts";
 import { matches } from "../../topics/filter.ts";
@@ -94,15 +95,19 @@ export class Inbox {
   }
 
   /**
-   * After a crash, the peer resends messages that were stored but not yet acknowledged.
-   * @throws StorageFailure
+   * After a crash, the peer resends messages that were stored but not yet acknowledged. A failed
+   * read is only logged, so that a damaged record does not refuse the start.
    */
   async load(): Promise<void> {
     const { routes } = this.broker;
     for (const { store } of new Set(this.#rules.flatMap(({ image }) => routes.touched(image)))) {
       if (store.kind !== "append") continue;
-      for await (const message of newestRecords([store], RECALLED_RECORDS, RECALLED_BYTES)) {
-        this.broker.peers.relays.recall(message);
+      try {
+        for await (const message of newestRecords([store], RECALLED_RECORDS, RECALLED_BYTES)) {
+          this.broker.peers.relays.recall(message);
+        }
+      } catch (error) {
+        this.deps.warn("a bridge cannot check for repeated messages", { error: errorText(error) });
       }
     }
   }

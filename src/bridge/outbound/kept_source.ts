@@ -87,15 +87,17 @@ export class KeptSource implements BridgeSource {
   /**
    * Returns undefined if no unsent message matches one of `filters`. Otherwise the function returns
    * true while the bridge is still sending the messages that were in the buffer at this call.
-   * @throws StorageFailure
+   * What cannot be read may match. The reader reports that failure when it gets there.
    */
   async backlogOf(filters: readonly string[]): Promise<(() => boolean) | undefined> {
     const { store, reader } = this;
     const end = store.next();
     for (const filter of filters) {
       for (let from = reader.position; from < end;) {
-        const page = await store.readMatching(from, [filter], 1, 1);
-        if (!page.belowFloor && page.records.length > 0) return () => reader.position < end;
+        const page = await store.readMatching(from, [filter], 1, 1).catch(() => undefined);
+        if (!page || !page.belowFloor && page.records.length > 0) {
+          return () => reader.position < end;
+        }
         from = Math.max(from + 1, page.belowFloor ? page.floor : page.next);
       }
     }

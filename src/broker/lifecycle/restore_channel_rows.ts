@@ -112,7 +112,9 @@ async function readUnanswered(
   let readUpTo: Offset = 0;
   for (const from of wanted) {
     if (from <= readUpTo) continue;
-    const page = await channel.store.readFrom(from, READ_RECORDS, READ_BYTES);
+    // Damage in the records that follow must not refuse the start.
+    const page = await channel.store.readFrom(from, READ_RECORDS, READ_BYTES)
+      .catch(() => channel.store.readFrom(from, 1, READ_BYTES));
     for (const { offset, message } of page.belowFloor ? [] : page.records) {
       readUpTo = offset;
       if (wanted.has(offset) && (message.topic !== ERASED_TOPIC || isLost(message))) {

@@ -32,6 +32,7 @@ export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
   "an ingest table could not be swept; it is again at its next turn",
   "cannot count an attempt of a job that came back",
   "cannot count an attempt of a job",
+  "cannot index damaged records",
   "cannot keep the history of the page",
   "cannot move jobs to a dead-letter channel; it is tried again",
   "cannot read a channel for a consumer",

@@ -42,9 +42,14 @@ export function storageFailure(error: unknown, place: string): StorageFailure {
 
 /**
  * Returns true if a single row may have caused the error: invalid data, a constraint, a key that is
- * too long, or a user's trigger.
+ * too long, a user's trigger, or a damaged page.
  */
 export function isFaultOfRow(error: unknown): boolean {
   const code = sqlState(error) ?? "";
-  return code === Raised.Refused || /^(21|22|23|54|P0)/.test(code);
+  return code === Raised.Refused || /^(21|22|23|54|P0)/.test(code) || isCorruption(error);
+}
+
+/** The codes are `data_corrupted` and `index_corrupted`. */
+export function isCorruption(error: unknown): boolean {
+  return /^XX00[12]$/.test(sqlState(error) ?? "");
 }

@@ -205,7 +205,11 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       maxBytes !== undefined,
     );
     this.#bytesOnDisk = bytesOnDisk;
-    const [segments, ages] = [new PostgresqlSegments(states, found.unsealed), this.#ages];
+    const ages = this.#ages;
+    const segments = new PostgresqlSegments(states, found.unsealed, (channel, error) => {
+      this.failures++;
+      log.error("cannot index damaged records", { provider, channel, error: errorText(error) });
+    });
     await segments.catchUp(transactions);
     const tables = new TableWrites(maintenances, impatient(transactions));
     const writer = new PostgresqlWriter({

@@ -28,3 +28,17 @@ export function reportDamage(error: unknown): void {
   listener?.(errorText(error));
   listener = undefined;
 }
+
+/**
+ * Runs `work`. If that meets damage, reports it and runs `instead`. SQLite refuses to commit a
+ * transaction that has met damage.
+ */
+export function unlessDamaged<T>(work: () => T, instead: (error: unknown) => T): T {
+  try {
+    return work();
+  } catch (error) {
+    if (!isDamaged(error)) throw error;
+    reportDamage(error);
+    return instead(error);
+  }
+}

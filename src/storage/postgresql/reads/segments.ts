@@ -6,6 +6,7 @@ import { literalsOf } from "../../index/levels.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Wanted } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
+import { isCorruption } from "../failures.ts";
 import { rowsOf, type Runner, type Statement } from "../statement.ts";
 import type { PostgresqlTransactions } from "../transactions.ts";
 
@@ -44,6 +45,8 @@ export class PostgresqlSegments {
    * Such a segment can be stored without reading its messages back from the database.
    */
   readonly #growing = new Map<number, Growing[]>();
+  /** For a channel whose index has met damage, the offset from which it is tried again. */
+  readonly #retryAt = new Map<number, Offset>();
 
   /**
    * @param unsealed for each channel, the number of the first segment that is not yet stored in the
@@ -52,6 +55,7 @@ export class PostgresqlSegments {
   constructor(
     private readonly states: readonly ChannelState[],
     private readonly unsealed: number[],
+    private readonly damaged: (channel: string, error: unknown) => void,
   ) {}
 
   /**
@@ -108,10 +112,16 @@ export class PostgresqlSegments {
     const ends = new Map<number, number>();
     for (const store of stores) {
       const { channel, floor, next } = this.states[store];
-      if (!isSegmented(this.states[store])) continue;
+      if (!isSegmented(this.states[store]) || next < (this.#retryAt.get(store) ?? 0)) continue;
       const first = Math.max(segmentOf(floor), this.unsealed[store]);
       for (let number = first; number < Math.min(segmentOf(next), first + AT_ONCE); number++) {
-        const { segment, newest } = await this.#complete(runner, store, number);
+        const complete = await this.#complete(runner, store, number).catch((error) => {
+          if (!isCorruption(error)) throw error;
+          this.#retryAt.set(store, next + SEGMENT_RECORDS);
+          this.damaged(channel, error);
+        });
+        if (complete === undefined) break;
+        const { segment, newest } = complete;
         statements.push([
           "INSERT INTO saguin_segments VALUES ($1, $2, $3, $4)",
           channel,

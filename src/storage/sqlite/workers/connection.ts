@@ -38,7 +38,7 @@ const SQLITE_IOERR_SHMSIZE = 4874;
  * The error codes that mean that the database cannot be written, regardless of the rows in the
  * transaction.
  */
-const CANNOT_WRITE = new Set([SQLITE_BUSY, 6, 7, 8, 10, 11, SQLITE_FULL, 14, 26]);
+const CANNOT_WRITE = new Set([SQLITE_BUSY, 6, 7, 8, 10, SQLITE_FULL, 14, 26]);
 
 export function cannotWrite(error: unknown): boolean {
   const code = sqliteCode(error);

@@ -20,6 +20,7 @@ import { countersOf, type StoredChannel, StoredChannels } from "./writes/stored_
 import type { StoreSpec } from "../../contract.ts";
 import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 import { iterate } from "./statements.ts";
+import { unlessDamaged } from "../damage.ts";
 import { refuseEmptied } from "../log_file.ts";
 
 const SEGMENTS_A_TRANSACTION = 64;
@@ -153,13 +154,13 @@ export function upgradeAndLoad(
 /**
  * Builds the missing parts of the topic and time index of stored messages, after an upgrade or
  * migration of the database. The work is committed in small transactions, so the next start
- * continues it after a crash.
+ * continues it after a crash. The index of a channel ends where it meets damage.
  */
 export function indexRecords(database: DatabaseSync, channels: StoredChannels, say: Say): void {
   let saidAt = -Infinity;
   for (const { name, floor, next } of channels.all().filter(({ segmented }) => segmented)) {
     const seal = (most: number) => channels.segments.seal(name, floor, next, most);
-    for (let left = seal(0); left > 0;) {
+    for (let left = unlessDamaged(() => seal(0), () => 0); left > 0;) {
       const fields = { channel: name, records_left: left * SEGMENT_RECORDS };
       if (performance.now() - saidAt >= PROGRESS_EVERY_MS) {
         saidAt = performance.now();
@@ -169,7 +170,10 @@ export function indexRecords(database: DatabaseSync, channels: StoredChannels, s
         say("storage is too full for an index; the rest is made once there is room", fields);
       if (freeBytes(database) < SPARED_BYTES) return giveUp();
       try {
-        left = atomically(database, () => seal(SEGMENTS_A_TRANSACTION));
+        left = unlessDamaged(
+          () => atomically(database, () => seal(SEGMENTS_A_TRANSACTION)),
+          () => 0,
+        );
       } catch (error) {
         if (!isFull(error)) throw error;
         return giveUp();

@@ -130,6 +130,14 @@ export class SqliteSegments {
     return { segment, read };
   }
 
+  /** Indexes only the records from `from` up to `end`, so that older damage is not read. */
+  part(channel: string, number: number, from: Offset, end: Offset) {
+    const segment = new Segment(number);
+    segment.end = Math.max(segment.first, from);
+    this.#fill(channel, segment, end);
+    return { segment, read: SEGMENT_RECORDS };
+  }
+
   /**
    * Searches for the first message with a timestamp at or after `time`, starting at offset `from`.
    * One call searches a limited range of offsets. If no message is found, the result gives the

@@ -10,6 +10,7 @@ import type {
   TopicsAnswer,
   WindowAnswer,
 } from "../../../database/messages.ts";
+import { unlessDamaged } from "../../damage.ts";
 import { AmqpReads } from "./amqp.ts";
 import { prepareAll, type Statements } from "../connection.ts";
 import { arraysOf, bigIntArraysOf, cached, iterate } from "../statements.ts";
@@ -60,7 +61,8 @@ const POSITIONS = `SELECT ${POSITION_COLUMNS} FROM positions`;
 
 const SQL = {
   begin: "BEGIN",
-  commit: "COMMIT",
+  // A COMMIT would fail after a read has gone around damage.
+  end: "ROLLBACK",
   floor: "SELECT floor, next FROM channels WHERE name = ?",
   topics: "SELECT json_group_array(topic) AS topics FROM (SELECT topic FROM latest_values " +
     "WHERE channel = ? AND topic > ? AND length(payload) > 0 ORDER BY topic LIMIT ?)",
@@ -83,7 +85,8 @@ const MESSAGES_SQL = {
 
 /** These return rows with times, as arrays whose integers are BigInts. */
 const TIMES_SQL = {
-  oldest: "SELECT timestamp FROM records WHERE channel = ? ORDER BY offset LIMIT 1",
+  oldest: "SELECT timestamp FROM records WHERE channel = ?1 AND " +
+    "offset >= (SELECT floor FROM channels WHERE name = ?1) ORDER BY offset LIMIT 1",
   position: `${POSITIONS} WHERE channel = ? AND reader = ?`,
   lowestPositions: `${POSITIONS} WHERE channel = ? ORDER BY offset, reader LIMIT ?`,
   sessionPositions: `${POSITIONS} WHERE (channel, reader) > (?, ?) AND reader LIKE 'mqtt:%' ` +
@@ -167,7 +170,8 @@ export class SqliteReads {
           rowsOf(this.#sql.hold, this.channels[read.store], read.clientId, read.packetId),
         );
       case "oldest":
-        return this.#sql.oldest.get(this.channels[read.store])?.[0];
+        // A damaged record passes for old here, so that the writer decides on it.
+        return unlessDamaged(() => this.#sql.oldest.get(this.channels[read.store])?.[0], () => 1n);
       case "value":
         return packRows(rowsOf(this.#sql.value, this.channels[read.store], read.topic));
       case "values":
@@ -219,7 +223,7 @@ export class SqliteReads {
       return run();
     } finally {
       // After an I/O error, SQLite has ended the transaction itself.
-      if (this.database.isTransaction) this.#sql.commit.run();
+      if (this.database.isTransaction) this.#sql.end.run();
     }
   }
 
@@ -249,9 +253,13 @@ export class SqliteReads {
   #readMatching(read: Extract<Read, { op: "matching" }>): MatchingAnswer {
     const channel = this.channels[read.store];
     const { floor, next: end } = this.#sql.floor.get(channel) as Record<string, Offset>;
-    const log = ({ max, maxBytes }: Wanted): IndexedLog<MessageRow> => ({
+    const log = ({ from, max, maxBytes }: Wanted): IndexedLog<MessageRow> => ({
       end,
-      segment: (number, end) => this.#segments.get(channel, number, end),
+      segment: (number, end) =>
+        unlessDamaged(
+          () => this.#segments.get(channel, number, end),
+          () => this.#segments.part(channel, number, from, end),
+        ),
       walk: (from, end, visit) => {
         const step = Math.max(max, FEWEST_WALKED);
         for (let at = from; at < end; at += step) {

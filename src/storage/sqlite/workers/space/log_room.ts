@@ -10,7 +10,7 @@ import { iterate } from "../statements.ts";
 const MESSAGES_PER_REMOVAL = 1000;
 
 const OLDEST = "SELECT offset, topic, message_id AS messageId, headers, " +
-  "length(payload) AS payloadBytes FROM records WHERE channel = ? ORDER BY offset";
+  "length(payload) AS payloadBytes FROM records WHERE channel = ? AND offset >= ? ORDER BY offset";
 
 /**
  * Chooses the messages to delete when the database reaches its size limit. It chooses the oldest
@@ -34,7 +34,8 @@ export class LogRoom {
     const inFlight = new Set(this.#inFlight.all().map((row) => row.offset as Offset));
     const offsets: Offset[] = [];
     let found = 0;
-    for (const row of iterate<SizedRow & { offset: Offset }>(this.database, OLDEST, [log.name])) {
+    const from = [log.name, log.floor];
+    for (const row of iterate<SizedRow & { offset: Offset }>(this.database, OLDEST, from)) {
       const { offset } = row;
       if (inFlight.has(offset)) continue;
       offsets.push(offset);

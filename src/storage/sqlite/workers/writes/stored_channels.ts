@@ -2,8 +2,12 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { BROADCAST_LOG, type StoreKind, type StoreSpec } from "../../../contract.ts";
 import { segmentOf } from "../../../index/segment.ts";
 import { FIRST_OFFSET, type Offset } from "../../../record.ts";
+import { unlessDamaged } from "../../damage.ts";
 import { FormingSegments, SqliteSegments } from "../segments.ts";
 import { SUMMARY_SQL, ValueRanges } from "../reads/value_ranges.ts";
+
+/** Ends a transaction that can be repeated, because a channel's index is left out from now on. */
+export const INDEX_GIVEN_UP = new Error("the index of a channel has met damage");
 
 /**
  * The writer thread's counters for one channel, such as its next offset and its size. The fields
@@ -19,6 +23,8 @@ export class StoredChannel {
   depth = 0;
   committed: { next: Offset; floor: Offset; bytes: number; depth: number };
   changed = false;
+  /** After damage no more segments are stored in this run, and readers build them in memory. */
+  indexDamaged = false;
   readonly forming = new FormingSegments();
   /** Undefined unless this is a `latest` channel. */
   ranges: ValueRanges | undefined;
@@ -40,7 +46,7 @@ export class StoredChannel {
    * because it is read only by offset.
    */
   get segmented(): boolean {
-    return this.kind === "append" && this.name !== BROADCAST_LOG;
+    return this.kind === "append" && this.name !== BROADCAST_LOG && !this.indexDamaged;
   }
 }
 
@@ -121,7 +127,11 @@ export class StoredChannels {
       const rowHad = channel.kind === "queue" ? 0 : committed.bytes;
       if (next === committed.next && floor === committed.floor && rowBytes === rowHad) continue;
       this.#update.get(next, floor, rowBytes, channel.name);
-      if (channel.segmented) this.#writeSegments(channel);
+      if (!channel.segmented) continue;
+      unlessDamaged(() => this.#writeSegments(channel), () => {
+        channel.indexDamaged = true;
+        throw INDEX_GIVEN_UP;
+      });
     }
   }
 
@@ -140,7 +150,9 @@ export class StoredChannels {
    */
   settleRanges(): void {
     if (this.#unsettled.size === 0) return;
-    for (const { ranges, depth } of this.#unsettled) ranges?.settle(depth);
+    for (const { ranges, depth } of this.#unsettled) {
+      unlessDamaged(() => ranges?.settle(depth), () => {});
+    }
     this.#unsettled.clear();
   }
 

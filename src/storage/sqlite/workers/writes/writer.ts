@@ -33,6 +33,8 @@ import { addStores, indexRecords, type OpenedStore, openStore } from "../opening
 import { type Pack, Unpacker } from "../../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "../reads/reads.ts";
+import { isDamaged } from "../../../lock.ts";
+import { DamagedRemoval, type Removal } from "./damaged_removals.ts";
 import { WriteRefused } from "./refused.ts";
 import { openPart } from "../upgrade.ts";
 import {
@@ -42,7 +44,12 @@ import {
   rowMayUseReserve,
 } from "../../../database/reserve.ts";
 import { Writes } from "./writes.ts";
-import { countersOf, type StoredChannel, StoredChannels } from "./stored_channels.ts";
+import {
+  countersOf,
+  INDEX_GIVEN_UP,
+  type StoredChannel,
+  StoredChannels,
+} from "./stored_channels.ts";
 
 /** A transaction of session writes commits after this long, even if no publish is waiting. */
 const LONGEST_SESSION_TURN_MS = 5;
@@ -110,6 +117,8 @@ interface WriteFault {
    * errors, including reaching `max_page_count`, which SQLite also reports as "full".
    */
   readonly noSpace: boolean;
+  /** True if the cause is gone, so that the transaction can be repeated. */
+  readonly passed?: boolean;
 }
 
 /**
@@ -367,7 +376,8 @@ export class SqliteWriter {
     const { committing, boundInForce } = this.#transactions;
     this.#rollback();
     if (!isFull(error) && error !== STARVED) {
-      return { failure: failureOf(error, this.#filePath), atBound: false, noSpace: false };
+      const passed = error === INDEX_GIVEN_UP;
+      return { failure: failureOf(error, this.#filePath), atBound: false, noSpace: false, passed };
     }
     const noSpace = committing || cannotGrowLogIndex(error) ||
       bytes >= CACHED_BYTES && this.#disk.exhausted;
@@ -389,9 +399,10 @@ export class SqliteWriter {
   }
 
   /** Tries to free space after a full-disk error, and returns whether to retry the transaction. */
-  #recovers({ failure, noSpace }: WriteFault, share: ReserveShare, attempts: number): boolean {
-    return failure.diskFull === true && attempts < ATTEMPTS_ON_FULL_DISK &&
-      this.#disk.recover(noSpace, share);
+  #recovers(fault: WriteFault, share: ReserveShare, attempts: number): boolean {
+    if (fault.passed) return true;
+    return fault.failure.diskFull === true && attempts < ATTEMPTS_ON_FULL_DISK &&
+      this.#disk.recover(fault.noSpace, share);
   }
 
   #rollback(): void {
@@ -449,11 +460,33 @@ export class SqliteWriter {
       if (this.#recovers(fault, share, attempts)) {
         return this.#together(writes, false, first, touched, attempts + 1);
       }
-      if (writes.length === 1) return all(fault);
+      if (writes.length === 1) {
+        const [write] = writes;
+        const removes = write.op === "trimRecords" || write.op === "removeRecords";
+        if (!removes || !isDamaged(error)) return all(fault);
+        return [this.#attempt(() => this.#removeBesideDamage(write, touched))];
+      }
       const half = writes.length >> 1;
       return [writes.slice(0, half), writes.slice(half)]
         .flatMap((some) => this.#together(some, false, false, touched));
     }
+  }
+
+  #removeBesideDamage(write: Removal, touched: Set<StoredChannel>): unknown {
+    const transact = <T>(work: () => T, attempts = 0): T => {
+      try {
+        this.#transactions.begin();
+        this.#transactions.useReserve(true);
+        const result = work();
+        this.#commit(touched);
+        return result;
+      } catch (error) {
+        if (!this.#recovers(this.#fail(error), "all", attempts)) throw error;
+        return transact(work, attempts + 1);
+      }
+    };
+    const channel = this.#channels.at(write.store);
+    return new DamagedRemoval(this.#database, this.#writes, channel, transact).run(write);
   }
 
   /** A write that does not pass validation returns a failure, and has changed nothing. */

@@ -10,7 +10,7 @@ import type { PublishRows } from "./publish_rows.ts";
 import { SessionWrites } from "./sessions.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { rangesText } from "../../../acknowledged_ranges.ts";
-import type { Position } from "../../../contract.ts";
+import type { Position, Removed } from "../../../contract.ts";
 
 /**
  * The maximum number of rows that retention deletes in one transaction, so that publishes can run
@@ -19,6 +19,7 @@ import type { Position } from "../../../contract.ts";
 const TRIM_ROWS = 1000;
 
 const SIZED = "offset, topic, message_id AS messageId, headers, length(payload) AS payloadBytes";
+export const DATED = `${SIZED}, CAST(timestamp AS TEXT) AS timestamp`;
 const JOBS = "FROM queue_items WHERE channel = ? AND offset BETWEEN ? AND ?";
 const RECORDS = "FROM records WHERE channel = ? AND offset BETWEEN ? AND ?";
 
@@ -33,14 +34,15 @@ const SQL = {
     "WHERE channel = ?3 AND offset = ?4",
   selectJobSizes: `SELECT ${SIZED} ${JOBS}`,
   deleteJobs: `DELETE ${JOBS}`,
-  oldestRecords: `SELECT ${SIZED}, CAST(timestamp AS TEXT) AS timestamp FROM records ` +
-    `WHERE channel = ? ORDER BY offset LIMIT ${TRIM_ROWS + 1}`,
+  oldestRecords: `SELECT ${DATED} FROM records ` +
+    `WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT ${TRIM_ROWS + 1}`,
   selectRecordSizes: `SELECT ${SIZED} ${RECORDS}`,
   deleteRecords: `DELETE ${RECORDS}`,
   eraseRecord:
     "UPDATE records SET topic = ?, message_id = '', headers = NULL, props = NULL, payload = x'', " +
     "bridge = NULL, client = NULL WHERE channel = ? AND offset = ?",
-  lowestRecord: "SELECT offset FROM records WHERE channel = ? ORDER BY offset LIMIT 1",
+  lowestRecord:
+    "SELECT offset FROM records WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT 1",
   selectValue: `SELECT ${SIZED} FROM latest_values WHERE channel = ? AND topic = ?`,
   deleteValue: "DELETE FROM latest_values WHERE channel = ? AND topic = ?",
 };
@@ -172,27 +174,21 @@ export class Writes {
     write: Extract<Write, { op: "trimRecords" }>,
   ): { removed: number; freed: number; more: boolean } {
     const channel = this.channels.at(write.store);
-    const { before, maxBytes = Infinity, below = Infinity } = write;
-    let removed = 0;
-    let freed = 0;
-    let last = 0;
-    let more = false;
-    type OldRow = SizedRow & { offset: Offset; timestamp: string };
-    for (const row of this.#sql.oldestRecords.all(channel.name) as unknown as OldRow[]) {
-      const at = BigInt(row.timestamp);
-      const tooOld = at !== 0n && at < before;
-      if (row.offset >= below || !tooOld && channel.bytes - freed <= maxBytes) break;
-      more = removed === TRIM_ROWS;
-      if (more) break;
-      removed++;
-      freed += storedSize(row);
-      last = row.offset;
-    }
-    if (removed > 0) {
-      this.#sql.deleteRecords.run(channel.name, 0, last);
+    const oldest = this.#sql.oldestRecords.all(channel.name, channel.floor).values().map(
+      oldRecordOf,
+    );
+    const { offsets, freed, more } = dueRecords(oldest, channel.bytes, write);
+    if (offsets.length > 0) {
+      this.#sql.deleteRecords.run(channel.name, offsets[0], offsets.at(-1)!);
       this.#raiseFloor(channel, freed);
     }
-    return { removed, freed, more };
+    return { removed: offsets.length, freed, more };
+  }
+
+  /** Moves the floor past the oldest record, which damage keeps from being deleted. */
+  passRecord(channel: StoredChannel, { offset, size }: OldRecord): Removed {
+    this.#setFloor(channel, offset + 1, size);
+    return { removed: 1, freed: size };
   }
 
   removeRecords(
@@ -201,7 +197,7 @@ export class Writes {
   ): { removed: number; freed: number } {
     let removed = 0;
     let freed = 0;
-    for (const [first, last] of runsOf(offsets)) {
+    for (const [first, last] of runsOf(offsets.filter((offset) => offset >= channel.floor))) {
       const rows = this.#sql.selectRecordSizes.all(channel.name, first, last);
       this.#sql.deleteRecords.run(channel.name, first, last);
       removed += rows.length;
@@ -222,10 +218,15 @@ export class Writes {
   }
 
   #raiseFloor(channel: StoredChannel, freed: number): void {
-    const lowest = this.#sql.lowestRecord.get(channel.name)?.offset as Offset | undefined;
+    const lowest = this.#sql.lowestRecord.get(channel.name, channel.floor)?.offset;
+    this.#setFloor(channel, Number(lowest ?? channel.next), freed);
+  }
+
+  #setFloor(channel: StoredChannel, floor: Offset, freed: number): void {
     this.channels.touch(channel);
-    channel.floor = Math.max(channel.floor, lowest ?? channel.next);
-    channel.bytes -= freed;
+    channel.floor = floor;
+    // The size of a damaged record is an estimate.
+    channel.bytes = floor === channel.next ? 0 : Math.max(0, channel.bytes - freed);
   }
 
   #removeValues(
@@ -263,6 +264,36 @@ export class Writes {
     }
     return dropped;
   }
+}
+
+export interface OldRecord {
+  readonly offset: Offset;
+  readonly size: number;
+  readonly timestamp: bigint;
+}
+
+/** `row` has the columns `DATED`. */
+export function oldRecordOf(row: Record<string, unknown>): OldRecord {
+  const size = storedSize(row as unknown as SizedRow);
+  return { offset: row.offset as Offset, size, timestamp: BigInt(row.timestamp as string) };
+}
+
+/** Chooses the records that one trim deletes from a log of `bytes`. */
+export function dueRecords(
+  oldest: Iterable<OldRecord>,
+  bytes: number,
+  { before, maxBytes = Infinity, below = Infinity }: Extract<Write, { op: "trimRecords" }>,
+): { offsets: Offset[]; freed: number; more: boolean } {
+  const offsets: Offset[] = [];
+  let freed = 0;
+  for (const { offset, size, timestamp } of oldest) {
+    const tooOld = timestamp !== 0n && timestamp < before;
+    if (offset >= below || !tooOld && bytes - freed <= maxBytes) break;
+    if (offsets.length === TRIM_ROWS) return { offsets, freed, more: true };
+    offsets.push(offset);
+    freed += size;
+  }
+  return { offsets, freed, more: false };
 }
 
 function changed(result: { readonly changes: number | bigint }): number {
