@@ -95,7 +95,7 @@ for (const damaged of ["log", "up"]) {
     const rules = [
       rule("both", "log/#"),
       rule("out", "orders/#"),
-      rule("out", "+/kept", { keep: "1MiB", topic: undefined }),
+      rule("out", "up/#", { keep: "1MiB" }),
     ];
     await using site = await Site.start({ bridges: { up: to(centre, rules) } });
     await store(site, 500, () => `${damaged}/kept`);

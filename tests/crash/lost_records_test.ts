@@ -1,6 +1,7 @@
 /** Readers of a log in which placeholders stand for records that were lost to damage. */
 import assert from "node:assert/strict";
 import { lost } from "../../src/storage/erased.ts";
+import { ScriptedPeer } from "../bridge/peers.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { Ear, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
 import { subscribed } from "../support/clients.ts";
@@ -96,18 +97,24 @@ for (const [kind, filter] of [["consumer", "log/#"], ["group", "$share/g/log/#"]
 }
 
 Deno.test("a bridge counts lost records of its buffer and of a parked topic", async () => {
-  await using centre = await Site.start({ limits: "max_topic_levels: 3" });
-  const up = to(centre, [rule("out", "log/#"), rule("out", "up/#", { keep: "1MiB" })]);
-  await using site = await Site.start({ bridges: { up } });
+  using peer = new ScriptedPeer();
+  peer.onPublish = () => 0x87;
+  const bridges = (place: { port: number }) => ({
+    up: to(place, [rule("out", "log/#"), rule("out", "up/#", { keep: "1MiB" })]),
+  });
+  await using site = await Site.start({ bridges: bridges(peer) });
   await publish(site, ...numbered(3, (n) => `log/a/b/c=${n}`));
   await site.said(/a bridge parks a topic/);
+  await using centre = await Site.start();
   await centre.broker.stop();
+  await site.broker.stop();
+  await site.crash({ bridges: bridges(centre) });
   await publish(site, ...numbered(3, (n) => `up/a=${n}`));
   await lose(site, "%", 2);
-  await centre.crash({});
+  await centre.broker.startAgain();
   using ear = await Ear.at(centre);
   await site.broker.startAgain();
   const sound = ["log/a/b/c=0", "log/a/b/c=2", "up/a=0", "up/a=2"];
   assert.deepEqual((await ear.upTo(sound)).sort(), sound);
-  await site.bridge((report) => JSON.stringify(report).includes('"damage":2'));
+  await site.bridge(({ unsent }) => unsent.damage === 2);
 });

@@ -146,7 +146,7 @@ export class KeptSource implements BridgeSource {
         const [{ offset }] = stored.rows;
         if (copies !== stored) return copies?.refused(false);
         // The publisher will send the message again, so this copy would be a duplicate.
-        void this.rule.guarded(this.store.channel, () => this.store.erase([offset]));
+        void this.rule.guarded(`${this.store.channel} (removal)`, () => this.store.erase([offset]));
       },
     };
   }
@@ -155,7 +155,7 @@ export class KeptSource implements BridgeSource {
     this.reader.tick();
     if (this.#removing || this.store.floor() === this.store.next()) return;
     this.#removing = true;
-    void this.rule.guarded(this.store.channel, () => this.#remove())
+    void this.rule.guarded(`${this.store.channel} (removal)`, () => this.#remove())
       .then(() => this.#removing = false);
   }
 

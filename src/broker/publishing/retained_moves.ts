@@ -60,7 +60,11 @@ export async function settleClaims(
   }
   for (const { channel, filters } of routes.placements()) {
     if (channel.kind !== "latest" || channel.store.size() === 0) continue;
-    const values = await count(channel.store, filters);
+    const values = await count(channel.store, filters).catch((error) => {
+      // The provider has reported its damage, and a warning is no reason to refuse the start.
+      if (channel.provider.damaged) return 0;
+      throw error;
+    });
     if (values === 0) continue;
     context.log.warn("a channel keeps values whose topics its filter does not match", {
       channel: channel.name,

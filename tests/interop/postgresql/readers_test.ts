@@ -1,9 +1,10 @@
 /** Positions and holds in PostgreSQL, across a kill. */
 import assert from "node:assert/strict";
 import { Ear, numbered, publish, Site } from "../../bridge/sites.ts";
+import { fill } from "../../http/records/reading.ts";
 import { left, subscribed, taken } from "../../support/clients.ts";
 import { WireClient } from "../../support/wire.ts";
-import { serverOfFile } from "./support/server.ts";
+import { Server, serverOfFile } from "./support/server.ts";
 
 const server = await serverOfFile("debian");
 
@@ -29,4 +30,28 @@ Deno.test("D5.25 D11.26 a device keeps its session over others' retention, and r
   await after.expectPubrec(1);
   await after.pubrel(1);
   assert.deepEqual(await ear.upTo(["up/x=new"]), ["up/x=new"]);
+});
+
+Deno.test("a damaged page of old records refuses neither new ones nor a start", async () => {
+  await using damaged = await Server.start("debian");
+  await using site = await Site.start({ url: damaged.url });
+  const store = async (count: number) => {
+    using client = await WireClient.connected(site.port);
+    await fill(client, count, () => "log/a");
+  };
+  await store(1_000);
+  await site.broker.stop();
+  await damaged.sql("saguin", "CHECKPOINT");
+  const [[path]] = await damaged.sql(
+    "saguin",
+    "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('records')",
+  );
+  await damaged.kill();
+  Deno.writeFileSync(path, Deno.readFileSync(path).fill(0xff, 3 * 8192, 4 * 8192));
+  await damaged.startAgain();
+  await site.broker.startAgain();
+  await store(1_300);
+  await site.said(/cannot index damaged records/);
+  await site.crash();
+  await store(100);
 });
