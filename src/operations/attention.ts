@@ -175,7 +175,7 @@ function* ofTheLastHour(
       `${word} of ${clients} were refused in the last hour: ${reasons}`,
     );
   }
-  const losses = counters.positionLosses.values().filter(lately);
+  const losses = [...counters.positionLosses.values()].filter(lately);
   for (const [name, ofChannel] of Map.groupBy(losses, ({ channel }) => channel)) {
     const causes = [...new Set(ofChannel.map(({ cause }) => cause))].join(" and ");
     yield warning(
