@@ -32,6 +32,7 @@ import { Sessions } from "./lifecycle/sessions.ts";
 import { Shares } from "./share/shares.ts";
 import { Subscriptions } from "./subscribing/subscribe.ts";
 import { Sweeps } from "./lifecycle/sweeps.ts";
+import { BridgeStatus } from "./lifecycle/bridge_status.ts";
 import { Wills } from "./lifecycle/wills.ts";
 import type { Channel } from "./channels/channel.ts";
 import { Withdrawals } from "./lifecycle/withdrawals.ts";
@@ -140,7 +141,8 @@ export class Broker {
       context,
       this.publisher,
       access,
-      (clientId) => this.sessions.get(clientId)?.link !== undefined,
+      (clientId) => this.sessions.get(clientId)?.link,
+      new BridgeStatus(this.publisher),
     );
     this.exactlyOnce = new ExactlyOnce(
       context,

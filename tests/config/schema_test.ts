@@ -74,7 +74,8 @@ for (const key of SCALARS) {
 
   Deno.test(`${key.path} holding a mapping, a list or nothing is refused`, () => {
     assertRefused(key, "{a: b}", / is a mapping; write /);
-    assertRefused(key, "[a]", / is a list; write /);
+    if (key.itemFault) assertRefused(key, "[]", / is an empty list; write /);
+    else assertRefused(key, "[a]", / is a list; write /);
     assertRefused(key, "", / has no value; write /);
     assertRefused(key, "!include other.yaml", /cannot be included|includes from inside/);
   });

@@ -1,6 +1,6 @@
 import { errorText } from "../../platform/log/log.ts";
 import { retryLater } from "../../platform/async/retry.ts";
-import type { SessionStore } from "../../storage/contract.ts";
+import type { SessionStore, StoredWill } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../diagnostics/counters.ts";
 import type { SessionTeardown } from "./teardown.ts";
@@ -133,11 +133,18 @@ export class Disconnects {
   }
 
   /**
-   * Removes a discarded Will from the session's stored record, so that a restart does not publish
-   * it.
+   * Discards a Will and removes it from the session's stored record, so that a restart does not
+   * publish it. A bridge's `offline` is written first, so that a crash cannot lose it.
    */
-  willWithdrawn(session: Session): Promise<void> {
+  withdrawWill(session: Session, will: StoredWill): Promise<void> {
+    const { wills } = this.deps;
+    const corrected = wills.withdraw(session, will);
     return this.registry.inTurn(session.clientId, async () => {
+      if (corrected !== undefined) {
+        await corrected;
+        void wills.retries.done(session.clientId)?.then(() => this.storeDisconnect(session));
+        if (session.will.unpublished !== undefined && !session.lifetime.stored) return;
+      }
       const { lifetime } = session;
       if (lifetime.ended) return;
       if (lifetime.stored) await this.store.save(sessionRecord(session), "departed");

@@ -233,7 +233,9 @@ export class Sessions {
     await held?.will.firing;
     const { login, will } = request;
     if (login !== undefined && will !== undefined) {
-      request = { ...request, login: this.deps.wills.cut.withRuns(login, will, held) };
+      const { cut, status } = this.deps.wills;
+      const own = request.bridge ? status.connecting(login, will) : login;
+      request = { ...request, login: cut.withRuns(own, will, held) };
     }
     if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
       await this.#joinStored(held);

@@ -8,7 +8,9 @@ import type { WillCause } from "../diagnostics/counters.ts";
 import { deniedWill } from "../subscribing/denials.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { NO_ANSWER, Reason, type Refusal } from "../refusals/reason.ts";
+import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
+import { type BridgeStatus, offlineFor } from "./bridge_status.ts";
 import { CutWills } from "./cut_wills.ts";
 import { WillRetries } from "./will_retries.ts";
 import { willQuestion } from "./connect_access.ts";
@@ -43,7 +45,8 @@ export class Wills {
     private readonly context: Context,
     private readonly publisher: Publisher,
     private readonly access: AccessControl,
-    private readonly connected: (clientId: string) => boolean,
+    private readonly linkOf: (clientId: string) => ClientLink | undefined,
+    readonly status: BridgeStatus,
   ) {
     this.retries = new WillRetries(context.timers);
   }
@@ -104,7 +107,7 @@ export class Wills {
    * Resolves after the first attempt. If storage failed, the Will stays in the stored session while
    * it is retried.
    */
-  publish(session: Session, cause: WillCause): Promise<void> {
+  publish(session: Session, cause: WillCause | "withdrawn"): Promise<void> {
     const { clientId, will: state } = session;
     const { armed: will } = state;
     this.#disarm(session);
@@ -129,7 +132,7 @@ export class Wills {
   async fire(
     clientId: string,
     will: StoredWill,
-    cause: WillCause,
+    cause: WillCause | "withdrawn",
     login: Login | undefined,
   ): Promise<void> {
     // Connected subscribers get a QoS 0 Will even if it cannot be stored, and must not get it twice.
@@ -138,14 +141,19 @@ export class Wills {
     // The start of the broker does not wait for a back end.
     let waits = cause !== "start";
     const wasCut = this.cut.has(will);
+    // A bridge that has lost only the right to its Will stays connected.
+    const ownLink = cause === "withdrawn" ? this.linkOf(clientId) : undefined;
+    const correct = () => this.status.correct(clientId, offlineFor(will), login!.statusFrom!);
     const attempt = async () => {
+      if (cause === "withdrawn") return correct();
       const asking = this.#ask(clientId, will, login);
       if (asking !== undefined && !(waits && await asking)) return UNDECIDED;
       if (wasCut && !this.cut.has(will)) return CLIENT_IS_BACK;
       const refusal = await this.#attempt(clientId, will, cause, login, passedOn, dup);
       dup = true;
       passedOn ||= refusal?.passedOn === true;
-      return refusal;
+      if (refusal?.code !== Reason.NotAuthorized || login?.statusFrom === undefined) return refusal;
+      return await correct() ?? refusal;
     };
     const refusal = await attempt();
     if (refusal === undefined) return;
@@ -155,11 +163,12 @@ export class Wills {
     const queued = refusal.storageAway === true && this.retries.add({
       clientId,
       destination: refusal === UNDECIDED ? "$back end" : place,
-      failsAlone: refusal === UNDECIDED,
+      failsAlone: refusal === UNDECIDED || login?.statusFrom !== undefined,
       bytes: willCharge(will) + RETRY_ENTRY_BYTES,
       attempt: async () => {
         // A late "offline" would overwrite the "online" that the client has published since.
-        const again = this.connected(clientId) ? CLIENT_IS_BACK : await attempt();
+        const link = this.linkOf(clientId);
+        const again = link !== undefined && link !== ownLink ? CLIENT_IS_BACK : await attempt();
         if (again?.storageAway === true) return false;
         if (again !== undefined) this.#logDropped(clientId, will, again);
         return true;
@@ -218,6 +227,14 @@ export class Wills {
     if (takenOver && session.will.armed.delay === 0) return void this.publish(session, "immediate");
     if (session.will.timer !== undefined) this.context.counters.willsCancelled++;
     this.discard(session);
+  }
+
+  /** Discards a forbidden Will. For a bridge, resolves after the first attempt to write `offline`. */
+  withdraw(session: Session, will: StoredWill): Promise<void> | undefined {
+    this.discard(session);
+    if (session.lifetime.login?.statusFrom === undefined) return undefined;
+    this.arm(session, offlineFor(will));
+    return this.publish(session, "withdrawn");
   }
 
   discard(session: Session): void {

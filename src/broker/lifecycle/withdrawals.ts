@@ -1,8 +1,10 @@
 import { ExpiryWatch } from "../../auth/expiry.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { inSlices, type Steps } from "../../platform/async/steps.ts";
+import type { StoredWill } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import { Reason } from "../refusals/reason.ts";
+import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { type Sessions, sharedFilters } from "./sessions.ts";
@@ -20,6 +22,8 @@ class WithdrawalCounts {
  */
 export class Withdrawals {
   readonly #expiring: ExpiryWatch<Session>;
+  /** The withdrawn Wills of bridges that are still connected. */
+  readonly #statusWills = new WeakMap<ClientLink, StoredWill>();
 
   constructor(
     private readonly context: Context,
@@ -97,15 +101,23 @@ export class Withdrawals {
   }
 
   #checkWill(session: Session, hasLostLogin: boolean, { counts, writes }: WithdrawalCounts): void {
-    const will = session.will.armed;
+    const { link, will: { armed } } = session;
+    const will = armed ?? (link && this.#statusWills.get(link));
     if (will === undefined) return;
     const { wills } = this.deps;
     const rules = session.access?.rules;
     const isForbidden = hasLostLogin || (rules && wills.isWithdrawn(will, rules));
-    if (!isForbidden) return;
-    wills.discard(session);
+    if (armed === undefined && !isForbidden) {
+      // Only a new connection has a Will again, and says `online`.
+      const reason = "the status topic is allowed again";
+      session.outbox.hangUp({ code: Reason.AdministrativeAction, reason });
+    }
+    if (armed === undefined || !isForbidden) return;
+    const isStatus = session.lifetime.login?.statusFrom !== undefined &&
+      new TextDecoder().decode(will.payload) === "offline";
+    if (link !== undefined && isStatus) this.#statusWills.set(link, will);
     counts.wills++;
-    writes.push(this.sessions.disconnects.willWithdrawn(session));
+    writes.push(this.sessions.disconnects.withdrawWill(session, will));
   }
 
   async #finish({ counts, writes }: WithdrawalCounts): Promise<void> {

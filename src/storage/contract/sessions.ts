@@ -75,6 +75,8 @@ export interface Login {
    * earlier runs in which it stands in for a lost connection. Absent means run 0.
    */
   readonly runs?: readonly number[];
+  /** For a bridge with a Will: the lowest offset that its values on the Will's topic can have. */
+  readonly statusFrom?: Offset;
   readonly passwordMark?: string;
   /** The login source that admitted the user. It is absent for password files and certificates. */
   readonly source?: "users" | "jwt" | "http";

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { lockOut } from "../../bridge/locked_out.ts";
 import { Ear, numbered, publish, rule, Site, to } from "../../bridge/sites.ts";
 import { member, serving } from "./support/plant.ts";
 import { serverOfFile } from "./support/server.ts";
@@ -33,3 +34,9 @@ Deno.test("D18.40 a bridge follows a takeover, and each record crosses once", as
   assert.deepEqual(await near.upTo(orders), orders);
   assert.equal((await gateway.bridge()).peer, peer[0]);
 });
+
+Deno.test("D18.41 only a bridge's own online becomes offline", () =>
+  lockOut(
+    { url: server.url, providerKeys: `schema: ${server.schema()}` },
+    "reload",
+  ));
