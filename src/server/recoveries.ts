@@ -1,5 +1,4 @@
 /** Connects the providers that have `on_damage: salvage` to the process. */
-import { SELECT_USERS } from "../auth/users/inspect.ts";
 import type { Context } from "../broker/context.ts";
 import type { Configuration, ProviderConfiguration } from "../config/configuration.ts";
 import { behindLinks } from "../platform/files.ts";
@@ -14,6 +13,7 @@ import { inUse } from "./places.ts";
 import type { Services } from "./services/services.ts";
 import type { Signals } from "./signals.ts";
 import { editSchema } from "../storage/sqlite/tables/index_list.ts";
+import { SELECT_USERS } from "../storage/notes.ts";
 
 const PROGRESS_EVERY_MS = 5_000;
 

@@ -16,6 +16,9 @@ export const ALERT_NOTES = "$saguin/alerts";
 /** The users who are managed at run time. */
 export const USER_NOTES = "$saguin/users";
 
+export const SELECT_USERS =
+  `SELECT topic, payload FROM latest_values WHERE channel = '${USER_NOTES}'`;
+
 /** The fetched keys that verify tokens. */
 export const TOKEN_KEY_NOTES = "$saguin/token-keys";
 

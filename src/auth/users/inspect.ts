@@ -6,13 +6,10 @@ import type { Configuration } from "../../config/configuration.ts";
 import { Findings } from "../../config/yaml/finding.ts";
 import type { ReadFile } from "../../config/named_files.ts";
 import { inspect } from "../../storage/inspect.ts";
-import { USER_NOTES } from "../../storage/notes.ts";
+import { SELECT_USERS } from "../../storage/notes.ts";
 import { loadCredentials } from "../credentials.ts";
 import { parseUser } from "./store.ts";
 import type { StoredUser } from "./user.ts";
-
-export const SELECT_USERS =
-  `SELECT topic, payload FROM latest_values WHERE channel = '${USER_NOTES}'`;
 
 type StoredValue = [topic: string, payload: Uint8Array];
 

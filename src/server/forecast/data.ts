@@ -1,6 +1,5 @@
 /** Says what a start would make of the stored data. It takes no lock and changes nothing. */
 import { demandRecoverable } from "../../amqp/stored_names.ts";
-import { SELECT_USERS } from "../../auth/users/inspect.ts";
 import { parseUser } from "../../auth/users/store.ts";
 import { providersInUse, storesOf } from "../../broker/broker.ts";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
@@ -16,6 +15,7 @@ import { inUse, placeOf, realPath } from "../places.ts";
 import { openStored } from "./stored.ts";
 import { showsDamage } from "../../storage/sqlite/damage.ts";
 import { wouldSalvage } from "../recoveries.ts";
+import { SELECT_USERS } from "../../storage/notes.ts";
 
 export interface Forecast {
   /** The errors with which a start would fail, at most one for each provider. */
