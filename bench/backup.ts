@@ -2,6 +2,7 @@
  * `--check-storage` and `--backup` on a database with channels, tables and rollups.
  *
  * - `peers`: their processor and wall time beside SQLite's own check and copy.
+ * - `salvage`: the time and peak memory of `--salvage` with three zeroed pages, beside `--backup`.
  * - `busy`: what a backup costs a publisher of 1,000 messages a second. It fails if a publish is
  *   refused, if the copy lacks an acknowledged message, or if a killed backup leaves a file under
  *   the backup's name.
@@ -9,10 +10,12 @@
  *     deno run -A bench/backup.ts --megabytes 2000 --only peers
  */
 import assert from "node:assert/strict";
-import { existsSync, statSync } from "node:fs";
+import { existsSync, rmSync, statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { parseArgs } from "node:util";
 import { BrokerProcess, executable, runToEnd } from "../tests/support/broker_process.ts";
+import { zeroPage } from "../tests/support/database.ts";
+import { query } from "../tests/upgrade/contents.ts";
 import { sleep } from "../tests/support/wait.ts";
 import { WireClient } from "../tests/support/wire.ts";
 import { percentile } from "./support/amqp_load.ts";
@@ -28,14 +31,16 @@ import { fillSite, siteConfiguration } from "./support/site_database.ts";
 const { values } = parseArgs({
   options: {
     megabytes: { type: "string" },
-    only: { type: "string", default: "peers,busy" },
+    only: { type: "string", default: "peers,busy,salvage" },
     rounds: { type: "string", default: "1" },
     smoke: { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
 });
 if (values.help) {
-  console.log("bench/backup.ts [--megabytes 1000] [--only peers,busy] [--rounds 1] [--smoke]");
+  console.log(
+    "bench/backup.ts [--megabytes 1000] [--only peers,busy,salvage] [--rounds 1] [--smoke]",
+  );
   Deno.exit(0);
 }
 const megabytes = Number(values.megabytes ?? (values.smoke ? 5 : 1_000));
@@ -48,6 +53,29 @@ fillSite(broker.database, megabytes);
 const copy = `${broker.directory}/copy.db`;
 if (values.only.includes("peers")) await besidePeers();
 if (values.only.includes("busy")) await besideBusyBroker();
+if (values.only.includes("salvage")) await salvageBesideBackup();
+
+async function salvageBesideBackup(): Promise<void> {
+  if (values.only.includes("busy")) await broker.stop();
+  const run = async (flag: string) => {
+    rmSync(copy, { force: true });
+    const began = performance.now();
+    const child = new Deno.Command(executable(), { args: [flag, broker.database, copy] }).spawn();
+    let peakKib = 0;
+    while (!await Promise.race([child.status, sleep(20)])) {
+      // The process may have ended meanwhile.
+      const status = await Deno.readTextFile(`/proc/${child.pid}/status`).catch(() => "");
+      peakKib = Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? peakKib);
+    }
+    assert.ok((await child.status).success, `${flag} failed`);
+    return [flag, ((performance.now() - began) / 1_000).toFixed(1), whole(peakKib / 1024)];
+  };
+  const backup = await run("--backup");
+  const largest = "SELECT name FROM dbstat WHERE aggregate = 1 ORDER BY pgsize DESC LIMIT 3";
+  for (const name of query(broker.database, largest)) zeroPage(broker.database, `${name}`);
+  const size = `${whole(statSync(broker.database).size / 1e6)} MB`;
+  console.log(table([size, "Wall, s", "Peak memory, MiB"], [backup, await run("--salvage")]));
+}
 
 async function besidePeers(): Promise<void> {
   const sqlite = (sql: string) => () => {

@@ -119,7 +119,7 @@ function command(
   }
   const file = given.get(chosen)?.value ?? "";
   if (chosen === "passwd") return readPasswd(file, operands);
-  if (chosen === "backup" || chosen === "restore") {
+  if (chosen === "backup" || chosen === "restore" || chosen === "salvage") {
     const [to] = operands;
     if (file !== "" && to && operands.length === 1) return { kind: chosen, from: file, to };
     return {

@@ -52,6 +52,11 @@ Examples:
   saguin --backup saguin-data/saguin.db backup.db`,
   "restore": `Example:
   saguin --restore backup.db saguin-data/saguin.db`,
+  "salvage": `Stop the broker first.
+
+Example:
+  saguin --salvage saguin-data/saguin.db salvaged.db
+  saguin --restore salvaged.db saguin-data/saguin.db`,
   "snapshots-to-sqlite": `Stop the broker first.
 
 Example:

@@ -164,6 +164,12 @@ export const FLAGS: readonly Flag[] = [
     doc: "replace the database of a stopped broker by a backup, and keep the old files",
   },
   {
+    name: "salvage",
+    operands: "DAMAGED NEW",
+    command: true,
+    doc: "copy what can be read of a damaged database, and say what is lost",
+  },
+  {
     name: "snapshots-to-sqlite",
     operands: "DIRECTORY DATABASE",
     command: true,

@@ -161,6 +161,7 @@ export async function main(argv: readonly string[], given: Dependencies): Promis
       });
     case "backup":
     case "restore":
+    case "salvage":
       return await (await import("./storage/backup.ts")).backupCommand(command, on);
     case "migrate":
       return await (await import("./storage/migrate.ts")).migrate(command, on);

@@ -4,16 +4,27 @@ import type { CopyProgress, CopySummary } from "../../storage/backup/copy.ts";
 import { restore } from "../../storage/backup/restore.ts";
 import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import { StorageFailure } from "../../storage/contract.ts";
+import { behindLinks } from "../../platform/files.ts";
+import { ProviderLock } from "../../storage/lock.ts";
+import { sourceDatabase } from "../../storage/migrate/places.ts";
+import { describeLosses } from "../../storage/salvage/report.ts";
+import { salvage } from "../../storage/salvage/salvage.ts";
 import type { CheckStreams } from "./check_storage.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
 
 export interface BackupCommand {
-  readonly kind: "backup" | "restore";
+  readonly kind: keyof typeof OUTCOMES;
   readonly from: string;
   readonly to: string;
 }
+
+const OUTCOMES = {
+  backup: { done: "backed up", failed: "no backup was made" },
+  restore: { done: "restored", failed: "nothing was restored" },
+  salvage: { done: "salvaged", failed: "nothing was salvaged" },
+};
 
 const MIB = 1024 * 1024;
 
@@ -42,12 +53,13 @@ export async function backupCommand(
     checking: (part) => show(`checking ${part}`),
   };
   try {
-    const summary: CopySummary & { setAside?: string } = kind === "backup"
+    const summary: CopySummary & { setAside?: string; losses?: string[] } = kind === "backup"
       ? await new RunningBackup(on.spawn!, from, to, progress).made
-      : await restore(from, to, progress);
+      : await (kind === "restore" ? restore : salvageStopped)(from, to, progress);
     line.clear();
+    for (const loss of summary.losses ?? []) on.stdout(`${visible(loss)}\n`);
     const says = [
-      kind === "backup" ? "backed up and checked" : "restored and checked",
+      `${OUTCOMES[kind].done} and checked`,
       counted(summary.bytes, "byte", "bytes"),
       counted(summary.channels!, "channel", "channels"),
       counted(summary.entries!, "entry", "entries"),
@@ -64,8 +76,22 @@ export async function backupCommand(
     const expected = isFileError(error) || error instanceof StorageFailure ||
       (error instanceof Error && error.constructor === Error);
     if (!expected) throw error;
-    const nothing = kind === "backup" ? "no backup was made" : "nothing was restored";
-    on.stderr(`saguin: ${nothing}: ${visible(error.message)}\n`);
+    on.stderr(`saguin: ${OUTCOMES[kind].failed}: ${visible(error.message)}\n`);
     return 1;
+  }
+}
+
+async function salvageStopped(
+  from: string,
+  to: string,
+  progress: CopyProgress,
+): Promise<CopySummary & { losses: string[] }> {
+  sourceDatabase(from);
+  const lock = ProviderLock.takeToRead(`${behindLinks(from)}.lock`, from);
+  try {
+    const report = await salvage(from, to, progress);
+    return { ...report, losses: describeLosses(report) };
+  } finally {
+    lock?.abandon();
   }
 }

@@ -9,6 +9,7 @@ import { columns } from "../migrate/database_import.ts";
 import { FIRST_OFFSET, type Offset } from "../record.ts";
 import { MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
 import { cached, iterate } from "../sqlite/workers/statements.ts";
+import { unlessUnreadable } from "./key_ranges.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
 
@@ -40,6 +41,7 @@ export function repairChannels(salvaging: Salvaging): void {
     "saguin_end_of",
     (offset, beyond) => rangesEnd(offset as Offset, readRanges(beyond).acknowledgedRanges),
   );
+  removeStrays(salvaging);
   const kinds = new Map<string, StoreKind>();
   const add = (kind: string, select: string) => {
     for (const name of namesOf(target, select)) {
@@ -59,6 +61,26 @@ export function repairChannels(salvaging: Salvaging): void {
     if (!kinds.has(queue) && cached(target, DEAD_JOBS).get(queue)) kinds.set(queue, "queue");
   }
   for (const [name, kind] of kinds) repairChannel(salvaging, name, kind);
+}
+
+/** A row is garbled or long deleted if both the counters and the old index speak against it. */
+function removeStrays({ file, target, losses }: Salvaging): void {
+  for (const table of [TABLES.append, TABLES.queue]) {
+    const indexed = `SELECT 1 FROM ${table} WHERE channel = ? AND offset = ?`;
+    target.function(
+      "saguin_is_stray",
+      (channel, offset) =>
+        Number(
+          unlessUnreadable(() => !cached(file.database, indexed).get(channel, offset)) ?? false,
+        ),
+    );
+    const { changes } = target.prepare(
+      `DELETE FROM ${table} WHERE rowid IN (SELECT t.rowid FROM ${table} t ` +
+        "LEFT JOIN channels ON name = channel " +
+        "WHERE iif(offset >= floor AND offset < next, 0, saguin_is_stray(channel, offset)))",
+    ).run();
+    if (changes > 0) losses.unsure.add(table);
+  }
 }
 
 function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): void {

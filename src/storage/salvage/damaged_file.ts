@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import { DatabaseSync } from "node:sqlite";
 import { removeIfThere } from "../../platform/files.ts";
 import { BESIDE_DATABASE, refusal } from "../migrate/places.ts";
-import { hasCommit, LOG } from "../sqlite/log_file.ts";
+import { FRAME, hasCommit, LOG } from "../sqlite/log_file.ts";
 import { editSchema } from "../sqlite/tables/index_list.ts";
 import { pragma, sizeOf } from "../sqlite/workers/connection.ts";
 import { schemaFault, schemaVersion } from "../sqlite/workers/schema.ts";
@@ -51,6 +51,12 @@ export class DamagedFile {
     if (sizeOf(this.path) % this.pageSize === 0) return;
     this.#copy();
     this.#connect(true);
+  }
+
+  /** Yields each frame of the write-ahead log, valid or not. It begins with its page's number. */
+  *frames(): Generator<Buffer> {
+    const [log, length] = [`${this.source}-wal`, FRAME.headerBytes + this.pageSize];
+    for (let at = LOG.headerBytes; at < sizeOf(log); at += length) yield bytesAt(log, at, length);
   }
 
   /** SQLite knows no table behind a damaged page of the schema, so a copy gets a new schema. */

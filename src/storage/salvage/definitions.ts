@@ -6,9 +6,9 @@ import { SCAFFOLD } from "../sqlite/tables/index_building.ts";
 import { isInSchema } from "../sqlite/tables/index_list.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { createOldestTables, OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
-import { partFault, runSteps } from "../sqlite/workers/upgrade.ts";
+import { hasTable, partFault, runSteps } from "../sqlite/workers/upgrade.ts";
 import { addToSchema, type DamagedFile, type SchemaObject } from "./damaged_file.ts";
-import { isUnreadable, readAround, unlessUnreadable } from "./key_ranges.ts";
+import { isUnreadable, RangeReader, unlessUnreadable } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";
 
 const AMQP_TABLE = /^(amqp_(exchange|queue|bind|msg)$|saguin_amqp_)/;
@@ -16,7 +16,7 @@ const AMQP_TABLE = /^(amqp_(exchange|queue|bind|msg)$|saguin_amqp_)/;
 /** These are made anew. The next start indexes the records. */
 const DERIVED = ["saguin_parts", "saguin_segments"];
 
-export class Definitions {
+export class SalvagedSchema {
   /** The tables to copy. */
   readonly tables: string[];
   readonly ownTables: ReadonlySet<string>;
@@ -46,9 +46,9 @@ export class Definitions {
     if (!whole) this.#redefine(file, own);
     this.#create("table");
     this.#create("index");
-    // The rows of sqlite_sequence come last, since they must be merged with the new ones.
-    this.tables = [...new Set(this.#objects.map(({ table }) => table))].filter((name) =>
-      isInSchema(target, name) && !DERIVED.includes(name) && name !== "sqlite_sequence"
+    // The rows of sqlite_sequence are merged with the new ones later.
+    this.tables = this.#objects.map(({ name }) => name).filter((name) =>
+      hasTable(target, name) && !DERIVED.includes(name) && name !== "sqlite_sequence"
     );
   }
 
@@ -93,6 +93,11 @@ export class Definitions {
       if (isFree) this.#objects.push(object);
       if (object.type === "table" && !(isFree && isCertain)) this.losses.unsure.add(object.name);
     }
+    for (const { type, table } of this.#objects) {
+      if (type === "index" && !roots.has(table) && !this.ownTables.has(table)) {
+        this.losses.unsure.add(table);
+      }
+    }
     const ofType = (wanted: string) => this.#objects.filter(({ type }) => type === wanted);
     file.redefine([...ofType("table"), ...ofType("index")]);
   }
@@ -105,7 +110,8 @@ function isVirtual({ type, root }: SchemaObject): boolean {
 function objectsOf(database: DatabaseSync): { objects: SchemaObject[]; whole: boolean } {
   const found = new Map<unknown, SchemaObject>();
   const rest = ["type", "name", "tbl_name", "rootpage", "sql"];
-  const whole = readAround(database, { from: "sqlite_schema", key: ["rowid"], rest }, (row) => {
+  const rows = { from: "sqlite_schema", key: ["rowid"], rest };
+  const whole = new RangeReader(database, rows, (row) => {
     const [id, type, name, table, root, sql] = row;
     const isSound = typeof name === "string" && typeof table === "string" &&
       typeof root === "bigint" &&
@@ -113,6 +119,6 @@ function objectsOf(database: DatabaseSync): { objects: SchemaObject[]; whole: bo
     if (!isSound || found.has(id)) return false;
     found.set(id, { type, name, table, root, sql } as SchemaObject);
     return true;
-  });
+  }).readAll();
   return { objects: [...found.values()], whole };
 }

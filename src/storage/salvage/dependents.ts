@@ -5,11 +5,10 @@ import { TABLES } from "../check/check_database.ts";
 import { FAULT, type Fault, faultSql, IN_LOG, none } from "../check/faults.ts";
 import { columnsOf, isIngestTable, ROW_FAULTS } from "../check/ingest_tables.ts";
 import { BROADCAST_LOG } from "../contract.ts";
-import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { isInSchema } from "../sqlite/tables/index_list.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { BUCKET } from "../tables/figures.ts";
-import { readAround } from "./key_ranges.ts";
+import { RangeReader } from "./key_ranges.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
 
@@ -27,7 +26,7 @@ const ORPHANS: readonly Fault[] = [
   FAULT.inFlightOfNoSession,
   [
     "session_inflight",
-    `qos = 0 OR share_group IS NULL AND ${IN_BROADCAST_LOG} AND NOT ` +
+    `qos = 0 OR share_group IS NULL AND NOT ` +
     none(`records WHERE ${IN_LOG} AND offset = t.offset`) +
     ` AND offset < (SELECT offset FROM positions WHERE ${IN_LOG} AND reader = 'mqtt:' || t.client)`,
   ],
@@ -78,11 +77,11 @@ export function raiseSequences({ file, target, losses }: Salvaging): void {
   if (!hasTable(target, "sqlite_sequence")) return;
   const insert = target.prepare("INSERT INTO sqlite_sequence VALUES (?, ?)");
   const rows = { from: "sqlite_sequence", key: ["rowid"], rest: ["name", "seq"] };
-  const whole = readAround(file.database, rows, ([, name, last]) => {
+  const whole = new RangeReader(file.database, rows, ([, name, last]) => {
     if (typeof name !== "string" || typeof last !== "bigint") return false;
     insert.run(name, last);
     return true;
-  });
+  }).readAll();
   if (!whole) losses.unsure.add("sqlite_sequence");
   const marks = [`SELECT of, max(id) FROM ${MISSING} WHERE id < ${WILD_OFFSET} GROUP BY of`];
   if (hasTable(target, "saguin_rollups")) {

@@ -3,20 +3,26 @@ import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
 import { sqliteCode } from "../lock.ts";
 import { cached } from "../sqlite/workers/statements.ts";
 
-export type Cells = SQLOutputValue[];
+export type RowCells = SQLOutputValue[];
 
 /** All three are SQL. A row has the cells of `key`, and then those of `rest`. */
-export interface KeyedRows {
+interface KeyedRows {
   readonly from: string;
   readonly key: readonly string[];
   readonly rest: readonly string[];
+}
+
+interface RangeEnd {
+  readonly ended: boolean;
+  /** The key of the last row that was taken. */
+  readonly last?: RowCells;
 }
 
 /** SQLite's codes for a table that it could not define, a damaged page, and a wild length. */
 const UNREADABLE = [1, 11, 18];
 
 /** So many keys are tried one by one. The steps then grow, so a lost range costs its logarithm. */
-export const SINGLE_STEPS = 256;
+const SINGLE_STEPS = 256;
 const VARIED_CHARACTERS = 64;
 
 export function isUnreadable(error: unknown): boolean {
@@ -31,69 +37,102 @@ export function unlessUnreadable<T>(read: () => T): T | undefined {
   }
 }
 
-/**
- * @param take may get a row twice. It returns true if the row is sound and new, and only such a key
- *   is trusted to go on from.
- * @return true if one pass gave all rows, and all were taken
- */
-export function readAround(
-  database: DatabaseSync,
-  { from, key, rest }: KeyedRows,
-  take: (row: Cells) => boolean,
-): boolean {
-  let whole = true;
-  let taken: Cells | undefined;
-  let failure: unknown;
-  // Unlike a result, a function's argument keeps the text after a NUL.
-  database.function("saguin_take", { varargs: true, useBigIntArguments: true }, (...row) => {
-    try {
-      if (take(row)) taken = row;
-      else whole = false;
-      return 0;
-    } catch (error) {
-      failure = error;
-      return 1;
-    }
-  });
-  const select = `SELECT 1 FROM ${from} WHERE saguin_take(${[...key, ...rest]})`;
-  if (!unlessUnreadable(() => database.prepare(select))) return false;
+/** A connection can use only its newest reader. */
+export class RangeReader {
+  readonly #select: string;
+  readonly #key: readonly string[];
+  readonly #resumed = new Set<string>();
+  #whole = true;
+  #taken: RowCells | undefined;
+  #failure: unknown;
 
-  function scan(up: boolean, above: Cells, below: Cells): { ended: boolean; last?: Cells } {
-    const bound = (cells: Cells, sign: string) =>
-      cells.length ? `AND (${key.slice(0, cells.length)}) ${sign} (${cells.map(() => "?")})` : "";
-    const order = key.map((column) => up ? column : `${column} DESC`);
-    const sql = `${select} ${bound(above, ">")} ${bound(below, "<=")} ORDER BY ${order}`;
-    const before = taken;
-    const ended = unlessUnreadable(() => !cached(database, sql).get(...above, ...below)) ?? false;
-    if (failure !== undefined) throw failure;
-    whole &&= ended;
-    return { ended, last: taken === before ? undefined : taken!.slice(0, key.length) };
+  /** @param take may get a row twice. It returns true if the row is sound and new. */
+  constructor(
+    private readonly database: DatabaseSync,
+    { from, key, rest }: KeyedRows,
+    take: (row: RowCells) => boolean,
+  ) {
+    this.#key = key;
+    this.#select = `SELECT 1 FROM ${from} WHERE saguin_take(${[...key, ...rest]})`;
+    // Unlike a result, a function's argument keeps the text after a NUL.
+    database.function("saguin_take", { varargs: true, useBigIntArguments: true }, (...row) => {
+      try {
+        if (take(row)) this.#taken = row;
+        else this.#whole = false;
+        return 0;
+      } catch (error) {
+        this.#failure = error;
+        return 1;
+      }
+    });
+  }
+
+  /** Returns true if one pass gave all rows, and all were taken. */
+  readAll(): boolean {
+    if (!unlessUnreadable(() => this.database.prepare(this.#select))) return false;
+    let reached: RowCells = [];
+    for (let tries = keysBeyond([0n], 1), at = reached; at; at = tries.next().value) {
+      const { ended, last } = this.#scan("ASC", at, []);
+      if (at.length > 0 && (ended || last)) this.#goBack(at, reached);
+      if (ended) return this.#whole;
+      if (last === undefined) continue;
+      reached = last;
+      tries = keysBeyond(last, 1);
+    }
+    this.#goBack([], reached);
+    return false;
+  }
+
+  /** Looks for rows by their keys, and reads both ways from each new one. */
+  readEach(keys: Iterable<RowCells>): void {
+    let misses = 0;
+    for (const key of keys) {
+      misses++;
+      if (misses % Math.ceil(misses / SINGLE_STEPS) !== 0) continue;
+      if (!this.#run(this.#bound("=", key), key).last) continue;
+      misses = 0;
+      this.#scan("ASC", key, []);
+      this.#scan("DESC", [], key);
+    }
   }
 
   /** Reads backwards what the steps forwards have jumped over. */
-  function goBack(start: Cells, floor: Cells): void {
+  #goBack(start: RowCells, floor: RowCells): void {
     for (let tries = keysBeyond(start, -1), at = start; at; at = tries.next().value) {
-      const { ended, last } = scan(false, floor, at);
+      const { ended, last } = this.#scan("DESC", floor, at);
       if (ended) return;
       if (last) tries = keysBeyond(last, -1);
     }
   }
 
-  let reached: Cells = [];
-  for (let tries = keysBeyond([0n], 1), at = reached; at; at = tries.next().value) {
-    const { ended, last } = scan(true, at, []);
-    if (at.length > 0 && (ended || last)) goBack(at, reached);
-    if (ended) return whole;
-    if (last === undefined) continue;
-    reached = last;
-    tries = keysBeyond(last, 1);
+  #scan(order: "ASC" | "DESC", above: RowCells, upTo: RowCells): RangeEnd {
+    const range = `${this.#bound(">", above)} ${this.#bound("<=", upTo)}`;
+    const by = this.#key.map((column) => `${column} ${order}`);
+    const { ended, last } = this.#run(`${range} ORDER BY ${by}`, [...above, ...upTo]);
+    // Keys out of order could lead in a circle.
+    if (this.#resumed.has(`${order} ${last}`)) return { ended };
+    this.#resumed.add(`${order} ${last}`);
+    return { ended, last };
   }
-  goBack([], reached);
-  return false;
+
+  #bound(sign: string, cells: RowCells): string {
+    if (cells.length === 0) return "";
+    return `AND (${this.#key.slice(0, cells.length)}) ${sign} (${cells.map(() => "?")})`;
+  }
+
+  #run(clauses: string, values: RowCells): RangeEnd {
+    const sql = `${this.#select} ${clauses}`;
+    const ended = unlessUnreadable(() => !cached(this.database, sql).get(...values)) ?? false;
+    if (this.#failure !== undefined) throw this.#failure;
+    const last = this.#taken?.slice(0, this.#key.length);
+    this.#taken = undefined;
+    this.#whole &&= ended;
+    return { ended, last };
+  }
 }
 
 /** Yields keys and beginnings of keys that lie ever further from `key`. */
-function* keysBeyond(key: Cells, direction: 1 | -1): Generator<Cells> {
+function* keysBeyond(key: RowCells, direction: 1 | -1): Generator<RowCells> {
   for (let column = key.length - 1; column >= 0; column--) {
     const [before, cell] = [key.slice(0, column), key[column]];
     if (typeof cell === "bigint") {

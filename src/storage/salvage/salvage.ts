@@ -3,8 +3,8 @@ import { DatabaseSync } from "node:sqlite";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
-import { backUp, type CopyProgress } from "../backup/copy.ts";
-import { isDamaged, sqliteCode } from "../lock.ts";
+import { backUp, type CopyProgress, PARTIAL } from "../backup/copy.ts";
+import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
 import { refusal } from "../migrate/places.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { pragma } from "../sqlite/workers/connection.ts";
@@ -12,13 +12,12 @@ import { OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { atomically, hasTable, versionAfter } from "../sqlite/workers/upgrade.ts";
 import { repairChannels } from "./channels.ts";
 import { DamagedFile } from "./damaged_file.ts";
-import { Definitions } from "./definitions.ts";
+import { SalvagedSchema } from "./definitions.ts";
 import { raiseSequences, removeOrphans, setRollupsAside } from "./dependents.ts";
 import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
 import { removeGarbledUsers, rightsAtRisk } from "./rights.ts";
 import { copyTable, CREATE_MISSING, MISSING, type Salvaging } from "./table_copy.ts";
 
-const SQLITE_NOTADB = 26;
 const CACHE_KIB = 16 * 1024;
 /** After so many bytes, progress is reported and the rows' buffers are freed. */
 const STEP_BYTES = 16 * 1024 * 1024;
@@ -39,7 +38,7 @@ export async function salvage(
   const losses = new Losses();
   let rights: RightAtRisk[] = [];
   const summary = await backUp(damaged, target, progress, "full", (partial) => {
-    using file = new DamagedFile(behindLinks(damaged), `${partial}-source`);
+    using file = new DamagedFile(behindLinks(damaged), partial + PARTIAL);
     try {
       file.open();
     } catch (error) {
@@ -76,7 +75,7 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
       "the -wal file is damaged: its last commits are lost; cannot tell what they held",
     );
   }
-  const definitions = new Definitions(file, target, losses);
+  const definitions = new SalvagedSchema(file, target, losses);
   const { tables, ownTables, whole } = definitions;
   target.prepare(CREATE_MISSING).run();
   for (const table of tables) copyTable(salvaging, table, ownTables.has(table));
@@ -87,6 +86,9 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
   }
   removeGarbledUsers(salvaging);
   const rights = rightsAtRisk(salvaging, whole);
+  if (losses.unsure.has("positions")) {
+    losses.notes.push("a reader whose position is lost begins where a new one would");
+  }
   repairChannels(salvaging);
   removeOrphans(salvaging, tables);
   raiseSequences(salvaging);

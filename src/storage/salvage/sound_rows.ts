@@ -1,11 +1,12 @@
 /** Tells garbled rows from sound ones, as far as that is possible without checksums. */
 import { Buffer } from "node:buffer";
-import { eachRow } from "../check/each_row.ts";
+import { checkedRows } from "../check/each_row.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { parseWill } from "../database/session_text.ts";
 import { parseLogin } from "../login_text.ts";
+import { BUCKET } from "../tables/figures.ts";
 import { bytesAt, type DamagedFile } from "./damaged_file.ts";
-import { type Cells, unlessUnreadable } from "./key_ranges.ts";
+import type { RowCells } from "./key_ranges.ts";
 
 /** A million records a second would take 35 years to get here. */
 export const WILD_OFFSET = 2 ** 50;
@@ -45,50 +46,93 @@ const RULES: Record<string, (cell: never) => unknown> = {
   subscriptions: JSON.parse,
 };
 
-export function ownRowTest(columns: readonly string[]): (row: Cells) => boolean {
-  const rules = columns.map((name) => RULES[name]);
-  return (row) => {
-    try {
-      return rules.every((rule, i) => !rule || row[i] === null || rule(row[i] as never));
-    } catch {
-      return false;
-    }
-  };
-}
+const isInteger = (cell: unknown) => typeof cell === "bigint";
+
+/** Ingest tables and rollups are not STRICT. */
+const TABLE_RULES: typeof RULES = { _received_at: isInteger, [BUCKET]: isInteger, _topic: isUncut };
 
 const LINK_BYTES = 4;
 const SAMPLE_BYTES = 32;
-/** The most that the columns behind a payload take, if they are no text. */
-const TAIL_BYTES = 24;
+/** The most that the numbers behind a payload take. */
+const TAIL_BYTES = 16;
 
-/**
- * SQLite does not notice damage in the last overflow page of a long row, since it does not follow
- * that page's link. The returned test finds the bytes of such a page in a value: of one that has a
- * link, or of one of zeros if the value's zeros begin just there.
- */
-export function damagedEndTest(file: DamagedFile, table: string): (value: Uint8Array) => boolean {
-  const samples: Buffer[] = [];
-  const zeroed = new Set<number>();
-  const look = ([, page, used]: Cells) => {
+export class RowTest {
+  /** False for a table of the user's, which may hold anything. */
+  readonly isBrokers: boolean;
+  readonly #rules: (typeof RULES[string] | undefined)[];
+  readonly #condemned = new Set<unknown>();
+  #ends: DamagedEnds | undefined;
+
+  constructor(
+    private readonly file: DamagedFile,
+    private readonly table: string,
+    columns: readonly string[],
+    isOwn: boolean,
+  ) {
+    this.isBrokers = isOwn || columns[1] === "_id" && Object.hasOwn(TABLE_RULES, columns[2]);
+    const rules = new Map(Object.entries(isOwn ? RULES : TABLE_RULES));
+    this.#rules = this.isBrokers ? columns.map((name) => rules.get(name)) : [];
+  }
+
+  passes(row: RowCells): boolean {
+    // This is how SQLite reads a row of zeros.
+    if (row[0] === 0n && row.length > 1 && row.every((cell) => !cell)) return false;
+    return this.#followsRules(row) && !this.#endsInDamage(row);
+  }
+
+  #followsRules(row: RowCells): boolean {
+    try {
+      return this.#rules.every((rule, i) => !rule || row[i] === null || rule(row[i] as never));
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * SQLite does not notice damage in the last overflow page of a long row. A text at the row's end
+   * shows it. For a blob, each such page is matched with one row that ends in the same bytes.
+   */
+  #endsInDamage(row: RowCells): boolean {
+    const { pageSize } = this.file;
+    const last = row.findLast((cell) => (cell as string)?.length > 0);
+    if (!(last instanceof Uint8Array) || last.length < pageSize / 2) return false;
+    if (this.#condemned.has(row[0])) return true;
+    const { samples, zeroed } = this.#ends ??= damagedEnds(this.file, this.table);
+    const end = Buffer.from(last.subarray(-2 * pageSize));
+    const zeros = end.length - 1 - end.findLastIndex(Boolean);
+    const sample = samples.findIndex((bytes) => end.includes(bytes));
+    const isZeroed = (used: number) => zeros <= used + 1 && zeros >= used - TAIL_BYTES;
+    if (sample >= 0) samples.splice(sample, 1);
+    else if (zeros === end.length || ![...zeroed].some(isZeroed)) return false;
+    this.#condemned.add(row[0]);
+    return true;
+  }
+}
+
+interface DamagedEnds {
+  /** Some bytes of each last page that links to another one. */
+  readonly samples: Buffer[];
+  /** The used lengths of the last pages that are all zeros, as those of a payload may also be. */
+  readonly zeroed: Set<number>;
+}
+
+function damagedEnds(file: DamagedFile, table: string): DamagedEnds {
+  const ends: DamagedEnds = { samples: [], zeroed: new Set() };
+  const logged = new Set(file.frames().map((frame) => frame.readUint32BE()));
+  const look = ([, page, used]: RowCells) => {
+    if (!page || logged.has(Number(page))) return;
     const bytes = bytesAt(file.path, (Number(page) - 1) * file.pageSize, file.pageSize);
     const sample = bytes.subarray(LINK_BYTES, LINK_BYTES + SAMPLE_BYTES);
-    if (bytes.readUint32BE() !== 0) samples.push(Buffer.from(sample));
-    else if (!bytes.some(Boolean)) zeroed.add(Number(used));
+    if (bytes.readUint32BE() !== 0) ends.samples.push(Buffer.from(sample));
+    else if (!bytes.some(Boolean)) ends.zeroed.add(Number(used));
   };
-  let before: Cells | undefined;
+  let before: RowCells = [];
   const select =
     "SELECT path, pageno, payload FROM dbstat WHERE name = ? AND pagetype = 'overflow'";
-  unlessUnreadable(() =>
-    eachRow<Cells>(file.database, select, [table], (row) => {
-      if (before?.[1] && `${row[0]}`.endsWith("+000000")) look(before);
-      before = row;
-    })
-  );
-  if (before?.[1]) look(before);
-  return (value) => {
-    const end = Buffer.from(value.subarray(-2 * file.pageSize));
-    const zeros = end.length - 1 - end.findLastIndex(Boolean);
-    return samples.some((sample) => end.includes(sample)) ||
-      zeros < end.length && [...zeroed].some((used) => Math.abs(zeros - used) <= TAIL_BYTES);
-  };
+  for (const row of checkedRows<RowCells>(file.database, select, [table], "arrays")) {
+    if (`${row[0]}`.endsWith("+000000")) look(before);
+    before = row;
+  }
+  look(before);
+  return ends;
 }
