@@ -1,5 +1,6 @@
 /** What goes on working in a SQLite file with a damaged page among its old records. */
 import assert from "node:assert/strict";
+import { salvage } from "../../src/storage/salvage/salvage.ts";
 import { Ear, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
 import { fill } from "../http/records/reading.ts";
 import { openDatabase, zeroPage } from "../support/database.ts";
@@ -64,6 +65,13 @@ for (const table of ["records", "sqlite_autoindex_records_1"]) {
     assert.equal(counters(site, "c").floor, 1);
     using ear = await Ear.at(site, "a/#");
     await ear.upTo(["a/x=new"]);
+
+    await site.broker.stop();
+    const copy = `${site.broker.directory}/salvaged.db`;
+    await salvage(site.broker.database, copy, { copied() {}, checking() {} });
+    using salvaged = openDatabase(copy);
+    const floors = salvaged.prepare("SELECT floor FROM channels WHERE name IN ('a', 'b')").all();
+    assert.deepEqual(floors.map(({ floor }) => floor), [counters(site, "a").floor, 1_202]);
   });
 }
 

@@ -31,6 +31,14 @@ const DEAD_JOBS =
   "SELECT CAST(value ->> 1 AS INTEGER) AS offset FROM records, json_each(headers) " +
   `WHERE channel = ?1 || '${DEAD_LETTER_SUFFIX}' AND value ->> 0 = 'saguin-dlq-offset'`;
 
+/**
+ * Retention leaves behind the rows that damage keeps it from deleting. A record just below the floor
+ * suggests a garbled floor instead, so then they stay.
+ */
+const DELETE_PASSED = `DELETE FROM records WHERE channel = ?1 AND offset < (
+  SELECT floor FROM channels WHERE name = ?1 AND floor <= next
+  AND NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 AND offset = floor - 1))`;
+
 const BYTES = `SELECT total(length(payload) + octet_length(topic) + octet_length(message_id) +
   iif(headers IS NULL, 0, (SELECT total(octet_length(atom)) FROM json_tree(headers))))
   FROM records WHERE channel = ?1`;
@@ -89,6 +97,7 @@ function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): voi
   const isLog = kind === "append" && name !== BROADCAST_LOG;
   const rows = `SELECT offset FROM ${table} WHERE channel = ?1`;
   const counter = (sql: string) => `SELECT ${sql} AS offset FROM channels WHERE name = ?1`;
+  cached(target, DELETE_PASSED).run(name);
   const [least, most] = isLog ? possibleOffsets(salvaging, name) : [0, WILD_OFFSET];
   const possible = `offset BETWEEN ${least} AND ${most}`;
   const find = (end: "min" | "max", selects: string[]) =>
