@@ -186,5 +186,9 @@ Deno.test("S310 a salvage invents nothing, names its losses, and has all that .d
     { seed: SEED, numRuns: 12 * CAMPAIGN, unbiased: true, endOnFailure: true },
   );
   assert.ok(sums.dumped > 0, "sqlite3 has read nothing");
-  console.log(`${(100 * sums.both / sums.recovered).toFixed(1)}% of what .recover finds`, sums);
+  // Debian builds sqlite3 without SQLITE_ENABLE_DBPAGE_VTAB, which .recover needs.
+  const share = sums.recovered === 0
+    ? "the .recover of this sqlite3 does not work"
+    : `${(100 * sums.both / sums.recovered).toFixed(1)}% of what .recover finds`;
+  console.log(share, sums);
 });
