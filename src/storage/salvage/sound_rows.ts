@@ -89,13 +89,14 @@ export class RowTest {
   }
 
   /**
-   * SQLite does not notice damage in the last overflow page of a long row. A text at the row's end
-   * shows it. For a blob, each such page is matched with one row that ends in the same bytes.
+   * SQLite does not notice damage in the last overflow page of a long row. Each such page is
+   * matched with one row whose blob ends in the same bytes. A text behind the blob would show zeros.
    */
   #endsInDamage(row: RowCells): boolean {
     const { pageSize } = this.file;
-    const last = row.findLast((cell) => (cell as string)?.length > 0);
-    if (!(last instanceof Uint8Array) || last.length < pageSize / 2) return false;
+    const last = row.findLast((cell) => cell instanceof Uint8Array);
+    if (last === undefined || last.length < pageSize / 2) return false;
+    const endsRow = last === row.findLast((cell) => (cell as string)?.length > 0);
     if (this.#condemned.has(row[0])) return true;
     const { samples, zeroed } = this.#ends ??= damagedEnds(this.file, this.table);
     const end = Buffer.from(last.subarray(-2 * pageSize));
@@ -103,7 +104,7 @@ export class RowTest {
     const sample = samples.findIndex((bytes) => end.includes(bytes));
     const isZeroed = (used: number) => zeros <= used + 1 && zeros >= used - TAIL_BYTES;
     if (sample >= 0) samples.splice(sample, 1);
-    else if (zeros === end.length || ![...zeroed].some(isZeroed)) return false;
+    else if (!endsRow || zeros === end.length || ![...zeroed].some(isZeroed)) return false;
     this.#condemned.add(row[0]);
     return true;
   }

@@ -113,9 +113,17 @@ Deno.test("S310 damaged indexes and free pages cost nothing, and the user's obje
 Deno.test("S310 a payload whose last page is damaged is lost, and not changed", async () => {
   for (const byte of [0, 7]) {
     using site = stored();
-    change(site.damaged, "UPDATE amqp_msg SET body = CAST(printf('%.5000c', 'x') AS BLOB)");
-    zero(site, pages(site, "name = 'amqp_msg'").slice(-1), byte);
-    assert.deepEqual(await lossesOf(site), ["table amqp_msg: lost 1 row"]);
+    const long = "CAST(printf('%.5000c', 'x') AS BLOB)";
+    change(
+      site.damaged,
+      `UPDATE amqp_msg SET body = ${long}; UPDATE queue_items SET payload = ${long}`,
+    );
+    const ends = ["amqp_msg", "queue_items"].map((name) => pages(site, `name = '${name}'`).at(-1)!);
+    zero(site, ends, byte);
+    assert.deepEqual(await lossesOf(site), [
+      "channel jobs: lost 1 record, offsets 1",
+      "table amqp_msg: lost 1 row",
+    ]);
   }
 });
 
