@@ -22,7 +22,7 @@ const MARKS = "$saguin/undated";
 const MOST_MARKS = 32;
 
 /** Says that everything below an offset or row id was stored by a time, which is in nanoseconds. */
-type Mark = readonly [below: number, at: string];
+type RetentionMark = readonly [below: number, at: string];
 
 export class UndatedRetention {
   constructor(private readonly provider: Provider, private readonly context: Context) {}
@@ -38,7 +38,7 @@ export class UndatedRetention {
       await provider.addStores([{ channel: MARKS, kind: "latest" }]);
       const store = provider.latest(MARKS);
       const note = await store.get(name);
-      const marks = ((note && noted(note.message) as Mark[]) ?? [])
+      const marks = ((note && noted(note.message) as RetentionMark[]) ?? [])
         .filter(([, at]) => !isUndated(BigInt(at), now));
       const over = marks.findLastIndex(([, at]) =>
         ageOf(BigInt(at), now) > fromMilliseconds(periodMs)
