@@ -141,7 +141,7 @@ Deno.test("S310 a salvage invents nothing, names its losses, and has all that .d
     "SELECT json_group_array(pageno) FROM dbstat WHERE pageno > 1 GROUP BY name",
   )
     .map((pages): number[] => JSON.parse(`${pages}`));
-  const sums = { runs: 0, salvaged: 0, dumped: 0, recovered: 0, both: 0 };
+  const sums = { runs: 0, salvaged: 0, dumped: 0, recovered: 0, both: 0, lostAndFound: 0 };
   const damages = fc.array(DAMAGE, { minLength: 1, maxLength: 5 });
   await fc.assert(
     fc.asyncProperty(damages, async (damages) => {
@@ -162,6 +162,11 @@ Deno.test("S310 a salvage invents nothing, names its losses, and has all that .d
         .map((command) => readBySqlite3(command, site.damaged, original, truth));
       sums.dumped += dumped.size;
       sums.recovered += recovered.size;
+      // These rows have no table, and include deleted ones.
+      const unplaced = (sql: string) => query(`${site.damaged}.recover`, sql).length;
+      if (unplaced("PRAGMA table_info(lost_and_found)") > 0) {
+        sums.lostAndFound += unplaced("SELECT 1 FROM lost_and_found WHERE id IS NOT NULL");
+      }
       const report = await salvaged(site).catch((error) => {
         if (dumped.size > 0 || !/nothing can be read/.test(error.message)) throw error;
       });
@@ -189,6 +194,6 @@ Deno.test("S310 a salvage invents nothing, names its losses, and has all that .d
   // Debian builds sqlite3 without SQLITE_ENABLE_DBPAGE_VTAB, which .recover needs.
   const share = sums.recovered === 0
     ? "the .recover of this sqlite3 does not work"
-    : `${(100 * sums.both / sums.recovered).toFixed(1)}% of what .recover finds`;
+    : `${(100 * sums.both / sums.recovered).toFixed(1)}% of what .recover puts back into tables`;
   console.log(share, sums);
 });
