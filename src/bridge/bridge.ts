@@ -1,4 +1,5 @@
 import { COMPARISON_TOPIC } from "../broker/peers/comparison.ts";
+import { PROGRESS_TOPIC } from "../broker/peers/progress_format.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import { PacketType } from "../mqtt/packet.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -20,6 +21,7 @@ import { Screening } from "./inbound/screening.ts";
 import { PeerSubscriptions } from "./inbound/subscriptions.ts";
 import { retainedText } from "./notes.ts";
 import type { BridgeLane } from "./outbound/lane.ts";
+import { LossCheck } from "./outbound/loss_check.ts";
 import { BridgeOutbox } from "./outbound/outbox.ts";
 import type { AddedAt } from "./outbound/sources.ts";
 import { Retry } from "./retry.ts";
@@ -42,6 +44,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   #connection: PeerConnection | undefined;
   readonly #status: BridgeLane;
   readonly #screening: Screening;
+  readonly #losses = new LossCheck(this.deps, this.rules, () => this.outbox.pump());
   #announcing = false;
   /** Whether a saguin was last found at each address. */
   readonly #isSaguin = new Map<string, boolean>();
@@ -159,6 +162,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.subscriptions.opened(connection, terms, moved);
     this.#screening.placed = terms.features.has("values");
     this.healer.opened(connection, terms, moved);
+    this.#losses.opened(terms.features.has("progress") ? this.healer.queries : undefined, peer);
     this.outbox.opened(connection, terms, moved);
     this.#announce();
     this.tick();
@@ -174,7 +178,9 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
 
   published(packet: Incoming): void {
     if (packet.topic === COMPARISON_TOPIC && packet.qos === 0) this.healer.heard(packet.payload);
-    else this.inbox.take(packet);
+    else if (packet.topic === PROGRESS_TOPIC && packet.qos === 0) {
+      this.#losses.heard(packet.payload);
+    } else this.inbox.take(packet);
   }
 
   answered(answer: PeerAcknowledgement): void {
@@ -228,6 +234,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.inbox.lost();
     this.subscriptions.lost();
     this.healer.lost();
+    this.#losses.lost();
     // A message that was set aside has its own retry delay. Reconnect soon for the other rules.
     const setAside = this.outbox.lost(loss);
     if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();

@@ -46,6 +46,8 @@ export class BridgeContext {
   whyDown: string | undefined;
   /** True while sending pauses, to check whether the peer has newer messages on the same topics. */
   holding = false;
+  /** True while sending pauses, to check whether the peer has lost records. */
+  checking = false;
   /** Returns true if an outbound message must be dropped, because it has lost a conflict. */
   hasLost: (message: Message) => boolean = () => false;
   sent = 0;

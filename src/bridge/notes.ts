@@ -7,6 +7,7 @@ export { retainedText } from "../storage/notes.ts";
 
 export class Note<T> {
   readonly #topic: string;
+  #exists = false;
 
   constructor(private readonly provider: Provider, ...name: string[]) {
     this.#topic = name.map(encodeURIComponent).join("/");
@@ -18,6 +19,7 @@ export class Note<T> {
    */
   async read(): Promise<T | undefined> {
     const record = await this.provider.latest(BRIDGE_NOTES).get(this.#topic);
+    this.#exists = record !== undefined;
     return record && JSON.parse(new TextDecoder().decode(record.message.payload));
   }
 
@@ -26,6 +28,17 @@ export class Note<T> {
     return storeRows(this.provider, [
       noteRow(this.provider.latest(BRIDGE_NOTES), this.#topic, value),
     ]);
+  }
+
+  /**
+   * Like `write`, but shares the commit of a position once the note exists.
+   * @throws StorageFailure
+   */
+  async rewrite(value: T): Promise<void> {
+    const store = this.provider.latest(BRIDGE_NOTES);
+    if (!this.#exists || store.rewrite === undefined) await this.write(value);
+    else await store.rewrite(this.#topic, new TextEncoder().encode(JSON.stringify(value)));
+    this.#exists = true;
   }
 }
 

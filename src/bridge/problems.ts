@@ -13,6 +13,7 @@ const RECOVERY_SECONDS = 120;
 export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
   const { name, state, connected, reason, advice, lag_records: lag, ...more } = report(bridge);
   const says = (text: string) => `Bridge ${name} ${text}`;
+  for (const stream of bridge.rules.flatMap(({ streams }) => streams)) yield* stream.problems();
   if (advice) yield warning("bridge", name, says(`is slow: ${advice}`));
   if (connected && more.parked_topics > 0) {
     const topics = some(more.parked_topics, "topic");

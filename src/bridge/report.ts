@@ -57,6 +57,7 @@ function stateOf(bridge: BridgeBase) {
   const { deps } = bridge;
   const subscriptions = mqttBridge(bridge)?.subscriptions;
   if (!deps.connected) return deps.whyDown === undefined ? "connecting" : "down";
+  if (deps.checking) return "connecting";
   return subscriptions?.asking && subscriptions.refused.size === 0 ? "connecting" : "connected";
 }
 

@@ -77,6 +77,7 @@ export class ClientRequests {
       ]);
     } finally {
       this.parts.peers.twoWay.close(session, link);
+      this.parts.peers.streams.close(session.clientId, link);
     }
   }
 

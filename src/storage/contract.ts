@@ -159,6 +159,8 @@ export interface PublishEntry {
    * order, until its next other write, `commitDeferred` or a bound. It must own its payloads.
    */
   readonly deferred?: true;
+  /** True if the entry only accompanies publishes. It fills no batch, and counts as no publish. */
+  readonly uncounted?: true;
   /**
    * Called exactly once. `failure` is undefined if the publish was committed. Otherwise nothing was
    * stored.
@@ -307,6 +309,11 @@ export interface LatestStore extends RecordStore {
    * If the value was deleted, the result may be a deletion marker: a record with an empty payload.
    */
   get(topic: string): Promise<StoredRecord | undefined>;
+  /**
+   * Replaces only the payload of an existing value, in the batch of the positions that are saved at
+   * the priority `answering`. Only databases have this method.
+   */
+  rewrite?(topic: string, payload: Uint8Array): Promise<void>;
   /** Skips offsets below `from`. Deletion markers are included only if `deletions` is true. */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**

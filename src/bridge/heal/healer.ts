@@ -109,6 +109,10 @@ export class Healer {
     }).filter(({ comparable }) => comparable);
   }
 
+  get queries(): PeerQueries | undefined {
+    return this.#link?.peer;
+  }
+
   get healing(): boolean {
     return this.#link !== undefined && (this.#link.running || this.copier.sending);
   }

@@ -21,6 +21,7 @@ export class ChannelSource implements BridgeSource {
     const unwatch = channel.watch([rule.filter], () => reader.fill());
     channel.bridgeReaders.add(rule.reader);
     channel.otherReaders.add(reader);
+    rule.streams.push(reader.stream);
     rule.closers.push(() => {
       unwatch();
       channel.bridgeReaders.delete(rule.reader);

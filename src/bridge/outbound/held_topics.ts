@@ -23,6 +23,7 @@ import { BRIDGE_MEMORY, type BridgeLane, HOLD_BYTES, type Parcel } from "./lane.
 import type { Readable } from "./log_source.ts";
 import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.ts";
 import type { OutboundRule } from "./rule.ts";
+import type { SentStream } from "./sent_stream.ts";
 
 /**
  * Beyond this limit, a refused topic stays in the normal send queue and delays the other topics.
@@ -87,6 +88,7 @@ export class HeldTopics {
     private readonly rule: OutboundRule,
     private readonly log: Readable,
     private readonly lane: BridgeLane,
+    private readonly stream: SentStream,
   ) {
     // The name leaves out the rule, so that a held topic survives an edit of its rule.
     const names = [rule.deps.settings.name, log.channel.store.channel];
@@ -148,6 +150,10 @@ export class HeldTopics {
       this.#cleaned = (records.at(-1)?.offset ?? position - 1) + 1;
     }
     return lowest;
+  }
+
+  get all(): readonly Pick<HeldNote, "topic" | "offset">[] {
+    return [...this.#topics.values()];
   }
 
   get since(): Nanoseconds | undefined {
@@ -354,10 +360,13 @@ export class HeldTopics {
           if (held.refusal !== undefined) answered();
           return held.refusal !== undefined;
         };
-        const message = rule.takes(stored) ? rule.addressed(ownedMessage(stored)) : undefined;
+        const { topic } = stored;
+        const wanted = this.stream.wants(topic, offset) && rule.takes(stored);
+        const message = wanted ? rule.addressed(ownedMessage(stored)) : undefined;
         if (message === undefined) return done();
         const heldFor = held.hold?.refusal.kind;
-        parcels.push({ message, perishable, done, takeBack, heldFor });
+        const step = () => this.stream.step(topic, offset, 1, !held.joined || offset + 1 < end);
+        parcels.push({ message, perishable, done, takeBack, heldFor, step });
         this.lane.add(parcels.at(-1)!);
       })
     ));

@@ -5,6 +5,7 @@ import { PRESENCE_EVENTS } from "../../topics/filter.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { BridgeContext } from "../context.ts";
 import type { HoldOwner, Parking, PeerRefusal, TopicHold } from "./parking.ts";
+import type { StreamStep } from "../../broker/peers/progress_format.ts";
 
 /** The estimated memory for tracking one refused topic. */
 export const HOLD_BYTES = 1_024;
@@ -32,6 +33,8 @@ export interface Parcel {
    *   queued behind a refused one
    */
   takeBack?(refusal: PeerRefusal | undefined): boolean;
+  /** Returns the label by which a saguin peer notes the record, if it takes one. */
+  step?(): StreamStep | undefined;
   /** Returns true if a newer value has replaced the message, so that a retry is pointless. */
   outdated?(): boolean;
   /**

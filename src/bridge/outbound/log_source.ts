@@ -12,6 +12,7 @@ import type { PeerRefusal } from "./parking.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { coalesced } from "../../platform/async/coalesced.ts";
 import type { Context } from "../../broker/context.ts";
+import { SentStream } from "./sent_stream.ts";
 
 /** The number of records that are read ahead, so that reading overlaps with sending. */
 const READ_AHEAD = 256;
@@ -65,6 +66,10 @@ export class LogSource implements BridgeSource {
   readonly #open = new Fifo<TakenRecord>();
   readonly #read = new Fifo<ReadRecord>();
   readonly held: HeldTopics;
+  /** It stays empty for a buffer, which cannot send anything again. */
+  readonly stream: SentStream;
+  /** The offset after the last record that was queued for sending. */
+  queuedTo: Offset;
   readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
   readonly #readSize: ReadSize;
@@ -88,14 +93,19 @@ export class LogSource implements BridgeSource {
       log.passedGap,
     );
     this.#readSize = new ReadSize(rule.deps.context);
-    this.held = new HeldTopics(rule, log, lane);
+    this.queuedTo = this.position;
+    this.stream = new SentStream(rule, log, this);
+    this.held = new HeldTopics(rule, log, lane, this.stream);
     const save = saveTo(log.channel.store, reader, clock);
     this.#position = new StoredPosition({
       label: `${reader} on ${log.channel.store.channel}`,
       stored: { offset: stored ?? 0 },
       current: () => ({ offset: this.position }),
       // Sending waits for these writes, so they get priority over the writes of idle sessions.
-      save: (standing) => this.held.storeWith(() => save(standing, "answering")),
+      save: (standing) =>
+        this.held.storeWith(async () => {
+          await Promise.all([this.stream.save(), save(standing, "answering")]);
+        }),
       // A failed write also advances the window, so that records are still forwarded when the disk
       // is full.
       tried: (offset) => {
@@ -113,6 +123,7 @@ export class LogSource implements BridgeSource {
       lane,
       (await log.channel.store.position(rule.reader))?.offset,
     );
+    await source.stream.load();
     await source.held.load(source.position);
     await rule.guarded(log.channel.store.channel, () => source.#position.flush("answering"));
     return source;
@@ -151,8 +162,10 @@ export class LogSource implements BridgeSource {
    * Records that are already in flight may still reach the remote broker.
    * @throws StorageFailure
    */
-  async seek(offset: Offset): Promise<void> {
+  async seek(offset: Offset, moving?: () => void): Promise<void> {
     await this.#position.seek(offset, () => {
+      moving?.();
+      this.queuedTo = offset;
       this.lane.clear();
       this.held.clear();
       for (const queue of [this.#unstored, this.#open, this.#read]) queue.clear();
@@ -177,6 +190,7 @@ export class LogSource implements BridgeSource {
 
   tick(): void {
     this.held.tick();
+    this.stream.tick();
     this.fill();
     // Report records lost to retention at once, even while the link is down.
     if (!this.#reading) this.#cursor.stepToFloor(this.log.channel.store.floor());
@@ -197,6 +211,7 @@ export class LogSource implements BridgeSource {
   }
 
   #keep({ offset, message: stored }: StoredRecord): void {
+    if (!this.stream.wants(stored.topic, offset)) return;
     const message = this.rule.takes(stored) ? this.rule.addressed(stored) : undefined;
     if (message === undefined) return;
     const pins = message.payload.buffer.byteLength > SHARED_BYTES;
@@ -231,16 +246,20 @@ export class LogSource implements BridgeSource {
     }
     const taken = { offset, topic, timestamp, bytes, done: false };
     this.#open.push(taken);
+    const span = offset + 1 - this.queuedTo;
+    this.queuedTo = offset + 1;
     this.lane.add({
       message,
       perishable: this.log.perishable,
       done: () => this.#done(taken),
+      step: () => this.stream.step(topic, offset, span, false),
       takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
     });
   }
 
   #done(taken: TakenRecord): void {
     taken.done = true;
+    this.stream.acknowledged(taken.offset);
     this.#bytes -= taken.bytes;
     while (this.#open.peek()?.done) this.#unstored.push(this.#open.shift()!.offset);
     this.#answered();

@@ -1,5 +1,5 @@
 import { forAnotherBroker } from "../../broker/peers/origin_times.ts";
-import type { Relays } from "../../broker/peers/relays.ts";
+import type { RelayLabels, Relays } from "../../broker/peers/relays.ts";
 import type { SequenceNumbers } from "../../broker/peers/topic_order.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import { channelExpiry, isExpired } from "../../broker/session/delivery.ts";
@@ -342,6 +342,8 @@ export class BridgeOutbox {
       const flight = this.#again.shift()!;
       if (this.#flights.get(flight.packetId) !== flight) continue;
       if (flight.received) this.#release(flight.packetId);
+      // After a seek, the record would overtake older ones and then be sent once more.
+      else if (flight.parcel.finished && flight.qos === 1) this.#flights.delete(flight.packetId);
       else this.#write(flight, true);
     }
     if (this.#alone !== undefined && !this.#sendAlone(this.#alone)) return;
@@ -371,7 +373,7 @@ export class BridgeOutbox {
   };
 
   get #hasRoom(): boolean {
-    if (this.#burst >= this.#longestBurst || this.deps.holding) return false;
+    if (this.#burst >= this.#longestBurst || this.deps.holding || this.deps.checking) return false;
     if (this.#link === undefined || this.#link.connection.congested) return false;
     const window = Math.min(this.#link.terms.window, QOS_1_IDS, this.#careful);
     return this.#flights.size - this.#again.length < window && (this.#rate?.allows() ?? true);
@@ -467,7 +469,11 @@ export class BridgeOutbox {
     const labels = bare
       ? undefined
       : this.relays.labels(message, terms.features, this.#turnOf(flight));
-    if (!connection.publish(forAnotherBroker(delivery, terms.relays), labels, packetId, dup)) {
+    if (labels !== undefined) labels.step = parcel.step?.();
+    const send = (labels: RelayLabels | undefined) =>
+      connection.publish(forAnotherBroker(delivery, terms.relays), labels, packetId, dup);
+    // A record that just fits the peer's limit matters more than its step.
+    if (!send(labels) && !(labels?.step && send({ ...labels, step: undefined }))) {
       const most = connection.packets.maximumPacketSize;
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }

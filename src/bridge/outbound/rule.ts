@@ -9,6 +9,7 @@ import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
 import type { AddressedMessage, BridgeLane } from "./lane.ts";
+import type { SentStream } from "./sent_stream.ts";
 
 /** The payload that a rule loads from one channel or log. One larger message is still allowed. */
 export const BYTES_IN_HAND = 8 * 1024 * 1024;
@@ -43,6 +44,8 @@ export function cameOver(bridge: string, { bridge: mark }: BorrowedMessage): boo
 
 export class OutboundRule {
   readonly sources: BridgeSource[] = [];
+  /** One for each `append` channel. */
+  readonly streams: SentStream[] = [];
   /** The current storage errors, by channel name. */
   readonly failures = new Map<string, string>();
   readonly filter: string;

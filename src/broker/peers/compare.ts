@@ -36,6 +36,8 @@ import {
   refusal,
   reply,
 } from "../control/request.ts";
+import type { ReceivedStreams } from "./progress.ts";
+import { areClaims } from "./progress_format.ts";
 
 const QUERY_BYTES = 128 * 1024;
 const ANSWER_BYTES = 512 * 1024;
@@ -48,6 +50,7 @@ const MEASURING_ERROR_MS = 1_000;
 
 type ComparisonDependencies = Pick<ControlDependencies, "context" | "routes"> & {
   readonly reports: KnownReports;
+  readonly streams: ReceivedStreams;
 };
 type AnswerBody = Omit<ComparisonAnswer, "now">;
 type NumberedQuery = ComparisonQuery & TwoWayTerms & {
@@ -71,7 +74,10 @@ export async function compare(
   if (link?.link === request.link) link.aheadMs = asked.aheadMs ?? link.aheadMs;
   await values.deletions.start();
   const olderAheadMs = asked.past ? undefined : link?.aheadMs;
-  const body = await new Comparison(deps, values, request.session, olderAheadMs).answer(asked)
+  const body = await new Comparison(deps, values, request.session, olderAheadMs).answer(
+    asked,
+    request,
+  )
     .catch((error) => {
       if (error instanceof StorageFailure) return { error: "its storage cannot be read" };
       throw error;
@@ -100,6 +106,7 @@ function queryIn(payload: Uint8Array): NumberedQuery | undefined {
 }
 
 function isValid(asked: ComparisonQuery): boolean {
+  if (asked.ask === "progress") return areClaims(asked.claims);
   if (asked.ask === "look" || asked.ask === "read") {
     return Array.isArray(asked.topics) && asked.topics.length <= MOST_QUERY_TOPICS &&
       asked.topics.every((topic) => typeof topic === "string" && topicFault(topic) === undefined);
@@ -122,8 +129,10 @@ class Comparison {
     private readonly olderAheadMs: number | undefined,
   ) {}
 
-  answer(asked: ComparisonQuery): Promise<AnswerBody> {
+  answer(asked: ComparisonQuery, request: ControlRequest): Promise<AnswerBody> {
     switch (asked.ask) {
+      case "progress":
+        return this.deps.streams.open(request, asked.claims).then((verdicts) => ({ verdicts }));
       case "sums":
         return this.#sums(asked.set);
       case "list":

@@ -15,6 +15,7 @@ import type { Headers, Message, PublishProperties, QoS } from "../../storage/rec
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import type { ValueKind } from "./values.ts";
 import type { Setback } from "./own_times.ts";
+import type { StreamClaim, StreamVerdict } from "./progress_format.ts";
 
 export { COMPARISON_TOPIC } from "../routes.ts";
 export const MOST_BUCKETS = 4_096;
@@ -33,6 +34,7 @@ export interface ComparedSet {
 }
 
 export type ComparisonQuery =
+  | { readonly ask: "progress"; readonly claims: readonly StreamClaim[] }
   | { readonly ask: "sums"; readonly set: ComparedSet }
   /** Asks for the hash and time of each stored value and recorded deletion in `buckets`. */
   | { readonly ask: "list"; readonly set: ComparedSet; readonly buckets: readonly number[] }
@@ -112,6 +114,7 @@ export interface ComparisonAnswer {
   /** Unix time in ms on the broker that answers. */
   readonly now: number;
   readonly error?: string;
+  readonly verdicts?: readonly StreamVerdict[];
   /** When its clock went back. It answers a `look` without topics, but not from an older saguin. */
   readonly setbacks?: readonly Setback[];
   readonly sums?: readonly number[];

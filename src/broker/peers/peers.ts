@@ -9,6 +9,7 @@ import type { Routes } from "../routes.ts";
 import type { Channel } from "../channels/channel.ts";
 import { compare } from "./compare.ts";
 import { RecordedDeletions } from "./deletions.ts";
+import { ReceivedStreams } from "./progress.ts";
 import { PeerPublisher } from "./publisher.ts";
 import { Receipts } from "./receipts.ts";
 import { Relays } from "./relays.ts";
@@ -26,6 +27,7 @@ export class Peers {
   readonly twoWay = new TwoWayLinks();
   readonly values: TopicValues;
   readonly reports: KnownReports;
+  readonly streams: ReceivedStreams;
 
   /** @param roomIn tells how much of a provider may hold data that the broker can do without */
   constructor(
@@ -51,6 +53,7 @@ export class Peers {
       providers.length === 1,
       configuration.ingest !== undefined,
     );
+    this.streams = new ReceivedStreams(providers);
     this.publisher = new PeerPublisher(context, destinations, this);
   }
 

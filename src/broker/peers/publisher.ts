@@ -10,7 +10,7 @@
  */
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
-import type { StorageFailure } from "../../storage/contract.ts";
+import type { Provider, StorageFailure } from "../../storage/contract.ts";
 import type { BorrowedBytes, BorrowedMessage, Headers } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import { type Destination, setsValue } from "../destination.ts";
@@ -32,6 +32,8 @@ import { withOriginTimes } from "./origin_times.ts";
 import type { Peers } from "./peers.ts";
 import { type Arrival, arrivalOf, isRenamed, receiptKey, type RelayedRequest } from "./relays.ts";
 import { OUT_OF_TURN } from "./topic_order.ts";
+
+const UNDELIVERED = { channel: undefined, subscribers: [], groups: [] } as const;
 
 export class PeerPublisher extends Publisher {
   /** The member of `copying` that stores messages as rows of SQL tables, if there are tables. */
@@ -60,10 +62,12 @@ export class PeerPublisher extends Publisher {
     // Between two saguins, QoS 2 is sent as QoS 1, and duplicates are detected by message id.
     const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
     const relayed = { topic, payload, qos, retain, properties, arrival, packetId, dup };
+    arrival.record = arrival.step && this.peers.streams.arrived(clientId, topic, arrival.step);
     const refusal = this.refusal(relayed, route, rules);
     if (refusal === undefined) {
       return this.#publishInOrder(relayed, clientId, callback, token, rules);
     }
+    arrival.record?.answered(false);
     this.refuse(relayed, clientId, callback, token, refusal);
     return NO_BACKPRESSURE;
   }
@@ -88,6 +92,7 @@ export class PeerPublisher extends Publisher {
       arrival.turn && newerAtArrival === undefined ? this.wayOf(relayed) : undefined,
       (refusal) => {
         release?.();
+        arrival.record?.answered(refusal === undefined);
         if (refusal && !refusal.passedOn) noteShutOut(this.context, refusal);
         callback.answered(token, refusal);
       },
@@ -228,7 +233,8 @@ export class PeerPublisher extends Publisher {
   ): Accepted {
     const accepted = super.accept(message, channel, rights, request);
     const key = request && receiptKey(request);
-    if (key === undefined) return accepted;
+    const record = request?.arrival?.record;
+    if (key === undefined && record === undefined) return accepted;
     const { receipts } = this.peers.relays;
     const { broadcastLog, retained } = this.destinations;
     const { subscribers, groups } = accepted;
@@ -237,12 +243,22 @@ export class PeerPublisher extends Publisher {
     const others = kept ? [this.homeOf(broadcastLog.store)] : [];
     const sessions = channel === undefined && message.qos === 2 ? others.at(0) : undefined;
     if (channel === undefined && message.retain) others.push(this.homeOf(retained));
-    const copies = receipts.around(key, message, channel, accepted.copies, others, sessions);
+    const homes = [...others, ...homesOf(accepted)];
+    const isRepeat = record !== undefined && !record.isNew;
+    const having = isRepeat ? homes.filter((each) => !record.isMissingIn(each)) : [];
+    record?.storing(homes);
+    if (isRepeat && having.length === homes.length) {
+      for (const each of accepted.copies) if (!each.permanent) each.refused(false);
+      return { ...UNDELIVERED, message: { ...message, retain: false }, copies: [] };
+    }
+    if (key === undefined) return accepted;
+    const done = [...having, ...receipts.partlyIn(key) ?? []];
+    const copies = receipts.around(key, message, channel, accepted.copies, others, sessions, done);
     const home = channel === undefined ? sessions : groups.length === 0 && channel.provider;
-    if (!home || !receipts.partlyIn(key)?.includes(home)) return { ...accepted, copies };
+    if (!home || !done.includes(home)) return { ...accepted, copies };
     // The channel or the sessions have the message from an earlier attempt.
     const rest = channel === undefined ? message : { ...message, retain: false };
-    return { message: rest, channel: undefined, subscribers: [], groups: [], copies };
+    return { ...UNDELIVERED, message: rest, copies };
   }
 
   /**
@@ -279,6 +295,12 @@ export class PeerPublisher extends Publisher {
     const bytes = all.reduce((sum, each) => sum + each.bytes, 0);
     copies.provider.submit({ rows: all.flatMap(({ rows }) => rows), bytes, settled });
   }
+}
+
+/** Returns the providers of a message's channel and of the copies that it cannot do without. */
+function homesOf({ channel, copies }: Accepted): Provider[] {
+  const needed = copies.filter(({ rows, unstored }) => rows.length > 0 && unstored === undefined);
+  return [...needed, ...channel ? [channel] : []].map(({ provider }) => provider);
 }
 
 function arrivalIn(request: RelayedRequest): Arrival | undefined {

@@ -54,7 +54,7 @@ export class Receipts {
     const logs = new Map<Provider, ReceiptLog>();
     const spread = new Map<string, { homes: Provider[]; count: number; at: bigint }>();
     /** Before this time a provider may lack a receipt only because it has trimmed it. */
-    let trimmedUpTo = 0n;
+    const trimmedUpTo = new Map<Provider, bigint>();
     for (const room of this.rooms) {
       const { provider } = room;
       await provider.addStores([{ channel: RECEIPTS, kind: "append" }]);
@@ -68,10 +68,14 @@ export class Receipts {
         this.#restored.add(key);
         if (count > 1) spread.getOrInsert(key, { homes: [], count, at }).homes.push(provider);
       }
-      if (store.floor() > 1 && oldest !== undefined && oldest > trimmedUpTo) trimmedUpTo = oldest;
+      if (store.floor() > 1 && oldest !== undefined) trimmedUpTo.set(provider, oldest);
     }
     for (const [key, { homes, count, at }] of spread) {
-      if (homes.length < count && at > trimmedUpTo) this.#partial.set(key, homes);
+      if (homes.length >= count) continue;
+      const trimmed = trimmedUpTo.entries().some(([other, upTo]) =>
+        at <= upTo && !homes.includes(other)
+      );
+      if (!trimmed) this.#partial.set(key, homes);
     }
     for (const [provider, log] of logs) this.#logs.set(provider, log);
   }
@@ -90,6 +94,7 @@ export class Receipts {
    * has stored are left out.
    * @param others the providers of the retained value and of the sessions' copy, if there are such
    * @param sessions the provider of the sessions, if one of them must get the message exactly once
+   * @param done the providers that already have the message
    */
   around(
     key: string,
@@ -98,6 +103,7 @@ export class Receipts {
     copies: readonly Copies[],
     others: readonly Provider[] = [],
     sessions?: Provider,
+    done = this.partlyIn(key) ?? [],
   ): readonly Copies[] {
     const needed = copies.filter(({ rows, unstored }) => unstored === undefined && rows.length > 0);
     // A value is replaced by its repeat, so it needs no receipt.
@@ -106,7 +112,6 @@ export class Receipts {
     if (sessions !== undefined && this.#logs.get(sessions)?.room.excess === 0) homes.add(sessions);
     if (channel?.kind === "queue" || (channel && homes.size > 0)) homes.add(channel.provider);
     if (homes.size === 0 || (homes.size === 1 && channel?.kind === "append")) return copies;
-    const done = this.partlyIn(key) ?? [];
     const skipped = adding.filter(({ provider }) => done.includes(provider));
     for (const each of skipped) if (!each.permanent) each.refused(false);
     const all = copies.filter((each) => !skipped.includes(each));

@@ -2,13 +2,14 @@
  * Detects messages that loop between bridged brokers, or that arrive twice by different routes.
  *
  * On a bridge connection, a message carries two User Properties. `saguin-id` is the message id.
- * `saguin-via` has the form `<seal>;<qos>;<trail>[;<own>;<after>]`:
+ * `saguin-via` has the form `<seal>;<qos>;<trail>[;<own>;<after>][/<step>]`:
  * - `seal` is a hash of the topic and payload. If the hash does not match, the property is ignored.
  *   This happens when an application copies the property into a reply.
  * - `qos` is the QoS of the original publish.
  * - `trail` lists the brokers that the message has passed through, separated by commas.
  * - `own` is the message's sequence number.
  * - `after` is the sequence number of the previous message on the same topic.
+ * - `step` has the numbers of a `StreamStep`, separated by commas.
  *
  * The broker stores the trail with the message, in a string that the code calls a "mark". The mark
  * also shows how the message arrived:
@@ -25,6 +26,8 @@ import type { Refusal } from "../refusals/reason.ts";
 import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import type { BridgeFeatures } from "./features.ts";
+import type { StreamRecord } from "./progress.ts";
+import type { StreamStep } from "./progress_format.ts";
 import type { Receipts } from "./receipts.ts";
 import { type SequenceNumbers, TopicOrder } from "./topic_order.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
@@ -44,7 +47,8 @@ const VIA_HEADER = "saguin-via";
 const NAME_LENGTH = 10;
 const LONGEST_TRAIL = 32 * (NAME_LENGTH + 1) - 1;
 const VIA = new RegExp(
-  `^(\\w{1,7});([012]);([\\w,-]{1,${LONGEST_TRAIL}})(?:;(\\d{1,15});(\\d{1,15}))?$`,
+  `^(\\w{1,7});([012]);([\\w,-]{1,${LONGEST_TRAIL}})(?:;(\\d{1,15});(\\d{1,15}))?` +
+    "(?:/((?:\\d{1,15},){3}[0-3]))?$",
 );
 
 /**
@@ -87,6 +91,8 @@ export interface Arrival {
   repeated?: boolean;
   /** True if it may be a retained message that answers the SUBSCRIBE of our bridge. */
   snapshot?: boolean;
+  readonly step?: StreamStep;
+  record?: StreamRecord;
 }
 
 /** A publish that may have come from another broker. */
@@ -102,13 +108,15 @@ export interface RelayLabels {
   readonly trail: string;
   readonly turn: SequenceNumbers | undefined;
   readonly receivedMs: number | undefined;
+  step?: StreamStep;
 }
 
 export function headersOf(labels: RelayLabels, content: TopicAndPayload): Headers {
   const { id, qos, trail, turn, receivedMs } = labels;
   const place = turn === undefined ? "" : `;${turn.own};${turn.after}`;
+  const step = labels.step === undefined ? "" : `/${labels.step.join()}`;
   const headers: [string, string][] = id === undefined ? [] : [[ID_HEADER, id]];
-  headers.push([VIA_HEADER, `${digest(content)};${qos};${trail}${place}`]);
+  headers.push([VIA_HEADER, `${digest(content)};${qos};${trail}${place}${step}`]);
   if (receivedMs !== undefined) headers.push([RECEIVED_HEADER, String(receivedMs)]);
   return headers;
 }
@@ -308,6 +316,7 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
     headers: plain ? headers : [...ids, ...headers],
     qos: sealed && Number(sealed[2]) as QoS,
     turn: bridge === "" && sealed?.[4] ? { own: +sealed[4], after: +sealed[5] } : undefined,
+    step: bridge === "" ? sealed?.[6]?.split(",").map(Number) as StreamStep | undefined : undefined,
     receivedMs: sealed && timeIn(userProperties!, RECEIVED_HEADER),
     expiredMs: sealed && !published.properties.messageExpiry
       ? timeIn(userProperties!, EXPIRES_HEADER)

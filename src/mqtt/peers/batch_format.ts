@@ -6,7 +6,7 @@
  * ```text
  * payload = mode (1 byte) | number of ids | random bytes of the ids | records, deflated if mode is 1
  * record  = delivery flags | label flags | topic | [packet identifier] | [id] | [time of receipt]
- *           | [trail] | [sequence numbers] | [MQTT properties] | payload length | payload
+ *           | [trail] | [step] | [sequence numbers] | [MQTT properties] | payload length | payload
  * ```
  *
  * A number takes 7 bits in each byte, lowest bits first. Packet identifiers, times and sequence
@@ -26,7 +26,14 @@ export const MOST_UNPACKED_BYTES = 64 * 1024;
  */
 export const DeliveryFlag = { Retain: 4, Dup: 8, Properties: 64 } as const;
 
-export const LabelFlag = { UuidId: 1, TextId: 2, Received: 4, Trail: 8, Turn: 16 } as const;
+export const LabelFlag = {
+  UuidId: 1,
+  TextId: 2,
+  Received: 4,
+  Trail: 8,
+  Turn: 16,
+  Step: 32,
+} as const;
 
 /**
  * The code that precedes each topic in a batch:

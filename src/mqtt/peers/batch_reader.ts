@@ -43,6 +43,7 @@ export class BatchReader implements NestedPackets {
   #packetId = 0;
   #timeMs = 0;
   #turn = 0;
+  #offset = 0;
   #trail = "";
 
   /**
@@ -160,10 +161,18 @@ export class BatchReader implements NestedPackets {
     if (flags & LabelFlag.Trail) this.#trail = reader.text("trail");
     if (this.#trail.length > LONGEST_TRAIL) this.#fail("has a trail that is too long");
     const trail = this.#trail;
-    if (!(flags & LabelFlag.Turn)) return { id, qos, trail, turn: undefined, receivedMs };
+    const step = flags & LabelFlag.Step ? this.#step() : undefined;
+    if (!(flags & LabelFlag.Turn)) return { id, qos, trail, turn: undefined, receivedMs, step };
     const own = this.#turn += this.#difference();
     const back = this.#number();
-    return { id, qos, trail, turn: { own, after: back === 0 ? 0 : own - back + 1 }, receivedMs };
+    const turn = { own, after: back === 0 ? 0 : own - back + 1 };
+    return { id, qos, trail, turn, receivedMs, step };
+  }
+
+  #step(): RelayLabels["step"] {
+    const first = this.#number();
+    this.#offset += this.#difference();
+    return [Math.floor(first / 4), this.#offset, this.#number(), first % 4];
   }
 
   #uuid(): string {

@@ -32,7 +32,7 @@ const BATCH_BYTES = 32 * 1024;
 /** For a smaller batch, compression would cost time and save little. */
 const LEAST_DEFLATED_BYTES = 200;
 /** Covers the flags and numeric fields of a message, and the header of the batch. */
-const FIXED_BYTES = 64;
+const FIXED_BYTES = 80;
 
 const UUID_7 = /^[\da-f]{8}-[\da-f]{4}-7[\da-f]{3}-[\da-f]{4}-[\da-f]{12}$/;
 
@@ -51,6 +51,7 @@ export class BatchWriter {
   #packetId = 0;
   #timeMs = 0;
   #turn = 0;
+  #offset = 0;
   #trail = "";
 
   /** @param written called after a batch was added to the output of `packets` */
@@ -103,7 +104,7 @@ export class BatchWriter {
   }
 
   /** Returns the flags that say which labels were written. */
-  #labels({ id, receivedMs, trail, turn }: RelayLabels): number {
+  #labels({ id, receivedMs, trail, turn, step }: RelayLabels): number {
     let flags = 0;
     if (id !== undefined && UUID_7.test(id)) {
       flags |= LabelFlag.UuidId;
@@ -120,6 +121,14 @@ export class BatchWriter {
     if (trail !== this.#trail) {
       flags |= LabelFlag.Trail;
       writeString(this.#records, this.#trail = trail);
+    }
+    if (step !== undefined) {
+      const [stream, offset, span, kind] = step;
+      flags |= LabelFlag.Step;
+      this.#number(4 * stream + kind);
+      this.#difference(offset - this.#offset);
+      this.#number(span);
+      this.#offset = offset;
     }
     if (turn === undefined) return flags;
     this.#difference(turn.own - this.#turn);

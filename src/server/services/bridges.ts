@@ -242,7 +242,7 @@ export class BridgeService {
               if (bridge.deps.stopped) {
                 throw new StorageFailure("failed", "the bridge was reloaded");
               }
-              await reader.seek(offset);
+              await reader.stream.seek(offset, "operator");
             }),
         }))
       ),

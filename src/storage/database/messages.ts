@@ -67,6 +67,12 @@ export interface WriteGroup {
 
 export type Write =
   | { readonly op: "savePosition"; readonly store: number; readonly position: Position }
+  | {
+    readonly op: "rewriteValue";
+    readonly store: number;
+    readonly topic: string;
+    readonly payload: Uint8Array;
+  }
   | { readonly op: "dropPosition"; readonly store: number; readonly reader: string }
   | {
     readonly op: "abandonHold";

@@ -3,6 +3,7 @@ import { converge, PROVIDER_STEPS } from "../../bridge/convergence_scenario.ts";
 import type { Disk } from "../../bridge/disks.ts";
 import { parkSkipAndRetry } from "../../bridge/parking_scenario.ts";
 import { storeOnce } from "../../bridge/receipts_scenario.ts";
+import { refillRows } from "../../bridge/refill_scenario.ts";
 import type { Site } from "../../bridge/sites.ts";
 import { seeded } from "../../support/random.ts";
 import { serverOfFile } from "./support/server.ts";
@@ -45,3 +46,6 @@ for (const way of ["pushed", "pulled"] as const) {
 
 Deno.test("D18.20 both sides converge if the centre stores in PostgreSQL", () =>
   converge(seeded("convergence on PostgreSQL"), PROVIDER_STEPS, schemaDisk()));
+
+Deno.test("D18.30 a centre fills again from a dump, with both sides on PostgreSQL", () =>
+  refillRows(schemaDisk(), schemaDisk().options));

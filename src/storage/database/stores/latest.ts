@@ -34,6 +34,11 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     return this.unpack(found)[0];
   }
 
+  rewrite(topic: string, payload: Uint8Array): Promise<void> {
+    const write = { op: "rewriteValue", store: this.state.index, topic, payload } as const;
+    return this.deps.writes.write("answering", write);
+  }
+
   scan(filter: string, from: Offset, deletions: boolean): Scan {
     const { reads } = this.deps;
     const sought = from > FIRST_OFFSET || LITERAL_AFTER_WILDCARD.test(filter)

@@ -390,9 +390,10 @@ export class WriteQueue {
     let full = false;
     // Deferred publishes waited in order to share their pages, so they do not fill a group.
     let awaited = 0;
+    let uncounted = 0;
     for (let entry = this.#publishes.peek(); entry !== undefined; entry = this.#publishes.peek()) {
       full = group.length > 0 && bytes + entry.bytes > BYTES_PER_GROUP;
-      if (awaited >= most || full) break;
+      if ((awaited >= most || full) && !entry.uncounted) break;
       this.#publishes.shift();
       if (isRelease(entry)) this.#releases--;
       if (this.lockWaits.takes(entry)) {
@@ -400,7 +401,8 @@ export class WriteQueue {
         continue;
       }
       bytes += entry.bytes;
-      if (!entry.deferred) awaited++;
+      if (entry.uncounted) uncounted++;
+      else if (!entry.deferred) awaited++;
       group.add(entry);
     }
     const closedBy = kind === "each"
@@ -416,6 +418,7 @@ export class WriteQueue {
       return this.#pumpSoon();
     }
     const pack = group.pack();
+    const publishes = group.length - uncounted;
     const lone = this.#packer.streak > 2 * pack.rows;
     this.#groupsUnanswered++;
     this.#ask<PublishAnswer>({ ask: "publish", pack, lone }, [pack.buffer], (answer) => {
@@ -432,14 +435,17 @@ export class WriteQueue {
         return this.#putBack(group.entries);
       }
       if (failure === undefined) {
-        this.#committed(sizes, group.length, awaited === 0);
+        this.#committed(sizes, publishes, awaited + uncounted === 0);
         intervalCommitted?.();
         this.publishCommits[closedBy]++;
-        this.publishRecords += group.length - group.refused - (answer.failures?.size ?? 0);
+        this.publishRecords += Math.max(
+          0,
+          publishes - group.refused - (answer.failures?.size ?? 0),
+        );
       } else this.options.failed(failure);
       const refusal = failure === undefined ? this.#refusing : errorOf(failure);
       const { answerable } = this.options;
-      if (refusal !== undefined || answerable === undefined || awaited === 0) {
+      if (refusal !== undefined || answerable === undefined || awaited + uncounted === 0) {
         // Start the next batch first, so that the writer is busy while this batch's callbacks run.
         this.#groupsUnanswered++;
         this.#pump();

@@ -44,6 +44,7 @@ const SQL = {
   lowestRecord:
     "SELECT offset FROM records WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT 1",
   selectValue: `SELECT ${SIZED} FROM latest_values WHERE channel = ? AND topic = ?`,
+  rewriteValue: "UPDATE latest_values SET payload = ? WHERE channel = ? AND topic = ?",
   deleteValue: "DELETE FROM latest_values WHERE channel = ? AND topic = ?",
 };
 
@@ -77,6 +78,10 @@ export class Writes {
       }
       case "dropPosition":
         return this.#dropPosition(this.channels.at(write.store).name, write.reader);
+      case "rewriteValue": {
+        const { name } = this.channels.at(write.store);
+        return void this.#sql.rewriteValue.run(write.payload, name, write.topic);
+      }
       case "abandonHold": {
         const { name } = this.channels.at(write.store);
         return this.rows.dropHold(name, write.clientId, write.packetId);

@@ -1,0 +1,310 @@
+/** A centre loses what it has acknowledged. A ledger of all publishes says what it must end with. */
+import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
+import { DatabaseSync } from "node:sqlite";
+import { COMPARISON_TOPIC, deflatedJson, inflatedJson } from "../../src/broker/peers/comparison.ts";
+import { runToEnd } from "../support/broker_process.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+import { backUp, EMPTY_DISK, healed, restore, sqliteDisk } from "./disks.ts";
+import { BadLink } from "./peers.ts";
+import { ONLY_ROWS, refillRows } from "./refill_scenario.ts";
+import { numbered, type Plan, publish, rule, Site, to } from "./sites.ts";
+
+const RESEND = { resend_lost: true };
+const LOSS = /has lost acknowledged records/;
+const ROWS = "SELECT _topic || '=' || doc FROM t";
+const RECORDS = "SELECT topic || '=' || CAST(payload AS TEXT) FROM records WHERE channel = 'log'";
+
+function sql(file: string, query: string): string[] {
+  using database = new DatabaseSync(file, { timeout: 10_000 });
+  return database.prepare(query).all().map((row) => String(Object.values(row)[0]));
+}
+
+class Ledger {
+  readonly lines: string[] = [];
+
+  async send(gateway: Site, count: number, topics = ["log/a", "log/b", "log/c"]): Promise<void> {
+    const lines = numbered(
+      count,
+      (n) => `${topics[n % topics.length]}={"n":${this.lines.length + n}}`,
+    );
+    this.lines.push(...lines);
+    await publish(gateway, ...lines);
+  }
+
+  async check(gateway: Site, file: string, query = ROWS): Promise<void> {
+    await until(
+      "all records",
+      () => new Set(sql(file, query)).size >= this.lines.length,
+      60_000,
+      50,
+    );
+    await healed(gateway);
+    assert.deepEqual(sql(file, query).sort(), this.lines.toSorted());
+  }
+}
+
+async function liveBackup(file: string): Promise<string> {
+  const copy = `${file}.${crypto.randomUUID()}`;
+  assert.equal((await runToEnd(["--backup", file, copy])).code, 0);
+  return copy;
+}
+
+/** Restores one file. No stored id matches afterwards, as if the duplicate window had passed. */
+async function restoreWithoutIds(centre: Site, copy: string, files = [centre.broker.database]) {
+  await centre.broker.kill();
+  for (const end of ["-wal", "-shm"]) rmSync(files[0] + end, { force: true });
+  Deno.copyFileSync(copy, files[0]);
+  for (const file of files) sql(file, "UPDATE records SET message_id = upper(message_id)");
+  await centre.broker.startAgain();
+}
+
+async function lossesAt(gateway: Site): Promise<string> {
+  const { problems } = JSON.parse(await gateway.get("/v1/operations/overview/status"));
+  return (problems as { severity: string; text: string }[])
+    .filter(({ text }) => text.includes("has lost"))
+    .map(({ severity, text }) => `${severity} ${text}`).join("\n");
+}
+
+Deno.test("D18.30 a restored or empty centre gets exactly what it lacks", () =>
+  refillRows(sqliteDisk()));
+
+Deno.test("D18.30 a backup from mid-traffic fills again through kills, cuts and a second restore", async () => {
+  await using centre = await Site.start({ ingest: 'routes: [{filter: "#", table: t}]' });
+  using link = new BadLink(centre, 10);
+  const rules = ["log/a/#", "log/#", "orders/#"].map((filter) => rule("out", filter, RESEND));
+  const plan = (id: string) => ({
+    bridges: { up: to(link, rules, { client_id: id, receive_maximum: 8 }) },
+  });
+  await using north = await Site.start(plan("north"));
+  await using south = await Site.start(plan("south"));
+  const [ledger, file] = [new Ledger(), centre.broker.database];
+  const topics = ["log/a/1", "log/b", "orders/c", "log/b", "log/d"];
+  const send = (count: number) =>
+    Promise.all([north, south].map((site) => ledger.send(site, count, topics)));
+  await send(50);
+  const [copy] = await Promise.all([liveBackup(file), send(300)]);
+  await send(200);
+  await ledger.check(north, file);
+  const putBack = async () => {
+    await centre.broker.kill();
+    assert.equal((await runToEnd(["--restore", copy, file])).code, 0);
+    await centre.broker.startAgain();
+  };
+  for (
+    const fault of [putBack, () => link.cut(), () => centre.crash(), () => north.crash(), putBack]
+  ) {
+    await fault();
+    const wanted = Math.min(sql(file, ROWS).length + 40, ledger.lines.length);
+    await until("more rows", () => sql(file, ROWS).length >= wanted);
+  }
+  await send(10);
+  for (const site of [north, south]) await ledger.check(site, file);
+  const ofLog = ledger.lines.filter((line) => line.startsWith("log/"));
+  assert.deepEqual(sql(file, RECORDS).sort(), ofLog.sort());
+});
+
+Deno.test("D18.30 only the provider that was restored is filled", async () => {
+  await using centre = await Site.start({
+    ...ONLY_ROWS,
+    otherProviders: ({ directory }) => `other: {type: sqlite, file_path: ${directory}/other.db}`,
+    channels: "log: {type: append, storage: other}",
+  });
+  await using gateway = await Site.start({
+    bridges: { up: to(centre, [rule("out", "log/#", RESEND)]) },
+  });
+  const [ledger, rows, records] = [
+    new Ledger(),
+    centre.broker.database,
+    `${centre.broker.directory}/other.db`,
+  ];
+  for (const files of [[rows, records], [records, rows]]) {
+    await ledger.send(gateway, 10);
+    await healed(gateway);
+    const copy = await liveBackup(files[0]);
+    await ledger.send(gateway, 10);
+    await healed(gateway);
+    await restoreWithoutIds(centre, copy, files);
+    await ledger.check(gateway, records, RECORDS);
+    await ledger.check(gateway, rows);
+  }
+});
+
+for (const resend_lost of [true, false]) {
+  Deno.test(`D18.30 topics that were or are parked fill again, with resend_lost: ${resend_lost}`, async () => {
+    const refusing = (level: string): Plan => ({
+      ...ONLY_ROWS,
+      users: ["north"],
+      listener: "allow_anonymous: true",
+      acl: JSON.stringify({
+        roles: {
+          some: [..."abc".replace(level, "")].map((each) => ({
+            topic: `log/${each}`,
+            allow: ["write"],
+          })),
+        },
+        users: {},
+        anonymous: ["some"],
+      }),
+    });
+    await using centre = await Site.start(refusing("a"));
+    const up = to(centre, [rule("out", "log/#", { resend_lost })]);
+    await using gateway = await Site.start({ actions: true, bridges: { up } });
+    const [ledger, file] = [new Ledger(), centre.broker.database];
+    const park = async () => {
+      await ledger.send(gateway, 30);
+      await gateway.bridge((report) => report.parked_records === 10 && report.lag_records === 10);
+    };
+    const allow = async (plan: Plan) => {
+      await centre.reload(plan);
+      await gateway.act("retry-parked", { bridge: "up" });
+      await healed(gateway);
+    };
+    await park();
+    const copy = await liveBackup(file);
+    await allow(refusing("b"));
+    await park();
+    await restoreWithoutIds(centre, copy);
+    await gateway.said(LOSS);
+    await ledger.send(gateway, 6);
+    await gateway.bridge((report) => report.parked_topics === 1 && report.in_flight === 0);
+    if (!resend_lost) await followRemedy(gateway);
+    await allow(refusing(""));
+    await ledger.check(gateway, file);
+  });
+}
+
+async function followRemedy(gateway: Site): Promise<string> {
+  const seek = JSON.parse(/^critical .*seek-bridge with (.*)/.exec(await lossesAt(gateway))![1]);
+  assert.equal(await gateway.act("seek-bridge", seek), 200);
+  return seek.to;
+}
+
+Deno.test("D18.31 without the key a loss is a problem until the seek that it names", async () => {
+  await using centre = await Site.start(ONLY_ROWS);
+  await using gateway = await Site.start({
+    actions: true,
+    bridges: { up: to(centre, [rule("out", "log/#")]) },
+  });
+  const [ledger, file] = [new Ledger(), centre.broker.database];
+  await ledger.send(gateway, 10);
+  await healed(gateway);
+  const backup = await backUp(centre);
+  await ledger.send(gateway, 10);
+  await healed(gateway);
+  await restore(centre, backup);
+  await ledger.send(gateway, 5);
+  await gateway.crash();
+  await healed(gateway);
+  await restoreWithoutIds(centre, await liveBackup(file));
+  assert.equal(sql(file, ROWS).length, 15);
+  assert.equal(await followRemedy(gateway), "11");
+  await ledger.check(gateway, file);
+  assert.equal(await lossesAt(gateway), "");
+});
+
+Deno.test("D18.31 a seek before the reconnect refills in order, and leaves no problem", async () => {
+  await using centre = await Site.start(ONLY_ROWS);
+  using link = new BadLink(centre);
+  await using gateway = await Site.start({
+    actions: true,
+    bridges: { up: to(link, [rule("out", "log/#")]) },
+  });
+  const [ledger, file] = [new Ledger(), centre.broker.database];
+  const send = () => ledger.send(gateway, 5, ["log/a"]);
+  await send();
+  await healed(gateway);
+  const copy = await liveBackup(file);
+  await send();
+  await healed(gateway);
+  const release = link.stall("up");
+  await send();
+  await gateway.act("seek-bridge", { bridge: "up", to: "0" });
+  await restoreWithoutIds(centre, copy);
+  release();
+  await ledger.check(gateway, file);
+  assert.deepEqual(sql(file, `${ROWS} ORDER BY _id`), ledger.lines);
+  assert.equal(await lossesAt(gateway), "");
+});
+
+Deno.test("D18.31 lost records that retention has deleted are reported", async () => {
+  await using centre = await Site.start(ONLY_ROWS);
+  const bridges = { up: to(centre, [rule("out", "log/#", RESEND)]) };
+  await using gateway = await Site.start({ bridges });
+  await new Ledger().send(gateway, 10);
+  await healed(gateway);
+  await gateway.broker.stop();
+  await gateway.crash({ bridges, channels: "log: {type: append, retention_period: 1s}" });
+  await until("retention", () => sql(gateway.broker.database, RECORDS).length === 0);
+  await restore(centre, EMPTY_DISK);
+  await gateway.said(/retention has deleted records that the peer.*records=10/);
+  assert.match(await lossesAt(gateway), /^critical .*up to 10 records of log. They cannot/m);
+});
+
+Deno.test("D18.32 kills, seeks, other rules, another card and another peer are no loss", async () => {
+  await using centre = await Site.start({ ...ONLY_ROWS, actions: true });
+  await using other = await Site.start(ONLY_ROWS);
+  const plan = (peer: Site, filter = "log/#", more = {}) => ({
+    actions: true,
+    bridges: { up: to(peer, [filter, "orders/#"].map((each) => rule("out", each, RESEND)), more) },
+  });
+  await using gateway = await Site.start(plan(centre));
+  const backup = await backUp(gateway);
+  const ledger = new Ledger();
+  for (
+    const change of [
+      () => centre.crash(),
+      () => gateway.crash(),
+      () => gateway.act("seek-bridge", { bridge: "up", to: "0" }),
+      () => restore(gateway, backup),
+      () => restore(gateway, EMPTY_DISK),
+      () => gateway.reload(plan(centre, "#", { clean_session: true })),
+      () => gateway.reload(plan(centre, "log/#", { client_id: "renamed" })),
+      () => gateway.reload(plan(other)),
+    ]
+  ) {
+    await ledger.send(gateway, 4);
+    // The centre stores this record nowhere.
+    await publish(gateway, "orders/a=1");
+    await ledger.check(gateway, centre.broker.database);
+    await change();
+  }
+  const unsent = new Ledger();
+  await unsent.send(gateway, 1);
+  await unsent.check(gateway, other.broker.database);
+  assert.deepEqual(gateway.broker.lines.filter((line) => LOSS.test(line)), []);
+});
+
+Deno.test("D18.33 a note costs the centre no commit, and no other client sees it", async () => {
+  await using centre = await Site.start(ONLY_ROWS);
+  await using gateway = await Site.start({ bridges: { up: to(centre, [rule("out", "log/#")]) } });
+  for (let n = 0; n < 20; n++) {
+    await publish(gateway, `log/a=${n}`);
+    await healed(gateway);
+  }
+  const commits = (await centre.get("/metrics")).matchAll(
+    /^saguin_storage_commits_total\S* (\d+)/gm,
+  );
+  assert.ok(commits.reduce((sum, [, count]) => sum + Number(count), 0) < 25);
+
+  const [key] = sql(
+    centre.broker.database,
+    "SELECT topic FROM latest_values WHERE channel = '$bridge/progress'",
+  );
+  using client = await WireClient.connected(centre.port, { clientId: "other" });
+  const ask = (claim: unknown) => {
+    const payload = deflatedJson({ ask: "progress", claims: [claim], id: 1, partBytes: 999 });
+    return client.publish({ topic: COMPARISON_TOPIC, payload, qos: 1, packetId: 1 });
+  };
+  const claim = { id: key.split("/")[1], settled: [], top: 0, versions: [], base: 0 };
+  for (
+    const bad of [null, { ...claim, id: "#" }, { ...claim, settled: [1] }, { ...claim, top: -1 }]
+  ) {
+    await ask(bad);
+    assert.equal((await client.expect("puback")).reasonCode, 0x83);
+  }
+  await ask(claim);
+  const answer = inflatedJson((await client.expect("publish")).payload.subarray(2), 999);
+  assert.match(JSON.stringify(answer), /"versions":\[\["store",0\]\]/);
+});
