@@ -3,6 +3,7 @@ import { parse } from "yaml";
 import { example, ROOT } from "../manual/pages.ts";
 import { BrokerProcess, runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
+import { WireClient } from "../support/wire.ts";
 import { Receiver } from "./receiver.ts";
 import { Ear, publish, Site } from "./sites.ts";
 
@@ -29,6 +30,18 @@ Deno.test("the pair of the manual works, on other ports and in other folders", a
   await publish(central, "sites/north/orders/pump=off");
   using here = await Ear.at(gateway, "orders/#");
   await here.upTo(["orders/pump=off"]);
+
+  // The new card comes after the session at the centre has ended.
+  await gateway.stop();
+  Deno.removeSync(`${gateway.directory}/saguin-gateway`, { recursive: true });
+  using ender = await WireClient.connected(central.port, { clientId: "north" });
+  await ender.disconnect();
+  await gateway.startAgain();
+  await publish(gateway, "readings/boiler=72");
+  await there.upTo(["sites/north/readings/boiler=72"]);
+  await publish(central, "sites/north/orders/pump=on");
+  using onNewCard = await Ear.at(gateway, "orders/#");
+  assert.deepEqual(await onNewCard.upTo(["orders/pump=on"]), ["orders/pump=on"]);
 });
 
 Deno.test("D18.15 --check-config and --route say what the rules carry", async () => {

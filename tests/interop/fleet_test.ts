@@ -1,0 +1,178 @@
+/** Types the steps of fleet.md on a centre, an image and three cards, each of which is a folder. */
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { numbered, publish } from "../bridge/sites.ts";
+import { example, examples, ROOT } from "../manual/pages.ts";
+import { executable, temporaryPlace } from "../support/broker_process.ts";
+import { openDatabase } from "../support/database.ts";
+import { freePort } from "../support/ports.ts";
+import { ShellBroker, typed } from "../support/shell_broker.ts";
+import { sleep, until } from "../support/wait.ts";
+
+const CENTRE_PORT = freePort();
+const PASSWORD = "of the office";
+
+const steps = (heading: string) =>
+  examples("rfcs/manual/fleet.md").filter((one) => one.heading === heading).map(({ text }) => text);
+
+class Machine implements AsyncDisposable {
+  readonly root = temporaryPlace().directory;
+  readonly etc = `${this.root}/etc/saguin`;
+  readonly port = freePort();
+  readonly env = { PASSWORD, BACKUP: `${this.root}/backup.db`, MQTT_PORT: `${this.port}` };
+  broker: ShellBroker | undefined;
+
+  constructor(image?: Machine) {
+    Deno.mkdirSync(this.etc, { recursive: true });
+    Deno.mkdirSync(`${this.root}/var/lib/saguin`, { recursive: true });
+    if (image === undefined) return;
+    cpSync(image.root, this.root, { recursive: true });
+    const path = `${this.etc}/saguin.yaml`;
+    Deno.writeTextFileSync(path, Deno.readTextFileSync(path).replaceAll(image.root, this.root));
+  }
+
+  #moved(text: string): string {
+    return text.replaceAll(/ (?=\/(etc|var)\/)/g, ` ${this.root}`)
+      .replace('":8883"', '"127.0.0.1:8883"').replace(/(?<=:|-p )8883/, `${CENTRE_PORT}`)
+      .replace("centre.example", "localhost");
+  }
+
+  write(name: string, text: string): void {
+    Deno.writeTextFileSync(`${this.etc}/${name}`, this.#moved(text), { mode: 0o600 });
+  }
+
+  /** Returns the output of the last command. */
+  async type(commands: string, input = "", cwd = this.root): Promise<string> {
+    let last = "";
+    for (const line of commands.replaceAll("\\\n", "").trim().split("\n")) {
+      const verb = /^sudo systemctl (\w+) saguin$/.exec(line)?.[1];
+      if (verb !== undefined) {
+        await this.systemctl(verb);
+        continue;
+      }
+      const LINE = this.#moved(line).replace(/^sudo | -g saguin/g, "")
+        .replace(/^saguin/, executable());
+      const env = { ...this.env, LINE };
+      const { code, output } = await typed('sh -ec "$LINE"', { cwd, env }, input);
+      assert.equal(code, 0, `${line}\n${output}\n${this.broker?.output}`);
+      last = output;
+    }
+    return last;
+  }
+
+  async systemctl(verb: string): Promise<void> {
+    if (verb === "reload") return this.broker!.signal("SIGHUP");
+    await this.broker?.end();
+    if (verb === "stop") return;
+    const env = { SAGUIN_MQTT_PORT: `${this.port}`, SAGUIN_HTTP_PORT: `${freePort()}` };
+    const command = `${executable()} --config ${this.etc}/saguin.yaml`;
+    this.broker = await ShellBroker.start(command, { cwd: this.root, env }, /broker is running/);
+  }
+
+  worker(): Promise<ShellBroker> {
+    const shell = { cwd: ROOT, env: { ...this.env, PATIENCE_S: "inf" } };
+    return ShellBroker.start("/usr/bin/python3 tests/interop/worker.py", shell, /^/);
+  }
+
+  payloads(from: string): string[] {
+    using database = openDatabase(`${this.root}/var/lib/saguin/saguin.db`);
+    return database.prepare(`SELECT CAST(payload AS TEXT) AS text FROM ${from} ORDER BY offset`)
+      .all().map(({ text }) => text);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.broker?.end("SIGKILL");
+    Deno.removeSync(this.root, { recursive: true });
+  }
+}
+
+Deno.test("a fleet is set up, commanded, repaired and restored as the manual says", async () => {
+  await using centre = new Machine();
+  const [centreFile, acl, addOffice] = steps("The centre");
+  const heading = "Make a self-signed CA and a certificate";
+  await centre.type(example("rfcs/manual/certificates.md", heading, "sh"), "", centre.etc);
+  centre.write("saguin.yaml", centreFile);
+  centre.write("acl.yaml", acl);
+  await centre.type(addOffice, `${PASSWORD}\n`);
+
+  await using image = new Machine();
+  const [gatewayFile, emptyImage] = steps("Prepare an image");
+  Deno.copyFileSync(`${centre.etc}/ca.pem`, `${image.etc}/ca.pem`);
+  image.write("saguin.yaml", gatewayFile);
+  image.write("centre.secret", "of a trial");
+  await image.systemctl("start");
+  await publish(image, "readings/boiler=on the bench");
+  await image.type(emptyImage);
+
+  const [newPassword, nameCard] = steps("Add a gateway, or replace its card");
+  const setUp = async (card: Machine) => {
+    await centre.type(newPassword);
+    Deno.renameSync(`${centre.root}/centre.secret`, `${card.root}/centre.secret`);
+    await card.type(nameCard);
+  };
+  const ledger: string[] = [];
+  const assertArrived = async () => {
+    const stored = () => centre.payloads("records WHERE channel = 'readings'");
+    await until("the readings", () => stored().length >= ledger.length);
+    assert.deepEqual(stored(), ledger);
+  };
+  const measure = async (card: Machine) => {
+    const values = numbered(20, (n) => `${ledger.length + n}`);
+    await publish(card, ...values.map((value) => `readings/boiler=${value}`));
+    ledger.push(...values);
+    await assertArrived();
+  };
+  const [request] = steps("Commands with replies");
+  const command = (word: string, seconds = 60) => {
+    const own = request.replace("open", word).replace("481", word)
+      .replace("interval 60", `interval ${seconds}`);
+    return centre.type(own, "", centre.etc);
+  };
+  const isStored = (word: string) => () =>
+    centre.payloads("records WHERE channel = 'commands'").includes(word);
+  const assertRan = async (worker: ShellBroker, ...words: string[]) => {
+    await worker.prints(new RegExp(words.at(-1)!));
+    assert.deepEqual(worker.output.match(/(?<=^jobs\/valve )\w+/gm), words);
+  };
+
+  await using first = new Machine(image);
+  await setUp(first);
+  await measure(first);
+  await using firstWorker = await first.worker();
+  assert.equal(await command("open"), "done\n");
+  await assertRan(firstWorker, "open");
+  await measure(first);
+  await first.broker!.end("SIGKILL");
+
+  const [stale, waiting] = [command("stale", 1), command("waiting", 600)];
+  await until("the stale command", isStored("stale"));
+  await until("the waiting command", isStored("waiting"));
+  await sleep(1_100);
+  await using second = new Machine(image);
+  await setUp(second);
+  await using worker = await second.worker();
+  assert.deepEqual(await Promise.all([stale, waiting]), ["expired\n", "done\n"]);
+  await measure(second);
+
+  await centre.type('saguin --backup /var/lib/saguin/saguin.db "$BACKUP"');
+  assert.equal(await command("close"), "done\n");
+  await measure(second);
+  await centre.type(steps("Restore the centre")[0]);
+  await assertArrived();
+  await measure(second);
+  assert.equal(await command("after"), "done\n");
+  await assertRan(worker, "waiting", "close", "after");
+
+  // A clean start under the gateway's id ends its session, as a long absence does.
+  await second.broker!.end();
+  await centre.type(
+    "mosquitto_pub -h localhost -p 8883 --cafile /etc/saguin/ca.pem -i gw-north -u gw-north " +
+      `-P $(cat ${second.root}/centre.secret) -q 1 -t sites/gw-north/replies/none -n`,
+  );
+  await using third = new Machine(image);
+  await setUp(third);
+  await measure(third);
+  await using lastWorker = await third.worker();
+  assert.equal(await command("last"), "done\n");
+  await assertRan(lastWorker, "last");
+});
