@@ -14,7 +14,7 @@ function refused(refusal: PeerRefusal, hours: number, othersAccepted = false, ot
     return { cancel: () => timer = undefined };
   };
   const deps = new BridgeContext(
-    { retryMinMs: 1_000, retryMaxMs: 30_000, parkedRetryBytes: 1_000_000, peer: {} } as never,
+    { retryMinMs: 1_000, retryMaxMs: 30_000, parkedRetryBytes: 1_000_000, peers: [{}] } as never,
     {
       clock: { monotonic: () => now, wall: () => 0n },
       timers: { after },
