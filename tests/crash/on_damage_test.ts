@@ -170,3 +170,25 @@ Deno.test("S292 with lost users a running broker goes on, and no start replaces 
   await assert.rejects(broker.startAgain(), /is not salvaged.*a deleted user could return/);
   assert.deepEqual(foldersIn(broker.directory), []);
 });
+
+Deno.test("S292 a failed start does not hide a damaged -wal from the salvage", async () => {
+  await using broker = await BrokerProcess.start(salvaging());
+  await fill(broker, "jobs");
+  await broker.stop();
+  broker.configure(salvaging({ broker: "auth: {users: {}}" }));
+  await broker.startAgain();
+  await broker.kill();
+  const log = Deno.readFileSync(`${broker.database}-wal`).fill(7, 100, 200);
+  Deno.removeSync(`${broker.database}-wal`);
+  zeroPage(broker.database, "queue_items");
+  Deno.writeFileSync(`${broker.database}-wal`, log);
+  for (const _ of ["with the log", "after SQLite has removed it"]) {
+    broker.lines.length = 0;
+    await assert.rejects(broker.startAgain(), /is not salvaged.*a deleted user could return/);
+  }
+
+  broker.configure(salvaging());
+  await broker.startAgain();
+  await broker.line(/was salvaged.*its last commits are lost/);
+  assert.deepEqual(Deno.readFileSync(`${broker.database}.damaged-1/broker.db.damaged-wal`), log);
+});

@@ -3,11 +3,13 @@
  * A running broker notes the damage and stops, unless it would come back no better.
  */
 import { basename, dirname } from "node:path/posix";
+import { removeIfThere } from "../../platform/files.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { type Problem, warning } from "../../platform/problem.ts";
 import type { Timers } from "../../platform/time/timers.ts";
 import { inodeAt } from "../lock.ts";
 import { lookAt } from "../migrate/places.ts";
+import { keepDamagedLog, KEPT_LOG } from "../salvage/damaged_file.ts";
 import {
   MOST_SALVAGES,
   obstacleAtStart,
@@ -50,7 +52,12 @@ export class Recovery {
 
   /** Salvages before `attempt` if damage is known, or between two calls if the first meets it. */
   async open(attempt: () => Promise<void>): Promise<void> {
-    const { path } = this.options;
+    const { provider, path, log } = this.options;
+    this.#orWarn(() => {
+      if (keepDamagedLog(path)) {
+        log.warn("the last commits of a -wal file are lost", { provider, path });
+      }
+    });
     const history = readHistory(path);
     const reports = history.reports.filter(({ kept }) => lookAt(`${dirname(path)}/${kept}`));
     this.#history = { ...history, reports };
@@ -149,6 +156,8 @@ export class Recovery {
     this.options.timers.after(REVIEW_MS, () => {
       this.#reviewLater();
       this.#countTime();
+      // The broker has run without the lost commits, so they must not prevent a later salvage.
+      this.#orWarn(() => removeIfThere(this.options.path + KEPT_LOG));
       // The disk may have room by now.
       if (this.#obstacle !== undefined) this.#restartIfUseful();
     }, "roughly");
@@ -168,8 +177,12 @@ export class Recovery {
   }
 
   #saveOrWarn(change: Partial<SalvageHistory>): void {
+    this.#orWarn(() => this.#save(change));
+  }
+
+  #orWarn(remember: () => void): void {
     try {
-      this.#save(change);
+      remember();
     } catch (error) {
       const { provider, log } = this.options;
       log.warn("cannot write the history of salvages", { provider, error: errorText(error) });

@@ -15,6 +15,7 @@
 import { basename, dirname } from "node:path/posix";
 import { syncDirectory } from "../../platform/files.ts";
 import { BESIDE_DATABASE, lookAt } from "../migrate/places.ts";
+import { KEPT_LOG } from "../salvage/damaged_file.ts";
 
 function placesOf(path: string) {
   const folder = `${path}.salvaging`;
@@ -61,7 +62,9 @@ export function settleSwap(path: string): void {
   if (!lookAt(old)) return Deno.removeSync(folder, { recursive: true });
   // A database that somebody has restored since the kill stays.
   if (!lookAt(path)) {
-    for (const side of BESIDE_DATABASE) if (lookAt(path + side)) move(path + side, old + side);
+    for (const side of [...BESIDE_DATABASE, KEPT_LOG]) {
+      if (lookAt(path + side)) move(path + side, old + side);
+    }
     move(salvaged, path);
   }
   move(folder, nextKeptFolder(path));

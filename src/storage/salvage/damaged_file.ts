@@ -4,8 +4,10 @@
  */
 import { Buffer } from "node:buffer";
 import { DatabaseSync } from "node:sqlite";
-import { removeIfThere } from "../../platform/files.ts";
-import { BESIDE_DATABASE, refusal } from "../migrate/places.ts";
+import { dirname } from "node:path/posix";
+import { removeIfThere, syncDirectory } from "../../platform/files.ts";
+import { BESIDE_DATABASE, lookAt, refusal } from "../migrate/places.ts";
+import { showsDamage } from "../sqlite/damage.ts";
 import { FRAME, hasCommit, LOG } from "../sqlite/log_file.ts";
 import { editSchema } from "../sqlite/tables/index_list.ts";
 import { pragma, sizeOf } from "../sqlite/workers/connection.ts";
@@ -24,6 +26,9 @@ const HEADER_PAGES_AT = 28;
 const SHM_FRAMES_AT = 16;
 const LOG_MAGIC = 0x377f0682;
 const COPIED_BYTES = 4096;
+
+/** The suffix of the copy that `keepDamagedLog` makes. */
+export const KEPT_LOG = ".damaged-wal";
 
 export class DamagedFile {
   database!: DatabaseSync;
@@ -47,15 +52,15 @@ export class DamagedFile {
     this.pageSize = Number(pragma(this.database, "page_size").page_size);
     const stated = bytesAt(this.path, HEADER_PAGES_AT, 4).readUint32BE() * this.pageSize;
     this.bytes = Math.max(stated, sizeOf(this.path) + sizeOf(`${this.path}-wal`));
-    this.lostCommits = hasLostCommits(this.path);
+    this.lostCommits = hasLostCommits(this.path) || lookAt(this.source + KEPT_LOG) !== undefined;
     if (sizeOf(this.path) % this.pageSize === 0) return;
     this.#copy();
     this.#connect(true);
   }
 
   /** Yields each frame of the write-ahead log, valid or not. It begins with its page's number. */
-  *frames(): Generator<Buffer> {
-    const [log, length] = [`${this.source}-wal`, FRAME.headerBytes + this.pageSize];
+  *frames(suffix = "-wal"): Generator<Buffer> {
+    const [log, length] = [this.source + suffix, FRAME.headerBytes + this.pageSize];
     for (let at = LOG.headerBytes; at < sizeOf(log); at += length) yield bytesAt(log, at, length);
   }
 
@@ -150,6 +155,29 @@ function copyReadable(from: string, to: string): void {
   for (let at = 0; at < size; at += copy.writeSync(bytes.subarray(0, size - at))) {
     readAt(source, at, bytes);
   }
+}
+
+/**
+ * Copies a write-ahead log with commits that SQLite ignores, since a connection that may write
+ * destroys the signs of that loss. This process must have no connection to the database.
+ * @returns true if commits are lost
+ */
+export function keepDamagedLog(path: string): boolean {
+  if (sizeOf(path) <= 1 || sizeOf(`${path}-wal`) <= LOG.headerBytes) return false;
+  try {
+    // The first read counts the valid frames, even if it then fails.
+    using database = new DatabaseSync(path, { readOnly: true });
+    pragma(database, "user_version");
+  } catch (error) {
+    if (!showsDamage(error)) throw error;
+  }
+  if (!hasLostCommits(path)) return false;
+  removeIfThere(path + KEPT_LOG);
+  copyReadable(`${path}-wal`, path + KEPT_LOG);
+  using copy = Deno.openSync(path + KEPT_LOG);
+  copy.syncSync();
+  syncDirectory(dirname(path));
+  return true;
 }
 
 function hasLostCommits(path: string): boolean {

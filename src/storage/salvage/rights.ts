@@ -5,7 +5,7 @@
 import { noted, TOKEN_KEY_NOTES, USER_NOTES } from "../notes.ts";
 import { iterate } from "../sqlite/workers/statements.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
-import type { DamagedFile } from "./damaged_file.ts";
+import { type DamagedFile, KEPT_LOG } from "./damaged_file.ts";
 import { unlessUnreadable } from "./key_ranges.ts";
 import type { RightAtRisk } from "./report.ts";
 import { MISSING, type Salvaging } from "./table_copy.ts";
@@ -44,7 +44,8 @@ export function rightsAtRisk(salvaging: Salvaging, schemaIsWhole: boolean): Righ
 }
 
 function mayBeInLostCommits(file: DamagedFile, text: string): boolean {
-  return file.lostCommits && file.frames().some((frame) => frame.includes(text));
+  return file.lostCommits &&
+    ["-wal", KEPT_LOG].some((log) => file.frames(log).some((frame) => frame.includes(text)));
 }
 
 function areUsersAtRisk({ file, target, losses }: Salvaging): boolean {
