@@ -101,7 +101,8 @@ export class IngestRetention {
         removed += some;
         if (some === 0) break;
       }
-      removed += await this.#trimUndated(name, dated, periodMs);
+      const mayHaveUndated = await this.store.hasBefore?.(table, dated) ?? true;
+      if (mayHaveUndated) removed += await this.#trimUndated(name, dated, periodMs);
     } catch (error) {
       // During shutdown the provider refuses the sweep, which needs no log line.
       if (this.#stopped) return;

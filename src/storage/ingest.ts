@@ -195,6 +195,8 @@ export interface IngestStore {
    * @param from rows received before this time stay
    */
   trim(table: number, before: number, after?: number, from?: number): Promise<number>;
+  /** Says whether a row was received before a time, where a scan would have to start a thread. */
+  hasBefore?(table: number, before: number): Promise<boolean>;
   /** Runs a query in small steps, so that it does not block other reads for long. */
   query(query: IngestQuery): Promise<IngestAnswer>;
   /**

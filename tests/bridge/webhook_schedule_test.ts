@@ -15,7 +15,7 @@ function withLargeRecord() {
     return { cancel: () => timer = undefined };
   };
   const deps = new BridgeContext(
-    { retryMinMs: 1_000, retryMaxMs: 30_000, parkedRetryBytes: 1_000_000, peer: {} } as never,
+    { retryMinMs: 1_000, retryMaxMs: 30_000, parkedRetryBytes: 1_000_000, peers: [{}] } as never,
     { clock, timers: { after }, log: { warn() {}, error() {} } } as never,
   );
   const batches = new WebhookBatches(deps, { format: "raw", batchBytes: 1_000 } as never, () => {});

@@ -150,6 +150,7 @@ export type Write =
   | Restamp
   | TableWrite
   | { readonly op: "eraseRecords"; readonly store: number; readonly offsets: readonly Offset[] }
+  | { readonly op: "hasIngestedBefore"; readonly table: number; readonly before: number }
   | {
     readonly op: "trimIngested";
     readonly table: number;

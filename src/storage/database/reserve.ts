@@ -33,6 +33,7 @@ export function mayUseReserve(write: Write): boolean {
     case "dropPositions":
     case "dropHolds":
     case "trimIngested":
+    case "hasIngestedBefore":
     case "removeIngested":
     case "eraseRecords":
     case "restampTable":

@@ -60,6 +60,10 @@ export class SqliteIngest implements IngestStore {
     return this.writes.write("maintenance", { op: "trimIngested", table, before, after, from });
   }
 
+  hasBefore(table: number, before: number): Promise<boolean> {
+    return this.writes.write("maintenance", { op: "hasIngestedBefore", table, before });
+  }
+
   remove(table: string, ids: readonly number[]): Promise<number> {
     return this.writes.write("maintenance", { op: "removeIngested", table, ids });
   }

@@ -196,6 +196,13 @@ export class IngestRows {
     const old = Number(this.#trims[table].run(from, before).changes);
     return old > 0 || after === undefined ? old : this.stamps.trimFuture(table, after);
   }
+
+  hasBefore(table: number, before: number): boolean {
+    const select = `SELECT 1 FROM ${
+      quoted(this.tables[table].name)
+    } WHERE _received_at < ? LIMIT 1`;
+    return this.database.prepare(select).all(before).length > 0;
+  }
 }
 
 /**

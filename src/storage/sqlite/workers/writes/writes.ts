@@ -94,6 +94,8 @@ export class Writes {
         return this.rows.ingest!.run(write);
       case "eraseRecords":
         return this.#eraseRecords(this.channels.at(write.store), write.offsets);
+      case "hasIngestedBefore":
+        return this.rows.ingest!.hasBefore(write.table, write.before);
       case "trimIngested":
         return this.rows.ingest!.trim(write.table, write.before, write.after, write.from);
       case "restampTable":
