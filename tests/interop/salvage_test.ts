@@ -104,6 +104,7 @@ function expectReported(report: SalvageReport, lost: Set<string>, path: string):
     const mentions = [
       `"table":"${table}"`,
       `table ${table}:`,
+      `table ${table},`,
       `"channel":"${name}"`,
       "list of tables",
     ];

@@ -128,6 +128,8 @@ function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): voi
       losses.addRecords(name, 1, offset as Offset);
     }
   }
+  const wasUsed = next > FIRST_OFFSET || counted.length === 0;
+  if (!isLog && wasUsed && losses.unsure.has(table)) losses.doubtChannel(name);
   cached(target, `DELETE FROM ${MISSING} WHERE of = ? AND a = ?`).run(table, name);
   const bytes = kind === "append" ? BYTES : 0;
   cached(target, `REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, (${bytes}))`)
@@ -170,6 +172,7 @@ function fillGaps(salvaging: Salvaging, name: string, floor: Offset, next: Offse
     const end = Number(after?.offset ?? next);
     const placeholder = lost(after?.timestamp ?? timeBefore);
     if (at < end) losses.addRecords(name, end - at, at);
+    losses.placeholders += end - at;
     for (; at < end; at++) insert.run(name, at, placeholder.topic, ...columns(placeholder));
     const last = first(`offset >= ?2 AND ${endsRun} ORDER BY offset`, at);
     if (last === undefined) return;

@@ -8,7 +8,7 @@ import { dirname } from "node:path/posix";
 import { removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "../migrate/places.ts";
 import { showsDamage } from "../sqlite/damage.ts";
-import { FRAME, hasCommit, LOG } from "../sqlite/log_file.ts";
+import { FRAME, hasCommit, LOG, saltsOf } from "../sqlite/log_file.ts";
 import { editSchema } from "../sqlite/tables/index_list.ts";
 import { pragma, sizeOf } from "../sqlite/workers/connection.ts";
 import { schemaFault, schemaVersion } from "../sqlite/workers/schema.ts";
@@ -62,6 +62,16 @@ export class DamagedFile {
   *frames(suffix = "-wal"): Generator<Buffer> {
     const [log, length] = [this.source + suffix, FRAME.headerBytes + this.pageSize];
     for (let at = LOG.headerBytes; at < sizeOf(log); at += length) yield bytesAt(log, at, length);
+  }
+
+  endsWithinFrame(): boolean {
+    const size = sizeOf(`${this.source}-wal`);
+    const cut = (size - LOG.headerBytes) % (FRAME.headerBytes + this.pageSize);
+    if (size <= LOG.headerBytes) return size > 0 && cut !== 0;
+    // SQLite itself shortens a reused log to any length, but within a frame that has old salts.
+    const header = (at: number) => bytesAt(`${this.source}-wal`, at, LOG.headerBytes);
+    return cut > 0 &&
+      (cut < FRAME.headerBytes || saltsOf(header(size - cut), FRAME) === saltsOf(header(0), LOG));
   }
 
   /** SQLite knows no table behind a damaged page of the schema, so a copy gets a new schema. */

@@ -7,6 +7,7 @@ export type RightAtRisk = "users" | "amqp_permissions" | "token_keys";
 export interface ChannelLoss {
   readonly channel: string;
   count: number;
+  atLeast?: boolean;
   /** Empty for a `latest` channel, whose index does not have the offsets. */
   readonly offsets: [first: Offset, last: Offset][];
 }
@@ -14,6 +15,7 @@ export interface ChannelLoss {
 export interface TableLoss {
   readonly table: string;
   readonly rows: number;
+  readonly atLeast: boolean;
 }
 
 export interface SalvageReport extends CopySummary {
@@ -29,7 +31,10 @@ export class Losses {
   readonly tables = new Map<string, number>();
   /** The tables that may have lost more rows than were counted. */
   readonly unsure = new Set<string>();
+  readonly #doubted: string[] = [];
   readonly notes: string[] = [];
+  /** The rows that stand for lost records. */
+  placeholders = 0;
 
   addRecords(channel: string, count: number, first?: Offset): void {
     const loss = this.channels.get(channel) ?? { channel, count: 0, offsets: [] };
@@ -41,6 +46,13 @@ export class Losses {
     else loss.offsets.push([first, first + count - 1]);
   }
 
+  /** Call it after the channel's known losses are added. */
+  doubtChannel(channel: string): void {
+    const loss = this.channels.get(channel);
+    if (loss) loss.atLeast = true;
+    else this.#doubted.push(channel);
+  }
+
   addRows(table: string, count: number): void {
     if (count > 0) this.tables.set(table, (this.tables.get(table) ?? 0) + count);
   }
@@ -50,12 +62,19 @@ export class Losses {
   }
 
   summary(): Pick<SalvageReport, "lostRecords" | "lostRows" | "uncounted"> {
+    const tables = [...this.unsure].filter((table) => !this.tables.has(table));
+    const about = (noun: string, names: string[], text: string) =>
+      names.length === 0 ? [] : [`${names.map((name) => `${noun} ${name}`).join(", ")}: ${text}`];
     return {
       lostRecords: [...this.channels.values()],
-      lostRows: Array.from(this.tables, ([table, rows]) => ({ table, rows })),
+      lostRows: Array.from(
+        this.tables,
+        ([table, rows]) => ({ table, rows, atLeast: this.unsure.has(table) }),
+      ),
       uncounted: [
-        ...this.notes,
-        ...Array.from(this.unsure, (table) => `table ${table}: cannot tell how many rows are lost`),
+        ...new Set(this.notes),
+        ...about("table", tables, "cannot tell how many rows are lost"),
+        ...about("channel", this.#doubted, "cannot tell whether records are lost"),
       ],
     };
   }
@@ -72,16 +91,19 @@ const RISKS: Record<RightAtRisk, string> = {
 
 /** Returns a line for each loss, with the risks to rights first. */
 export function describeLosses(report: SalvageReport, mostRanges = Infinity): string[] {
-  const some = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+  const some = (count: number, noun: string, atLeast = false) =>
+    `${atLeast ? "at least " : ""}${count} ${noun}${count === 1 ? "" : "s"}`;
   const lines = [
     ...report.rights.map((right) => RISKS[right]),
-    ...report.lostRecords.map(({ channel, count, offsets }) => {
+    ...report.lostRecords.map(({ channel, count, offsets, atLeast }) => {
       const ranges = offsets.slice(0, mostRanges).map((ends) => [...new Set(ends)].join("-"));
       if (offsets.length > mostRanges) ranges.push(`and more up to ${offsets.at(-1)![1]}`);
       const where = ranges.length === 0 ? "" : `, offsets ${ranges.join(", ")}`;
-      return `channel ${channel}: lost ${some(count, "record")}${where}`;
+      return `channel ${channel}: lost ${some(count, "record", atLeast)}${where}`;
     }),
-    ...report.lostRows.map(({ table, rows }) => `table ${table}: lost ${some(rows, "row")}`),
+    ...report.lostRows.map(({ table, rows, atLeast }) =>
+      `table ${table}: lost ${some(rows, "row", atLeast)}`
+    ),
     ...report.uncounted,
   ];
   return lines.length > 0 ? lines : ["no loss was found"];

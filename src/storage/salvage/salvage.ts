@@ -54,7 +54,12 @@ export async function salvage(
     rights = atomically(database, () => fill(salvaging));
     progress.copied(file.bytes, file.bytes);
   });
-  return { ...summary, rights, ...losses.summary() };
+  return {
+    ...summary,
+    entries: summary.entries! - losses.placeholders,
+    rights,
+    ...losses.summary(),
+  };
 }
 
 function counting(progress: CopyProgress, total: number): (bytes: number) => void {
@@ -73,6 +78,10 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
   if (file.lostCommits) {
     losses.notes.push(
       "the -wal file is damaged: its last commits are lost; cannot tell what they held",
+    );
+  } else if (file.endsWithinFrame()) {
+    losses.notes.push(
+      "the -wal file ends within a write, as it may after a kill; cannot tell whether commits followed",
     );
   }
   const definitions = new SalvagedSchema(file, target, losses);

@@ -1,12 +1,14 @@
 /** Tells garbled rows from sound ones, as far as that is possible without checksums. */
 import { Buffer } from "node:buffer";
+import { quoted } from "../../config/ingest/names.ts";
 import { checkedRows } from "../check/each_row.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { parseWill } from "../database/session_text.ts";
 import { parseLogin } from "../login_text.ts";
+import { iterate } from "../sqlite/workers/statements.ts";
 import { BUCKET } from "../tables/figures.ts";
 import { bytesAt, type DamagedFile } from "./damaged_file.ts";
-import type { RowCells } from "./key_ranges.ts";
+import { type RowCells, unlessUnreadable } from "./key_ranges.ts";
 
 /** A million records a second would take 35 years to get here. */
 export const WILD_OFFSET = 2 ** 50;
@@ -62,12 +64,14 @@ export class RowTest {
   readonly #rules: (typeof RULES[string] | undefined)[];
   readonly #condemned = new Set<unknown>();
   #ends: DamagedEnds | undefined;
+  readonly #padded: boolean[] = [];
 
   constructor(
     private readonly file: DamagedFile,
     private readonly table: string,
-    columns: readonly string[],
+    private readonly columns: readonly string[],
     isOwn: boolean,
+    private readonly notes: string[],
   ) {
     this.isBrokers = isOwn || columns[1] === "_id" && Object.hasOwn(TABLE_RULES, columns[2]);
     const rules = new Map(Object.entries(isOwn ? RULES : TABLE_RULES));
@@ -100,14 +104,45 @@ export class RowTest {
     if (this.#condemned.has(row[0])) return true;
     const { samples, zeroed } = this.#ends ??= damagedEnds(this.file, this.table);
     const end = Buffer.from(last.subarray(-2 * pageSize));
-    const zeros = end.length - 1 - end.findLastIndex(Boolean);
     const sample = samples.findIndex((bytes) => end.includes(bytes));
-    const isZeroed = (used: number) => zeros <= used + 1 && zeros >= used - TAIL_BYTES;
     if (sample >= 0) samples.splice(sample, 1);
-    else if (!endsRow || zeros === end.length || ![...zeroed].some(isZeroed)) return false;
+    else if (!endsRow || !fitsZeroedPage(end, zeroed)) return false;
+    else {
+      const column = row.indexOf(last);
+      this.#padded[column] ??= this.#mayBePadded(quoted(this.columns[column]), zeroed);
+      if (this.#padded[column]) {
+        const note = `table ${this.table}: rows that end in a page of zeros are kept; ` +
+          "cannot tell whether they were written so";
+        if (!this.notes.includes(note)) this.notes.push(note);
+        return false;
+      }
+    }
     this.#condemned.add(row[0]);
     return true;
   }
+
+  /** Zeros may be content if other long blobs of the column end in zeros, or none speaks against it. */
+  #mayBePadded(column: string, zeroed: Set<number>): boolean {
+    const { database, pageSize } = this.file;
+    const select =
+      `SELECT substr(${column}, ${-2 * pageSize}) AS tail FROM ${quoted(this.table)} ` +
+      `WHERE typeof(${column}) = 'blob' AND length(${column}) >= ${pageSize / 2}`;
+    return unlessUnreadable(() => {
+      let allFit = true;
+      for (const { tail } of iterate<{ tail: Uint8Array }>(database, select, [])) {
+        if (fitsZeroedPage(tail, zeroed)) continue;
+        if (!tail.subarray(-SAMPLE_BYTES).some(Boolean)) return true;
+        allFit = false;
+      }
+      return allFit;
+    }) ?? false;
+  }
+}
+
+function fitsZeroedPage(end: Uint8Array, zeroed: Set<number>): boolean {
+  const zeros = end.length - 1 - end.findLastIndex(Boolean);
+  return zeros < end.length &&
+    [...zeroed].some((used) => zeros <= used + 1 && zeros >= used - TAIL_BYTES);
 }
 
 interface DamagedEnds {

@@ -41,7 +41,7 @@ export function copyTable(salvaging: Salvaging, table: string, isOwn: boolean): 
   const insert = target.prepare(
     `INSERT OR ABORT INTO ${name} (${columns.map(quoted)}) VALUES (${columns.map(() => "?")})`,
   );
-  const test = new RowTest(file, table, columns, isOwn);
+  const test = new RowTest(file, table, columns, isOwn, losses.notes);
   const byKey = `WHERE (${key.map(quoted)}) = (${key.map(() => "?")})`;
   let count = 0;
 

@@ -113,6 +113,8 @@ Deno.test("S310 damaged indexes and free pages cost nothing, and the user's obje
 Deno.test("S310 a payload whose last page is damaged is lost, and not changed", async () => {
   for (const byte of [0, 7]) {
     using site = stored();
+    enlarge(site.damaged);
+    change(site.damaged, "DELETE FROM amqp_msg WHERE body_id; DELETE FROM saguin_amqp_body");
     const long = "CAST(printf('%.5000c', 'x') AS BLOB)";
     change(
       site.damaged,
@@ -121,10 +123,41 @@ Deno.test("S310 a payload whose last page is damaged is lost, and not changed", 
     const ends = ["amqp_msg", "queue_items"].map((name) => pages(site, `name = '${name}'`).at(-1)!);
     zero(site, ends, byte);
     assert.deepEqual(await lossesOf(site), [
-      "channel jobs: lost 1 record, offsets 1",
+      "channel jobs: lost 1 record, offsets 121",
       "table amqp_msg: lost 1 row",
     ]);
   }
+});
+
+Deno.test("S310 sound blobs that end in zeros are kept", async () => {
+  for (const zeros of ["1980 + i", PAGE - 4]) {
+    using site = stored();
+    const blob = `unhex(printf('%.6000c', '7') || hex(zeroblob(${zeros})))`;
+    change(site.damaged, `CREATE TABLE padded AS ${upTo(120)} SELECT ${blob} AS b FROM n`);
+    assert.match((await lossesOf(site)).join("\n"), /^table padded: .* are kept; cannot tell.*$/);
+    assert.deepEqual(query(site.database, "SELECT count(*) FROM padded"), [120]);
+  }
+});
+
+Deno.test("S310 a report marks partial counts, names doubtful channels, and counts no placeholder", async () => {
+  using site = stored();
+  enlarge(site.damaged);
+  const { entries } = await salvaged(site);
+  zero(site, pages(site, "name = 'records' AND path = '/001/'"));
+  const report = await salvaged(site);
+  assert.equal(report.lostRecords.reduce((sum, loss) => sum + loss.count, report.entries), entries);
+  zero(
+    site,
+    pages(
+      site,
+      "name IN ('visits', 'by_site') AND path = '/000/' OR name = 'visits' AND path = '/' OR " +
+        "path = '/' AND name IN (SELECT name FROM sqlite_schema WHERE tbl_name IN ('queue_items', 'latest_values'))",
+    ),
+  );
+  const said = (await lossesOf(site)).join("\n");
+  assert.match(said, /table visits: lost at least \d+ rows/);
+  assert.match(said, /channel state, .*channel jobs.*: cannot tell whether records are lost/);
+  assert.equal(said.match(/cannot tell how many/g)!.length, 1);
 });
 
 Deno.test("S310 records with far rowids are found between a lost first and last page", async () => {
@@ -211,7 +244,7 @@ Deno.test("S312 rights are at risk only if users or restrictions may be among th
   }
 });
 
-Deno.test("S312 commits behind damage in the -wal are a loss, and a torn last one is none", async () => {
+Deno.test("S312 commits behind damage in the -wal are a loss, and a torn last one is a doubt", async () => {
   using site = stored();
   const log = `${site.damaged}-wal`;
   const database = openDatabase(site.damaged);
@@ -225,5 +258,8 @@ Deno.test("S312 commits behind damage in the -wal are a loss, and a torn last on
     assert.match((await lossesOf(site)).join("\n"), /^run-time users .*\nthe -wal file is damaged/);
   }
   Deno.writeFileSync(log, frames.subarray(0, -100));
-  assert.deepEqual(await lossesOf(site), NO_LOSS);
+  assert.match(
+    (await lossesOf(site)).join("\n"),
+    /^the -wal .* cannot tell whether commits followed$/,
+  );
 });
