@@ -32,6 +32,7 @@ export function makeRecoveries(
     const recovery = new Recovery({
       provider,
       path,
+      holdsUsers: rights.includes("users"),
       log,
       timers,
       salvage: (target) => salvageOn(spawn(SALVAGE_WORKER), { path, target, rights }, log, stop),

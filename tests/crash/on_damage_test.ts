@@ -105,7 +105,10 @@ Deno.test("S290 damaged sessions cost one start, and a file of zeros is never re
   const zeros = new Uint8Array(8_192);
   Deno.writeFileSync(broker.database, zeros);
   assert.equal((await runToEnd(["--check-config", broker.configurationPath, "--strict"])).code, 1);
-  await assert.rejects(broker.startAgain(), /is not salvaged.*nothing can be read/);
+  await assert.rejects(
+    broker.startAgain(),
+    /is not salvaged.*nothing can be read.*restore a backup/,
+  );
   assert.deepEqual(Deno.readFileSync(broker.database), zeros);
   assert.deepEqual(foldersIn(broker.directory), ["broker.db.damaged-1"]);
 });
@@ -191,4 +194,32 @@ Deno.test("S292 a failed start does not hide a damaged -wal from the salvage", a
   await broker.startAgain();
   await broker.line(/was salvaged.*its last commits are lost/);
   assert.deepEqual(Deno.readFileSync(`${broker.database}.damaged-1/broker.db.damaged-wal`), log);
+});
+
+Deno.test("S290 a damaged -wal beside a sound database is reported, and a mere kill is not", async () => {
+  await using broker = await BrokerProcess.start(salvaging());
+  const warning = /the last commits of a -wal file are lost/;
+  async function restart(damage: boolean): Promise<void> {
+    await broker.stop();
+    await broker.startAgain();
+    await fill(broker, "events");
+    await broker.kill();
+    const log = `${broker.database}-wal`;
+    if (damage) Deno.writeFileSync(log, Deno.readFileSync(log).fill(7, 100, 200));
+    broker.lines.length = 0;
+    await broker.startAgain();
+    assert.equal(broker.lines.some((line) => warning.test(line)), damage);
+  }
+  await restart(false);
+  broker.configure((place) => salvaging()(place).replace("on_damage: salvage", "on_damage: keep"));
+  await restart(true);
+  broker.configure(salvaging());
+  await restart(true);
+  await restart(false);
+  const reader = await WireClient.connected(broker.port);
+  await subscribed(reader, "$SYS/alerts/broker/salvage/store", 0);
+  const alert = JSON.parse(new TextDecoder().decode((await reader.expectPublish()).payload));
+  reader.close();
+  assert.equal(alert.state, "firing");
+  assert.match(alert.text, /lost the last commits.*cannot tell which/);
 });

@@ -27,6 +27,8 @@ export interface SalvageHistory {
   readonly salvages: number;
   /** The running time since the last attempt. The wall clock of a gateway can be anything. */
   readonly ranMs: number;
+  /** The running time since a start found a damaged -wal, while its alert lasts. */
+  readonly sinceLostCommitsMs?: number;
   /** What was lost, newest first. `kept` names the folder with the damaged files. */
   readonly reports: readonly { readonly kept: string; readonly lost: string }[];
 }
@@ -47,7 +49,8 @@ export function readHistory(path: string): SalvageHistory {
     const read: SalvageHistory = JSON.parse(Deno.readTextFileSync(fileOf(path)));
     const { damaged, attempts, salvages, ranMs, failure, reports } = read;
     const texts = [failure, ...reports.flatMap(({ kept, lost }) => [kept, lost])];
-    const isValid = [damaged, attempts, salvages, ranMs].every(Number.isFinite) &&
+    const isValid =
+      [damaged, attempts, salvages, ranMs, read.sinceLostCommitsMs ?? 0].every(Number.isFinite) &&
       texts.every((text) => typeof text === "string");
     if (!isValid) throw new Error("a value is missing");
     return damaged === inodeAt(path) ? read : { ...read, damaged: -1, failure: "" };

@@ -26,6 +26,7 @@ const REVIEW_MS = 600_000;
 export interface RecoveryOptions {
   readonly provider: string;
   readonly path: string;
+  readonly holdsUsers?: boolean;
   readonly log: Log;
   readonly timers: Timers;
   /** Writes the new database, and returns a text that says what was lost. */
@@ -51,16 +52,15 @@ export class Recovery {
   constructor(private readonly options: RecoveryOptions) {}
 
   /** Salvages before `attempt` if damage is known, or between two calls if the first meets it. */
-  async open(attempt: () => Promise<void>): Promise<void> {
-    const { provider, path, log } = this.options;
-    this.#orWarn(() => {
-      if (keepDamagedLog(path)) {
-        log.warn("the last commits of a -wal file are lost", { provider, path });
-      }
-    });
+  async open(attempt: () => Promise<void>, lostCommits = false): Promise<void> {
+    const { path } = this.options;
     const history = readHistory(path);
     const reports = history.reports.filter(({ kept }) => lookAt(`${dirname(path)}/${kept}`));
     this.#history = { ...history, reports };
+    if (lostCommits) {
+      this.#saveOrWarn({ sinceLostCommitsMs: 0 });
+      this.#orWarn(() => keepDamagedLog(path));
+    }
     const isKnown = history.damaged !== -1;
     if (isKnown) await this.#salvage();
     try {
@@ -80,12 +80,17 @@ export class Recovery {
   }
 
   *problems(): Iterable<Problem> {
-    const { provider } = this.options;
+    const { provider, holdsUsers } = this.options;
     const texts = this.#history.reports.map(({ kept, lost }) =>
       `Storage ${provider} was damaged and is salvaged: ${lost}. The old file is in ${kept}`
     );
-    if (texts.length > 0) {
-      yield { ...warning("salvage", provider, texts.join(". Earlier: ")), alert: { atOnce: true } };
+    const parts = texts.length > 0 ? [texts.join(". Earlier: ")] : [];
+    if (this.#history.sinceLostCommitsMs !== undefined) {
+      parts.push(`Storage ${provider} lost the last commits of a damaged -wal; cannot tell which`);
+      if (holdsUsers) parts.push("Check the run-time users, since a deleted one could be back");
+    }
+    if (parts.length > 0) {
+      yield { ...warning("salvage", provider, parts.join(". ")), alert: { atOnce: true } };
     }
     if (this.#obstacle !== undefined) {
       const text = `Storage ${provider} is damaged and is not salvaged: ${this.#obstacle}`;
@@ -164,7 +169,11 @@ export class Recovery {
   }
 
   #countTime(): void {
-    const { attempts, ranMs, reports } = this.#history;
+    const { attempts, ranMs, reports, sinceLostCommitsMs: since } = this.#history;
+    if (since !== undefined) {
+      if (since < REMEMBERED_MS) this.#saveOrWarn({ sinceLostCommitsMs: since + REVIEW_MS });
+      else if (!this.options.isCutOff()) this.#saveOrWarn({ sinceLostCommitsMs: undefined });
+    }
     if (attempts === 0) {
       if (reports.length > 0 && !this.options.isCutOff()) this.#saveOrWarn({ reports: [] });
     } else if (ranMs < REMEMBERED_MS) this.#saveOrWarn({ ranMs: ranMs + REVIEW_MS });

@@ -6,6 +6,7 @@ import { Buffer } from "node:buffer";
 import { DatabaseSync } from "node:sqlite";
 import { dirname } from "node:path/posix";
 import { removeIfThere, syncDirectory } from "../../platform/files.ts";
+import type { Log } from "../../platform/log/log.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "../migrate/places.ts";
 import { showsDamage } from "../sqlite/damage.ts";
 import { FRAME, hasCommit, LOG, saltsOf } from "../sqlite/log_file.ts";
@@ -24,11 +25,17 @@ export interface SchemaObject {
 
 const HEADER_PAGES_AT = 28;
 const SHM_FRAMES_AT = 16;
+const SHM_COMMITS_AT = 8;
 const LOG_MAGIC = 0x377f0682;
 const COPIED_BYTES = 4096;
 
 /** The suffix of the copy that `keepDamagedLog` makes. */
 export const KEPT_LOG = ".damaged-wal";
+
+export function nothingReadable(why: string, cause?: unknown): Error {
+  const advice = "restore a backup, or move the database's files away to start without their data";
+  return refusal(`nothing can be read: ${why}; ${advice}`, cause);
+}
 
 export class DamagedFile {
   database!: DatabaseSync;
@@ -42,7 +49,7 @@ export class DamagedFile {
   constructor(private readonly source: string, readonly path: string) {}
 
   open(): void {
-    if (sizeOf(this.source) <= 1) throw refusal(`nothing can be read: ${this.source} is empty`);
+    if (sizeOf(this.source) <= 1) throw nothingReadable(`${this.source} is empty`);
     this.#place(linkOrCopy);
     this.#connect(true);
     const fault = schemaFault(this.database);
@@ -168,26 +175,37 @@ function copyReadable(from: string, to: string): void {
 }
 
 /**
- * Copies a write-ahead log with commits that SQLite ignores, since a connection that may write
+ * Warns of a write-ahead log with commits that SQLite ignores, before a connection that may write
  * destroys the signs of that loss. This process must have no connection to the database.
  * @returns true if commits are lost
  */
-export function keepDamagedLog(path: string): boolean {
+export function warnOfDamagedLog(path: string, provider: string, log: Log): boolean {
   if (sizeOf(path) <= 1 || sizeOf(`${path}-wal`) <= LOG.headerBytes) return false;
   try {
     // The first read counts the valid frames, even if it then fails.
     using database = new DatabaseSync(path, { readOnly: true });
     pragma(database, "user_version");
   } catch (error) {
-    if (!showsDamage(error)) throw error;
+    // The provider's own connection waits for a lock, and reports any other fault.
+    if (!showsDamage(error)) return false;
   }
-  if (!hasLostCommits(path)) return false;
+  if (!isIndexRebuilt(path) || !hasLostCommits(path)) return false;
+  log.warn("the last commits of a -wal file are lost", { provider, path });
+  return true;
+}
+
+/** Another program can keep the index of a killed broker, which lacks an unacknowledged commit. */
+function isIndexRebuilt(path: string): boolean {
+  const index = `${path}-shm`;
+  return sizeOf(index) > 0 && bytesAt(index, SHM_COMMITS_AT, 4).readUint32LE() === 0;
+}
+
+export function keepDamagedLog(path: string): void {
   removeIfThere(path + KEPT_LOG);
   copyReadable(`${path}-wal`, path + KEPT_LOG);
   using copy = Deno.openSync(path + KEPT_LOG);
   copy.syncSync();
   syncDirectory(dirname(path));
-  return true;
 }
 
 function hasLostCommits(path: string): boolean {

@@ -7,7 +7,12 @@ import { isInSchema } from "../sqlite/tables/index_list.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { createOldestTables, OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { hasTable, partFault, runSteps } from "../sqlite/workers/upgrade.ts";
-import { addToSchema, type DamagedFile, type SchemaObject } from "./damaged_file.ts";
+import {
+  addToSchema,
+  type DamagedFile,
+  nothingReadable,
+  type SchemaObject,
+} from "./damaged_file.ts";
 import { isUnreadable, RangeReader, unlessUnreadable } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";
 
@@ -30,7 +35,7 @@ export class SalvagedSchema {
     private readonly losses: Losses,
   ) {
     const { objects, whole } = objectsOf(file.database);
-    if (objects.length === 0) throw refusal("nothing can be read: the list of tables is lost");
+    if (objects.length === 0) throw nothingReadable("the list of tables is lost");
     const fault = unlessUnreadable(() => partFault(file.database, AMQP_TABLES));
     if (fault !== undefined) throw refusal(fault);
     createOldestTables(target);

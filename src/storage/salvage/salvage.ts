@@ -5,13 +5,12 @@ import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
 import { backUp, type CopyProgress, PARTIAL } from "../backup/copy.ts";
 import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
-import { refusal } from "../migrate/places.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { pragma } from "../sqlite/workers/connection.ts";
 import { OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { atomically, hasTable, versionAfter } from "../sqlite/workers/upgrade.ts";
 import { repairChannels } from "./channels.ts";
-import { DamagedFile } from "./damaged_file.ts";
+import { DamagedFile, nothingReadable } from "./damaged_file.ts";
 import { SalvagedSchema } from "./definitions.ts";
 import { raiseSequences, removeOrphans, setRollupsAside } from "./dependents.ts";
 import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
@@ -43,7 +42,7 @@ export async function salvage(
       file.open();
     } catch (error) {
       if (!isDamaged(error) && sqliteCode(error) !== SQLITE_NOTADB) throw error;
-      throw refusal(`nothing can be read of ${damaged}: ${errorText(error)}`, error);
+      throw nothingReadable(`${damaged}: ${errorText(error)}`, error);
     }
     using database = new DatabaseSync(partial, { enableForeignKeyConstraints: false });
     pragma(database, `page_size=${file.pageSize}`);

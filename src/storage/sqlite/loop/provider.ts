@@ -28,6 +28,7 @@ import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
+import { warnOfDamagedLog } from "../../salvage/damaged_file.ts";
 import { settleSwap } from "../../recovery/swap.ts";
 import type { Recovery } from "../../recovery/recovery.ts";
 
@@ -138,7 +139,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   }
 
   async open(specs: readonly StoreSpec[]): Promise<void> {
-    const { filePath, name, recovery } = this.options;
+    const { filePath, name, recovery, log } = this.options;
     const lock = this.#awaitedLock ?? ProviderLock.take(filePath + ".lock", name);
     try {
       if (isLocked(filePath)) {
@@ -146,8 +147,9 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         throw new StorageFailure("failed", `storage ${filePath}: ${says}`);
       }
       settleSwap(filePath);
+      const lostCommits = warnOfDamagedLog(filePath, name, log);
       if (recovery === undefined) await this.#openLocked(specs, lock);
-      else await recovery.open(() => this.#openLocked(specs, lock));
+      else await recovery.open(() => this.#openLocked(specs, lock), lostCommits);
     } catch (error) {
       lock.abandon();
       throw error;
