@@ -109,11 +109,7 @@ function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): voi
   const wrong = [`NOT ${possible}`, ...dead.map((jobs) => `offset IN (${jobs})`)].join(" OR ");
   cached(target, `DELETE FROM ${table} WHERE channel = ?1 AND (${wrong})`).run(name);
   const counted = find("max", [counter("next - 1")]);
-  if (counted.length === 0) {
-    losses.notes.push(
-      `channel ${name}: its counters are lost; cannot tell its last offset for sure`,
-    );
-  }
+  if (counted.length === 0) losses.withoutCounters.push(name);
   const missing = counted.length === 0 ? [MISSING_OFFSETS] : [];
   const next = Math.max(0, ...counted, ...find("max", [rows, USED, ...missing, ...dead])) + 1;
   const floors = name === BROADCAST_LOG ? [rows] : [rows, counter("floor"), ...missing];

@@ -32,6 +32,7 @@ export class Losses {
   /** The tables that may have lost more rows than were counted. */
   readonly unsure = new Set<string>();
   readonly #doubted: string[] = [];
+  readonly withoutCounters: string[] = [];
   readonly notes: string[] = [];
   /** The rows that stand for lost records. */
   placeholders = 0;
@@ -73,6 +74,7 @@ export class Losses {
       ),
       uncounted: [
         ...new Set(this.notes),
+        ...about("channel", this.withoutCounters, "counters are lost; cannot tell the last offset"),
         ...about("table", tables, "cannot tell how many rows are lost"),
         ...about("channel", this.#doubted, "cannot tell whether records are lost"),
       ],

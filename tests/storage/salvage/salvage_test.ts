@@ -198,7 +198,8 @@ Deno.test("S311 without counters, the index or a position shows the used offsets
       "UPDATE positions SET offset = 2000, beyond = '2 3' WHERE channel = 'log'",
     );
     zero(site, pages(site, `name IN ('channels', 'records', '${lost}') AND path = '/'`));
-    assert.match((await lossesOf(site)).join("\n"), /channel log: its counters are lost/);
+    const said = (await lossesOf(site)).filter((line) => line.includes("counters are lost"));
+    assert.deepEqual(said.map((line) => /channel log[,:]/.test(line)), [true]);
     assert.equal(nextOf(site, "log"), next);
   }
 });
