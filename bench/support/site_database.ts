@@ -52,7 +52,7 @@ export function fillSite(path: string, megabytes: number): void {
   using database = openDatabase(path);
   const count = Math.round(megabytes * 1e6 / READING_BYTES / SOURCES.length);
   const first = Date.now() - count * APART_MS;
-  database.exec("PRAGMA journal_mode=OFF; PRAGMA synchronous=OFF; PRAGMA cache_size=-65536");
+  database.exec("PRAGMA journal_mode=DELETE; PRAGMA synchronous=OFF; PRAGMA cache_size=-65536");
   // Short steps leave the pages of tables and indexes as mixed as a broker does.
   const inserts = SOURCES.flatMap(({ channel, table, topic, doc }) => [
     `WITH RECURSIVE n(i) AS (SELECT CAST(?1 AS INTEGER) UNION ALL SELECT i + 1 FROM n WHERE i < ?2)
