@@ -236,7 +236,8 @@ async function checkConfig(
     for (const sentence of retained?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const sentence of start?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const error of start?.refusals ?? []) {
-      on.stderr(`warning: the broker will not start: ${failure(error)}\n`);
+      const reason = failure(error).replace(`; ${SALVAGE_ADVICE}`, `\n${SALVAGE_ADVICE}.`);
+      on.stderr(`warning: the broker will not start: ${reason}\n`);
     }
     fails = Boolean(strict && start?.refusals.length);
     summary = `${visible(file)}: ${fails ? "the broker will not start" : "ok"}\n` +
