@@ -8,7 +8,8 @@ import { BRIDGE_KEYS } from "./bridges.ts";
 import { CHANNEL_KEYS } from "./channels.ts";
 import { HTTP_KEYS } from "./http.ts";
 import { LISTENER_KEYS } from "./listeners.ts";
-import { EXTENSION_KEYS } from "./extensions.ts";
+import { AMQP_KEYS } from "./amqp.ts";
+import { INGEST_KEYS } from "./ingest.ts";
 import type { Key } from "./key.ts";
 import { LIMIT_KEYS } from "./limits.ts";
 import { PRESENCE_KEYS } from "./presence.ts";
@@ -25,7 +26,8 @@ const ROWS = [
   ...LIMIT_KEYS,
   ...CHANNEL_KEYS,
   ...BRIDGE_KEYS,
-  ...EXTENSION_KEYS,
+  ...AMQP_KEYS,
+  ...INGEST_KEYS,
   ...ALERT_KEYS,
 ] as const;
 
