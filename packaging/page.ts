@@ -15,7 +15,7 @@ const STYLES = ["style", "lists", "plots", "details", "phone"];
 
 const OTHER_SOURCES = [
   "packaging/page.ts",
-  "src/ingest/rises.ts",
+  "src/ingest/queries/rises.ts",
   "src/operations/tables/csv.ts",
   "src/operations/topics/measurements.ts",
   "src/operations/topics/values.ts",

@@ -1,5 +1,5 @@
 // Reads a field of one topic that is no column: from its channel, from a table's payloads, or live.
-import { Rises } from "../../src/ingest/rises.ts";
+import { Rises } from "../../src/ingest/queries/rises.ts";
 import {
   isStateValue,
   numberOf,

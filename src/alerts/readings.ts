@@ -2,7 +2,7 @@
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
-import { queriedColumn } from "../ingest/document_keys.ts";
+import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
 import { RowValues } from "../storage/tables/column_values.ts";
 import type { Document } from "../storage/tables/document.ts";

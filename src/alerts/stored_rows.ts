@@ -1,6 +1,6 @@
 /** Reads what a table knew of its devices before a rule began to watch it. */
 import type { AlertRule } from "../config/resolve/alerts.ts";
-import { EVERY_ROW } from "../ingest/removal.ts";
+import { EVERY_ROW } from "../ingest/maintenance/removal.ts";
 import {
   DOCUMENT,
   IMPORTED_ID,

@@ -1,6 +1,6 @@
 /** Stores the lines of a file as rows of a table, once. */
 import type { IngestRoute, IngestTableConfiguration } from "../config/configuration.ts";
-import { importNotes, oldestImported } from "../ingest/imported.ts";
+import { importNotes, oldestImported } from "../ingest/maintenance/imported.ts";
 import { KeptRollup } from "../ingest/rollups/rollup.ts";
 import { fromMilliseconds } from "../platform/time/clock.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";

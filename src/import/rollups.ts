@@ -1,7 +1,7 @@
 /** Prepares a rollup for rows that are older than its retention has allowed so far. */
 import type { IngestTable, Rollup } from "../config/ingest/table.ts";
-import { scanPlaced } from "../ingest/early_times.ts";
-import { EVERY_ROW, removeChosen, ROWS_A_WRITE } from "../ingest/removal.ts";
+import { scanPlaced } from "../ingest/queries/early_times.ts";
+import { EVERY_ROW, removeChosen, ROWS_A_WRITE } from "../ingest/maintenance/removal.ts";
 import { wholeBuckets } from "../ingest/rollups/refill.ts";
 import { RollupSource } from "../ingest/rollups/source.ts";
 import { Buckets, Zone } from "../platform/time/buckets.ts";

@@ -7,13 +7,13 @@ import type { BorrowedMessage } from "../storage/record.ts";
 import { matches } from "../topics/filter.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { IngestedCopies, type TableRoute } from "./copies.ts";
-import { oldestImported } from "./imported.ts";
+import { oldestImported } from "./maintenance/imported.ts";
 import { Decoders } from "./payloads/decoders.ts";
-import { TableQueries } from "./queries.ts";
+import { TableQueries } from "./queries/queries.ts";
 import { RefusedReadings } from "./refused_readings.ts";
-import { IngestRetention } from "./retention.ts";
+import { IngestRetention } from "./maintenance/retention.ts";
 import { TableCounts } from "./table_counts.ts";
-import { IngestMaintenance } from "./maintenance.ts";
+import { IngestMaintenance } from "./maintenance/maintenance.ts";
 import { WaitingRows } from "./waiting_rows.ts";
 import { UndatedRetention } from "../broker/undated.ts";
 

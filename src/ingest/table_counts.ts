@@ -16,7 +16,7 @@ import { documentOf } from "../storage/tables/document.ts";
 import { withLatin1 } from "../storage/tables/repair.ts";
 import { repeatsKey } from "../storage/tables/repeated_keys.ts";
 import { isEarlyTime } from "../storage/tables/times.ts";
-import { EarlyTimes } from "./early_times.ts";
+import { EarlyTimes } from "./queries/early_times.ts";
 import {
   type Advice,
   adviceForBinary,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Increases } from "../../src/ingest/increases.ts";
+import { Increases } from "../../src/ingest/queries/increases.ts";
 
 Deno.test("05 17.60 an increase refuses more counters than it can keep in memory", () => {
   const increases = new Increases(["_topic"], 0, 10, { collector: { add() {} } });

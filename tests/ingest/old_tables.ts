@@ -1,8 +1,8 @@
 /** What every database has to do for tables that are idle or long. */
 import assert from "node:assert/strict";
-import { IngestMaintenance } from "../../src/ingest/maintenance.ts";
-import { TableQueries } from "../../src/ingest/queries.ts";
-import { EVERY_ROW } from "../../src/ingest/removal.ts";
+import { IngestMaintenance } from "../../src/ingest/maintenance/maintenance.ts";
+import { TableQueries } from "../../src/ingest/queries/queries.ts";
+import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
 import { WaitingRows } from "../../src/ingest/waiting_rows.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
 import { MS, rowOf, submit } from "../storage/sqlite/support/ingest.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { columnsOf } from "../../src/config/ingest/table.ts";
-import { EVERY_ROW } from "../../src/ingest/removal.ts";
+import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
 import { SqliteIngest } from "../../src/storage/sqlite/loop/ingest_store.ts";
 import { readScan } from "../../src/storage/sqlite/tables/scan.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { removeChosen } from "../../src/ingest/removal.ts";
+import { removeChosen } from "../../src/ingest/maintenance/removal.ts";
 import { readDeletion } from "../../src/operations/tables/parameters.ts";
 import { SqliteIngest } from "../../src/storage/sqlite/loop/ingest_store.ts";
 import { readScan } from "../../src/storage/sqlite/tables/scan.ts";

@@ -1,10 +1,10 @@
 /** Plots by every plan, held against a simple computation, as every database has to answer them. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { queriedColumn } from "../../src/ingest/document_keys.ts";
-import { TableQueries } from "../../src/ingest/queries.ts";
-import { FIGURES } from "../../src/ingest/query.ts";
-import { EVERY_ROW, removeAll } from "../../src/ingest/removal.ts";
+import { queriedColumn } from "../../src/ingest/queries/document_keys.ts";
+import { TableQueries } from "../../src/ingest/queries/queries.ts";
+import { FIGURES } from "../../src/ingest/queries/query.ts";
+import { EVERY_ROW, removeAll } from "../../src/ingest/maintenance/removal.ts";
 import { KeptRollup } from "../../src/ingest/rollups/rollup.ts";
 import { Zone } from "../../src/platform/time/buckets.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";

@@ -1,8 +1,8 @@
 /** The plans by which SQLite reads the rows of a plot. */
 import assert from "node:assert/strict";
 import { timeIndex, topicIndex } from "../../src/config/ingest/names.ts";
-import { KeyReader, queriedColumn } from "../../src/ingest/document_keys.ts";
-import { EVERY_ROW } from "../../src/ingest/removal.ts";
+import { KeyReader, queriedColumn } from "../../src/ingest/queries/document_keys.ts";
+import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
 import { columnsOf } from "../../src/config/ingest/table.ts";
 import { SqliteIngest } from "../../src/storage/sqlite/loop/ingest_store.ts";
 import { readDocuments, readScan } from "../../src/storage/sqlite/tables/scan.ts";

@@ -1,6 +1,6 @@
 /** The deletion of many rows, as every database has to do it. */
 import assert from "node:assert/strict";
-import { EVERY_ROW, removeChosen } from "../../src/ingest/removal.ts";
+import { EVERY_ROW, removeChosen } from "../../src/ingest/maintenance/removal.ts";
 import type { Provider } from "../../src/storage/contract.ts";
 import type { IngestScan, IngestStore } from "../../src/storage/ingest.ts";
 import { rowOf, submit, WITH_COLUMNS } from "../storage/sqlite/support/ingest.ts";

@@ -2,9 +2,14 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as fc from "fast-check";
-import { decodeBlock, encodeBlock } from "../../src/ingest/block_text.ts";
-import { Aggregates, type Collector, EveryRow, NewestRows } from "../../src/ingest/collectors.ts";
-import { SortedRuns } from "../../src/ingest/sorted_runs.ts";
+import { decodeBlock, encodeBlock } from "../../src/ingest/queries/block_text.ts";
+import {
+  Aggregates,
+  type Collector,
+  EveryRow,
+  NewestRows,
+} from "../../src/ingest/queries/collectors.ts";
+import { SortedRuns } from "../../src/ingest/queries/sorted_runs.ts";
 import { Spool } from "../../src/listeners/http/spool.ts";
 import { TemporaryFileFailure } from "../../src/platform/temporary_file.ts";
 import type { Cell, ScannedRow } from "../../src/storage/ingest.ts";

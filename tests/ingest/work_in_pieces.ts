@@ -1,6 +1,6 @@
 /** Work on ingest tables with writes between all its pieces, as every database has to do it. */
 import assert from "node:assert/strict";
-import { EVERY_ROW } from "../../src/ingest/removal.ts";
+import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
 import { KeptRollup } from "../../src/ingest/rollups/rollup.ts";
 import { rowOf, submit } from "../storage/sqlite/support/ingest.ts";
 

@@ -7,10 +7,10 @@ import {
   type Figures,
   readFigures,
 } from "../../storage/tables/figures.ts";
-import { earlyScan } from "../early_times.ts";
-import { EVERY_ROW } from "../removal.ts";
+import { earlyScan } from "../queries/early_times.ts";
+import { EVERY_ROW } from "../maintenance/removal.ts";
 import { isCounted, type RollupSource } from "./source.ts";
-import { Groups, Tally } from "../tally.ts";
+import { Groups, Tally } from "../queries/tally.ts";
 
 /**
  * The number of rollup rows at which a correction is split. Each part reads the source rows of its

@@ -1,5 +1,5 @@
 import type { RollupRow, RollupState } from "../../storage/ingest.ts";
-import { Tally } from "../tally.ts";
+import { Tally } from "../queries/tally.ts";
 import { isCounted, type RollupSource } from "./source.ts";
 
 /** A part ends with the bucket that takes it beyond this many source rows. */

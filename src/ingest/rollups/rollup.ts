@@ -12,13 +12,13 @@ import type {
 } from "../../storage/ingest.ts";
 import { BUCKET, type Correction } from "../../storage/tables/figures.ts";
 import { covers } from "../../topics/filter.ts";
-import { scanPlaced, timestampColumn } from "../early_times.ts";
+import { scanPlaced, timestampColumn } from "../queries/early_times.ts";
 import { placeOnce } from "./placed.ts";
 import { wholeBuckets } from "./refill.ts";
-import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "../removal.ts";
+import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { RollupCorrections } from "./corrections.ts";
 import { isCounted, RollupSource } from "./source.ts";
-import { Tally } from "../tally.ts";
+import { Tally } from "../queries/tally.ts";
 import type { UndatedRetention } from "../../broker/undated.ts";
 
 /** Up to this many rows, a search for early times costs too little to store a note of it. */

@@ -1,9 +1,9 @@
 import type { IngestTable, Rollup } from "../../config/ingest/table.ts";
 import { type Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
 import type { Cell, IngestScan, IngestStore, ScannedRow } from "../../storage/ingest.ts";
-import { withPlace } from "../early_times.ts";
-import { EVERY_ROW } from "../removal.ts";
-import type { Tally } from "../tally.ts";
+import { withPlace } from "../queries/early_times.ts";
+import { EVERY_ROW } from "../maintenance/removal.ts";
+import type { Tally } from "../queries/tally.ts";
 
 /** Reads the rows of a table in the form that one of its rollups aggregates. */
 export class RollupSource {

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ColumnType } from "../../config/ingest/table.ts";
-import type { QueryResult } from "../../ingest/query.ts";
+import type { QueryResult } from "../../ingest/queries/query.ts";
 import { EARLIEST, LATEST, type Zone } from "../../platform/time/buckets.ts";
 import type { Cell } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";

@@ -3,8 +3,8 @@
  * gone silent. A device may send only what has changed, so its last row is not enough.
  */
 import { type Column, columnsOf } from "../../config/ingest/table.ts";
-import type { QueryResult, TableQuery } from "../../ingest/query.ts";
-import { compareGroups } from "../../ingest/tally.ts";
+import type { QueryResult, TableQuery } from "../../ingest/queries/query.ts";
+import { compareGroups } from "../../ingest/queries/tally.ts";
 import { type Cell, type IngestStore, LONGEST_CELL } from "../../storage/ingest.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
 import { longestUsualPause } from "../topics/measurements.ts";

@@ -8,7 +8,7 @@ import {
   hasNoPayloadColumns,
   MOST_KEYS,
   queriedColumn,
-} from "../../ingest/document_keys.ts";
+} from "../../ingest/queries/document_keys.ts";
 import type { IngestStore } from "../../storage/ingest.ts";
 import {
   BadParameter,

@@ -11,7 +11,7 @@ import {
   typesOf,
 } from "../../config/ingest/table.ts";
 import { list } from "../../config/values/reading.ts";
-import { FIGURES, type TableQuery } from "../../ingest/query.ts";
+import { FIGURES, type TableQuery } from "../../ingest/queries/query.ts";
 import { EARLIEST, LATEST, widthFault, Zone, zoneFault } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { parseRfc3339 } from "../../platform/time/rfc3339.ts";

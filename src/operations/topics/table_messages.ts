@@ -1,6 +1,6 @@
 /** Finds the last message of a topic in the tables, for the time after a restart. */
 import { Buffer } from "node:buffer";
-import { EVERY_ROW } from "../../ingest/removal.ts";
+import { EVERY_ROW } from "../../ingest/maintenance/removal.ts";
 import type { IngestStore } from "../../storage/ingest.ts";
 
 /** The topic tree gets this many topics of each table, those that reported last. */

@@ -1,7 +1,7 @@
 /** Compares the stored tables with a configuration, for the check, a start and a reload. */
 import type { DatabaseSync } from "node:sqlite";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
-import { type Loss, lossesOf } from "../../ingest/losses.ts";
+import { type Loss, lossesOf } from "../../ingest/maintenance/losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { SqliteInspection } from "../../storage/sqlite/inspection.ts";
 import { openInPlace } from "../../storage/sqlite/workers/connection.ts";

@@ -4,7 +4,7 @@ import type { Configuration, ProviderConfiguration } from "../../config/configur
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { timeColumnOf } from "../../config/ingest/table.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../config/walk.ts";
-import type { Loss } from "../../ingest/losses.ts";
+import type { Loss } from "../../ingest/maintenance/losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { forecastStart } from "../forecast/data.ts";
 import { listenersOf, tryPorts } from "../forecast/ports.ts";

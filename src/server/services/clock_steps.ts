@@ -1,4 +1,4 @@
-import type { IngestMaintenance } from "../../ingest/maintenance.ts";
+import type { IngestMaintenance } from "../../ingest/maintenance/maintenance.ts";
 import { datedFrom, systemClock, toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Timers } from "../../platform/time/timers.ts";

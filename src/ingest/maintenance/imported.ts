@@ -1,6 +1,6 @@
 /** What `--import` notes about the tables that it fills. */
-import type { LatestStore, Provider } from "../storage/contract.ts";
-import { noted } from "../storage/notes.ts";
+import type { LatestStore, Provider } from "../../storage/contract.ts";
+import { noted } from "../../storage/notes.ts";
 
 /** Has the oldest imported time under `table`, and the progress in a file under `table/hash`. */
 const IMPORTS = "$saguin/imports";

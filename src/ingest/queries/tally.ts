@@ -1,5 +1,5 @@
-import type { Cell, RollupRow } from "../storage/ingest.ts";
-import { type Figures, merged } from "../storage/tables/figures.ts";
+import type { Cell, RollupRow } from "../../storage/ingest.ts";
+import { type Figures, merged } from "../../storage/tables/figures.ts";
 
 /**
  * A map whose key is the list of values in a row's GROUP BY columns. The last lookup is cached,

@@ -3,15 +3,15 @@
  * tables for which no payload columns are configured. The broker parses the JSON itself, so that
  * every database gives the same result.
  */
-import { pathOf } from "../config/ingest/items.ts";
-import { columnName, FIXED_COLUMNS } from "../config/ingest/names.ts";
+import { pathOf } from "../../config/ingest/items.ts";
+import { columnName, FIXED_COLUMNS } from "../../config/ingest/names.ts";
 import {
   type Column,
   columnsOf,
   type ColumnType,
   type DocumentPath,
   type IngestTable,
-} from "../config/ingest/table.ts";
+} from "../../config/ingest/table.ts";
 import {
   type Cell,
   DOCUMENT,
@@ -23,10 +23,10 @@ import {
   type IngestStore,
   LONGEST_CELL,
   type ScannedRow,
-} from "../storage/ingest.ts";
-import { numberOf, RowValues } from "../storage/tables/column_values.ts";
-import { matches } from "../topics/filter.ts";
-import { EVERY_ROW } from "./removal.ts";
+} from "../../storage/ingest.ts";
+import { numberOf, RowValues } from "../../storage/tables/column_values.ts";
+import { matches } from "../../topics/filter.ts";
+import { EVERY_ROW } from "../maintenance/removal.ts";
 
 /** The search for keys examines this many of the newest rows, and at most this many topics. */
 const SAMPLE_ROWS = 200;

@@ -1,6 +1,6 @@
 /** Finds the stored rows and figures that a configuration would take out of queries. */
-import type { IngestTableConfiguration } from "../config/configuration.ts";
-import { quoted } from "../config/ingest/names.ts";
+import type { IngestTableConfiguration } from "../../config/configuration.ts";
+import { quoted } from "../../config/ingest/names.ts";
 import {
   type Column,
   columnsOf,
@@ -8,14 +8,14 @@ import {
   type Rollup,
   timeColumnOf,
   type TimeOptions,
-} from "../config/ingest/table.ts";
-import { writeDuration } from "../config/values/units.ts";
-import { Buckets, Zone } from "../platform/time/buckets.ts";
-import type { StoredData } from "../storage/stored_data.ts";
-import { numberOf, RowValues } from "../storage/tables/column_values.ts";
-import { BUCKET } from "../storage/tables/figures.ts";
-import { readDefinition, type RollupDefinition } from "../storage/tables/rollup_definition.ts";
-import { isEarlyTime } from "../storage/tables/times.ts";
+} from "../../config/ingest/table.ts";
+import { writeDuration } from "../../config/values/units.ts";
+import { Buckets, Zone } from "../../platform/time/buckets.ts";
+import type { StoredData } from "../../storage/stored_data.ts";
+import { numberOf, RowValues } from "../../storage/tables/column_values.ts";
+import { BUCKET } from "../../storage/tables/figures.ts";
+import { readDefinition, type RollupDefinition } from "../../storage/tables/rollup_definition.ts";
+import { isEarlyTime } from "../../storage/tables/times.ts";
 
 /** So many rows are read at each end of a table, and as many again spread over it. */
 const SAMPLED = 200;

@@ -2,10 +2,10 @@
  * Computes the figure `increase`. A scan yields its rows in any order, so each counter's readings
  * are collected and sorted first.
  */
-import { columnsOf, type IngestTable, type Rollup } from "../config/ingest/table.ts";
-import { EARLIEST, LATEST } from "../platform/time/buckets.ts";
-import type { Cell, IngestScan, RowChoice, ScannedRow } from "../storage/ingest.ts";
-import type { Figures } from "../storage/tables/figures.ts";
+import { columnsOf, type IngestTable, type Rollup } from "../../config/ingest/table.ts";
+import { EARLIEST, LATEST } from "../../platform/time/buckets.ts";
+import type { Cell, IngestScan, RowChoice, ScannedRow } from "../../storage/ingest.ts";
+import type { Figures } from "../../storage/tables/figures.ts";
 import type { EveryRow } from "./collectors.ts";
 import { QueryLimitExceeded, type TableQuery } from "./query.ts";
 import type { ResultMemory } from "./result_memory.ts";

@@ -1,21 +1,21 @@
 /** Background work on ingest tables: building indexes, updating rollups and deleting rows. */
-import type { Context } from "../broker/context.ts";
-import type { IngestConfiguration } from "../config/configuration.ts";
-import { indexesOf } from "../config/ingest/table.ts";
-import { toMilliseconds } from "../platform/time/clock.ts";
-import { errorText } from "../platform/log/log.ts";
-import { retryDelay } from "../platform/async/retry.ts";
-import { endsWithin } from "../platform/async/waiting.ts";
-import { Serial } from "../platform/async/serial.ts";
-import type { ClockStep } from "../platform/time/stepping_clock.ts";
-import type { Timer } from "../platform/time/timers.ts";
-import { type Provider, StorageFailure } from "../storage/contract.ts";
-import type { IngestStore, RowChoice } from "../storage/ingest.ts";
+import type { Context } from "../../broker/context.ts";
+import type { IngestConfiguration } from "../../config/configuration.ts";
+import { indexesOf } from "../../config/ingest/table.ts";
+import { toMilliseconds } from "../../platform/time/clock.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { retryDelay } from "../../platform/async/retry.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
+import { Serial } from "../../platform/async/serial.ts";
+import type { ClockStep } from "../../platform/time/stepping_clock.ts";
+import type { Timer } from "../../platform/time/timers.ts";
+import { type Provider, StorageFailure } from "../../storage/contract.ts";
+import type { IngestStore, RowChoice } from "../../storage/ingest.ts";
 import { removeChosen } from "./removal.ts";
-import { IdleTables } from "./rollups/idle_tables.ts";
-import { KeptRollup } from "./rollups/rollup.ts";
-import type { WaitingRows } from "./waiting_rows.ts";
-import { UndatedRetention } from "../broker/undated.ts";
+import { IdleTables } from "../rollups/idle_tables.ts";
+import { KeptRollup } from "../rollups/rollup.ts";
+import type { WaitingRows } from "../waiting_rows.ts";
+import { UndatedRetention } from "../../broker/undated.ts";
 
 const ROLLUP_EVERY_MS = 2_000;
 

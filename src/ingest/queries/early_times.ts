@@ -2,14 +2,14 @@
  * Places the rows of a device whose clock is not set. Its times lie before 1975, so their TIMESTAMP
  * column is NULL. Queries and rollups use the time of receipt for such rows.
  */
-import { type Column, columnsOf, type IngestTable } from "../config/ingest/table.ts";
+import { type Column, columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import {
   type IngestScan,
   type IngestStore,
   PLACED_AT,
   type ScannedRow,
-} from "../storage/ingest.ts";
-import { EVERY_ROW } from "./removal.ts";
+} from "../../storage/ingest.ts";
+import { EVERY_ROW } from "../maintenance/removal.ts";
 
 export function timestampColumn(table: IngestTable, name: string): Column | undefined {
   return columnsOf(table).find((column) => column.name === name && column.type === "TIMESTAMP");

@@ -2,8 +2,8 @@
  * Runs queries on ingest tables. Rows are read in batches, so that one query neither occupies a
  * database connection for long nor blocks the event loop.
  */
-import { Buckets, EARLIEST, LATEST } from "../platform/time/buckets.ts";
-import { type Clock, toMilliseconds } from "../platform/time/clock.ts";
+import { Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
+import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
 import type {
   Cell,
   IngestScan,
@@ -11,8 +11,8 @@ import type {
   IngestTable,
   RollupState,
   ScannedRow,
-} from "../storage/ingest.ts";
-import { BUCKET, figureColumns } from "../storage/tables/figures.ts";
+} from "../../storage/ingest.ts";
+import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
 import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { KeyReader } from "./document_keys.ts";
@@ -36,9 +36,9 @@ import {
   type TableQuery,
 } from "./query.ts";
 import { type HeldPoints, ResultMemory } from "./result_memory.ts";
-import type { KeptRollup } from "./rollups/rollup.ts";
+import type { KeptRollup } from "../rollups/rollup.ts";
 import type { Entry } from "./sorted_runs.ts";
-import type { TableCounts } from "./table_counts.ts";
+import type { TableCounts } from "../table_counts.ts";
 import type { Kept } from "./tally.ts";
 
 /** This limit restarts whenever a large query writes rows to its temporary file. */

@@ -1,6 +1,6 @@
-import { type Buckets, EARLIEST, LATEST } from "../platform/time/buckets.ts";
-import type { Cell, ScannedRow } from "../storage/ingest.ts";
-import { readFigures } from "../storage/tables/figures.ts";
+import { type Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
+import type { Cell, ScannedRow } from "../../storage/ingest.ts";
+import { readFigures } from "../../storage/tables/figures.ts";
 import type { Aggregates } from "./collectors.ts";
 import type { Increases, SpanReader } from "./increases.ts";
 

@@ -1,6 +1,6 @@
-import type { Column } from "../config/ingest/table.ts";
-import type { Zone } from "../platform/time/buckets.ts";
-import type { Cell, RowChoice } from "../storage/ingest.ts";
+import type { Column } from "../../config/ingest/table.ts";
+import type { Zone } from "../../platform/time/buckets.ts";
+import type { Cell, RowChoice } from "../../storage/ingest.ts";
 
 export const FIGURES = ["count", "avg", "min", "max", "first", "last", "sum", "increase"] as const;
 export type Figure = typeof FIGURES[number];

@@ -1,9 +1,9 @@
-import { StorageFailure } from "../storage/contract.ts";
-import type { IngestStore, ScannedRow } from "../storage/ingest.ts";
+import { StorageFailure } from "../../storage/contract.ts";
+import type { IngestStore, ScannedRow } from "../../storage/ingest.ts";
 import { withPlace } from "./early_times.ts";
 import type { TableQuery } from "./query.ts";
-import { EVERY_ROW } from "./removal.ts";
-import type { TableCounts } from "./table_counts.ts";
+import { EVERY_ROW } from "../maintenance/removal.ts";
+import type { TableCounts } from "../table_counts.ts";
 
 /**
  * The number of recent rows that are checked for NULL in a time column. The check runs once for

@@ -1,11 +1,11 @@
-import type { Context } from "../broker/context.ts";
-import type { IngestTableConfiguration } from "../config/configuration.ts";
-import { datedFrom, toMilliseconds, withoutStep } from "../platform/time/clock.ts";
-import { errorText } from "../platform/log/log.ts";
-import type { Timer } from "../platform/time/timers.ts";
-import { IMPORTED_ID, type IngestStore } from "../storage/ingest.ts";
+import type { Context } from "../../broker/context.ts";
+import type { IngestTableConfiguration } from "../../config/configuration.ts";
+import { datedFrom, toMilliseconds, withoutStep } from "../../platform/time/clock.ts";
+import { errorText } from "../../platform/log/log.ts";
+import type { Timer } from "../../platform/time/timers.ts";
+import { IMPORTED_ID, type IngestStore } from "../../storage/ingest.ts";
 import { EVERY_ROW, removeAll } from "./removal.ts";
-import type { UndatedRetention } from "../broker/undated.ts";
+import type { UndatedRetention } from "../../broker/undated.ts";
 
 const SHORTEST_SWEEP_MS = 1_000;
 

@@ -4,8 +4,8 @@
  * each run at a time.
  */
 import { Buffer } from "node:buffer";
-import { TemporaryFile } from "../platform/temporary_file.ts";
-import type { Cell } from "../storage/ingest.ts";
+import { TemporaryFile } from "../../platform/temporary_file.ts";
+import type { Cell } from "../../storage/ingest.ts";
 import { decodeBlock, encodeBlock } from "./block_text.ts";
 import { compareGroups } from "./tally.ts";
 
