@@ -34,7 +34,6 @@ import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_r
 import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
 import { takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce } from "../platform/async/steps.ts";
-import type { RetainedWarnings } from "./retained_warnings.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
 
 export interface Dependencies {
@@ -55,7 +54,6 @@ export interface Dependencies {
   readonly spawn?: (name: string) => Worker;
   readonly missingFolders?: typeof missingFolders;
   /** Optional, like the two above, so that tests can run without real files. */
-  readonly retainedWarnings?: (configuration: Configuration) => Promise<RetainedWarnings>;
   readonly settingWarnings?: (
     loaded: ConfigurationPair,
     read: readonly string[],
@@ -79,8 +77,6 @@ export function realDependencies(
     stderr: lineWriter(Deno.stderr),
     input: new TerminalInput(),
     missingFolders,
-    retainedWarnings: async (configuration) =>
-      (await import("./retained_warnings.ts")).retainedWarnings(configuration),
     settingWarnings: async (loaded, read) =>
       (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded, read),
     judgeStart: async (loaded, strict) =>
@@ -226,14 +222,12 @@ async function checkConfig(
   let summary = "";
   let fails = false;
   if (good) {
-    const retained = await on.retainedWarnings?.(loaded.configuration);
     warn(loaded, on);
     const start = await on.judgeStart?.(loaded, strict === true);
     for (const sentence of await on.settingWarnings?.(loaded, start?.read ?? []) ?? []) {
       on.stderr(`warning: ${visible(sentence)}\n`);
     }
     for (const sentence of loaded.skippedKeys) on.stderr(`warning: ${visible(sentence)}\n`);
-    for (const sentence of retained?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const sentence of start?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const error of start?.refusals ?? []) {
       const reason = failure(error).replace(`; ${SALVAGE_ADVICE}`, `\n${SALVAGE_ADVICE}.`);
@@ -242,8 +236,7 @@ async function checkConfig(
     fails = Boolean(strict && start?.refusals.length);
     summary = `${visible(file)}: ${fails ? "the broker will not start" : "ok"}\n` +
       summaryOf(loaded);
-    const notes = retained?.note ? [`note: ${retained.note}`] : [];
-    for (const line of [...start?.lines ?? [], ...notes]) summary += `${visible(line)}\n`;
+    for (const line of start?.lines ?? []) summary += `${visible(line)}\n`;
   } else on.stderr(findings);
   if (output) {
     on.stderr(summary);

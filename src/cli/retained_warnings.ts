@@ -17,12 +17,12 @@ import { decodeChannels } from "../storage/snapshot/decode.ts";
 import { openFile } from "../storage/snapshot/file_header.ts";
 import { channelFile } from "../storage/snapshot/file_names.ts";
 import { FileKind } from "../storage/snapshot/format.ts";
-import { openLeavingNoFile, sizeOf } from "../storage/sqlite/workers/connection.ts";
+import { sizeOf } from "../storage/sqlite/workers/connection.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { counted } from "./counted.ts";
-import { iterate } from "../storage/sqlite/workers/statements.ts";
+import { openStored } from "../storage/inspect.ts";
 
-export interface RetainedWarnings {
+interface RetainedWarnings {
   readonly warnings: readonly string[];
   readonly note?: string;
 }
@@ -33,27 +33,29 @@ interface RetainedTopic {
 }
 
 /**
- * Files are read without a lock. This count covers neither PostgreSQL nor the memory of a running
- * broker, so a `note` says what was not counted.
+ * A `note` says what was not counted.
+ * @param reached the providers that the check could read. It does not wait for another server.
  */
-export function retainedWarnings(
+export async function retainedWarnings(
   { channels, retained, storage }: Configuration,
-): RetainedWarnings {
+  reached: readonly ProviderConfiguration[],
+): Promise<RetainedWarnings> {
   const keepsAll = (channel: ChannelConfiguration) =>
     channel.type === "latest" && channel.retentionPeriodMs === undefined;
   if (channels.every(keepsAll)) return { warnings: [] };
-  const provider = storage.providers.get(retained.storage)!;
+  const provider = reached.find(({ name }) => name === retained.storage) ??
+    storage.providers.get(retained.storage)!;
   const holders = new TopicHolders(
     channels.flatMap((channel) => channel.filters.map((filter) => [filter, channel] as const)),
   );
   const lost = new Map<ChannelConfiguration, { count: number; readonly example: string }>();
-  let uncounted = {
-    sqlite: undefined,
-    memory: "those in the memory of a running broker were not counted",
-    postgresql: "those in PostgreSQL were not counted",
-  }[provider.type];
+  const isAway = provider.type === "postgresql" && !reached.includes(provider);
+  let uncounted = isAway ? "those in PostgreSQL were not counted" : undefined;
+  if (provider.type === "memory") {
+    uncounted = "those in the memory of a running broker were not counted";
+  }
   try {
-    for (const { topic, timestamp } of retainedTopics(provider)) {
+    for await (const { topic, timestamp } of isAway ? [] : retainedTopics(provider)) {
       const channel = holders.holder(topic);
       if (channel === undefined || !deletes(channel, timestamp)) continue;
       if (!lost.has(channel)) lost.set(channel, { count: 0, example: topic });
@@ -86,24 +88,16 @@ function deletes(channel: ChannelConfiguration, timestamp: Nanoseconds): boolean
     ageOf(timestamp, systemClock.wall()) > fromMilliseconds(channel.retentionPeriodMs);
 }
 
-function retainedTopics(provider: ProviderConfiguration): Iterable<RetainedTopic> {
-  if (provider.type === "sqlite") return inDatabase(provider.filePath);
-  if (provider.type !== "memory" || provider.snapshotDir === undefined) return [];
-  return inSnapshot(`${provider.snapshotDir}/${channelFile(RETAINED)}`);
-}
-
-function* inDatabase(filePath: string): Iterable<RetainedTopic> {
-  if (sizeOf(filePath) === 0) return;
-  const database = openLeavingNoFile(filePath);
-  try {
-    yield* iterate<RetainedTopic>(
-      database,
-      "SELECT topic, timestamp FROM latest_values WHERE channel = ? AND length(payload) > 0",
-      [RETAINED],
-      "bigints",
-    );
-  } finally {
-    database.close();
+async function* retainedTopics(provider: ProviderConfiguration): AsyncIterable<RetainedTopic> {
+  if (provider.type === "memory") {
+    if (provider.snapshotDir) yield* inSnapshot(`${provider.snapshotDir}/${channelFile(RETAINED)}`);
+    return;
+  }
+  await using data = await openStored(provider);
+  const sql = `SELECT topic, timestamp FROM latest_values
+    WHERE channel = '${RETAINED}' AND length(payload) > 0 ORDER BY topic`;
+  for await (const [topic, timestamp] of data.rows("latest_values", sql)) {
+    yield { topic: topic as string, timestamp: BigInt(timestamp as number | bigint) };
   }
 }
 

@@ -8,13 +8,14 @@ import { tryPorts } from "../server/forecast/ports.ts";
 import { lossesIn } from "../server/forecast/stored.ts";
 import { unusedData } from "../server/warnings/unused_data.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection.ts";
+import { retainedWarnings } from "./retained_warnings.ts";
 
 export interface StartVerdict {
   readonly refusals: readonly Error[];
   /** The names of the providers whose data was read. */
   readonly read: readonly string[];
   readonly warnings: readonly string[];
-  /** What `--strict` adds to the summary. */
+  /** The last lines of the summary. */
   readonly lines: readonly string[];
 }
 
@@ -26,8 +27,10 @@ export async function judgeStart(
   const { refusals, passed, unread, salvaged } = await forecastStart(configuration, {
     quick: !strict,
   });
-  const warnings = salvaged.map((name) =>
-    `provider ${name} is damaged, and a start will try to salvage it`
+  const retained = await retainedWarnings(configuration, passed);
+  const notes = retained.note ? [`note: ${retained.note}`] : [];
+  const warnings = retained.warnings.concat(
+    salvaged.map((name) => `provider ${name} is damaged, and a start will try to salvage it`),
   );
   for (const provider of passed) {
     try {
@@ -38,7 +41,7 @@ export async function judgeStart(
     }
   }
   const read = passed.map(({ name }) => name);
-  if (!strict) return { refusals, read, warnings, lines: [] };
+  if (!strict) return { refusals, read, warnings, lines: notes };
   const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(loaded);
   const lines: string[] = [];
   for (const { protocol, name, where, error } of await tryPorts(configuration)) {
@@ -48,7 +51,7 @@ export async function judgeStart(
     if (error !== undefined && !mayPass) refusals.push(error);
     lines.push(`port: ${where} for ${protocol} listener "${name}"${inUse ? ", in use now" : ""}`);
   }
-  lines.push(...unread.map((data) => `not read: ${data}`));
+  lines.push(...unread.map((data) => `not read: ${data}`), ...notes);
   return { refusals, read, warnings, lines };
 }
 

@@ -1,48 +1,28 @@
 /** Reads a provider's database without its lock, so it also works beside a running broker. */
+import type { DatabaseSync } from "node:sqlite";
 import type { ProviderConfiguration } from "../config/configuration.ts";
 import { RETAINED } from "./contract.ts";
 import { USER_NOTES } from "./notes.ts";
-import { openLeavingNoFile, sizeOf } from "./sqlite/workers/connection.ts";
-import { refuseEmptied } from "./sqlite/log_file.ts";
-import { behindLinks } from "../platform/files.ts";
+import { SqliteInspection } from "./sqlite/inspection.ts";
+import type { StoredData } from "./stored_data.ts";
 
 type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
 
-type Select = (sql: string) => Promise<unknown[][]>;
-
-/**
- * Returns undefined if no broker has created the database yet.
- * @throws Error if the database cannot be read
- */
-export async function inspect<T>(
-  provider: DatabaseConfiguration,
-  read: (select: Select) => Promise<T>,
-): Promise<T | undefined> {
-  if (provider.type === "sqlite") {
-    refuseEmptied(behindLinks(provider.filePath));
-    if (sizeOf(provider.filePath) === 0) return undefined;
-    const database = openLeavingNoFile(provider.filePath);
-    try {
-      return await read((sql) => Promise.resolve(database.prepare(sql).all().map(Object.values)));
-    } finally {
-      database.close();
-    }
-  }
-  const { findServer } = await import("./postgresql/connection.ts");
-  const { hasTables } = await import("./postgresql/schema.ts");
-  const connection = await findServer(provider, { anyRole: true, prepare: false, settings: {} });
-  try {
-    if (!await hasTables(connection)) return undefined;
-    return await read(async (sql) => (await connection.run([[sql]]))[0]);
-  } finally {
-    await connection.end();
-  }
+interface ReadingOptions {
+  readonly openFile?: (path: string) => DatabaseSync;
+  /** True to accept a read-only replica of PostgreSQL. */
+  readonly anyRole?: boolean;
 }
 
-const TABLE_NAMES = {
-  sqlite: "SELECT name FROM sqlite_schema WHERE type = 'table'",
-  postgresql: "SELECT tablename::text FROM pg_tables WHERE schemaname = current_schema()",
-};
+/** A database that no broker has created yet has no tables. */
+export async function openStored(
+  provider: DatabaseConfiguration,
+  { openFile, anyRole }: ReadingOptions = {},
+): Promise<StoredData> {
+  if (provider.type === "sqlite") return new SqliteInspection(provider, openFile);
+  const { PostgresqlInspection } = await import("./postgresql/inspection.ts");
+  return new PostgresqlInspection(provider, anyRole);
+}
 
 /** The tables that have rows in a database to which no client has written. */
 const BOOKKEEPING = /^(meta$|channels$|positions$|amqp_exchange$|saguin_|sqlite_)/;
@@ -55,13 +35,14 @@ const USERS_VALUES = `WHERE channel NOT LIKE '$%' OR channel IN ('${RETAINED}', 
  * @throws Error if the database cannot be read
  */
 export async function holdsData(provider: DatabaseConfiguration): Promise<boolean> {
-  const found = await inspect(provider, async (select) => {
-    for (const [name] of await select(TABLE_NAMES[provider.type]) as string[][]) {
-      if (BOOKKEEPING.test(name)) continue;
-      const where = name === "latest_values" ? USERS_VALUES : "";
-      const rows = await select(`SELECT 1 FROM "${name.replaceAll('"', '""')}" ${where} LIMIT 1`);
-      if (rows.length > 0) return true;
-    }
-  });
-  return found === true;
+  await using data = await openStored(provider, { anyRole: true });
+  for (const name of await data.tables()) {
+    if (BOOKKEEPING.test(name)) continue;
+    const where = name === "latest_values" ? USERS_VALUES : "";
+    const rows = await data.select(
+      `SELECT 1 FROM "${name.replaceAll('"', '""')}" ${where} LIMIT 1`,
+    );
+    if (rows.length > 0) return true;
+  }
+  return false;
 }

@@ -17,6 +17,9 @@ export interface StoredData extends AsyncDisposable {
   readonly ranUntil: number;
   /** The statement must be valid in SQLite and in PostgreSQL. */
   select(sql: string): Promise<unknown[][]>;
+  /** Like `select`, but reads in pieces, and yields nothing if there is no such table. */
+  rows(table: string, sql: string): AsyncIterable<unknown[]>;
+  tables(): Promise<string[]>;
   /** Returns an empty list if there is no such table. */
   columns(table: string): Promise<string[]>;
   ingestTables(): Promise<string[]>;

@@ -5,7 +5,7 @@
 import type { Configuration } from "../../config/configuration.ts";
 import { Findings } from "../../config/yaml/finding.ts";
 import type { ReadFile } from "../../config/named_files.ts";
-import { inspect } from "../../storage/inspect.ts";
+import { openStored } from "../../storage/inspect.ts";
 import { SELECT_USERS } from "../../storage/notes.ts";
 import { loadCredentials } from "../credentials.ts";
 import { parseUser } from "./store.ts";
@@ -24,10 +24,9 @@ export async function inspectUsers(
 ): Promise<Map<string, StoredUser>> {
   const { auth, storage } = configuration;
   const provider = storage.providers.get(auth!.users!.storage)!;
-  const rows = provider.type === "memory"
-    ? []
-    : await inspect(provider, (select) => select(SELECT_USERS));
-  const users = (rows as StoredValue[] | undefined ?? [])
+  if (provider.type === "memory") return new Map();
+  await using data = await openStored(provider, { anyRole: true });
+  const users = (await Array.fromAsync(data.rows("latest_values", SELECT_USERS)) as StoredValue[])
     .map(([topic, payload]) => parseUser({ topic, payload }, provider.name));
   // A password file that cannot be read is left out here. `--check-config` reports it.
   const { listeners, amqpListeners, httpListeners } = loadCredentials(

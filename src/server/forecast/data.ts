@@ -9,10 +9,10 @@ import { demandLockFile, isReadOnly } from "../../storage/lock.ts";
 import { withinReach } from "../../storage/postgresql/reach.ts";
 import { rehearseSnapshots } from "../../storage/snapshot/rehearsal.ts";
 import { grantAccess } from "../../storage/sqlite/loop/provider.ts";
-import { type StoredData, Unreadable } from "../../storage/stored_data.ts";
+import { Unreadable } from "../../storage/stored_data.ts";
 import { demandFolders } from "../folders.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
-import { openStored } from "./stored.ts";
+import { openStored } from "../../storage/inspect.ts";
 import { showsDamage } from "../../storage/sqlite/damage.ts";
 import { wouldSalvage } from "../recoveries.ts";
 import { SELECT_USERS } from "../../storage/notes.ts";
@@ -102,7 +102,8 @@ async function rehearse(
       isOpen: Boolean(ours),
     })
   );
-  const rows = (table: string, sql: string) => explained(() => rowsIn(data, table, sql));
+  const rows = (table: string, sql: string) =>
+    explained(() => Array.fromAsync(data.rows(table, sql)));
   if (auth?.users?.storage === name) {
     for (const [topic, payload] of await rows("latest_values", SELECT_USERS)) {
       parseUser({ topic: topic as string, payload: payload as Uint8Array }, name);
@@ -121,8 +122,4 @@ async function rehearse(
       ),
     });
   }
-}
-
-async function rowsIn(data: StoredData, table: string, sql: string): Promise<unknown[][]> {
-  return (await data.columns(table)).length === 0 ? [] : await data.select(sql);
 }

@@ -1,20 +1,9 @@
 /** Compares the stored tables with a configuration, for the check, a start and a reload. */
-import type { DatabaseSync } from "node:sqlite";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import { type Loss, lossesOf } from "../../ingest/maintenance/losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
-import { SqliteInspection } from "../../storage/sqlite/inspection.ts";
+import { openStored } from "../../storage/inspect.ts";
 import { openInPlace } from "../../storage/sqlite/workers/connection.ts";
-import type { StoredData } from "../../storage/stored_data.ts";
-
-export async function openStored(
-  provider: Exclude<ProviderConfiguration, { type: "memory" }>,
-  openFile?: (path: string) => DatabaseSync,
-): Promise<StoredData> {
-  if (provider.type === "sqlite") return new SqliteInspection(provider, openFile);
-  const { PostgresqlInspection } = await import("../../storage/postgresql/inspection.ts");
-  return new PostgresqlInspection(provider);
-}
 
 /** @throws Error if the tables cannot be read */
 export async function lossesIn(
@@ -41,7 +30,7 @@ export async function warnOfLosses({ ingest, storage }: Configuration, log: Log)
   const provider = storage.providers.get(ingest!.storage)!;
   if (provider.type !== "sqlite") return;
   try {
-    await using data = await openStored(provider, openInPlace);
+    await using data = await openStored(provider, { openFile: openInPlace });
     logLosses(await lossesOf(data, ingest!.tables, () => 0), log);
   } catch (error) {
     // If the error matters, the start meets it again and reports it.

@@ -19,7 +19,7 @@ import { GatheringRunner } from "./gathering.ts";
 import { checkKinds } from "./opening.ts";
 import { CHECK_RIGHTS } from "./ownership/readiness.ts";
 import { columnTypes, stepsAfter, storedVersion } from "./schema.ts";
-import { type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
+import { piecesOf, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
 import {
   changesOf,
   columnsToDrop,
@@ -30,6 +30,7 @@ import {
 import { NAMES_STANDBY, NO_STANDBY } from "./transactions.ts";
 
 const PATIENCE_MS = 5_000;
+const PIECE_ROWS = 5_000;
 
 /** The SQLSTATEs of a lock that was not granted, a timeout, and a server that shuts down. */
 const PASSING = /^(55P03|57)/;
@@ -55,12 +56,16 @@ export class PostgresqlInspection implements StoredData, Runner {
   #connection: PostgresqlConnection | undefined;
   #opened: Promise<number> | undefined;
 
-  constructor(private readonly settings: PostgresqlProviderConfiguration) {}
+  constructor(
+    private readonly settings: PostgresqlProviderConfiguration,
+    private readonly anyRole = false,
+  ) {}
 
   /** Connects at the first call, and returns the version of the broker's tables, or 0 without them. */
   #open(): Promise<number> {
     return this.#opened ??= (async () => {
       this.#connection = await findServer(this.settings, {
+        anyRole: this.anyRole,
         silenceMs: 2 * PATIENCE_MS,
         prepare: false,
         settings: { statement_timeout: PATIENCE_MS },
@@ -68,7 +73,8 @@ export class PostgresqlInspection implements StoredData, Runner {
       // One snapshot hides the changes that a running broker makes meanwhile.
       await rowsOf(this, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
       const version = await storedVersion(this);
-      if (version === 0) return 0;
+      // A reader that accepts a replica may also lack the right to read the lease.
+      if (version === 0 || this.anyRole) return version;
       const [[inUse]] = await rowsOf(this, "SELECT lease_ms > 0 FROM saguin_lease");
       if (inUse) this.ranUntil = Date.now();
       return version;
@@ -81,6 +87,16 @@ export class PostgresqlInspection implements StoredData, Runner {
 
   select(sql: string): Promise<unknown[][]> {
     return rowsOf(this.#reads, sql);
+  }
+
+  async *rows(table: string, sql: string): AsyncIterable<unknown[]> {
+    if ((await this.columns(table)).length === 0) return;
+    for await (const rows of piecesOf(this, PIECE_ROWS, sql)) yield* rows;
+  }
+
+  async tables(): Promise<string[]> {
+    const sql = "SELECT tablename::text FROM pg_tables WHERE schemaname = current_schema()";
+    return await this.#open() ? (await this.select(sql)).map(String) : [];
   }
 
   async columns(table: string): Promise<string[]> {

@@ -58,6 +58,15 @@ export class SqliteInspection implements StoredData {
     );
   }
 
+  async *rows(table: string, sql: string): AsyncIterable<unknown[]> {
+    if (!hasTable(this.#database, table)) return;
+    yield* iterate<unknown[]>(this.#database, sql, [], "bigint arrays");
+  }
+
+  async tables(): Promise<string[]> {
+    return (await this.select("SELECT name FROM sqlite_schema WHERE type = 'table'")).map(String);
+  }
+
   columns(table: string): Promise<string[]> {
     return Promise.resolve(storedColumns(this.#database, table));
   }
