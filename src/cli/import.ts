@@ -17,7 +17,7 @@ import { HeapTimers } from "../platform/time/timers.ts";
 import { MadeFolders } from "../server/folders.ts";
 import { loadPostgresql, makeProviders } from "../server/providers.ts";
 import { BESIDE_DATABASE } from "../storage/migrate/places.ts";
-import { type Provider, StorageFailure } from "../storage/contract.ts";
+import { type Provider, StorageFailure, StorageHeld } from "../storage/contract.ts";
 import { REVISION } from "../version.ts";
 import type { ImportCommand } from "./import_arguments.ts";
 import type { Dependencies } from "./main.ts";
@@ -62,7 +62,7 @@ export async function importCommand(
     await withStorage(configuration, on, (provider) => work.run(provider));
   } catch (error) {
     if (error instanceof StorageFailure) {
-      const isHeld = /another broker/.test(error.message);
+      const isHeld = error instanceof StorageHeld;
       warn(`saguin: ${error.message}${isHeld ? "; stop the broker for the import" : ""}`);
     } else if (error instanceof ImportStopped) warn(`saguin: ${from}: ${error.message}`);
     else if (isFileError(error)) warn(`saguin: ${from}: ${reason(error)}`);

@@ -34,7 +34,8 @@ import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_r
 import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
 import { takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce } from "../platform/async/steps.ts";
-import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
+import { CannotListen } from "../listeners/cannot_listen.ts";
+import { SALVAGE_ADVICE, StorageDamaged } from "../storage/sqlite/damage.ts";
 
 export interface Dependencies {
   /**
@@ -230,8 +231,8 @@ async function checkConfig(
     for (const sentence of loaded.skippedKeys) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const sentence of start?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const error of start?.refusals ?? []) {
-      const reason = failure(error).replace(`; ${SALVAGE_ADVICE}`, `\n${SALVAGE_ADVICE}.`);
-      on.stderr(`warning: the broker will not start: ${reason}\n`);
+      on.stderr(`warning: the broker will not start: ${failure(error)}\n`);
+      if (error instanceof StorageDamaged) on.stderr(`${SALVAGE_ADVICE}.\n`);
     }
     fails = Boolean(strict && start?.refusals.length);
     summary = `${visible(file)}: ${fails ? "the broker will not start" : "ok"}\n` +
@@ -350,15 +351,13 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
       return await on.start(loaded.configuration, loaded.credentials, loaded.settings, readyFile);
     } catch (thrown) {
       error = failure(thrown);
-      // Standard error gives the advice a line of its own.
-      const cause = error.replace(`; ${SALVAGE_ADVICE}`, "");
-      on.stderr(`saguin: ${cause}\n`);
-      if (!loaded.settings.complete && error.includes("cannot listen on")) {
+      on.stderr(`saguin: ${error}\n`);
+      if (!loaded.settings.complete && thrown instanceof CannotListen) {
         on.stderr(
           "-p PORT chooses another port for MQTT, and SAGUIN_HTTP_PORT one for the page.\n",
         );
       }
-      if (cause !== error) {
+      if (thrown instanceof StorageDamaged) {
         on.stderr(
           "The file is damaged. saguin --check-storage FILE checks it, and " +
             `saguin --restore BACKUP FILE replaces it.\n${SALVAGE_ADVICE}.\n`,
@@ -387,7 +386,9 @@ function isReadable(file: string, on: Dependencies): boolean {
 /** An expected error gives only its message. Any other error is a bug and gives its stack trace. */
 function failure(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  const expected = error instanceof StorageFailure || error.constructor === Error ||
+  if (error instanceof StorageDamaged) return visible(error.reason);
+  const expected = error instanceof StorageFailure || error instanceof CannotListen ||
+    error.constructor === Error ||
     error.name in Deno.errors;
   if (!expected) return error.stack ?? error.message;
   return error.message.split(OFFERED_LINE).map(visible).join(OFFERED_LINE);

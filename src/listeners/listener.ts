@@ -13,6 +13,7 @@ import {
 } from "./layers.ts";
 import { readTlsFiles, type TlsStatus } from "./tls/files.ts";
 import { TlsTerminator } from "./tls/terminator.ts";
+import { CannotListen } from "./cannot_listen.ts";
 import { UnixSocket } from "./unix_socket.ts";
 import type { ClientTrust } from "./tls/client_trust.ts";
 
@@ -129,7 +130,7 @@ export class Listener {
       const help = error instanceof Deno.errors.AddrInUse
         ? "; stop what listens there, or write another address"
         : "";
-      throw new Error(
+      throw new CannotListen(
         `${configuration.path}: cannot listen on ${where}: ${errorText(error)}${help}`,
         { cause: error },
       );

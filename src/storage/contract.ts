@@ -39,6 +39,9 @@ export class StorageFailure extends Error {
  */
 export class OwnershipLost extends StorageFailure {}
 
+/** Another broker is using the storage. */
+export class StorageHeld extends StorageFailure {}
+
 /** The file system or database server has no space left. It is not used for a configured limit. */
 export class DiskFull extends StorageFailure {
   constructor(message: string, options?: { cause?: unknown }) {

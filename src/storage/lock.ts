@@ -1,7 +1,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { errorText } from "../platform/log/log.ts";
-import { StorageFailure } from "./contract.ts";
+import { StorageFailure, StorageHeld } from "./contract.ts";
 import { isLocked, markLocked } from "../platform/locked_files.ts";
 
 const TRY_EVERY_MS = 100;
@@ -60,15 +60,15 @@ export class ProviderLock {
       try {
         return ProviderLock.take(path, provider);
       } catch (error) {
-        if (sqliteCode((error as Error).cause) !== SQLITE_BUSY) throw error;
+        if (!(error instanceof StorageHeld)) throw error;
       }
     }
   }
 
   /** `guarded` names the locked data in error messages. */
   static takeFor(path: string, guarded: string): ProviderLock {
-    const refused = (why: string, cause?: unknown) =>
-      new StorageFailure("failed", `${guarded}: lock ${path} ${why}`, { cause });
+    const refused = (why: string, cause?: unknown, Failure = StorageFailure) =>
+      new Failure("failed", `${guarded}: lock ${path} ${why}`, { cause });
     let created = false;
     let database: DatabaseSync | undefined;
     try {
@@ -86,7 +86,7 @@ export class ProviderLock {
       database?.close();
       if (error instanceof StorageFailure) throw error;
       const code = sqliteCode(error);
-      if (code === SQLITE_BUSY) throw refused("is held by another broker", error);
+      if (code === SQLITE_BUSY) throw refused("is held by another broker", error, StorageHeld);
       if (created) Deno.removeSync(path);
       if (code === SQLITE_NOTADB) {
         throw refused(NO_LOCK_FILE, error);

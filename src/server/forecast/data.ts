@@ -13,7 +13,7 @@ import { Unreadable } from "../../storage/stored_data.ts";
 import { demandFolders } from "../folders.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
 import { openStored } from "../../storage/inspect.ts";
-import { showsDamage } from "../../storage/sqlite/damage.ts";
+import { StorageDamaged } from "../../storage/sqlite/damage.ts";
 import { wouldSalvage } from "../recoveries.ts";
 import { SELECT_USERS } from "../../storage/notes.ts";
 
@@ -58,7 +58,7 @@ export async function forecastStart(
       const isUnread = error instanceof Unreadable || isReadOnly(error) ||
         provider.type === "memory" && isReadOnly((error as Error).cause);
       if (isUnread) forecast.unread.push(`provider ${name}: ${errorText(error)}`);
-      else if (showsDamage(error) && wouldSalvage(configuration, provider)) {
+      else if (error instanceof StorageDamaged && wouldSalvage(configuration, provider)) {
         forecast.salvaged.push(name);
       } else forecast.refusals.push(error as Error);
     }

@@ -363,6 +363,8 @@ export interface Failure {
    */
   readonly decided?: true;
   readonly unstorable?: true;
+  /** If the file is damaged, the text without its advice. */
+  readonly damage?: string;
   /**
    * True if the write failed because another database user has locked an ingest table. A retry may
    * succeed.

@@ -1,4 +1,5 @@
 import { StorageFailure } from "../contract.ts";
+import { errorOf } from "./writes/outcomes.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Timers } from "../../platform/time/timers.ts";
@@ -198,7 +199,7 @@ export class ReadPool {
         const text = `storage ${this.options.place}: a read worker ended: ${death.message}`;
         reject(this.#closed ?? new StorageFailure("failed", text));
       } else if ("value" in answer) resolve(answer.value);
-      else reject(new StorageFailure(answer.failure.kind, answer.failure.text));
+      else reject(errorOf(answer.failure));
       if (this.#running === 0) this.#onceIdle?.();
     });
   }

@@ -1,5 +1,5 @@
 import { errorText } from "../../platform/log/log.ts";
-import { DiskFull, StorageFailure } from "../contract.ts";
+import { DiskFull, StorageFailure, StorageHeld } from "../contract.ts";
 import type { Failure } from "../database/messages.ts";
 import { detailOf, sqlState } from "./connection.ts";
 import { Raised } from "./statement.ts";
@@ -17,6 +17,9 @@ const ADVICE = new Map([
   ["42501", NEEDS_RIGHTS],
   ["42P01", "the user may have lost USAGE on the schema"],
 ]);
+
+/** Another broker owns the schema. */
+export class SchemaHeld extends Error {}
 
 export function failureOf(error: unknown, place: string): Failure {
   if (error instanceof DiskFull) return { kind: "full", text: error.message, diskFull: true };
@@ -36,6 +39,7 @@ export function failureOf(error: unknown, place: string): Failure {
 
 export function storageFailure(error: unknown, place: string): StorageFailure {
   const { kind, text, diskFull } = failureOf(error, place);
+  if (error instanceof SchemaHeld) return new StorageHeld(kind, text, { cause: error });
   if (diskFull) return new DiskFull(text, { cause: error });
   return new StorageFailure(kind, text, { cause: error });
 }

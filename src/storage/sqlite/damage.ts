@@ -1,8 +1,16 @@
 /** Recognises a damaged database by SQLite's code, and tells the main thread of it. */
 import { errorText } from "../../platform/log/log.ts";
+import { StorageFailure } from "../contract.ts";
 import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
 
 export const SALVAGE_ADVICE = "saguin --salvage DAMAGED NEW copies what can still be read";
+
+export class StorageDamaged extends StorageFailure {
+  /** @param reason the message without the advice */
+  constructor(readonly reason: string) {
+    super("failed", `${reason}; ${SALVAGE_ADVICE}`);
+  }
+}
 
 let listener: ((error: string) => void) | undefined;
 

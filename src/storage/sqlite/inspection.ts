@@ -9,7 +9,7 @@ import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { columnsOf as storedColumns, isIngestTable } from "../check/ingest_tables.ts";
-import { StorageFailure } from "../contract.ts";
+import { errorOf } from "../database/writes/outcomes.ts";
 import { isReadOnly, sqliteCode } from "../lock.ts";
 import { copyRows, SESSION_TABLES } from "../migrate/upgraded_tables.ts";
 import { type OpeningRequest, type StoredData, Unreadable } from "../stored_data.ts";
@@ -123,7 +123,7 @@ export class SqliteInspection implements StoredData {
     const unreadable = isReadOnly(error) || error instanceof Deno.errors.InvalidData ||
       PASSING.includes(sqliteCode(error)!);
     if (unreadable) return new Unreadable(`${this.#path}: ${errorText(error)}`);
-    return new StorageFailure("failed", failureOf(error, this.#path).text, { cause: error });
+    return errorOf(failureOf(error, this.#path));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,5 +1,6 @@
 import { Fifo } from "../../../platform/collections/fifo.ts";
 import { DiskFull, type PublishEntry, StorageFailure, Unstorable } from "../../contract.ts";
+import { StorageDamaged } from "../../sqlite/damage.ts";
 import type { Failure } from "../messages.ts";
 
 /**
@@ -23,7 +24,8 @@ export interface PendingOutcome {
   tell(turn: SettleBudget): boolean;
 }
 
-export function errorOf({ kind, text, unstorable, diskFull }: Failure): StorageFailure {
+export function errorOf({ kind, text, unstorable, diskFull, damage }: Failure): StorageFailure {
+  if (damage) return new StorageDamaged(damage);
   if (diskFull) return new DiskFull(text);
   return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }

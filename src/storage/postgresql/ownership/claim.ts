@@ -1,6 +1,7 @@
 /** Takes ownership of a schema, so that only one broker writes to it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Log } from "../../../platform/log/log.ts";
+import { SchemaHeld } from "../failures.ts";
 import {
   holdersOf,
   Lock,
@@ -102,7 +103,7 @@ function stateOf([[owner, beat, leaseMs, holder, pid, ownPid, version]]: Rows): 
 
 export const AT_ONCE: LockWaitOptions = {
   alive(holder) {
-    throw new Error(
+    throw new SchemaHeld(
       `is held by another broker (${holder}); stop that one, or write broker.standby: true to wait for it`,
     );
   },

@@ -1,5 +1,6 @@
 import type { Log } from "../../../platform/log/log.ts";
 import { StorageFailure } from "../../contract.ts";
+import { errorOf } from "../../database/writes/outcomes.ts";
 import type { WorkerReply } from "../../database/messages.ts";
 import type { CheckpointerRequest, ReaderRequest } from "../file_messages.ts";
 import { workerName, type WorkerRole } from "../worker_name.ts";
@@ -107,7 +108,7 @@ export class Threads {
             new StorageFailure("failed", `storage ${filePath}: a worker ended: ${death.message}`),
           );
         } else if ("value" in answer) resolve(answer.value);
-        else reject(new StorageFailure(answer.failure.kind, answer.failure.text));
+        else reject(errorOf(answer.failure));
       });
     });
   }

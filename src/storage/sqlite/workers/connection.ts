@@ -9,7 +9,7 @@ import { PAGE_SIZE } from "../page_size.ts";
 import { cached } from "./statements.ts";
 import { unlessLocked } from "../../../platform/locked_files.ts";
 import { refuseEmptied } from "../log_file.ts";
-import { advisedText, reportDamage } from "../damage.ts";
+import { advisedText, reportDamage, showsDamage } from "../damage.ts";
 
 /** How long a statement waits when another program holds the write lock. */
 export const BUSY_TIMEOUT_MS = 5000;
@@ -61,6 +61,7 @@ export function failureOf(error: unknown, filePath: string): Failure {
   return {
     kind: full ? "full" : "failed",
     text: full ? `storage ${filePath}: no room left` : `storage ${filePath}: ${text}`,
+    ...showsDamage(error) && { damage: `storage ${filePath}: ${errorText(error)}` },
   };
 }
 
