@@ -14,6 +14,7 @@ import {
   type PostgresqlConnection,
   sqlState,
 } from "./connection.ts";
+import type { DdlStatement } from "./ddl.ts";
 import { NEEDS_RIGHTS, storageFailure } from "./failures.ts";
 import { GatheringRunner } from "./gathering.ts";
 import { checkKinds } from "./opening.ts";
@@ -46,9 +47,6 @@ const DEPENDENTS =
   FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = to_regclass(quote_ident($1))
     AND ($2::text IS NULL OR refobjsubid = (SELECT attnum FROM pg_attribute WHERE attrelid = refobjid AND attname = $2))
   GROUP BY classid, objid, objsubid HAVING every(deptype = 'n')`;
-
-const CHANGE =
-  /^(CREATE|ALTER|DROP) (TABLE|VIEW|INDEX) +(?!IF )"?(\w+)"?(?: DROP COLUMN IF EXISTS "(\w+)")?/;
 
 export class PostgresqlInspection implements StoredData, Runner {
   ranUntil = 0;
@@ -147,15 +145,14 @@ export class PostgresqlInspection implements StoredData, Runner {
   }
 
   /** Fails as the server would at the first of these statements that it must refuse. */
-  async #judge(statements: readonly Statement[]): Promise<void> {
+  async #judge(statements: readonly DdlStatement[]): Promise<void> {
     const checks: Statement[] = [];
     const dropped: string[] = [];
     let creates = false;
     const relation = "to_regclass(quote_ident($1))";
-    for (const [text] of statements) {
-      const [, verb, kind, name, column] = CHANGE.exec(text) ?? [];
+    for (const { verb, kind, name, column } of statements) {
       // A dropped table takes its indexes along.
-      if (verb === undefined || dropped.some((each) => name.includes(each))) continue;
+      if (!kind || !name || dropped.some((each) => name.includes(each))) continue;
       if (verb === "CREATE") {
         const says = `relation "${name}" already exists`;
         if (!creates) checks.push(this.#mayCreate());

@@ -2,6 +2,7 @@
  * Defines the broker's tables in PostgreSQL. Table and column names follow those of the SQLite
  * storage.
  */
+import { ddl } from "./ddl.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { POSTGRESQL_STEPS } from "./schema_steps.ts";
 import { rowsOf, type Runner, type Statement } from "./statement.ts";
@@ -167,12 +168,22 @@ const HOUSEKEEPING: Readonly<Record<string, TableDefinition>> = {
 
 const REST = [
   // An index for checking whether a shared subscription has another member.
-  "CREATE INDEX saguin_group_members ON saguin_subscriptions (filter) WHERE filter ^@ '$share/'",
+  ddl(
+    "CREATE",
+    "INDEX",
+    "saguin_group_members",
+    "ON saguin_subscriptions (filter) WHERE filter ^@ '$share/'",
+  ),
   // An index for finding messages by time. It lets the search skip the rows of `saguin_segments`,
   // which hold kilobytes of topic hashes each.
-  "CREATE INDEX saguin_segments_in_order ON saguin_segments (channel, segment, newest)",
+  ddl(
+    "CREATE",
+    "INDEX",
+    "saguin_segments_in_order",
+    "ON saguin_segments (channel, segment, newest)",
+  ),
   // Turns off compression for the column `levels`, which holds topic hashes that do not compress.
-  "ALTER TABLE saguin_segments ALTER levels SET STORAGE EXTERNAL",
+  ddl("ALTER", "TABLE", "saguin_segments", "ALTER levels SET STORAGE EXTERNAL"),
   `CREATE FUNCTION saguin_raise(code text, sentence text) RETURNS integer LANGUAGE plpgsql
     AS 'BEGIN RAISE USING ERRCODE = code, MESSAGE = sentence; END'`,
   "INSERT INTO saguin_owner VALUES (0, 0)",
@@ -234,9 +245,9 @@ export async function ensureTables(
   await rowsOf(runner, `SELECT pg_advisory_unlock(${Lock.Creation}, 0)`);
 }
 
-function createTables(tables: Readonly<Record<string, TableDefinition>>): string[] {
+function createTables(tables: Readonly<Record<string, TableDefinition>>): Statement[] {
   return Object.entries(tables).map(([name, [columns, key, settings]]) =>
-    `CREATE TABLE ${name} (${columns}, PRIMARY KEY (${key})) WITH (${settings})`
+    ddl("CREATE", "TABLE", name, `(${columns}, PRIMARY KEY (${key})) WITH (${settings})`)
   );
 }
 
@@ -245,7 +256,7 @@ export function stepsAfter(version: number): Statement[] {
   const first = { to: 1, tables: { ...FIRST_TABLES, ...HOUSEKEEPING }, statements: REST };
   return [first, ...POSTGRESQL_STEPS].filter(({ to }) => to > version)
     .flatMap(({ tables, statements }) => [...createTables(tables), ...statements])
-    .map((text) => [text]);
+    .map((statement) => typeof statement === "string" ? [statement] : statement);
 }
 
 /**

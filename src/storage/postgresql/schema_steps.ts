@@ -2,7 +2,9 @@
  * The upgrade steps of the PostgreSQL schema. A new schema is created in version 1 and then takes
  * the same steps as an old one. Never edit a step that has been released.
  */
+import { ddl } from "./ddl.ts";
 import { GENERATION } from "./generations.ts";
+import type { Statement } from "./statement.ts";
 import { FLOWING, KEY, REWRITTEN, type TableDefinition } from "./table_settings.ts";
 
 interface PostgresqlStep {
@@ -13,7 +15,7 @@ interface PostgresqlStep {
    */
   readonly tables: Readonly<Record<string, TableDefinition>>;
   /** These run after the step's new tables have been created. */
-  readonly statements: readonly string[];
+  readonly statements: readonly (string | Statement)[];
 }
 
 /**
@@ -40,8 +42,13 @@ const OLDER_BROKERS = [
 ];
 
 const SHARED_BODIES = [
-  "ALTER TABLE amqp_msg ADD COLUMN body_id bigint",
-  "CREATE INDEX saguin_amqp_body_users ON amqp_msg (body_id) WHERE body_id IS NOT NULL",
+  ddl("ALTER", "TABLE", "amqp_msg", "ADD COLUMN body_id bigint"),
+  ddl(
+    "CREATE",
+    "INDEX",
+    "saguin_amqp_body_users",
+    "ON amqp_msg (body_id) WHERE body_id IS NOT NULL",
+  ),
   // A plan that was made while the tables were empty would scan them, so scans are turned off.
   `CREATE FUNCTION saguin_release_body() RETURNS trigger LANGUAGE plpgsql SET enable_seqscan = off AS $$
   BEGIN
@@ -58,13 +65,23 @@ const SHARED_BODIES = [
  */
 const GENERATIONS = [
   ...[["channels", "name"], ["saguin_owner", "owner"]].map(([table, key]) =>
-    `ALTER TABLE ${table} ADD COLUMN ${GENERATION}, DROP CONSTRAINT ${table}_pkey,
-      ADD PRIMARY KEY (${key}, generation)`
+    ddl(
+      "ALTER",
+      "TABLE",
+      table,
+      `ADD COLUMN ${GENERATION}, DROP CONSTRAINT ${table}_pkey,
+      ADD PRIMARY KEY (${key}, generation)`,
+    )
   ),
   // The bytes that the active broker has added to each table since its start. The row with the
   // empty name holds the sum of the other rows.
-  `CREATE TABLE saguin_growth (name ${KEY}, bytes bigint NOT NULL DEFAULT 0, ${GENERATION},
+  ddl(
+    "CREATE",
+    "TABLE",
+    "saguin_growth",
+    `(name ${KEY}, bytes bigint NOT NULL DEFAULT 0, ${GENERATION},
     PRIMARY KEY (name, generation)) WITH (${REWRITTEN})`,
+  ),
 ];
 
 /**
@@ -76,7 +93,7 @@ const LONG_BINDINGS = [
   ["amqp_bind", "saguin_queue_bindings", "queue_id, exchange"],
   ["saguin_amqp_exchange_bind", "saguin_exchange_bindings", "exchange, destination"],
 ].flatMap(([table, index, ends]) => [
-  `ALTER TABLE ${table} DROP CONSTRAINT ${table}_pkey, REPLICA IDENTITY FULL`,
+  ddl("ALTER", "TABLE", table, `DROP CONSTRAINT ${table}_pkey, REPLICA IDENTITY FULL`),
   `CREATE UNIQUE INDEX ${index} ON ${table} (${ends}, rkey, sha256(args))`,
 ]);
 

@@ -25,6 +25,7 @@ import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql
 import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
 import { definitionOf, redefine } from "../../tables/rollup_definition.ts";
+import { ddl, dropColumn } from "../ddl.ts";
 import { columnTypes, THIS_SCHEMA } from "../schema.ts";
 import { FLOWING } from "../table_settings.ts";
 import { type Rows, rowsOf, type Runner, type Statement } from "../statement.ts";
@@ -74,12 +75,9 @@ const WITHOUT_HUGE_NUMBERS = String.raw`CASE WHEN doc::text ~ '[0-9][eE][+-]?[0-
 const AS_JSONB = String.raw`regexp_replace(replace(${WITHOUT_HUGE_NUMBERS}, '\\', '\u005c'),
   '\\u0000|\\ud[89ab]..(?!\\ud[c-f])|(?<!\\ud[89ab]..)\\ud[c-f]..', '\\ufffd', 'gi')::jsonb`;
 
-function createView(table: string, how = "CREATE"): Statement {
+function viewSql(table: string): string {
   const builtIn = "jsonb_build_object('_topic', _topic, '_received_at', _received_at)";
-  return [
-    `${how} VIEW ${quoted(documentView(table))} AS SELECT _id, ${AS_JSONB} || ${builtIn} AS doc
-      FROM ${quoted(table)}`,
-  ];
+  return `AS SELECT _id, ${AS_JSONB} || ${builtIn} AS doc FROM ${quoted(table)}`;
 }
 
 async function changesOfView(runner: Runner, table: string): Promise<Statement[]> {
@@ -89,7 +87,9 @@ async function changesOfView(runner: Runner, table: string): Promise<Statement[]
     WHERE text LIKE '%regexp_replace(replace((%doc)::text,%' AND text NOT LIKE '%translate(%'`,
     documentView(table),
   );
-  return outdated.map(() => createView(table, "CREATE OR REPLACE"));
+  return outdated.map(
+    () => [`CREATE OR REPLACE VIEW ${quoted(documentView(table))} ${viewSql(table)}`],
+  );
 }
 
 export function columnSql(name: string, type: ColumnType): string {
@@ -103,21 +103,24 @@ export function indexName(name: string): string {
 }
 
 export function createIndex(table: string, { name, columns }: TableIndex, how = ""): Statement {
-  return [
-    `CREATE INDEX ${how} ${quoted(indexName(name))} ON ${quoted(table)} (${columns.map(quoted)})`,
-  ];
+  const on = `ON ${quoted(table)} (${columns.map(quoted)})`;
+  if (how === "") return ddl("CREATE", "INDEX", indexName(name), on);
+  return [`CREATE INDEX ${how} ${quoted(indexName(name))} ${on}`];
 }
 
 /** The column `doc` has the type `json` and not `jsonb`, so that the text is kept unchanged. */
 export function createTable(name: string): Statement[] {
   return [
-    [`CREATE TABLE ${
-      quoted(name)
-    } (${ID}, _topic text COLLATE "C" NOT NULL, _received_at bigint NOT NULL,
-      _message_id text COLLATE "C", doc json NOT NULL) WITH (${FLOWING})`],
+    ddl(
+      "CREATE",
+      "TABLE",
+      name,
+      `(${ID}, _topic text COLLATE "C" NOT NULL, _received_at bigint NOT NULL,
+      _message_id text COLLATE "C", doc json NOT NULL) WITH (${FLOWING})`,
+    ),
     createIndex(name, { name: topicIndex(name), columns: ["_topic", "_received_at"] }),
     createIndex(name, { name: timeIndex(name), columns: ["_received_at"] }),
-    createView(name),
+    ddl("CREATE", "VIEW", documentView(name), viewSql(name)),
     ["DELETE FROM saguin_columns WHERE of_table = $1", name],
     ["UPDATE saguin_rollups SET up_to = 0 WHERE definition::json ->> 'of' = $1", name],
   ];
@@ -146,9 +149,12 @@ function createRollupTable(table: IngestTable, rollup: Rollup): Statement[] {
   return [
     // A user who drops the view of a wide rollup leaves its table behind.
     ...wide ? [[`DROP TABLE IF EXISTS ${quoted(stored)}`] as Statement] : [],
-    [`CREATE TABLE ${
-      quoted(stored)
-    } (${ID}, ${BUCKET} bigint NOT NULL, ${columns}) WITH (${settings})`],
+    ddl(
+      "CREATE",
+      "TABLE",
+      stored,
+      `(${ID}, ${BUCKET} bigint NOT NULL, ${columns}) WITH (${settings})`,
+    ),
     createIndex(stored, { name: timeIndex(stored), columns: [BUCKET] }),
     ...by.length === 0
       ? []
@@ -193,18 +199,18 @@ function addValues(table: IngestTable, old: Rollup, added: readonly string[]): S
     const columns = columnsOfValues(added).map((column) =>
       `ADD COLUMN ${column}${column.endsWith('_count" numeric') ? " DEFAULT 0" : ""}`
     );
-    return [[`ALTER TABLE ${name} ${columns}`]];
+    return [ddl("ALTER", "TABLE", old.name, columns.join())];
   }
   // The arrays of a wide rollup and its view cannot grow in place.
   const columns = ["_id", BUCKET, ...old.by, ...figureColumns(old.values).map(({ name }) => name)]
     .map(quoted);
   return [
-    [`CREATE TABLE saguin_moved AS SELECT to_jsonb(old) AS cells FROM ${name} old`],
-    [isWide(old) ? `DROP VIEW ${name}` : `DROP TABLE ${name}`],
+    ddl("CREATE", "TABLE", "saguin_moved", `AS SELECT to_jsonb(old) AS cells FROM ${name} old`),
+    ddl("DROP", isWide(old) ? "VIEW" : "TABLE", old.name),
     ...createRollupTable(table, grown),
     [`INSERT INTO ${name} (${columns}) SELECT ${columns}
       FROM saguin_moved, jsonb_populate_record(NULL::${name}, cells)`],
-    ["DROP TABLE saguin_moved"],
+    ddl("DROP", "TABLE", "saguin_moved"),
   ];
 }
 
@@ -262,7 +268,7 @@ export async function changesOf(runner: Runner, table: IngestTable): Promise<Sta
   for (const index of indexes) {
     const madeHere = index.name === indexName(columnIndex(name, index.columns.join("__")));
     if (madeHere && !wanted.includes(index.name)) {
-      statements.push([`DROP INDEX ${quoted(index.name)}`]);
+      statements.push(ddl("DROP", "INDEX", index.name));
     }
   }
   statements.push(...changesOfColumns(table, there, columns));
@@ -275,7 +281,7 @@ export async function changesOf(runner: Runner, table: IngestTable): Promise<Sta
       statements.push(...await changesOfValues(runner, table, rollup, stored[0]));
     } else if (isWide(rollup) && await isUnusedTable(runner, rollup.name)) {
       // An earlier release created a plain table, in which no row could be stored.
-      statements.push([`DROP TABLE ${quoted(rollup.name)}`], ...createRollup(table, rollup));
+      statements.push(ddl("DROP", "TABLE", rollup.name), ...createRollup(table, rollup));
     }
   }
   return statements;
@@ -307,7 +313,6 @@ function changesOfColumns(
   definitions: Rows,
 ): Statement[] {
   const statements: Statement[] = [];
-  const alter = `ALTER TABLE ${quoted(table.name)}`;
   const missing = new Map(columnsOf(table).map((column) => [column.name, column]));
   for (
     const [name, definition] of definitions
@@ -328,7 +333,7 @@ function changesOfColumns(
       ]);
     } else {
       statements.push(
-        [`${alter} DROP COLUMN IF EXISTS ${quoted(name)}`],
+        dropColumn(table.name, name),
         ["DELETE FROM saguin_columns WHERE of_table = $1 AND name = $2", table.name, name],
       );
     }
@@ -337,14 +342,17 @@ function changesOfColumns(
     if (there.has(column.name)) {
       throw mismatch(table.name, `its column ${column.name} is somebody else's`);
     }
-    statements.push([`${alter} ADD COLUMN ${columnSql(column.name, column.type)}`], [
-      `INSERT INTO saguin_columns SELECT $1, $2, $3, coalesce(max(_id), 0) FROM ${
-        quoted(table.name)
-      }`,
-      table.name,
-      column.name,
-      storedForm(column),
-    ]);
+    statements.push(
+      ddl("ALTER", "TABLE", table.name, `ADD COLUMN ${columnSql(column.name, column.type)}`),
+      [
+        `INSERT INTO saguin_columns SELECT $1, $2, $3, coalesce(max(_id), 0) FROM ${
+          quoted(table.name)
+        }`,
+        table.name,
+        column.name,
+        storedForm(column),
+      ],
+    );
   }
   return statements;
 }

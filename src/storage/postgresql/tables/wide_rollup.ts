@@ -7,6 +7,7 @@ import { createHash } from "node:crypto";
 import { quoted } from "../../../config/ingest/names.ts";
 import type { Rollup } from "../../../config/ingest/table.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
+import { ddl } from "../ddl.ts";
 import type { Statement } from "../statement.ts";
 
 export const ROW_BYTES = 8_160;
@@ -71,7 +72,7 @@ export function createRollupView(rollup: Rollup): Statement[] {
     ),
   ];
   return [
-    [`CREATE VIEW ${view} AS SELECT _id, ${keys}, ${shown} FROM ${table}`],
+    ddl("CREATE", "VIEW", rollup.name, `AS SELECT _id, ${keys}, ${shown} FROM ${table}`),
     [`CREATE OR REPLACE FUNCTION ${table}() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
       IF TG_OP = 'UPDATE' THEN UPDATE ${table} SET (${columns}) = (${cells}) WHERE _id = OLD._id;
       ELSE INSERT INTO ${table} (_id, ${columns}) VALUES
