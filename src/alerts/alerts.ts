@@ -1,7 +1,7 @@
 import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
 import type { Sessions } from "../broker/lifecycle/sessions.ts";
-import { topicLevelOf } from "../broker/presence/reports.ts";
+import { topicLevelOf } from "../broker/topic_level.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import type { Routes } from "../broker/routes.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
@@ -22,6 +22,7 @@ import { Senders } from "./senders.ts";
 import { ALERTS_HOLDER } from "./table_rule.ts";
 import { TableRules } from "./table_rules.ts";
 import { RuleWatch, type WatchDependencies } from "./watch.ts";
+import { endsWithin } from "../platform/async/waiting.ts";
 
 const TICK_MS = 1_000;
 
@@ -337,9 +338,6 @@ export class Alerts {
   }
 
   async #patiently(work: Promise<void>): Promise<void> {
-    const late = Promise.withResolvers<void>();
-    const timer = this.core.context.timers.after(PATIENCE_MS, late.resolve);
-    await Promise.race([work, late.promise]);
-    timer.cancel();
+    await endsWithin(work, PATIENCE_MS, this.core.context.timers);
   }
 }

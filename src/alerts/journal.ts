@@ -1,7 +1,7 @@
 import type { Context } from "../broker/context.ts";
 import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
-import { messagesOf } from "../broker/peers/values.ts";
+import { messagesOf } from "../storage/value_pages.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
 import { errorText } from "../platform/log/log.ts";
 import type { LatestStore, Provider } from "../storage/contract.ts";

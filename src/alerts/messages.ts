@@ -1,5 +1,5 @@
 /** The topics and payloads in which alerts are announced. */
-import { topicLevelOf } from "../broker/presence/reports.ts";
+import { topicLevelOf } from "../broker/topic_level.ts";
 import { writeDuration } from "../config/values/units.ts";
 import { visible } from "../platform/text/visible.ts";
 import { utf8Length } from "../storage/record.ts";

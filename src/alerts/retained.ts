@@ -1,5 +1,5 @@
 /** Keeps the retained messages of alerts true. Nothing that is done here reaches a subscriber. */
-import { messagesOf } from "../broker/peers/values.ts";
+import { messagesOf } from "../storage/value_pages.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
 import type { LatestStore } from "../storage/contract.ts";

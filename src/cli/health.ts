@@ -11,6 +11,7 @@ import type {
 import { visible } from "../platform/text/visible.ts";
 import { reason } from "../config/walk.ts";
 import { healthSocketName } from "../server/health_socket.ts";
+import { endsWithin } from "../platform/async/waiting.ts";
 
 /** Longer than the broker's own timeout for a `/health` request. */
 const ANSWER_MS = 8_000;
@@ -26,13 +27,10 @@ interface HealthStreams {
 }
 
 export async function health(configuration: Configuration, on: HealthStreams): Promise<number> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<string>((resolve) => {
-    timer = setTimeout(() => resolve(`no answer within ${ANSWER_MS / 1000}s`), ANSWER_MS);
-  });
   const asked = statusOf(configuration).catch((error) => `no answer: ${reason(error)}`);
-  const status = await Promise.race([asked, late]);
-  clearTimeout(timer);
+  const status = await endsWithin(asked, ANSWER_MS)
+    ? await asked
+    : `no answer within ${ANSWER_MS / 1000}s`;
   if (status === "ok" || status === "standby") {
     on.stdout(`${status}\n`);
     return 0;

@@ -1,3 +1,5 @@
+import { endsWithin } from "../platform/async/waiting.ts";
+
 /** A connection that was asked to close at shutdown. */
 export interface ClosingConnection {
   readonly closed: Promise<void>;
@@ -10,9 +12,6 @@ export async function drain(
   deadlineMs: number,
 ): Promise<void> {
   const ends = [...connections].map(({ closed }) => closed);
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const deadline = new Promise<void>((resolve) => timer = setTimeout(resolve, deadlineMs));
-  await Promise.race([Promise.all(ends), deadline]);
-  clearTimeout(timer);
+  await endsWithin(Promise.all(ends), deadlineMs);
   for (const connection of connections) connection.cut();
 }

@@ -1,6 +1,7 @@
 import type { Clock } from "../platform/time/clock.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import { type HttpResponse, jsonResponse } from "../listeners/http/message.ts";
+import { endsWithin } from "../platform/async/waiting.ts";
 
 export const HEALTH_MS = 1_000;
 
@@ -18,11 +19,7 @@ export async function health(
   timers: Timers,
 ): Promise<HttpResponse> {
   const asked = clock.monotonic();
-  let giveUp!: () => void;
-  const late = new Promise<void>((resolve) => giveUp = resolve);
-  const timer = timers.after(HEALTH_MS, giveUp);
-  await Promise.race([turn(), late]);
-  timer.cancel();
+  await endsWithin(turn(), HEALTH_MS, timers);
   // After a stall of the event loop both promises resolve together, so the elapsed time decides.
   return clock.monotonic() - asked < HEALTH_MS ? OK : UNAVAILABLE;
 }

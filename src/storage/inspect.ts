@@ -8,7 +8,7 @@ import type { StoredData } from "./stored_data.ts";
 
 type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
 
-interface ReadingOptions {
+interface StoredDataOptions {
   readonly openFile?: (path: string) => DatabaseSync;
   /** True to accept a read-only replica of PostgreSQL. */
   readonly anyRole?: boolean;
@@ -17,7 +17,7 @@ interface ReadingOptions {
 /** A database that no broker has created yet has no tables. */
 export async function openStored(
   provider: DatabaseConfiguration,
-  { openFile, anyRole }: ReadingOptions = {},
+  { openFile, anyRole }: StoredDataOptions = {},
 ): Promise<StoredData> {
   if (provider.type === "sqlite") return new SqliteInspection(provider, openFile);
   const { PostgresqlInspection } = await import("./postgresql/inspection.ts");

@@ -35,8 +35,9 @@ import {
   type ValueVersion,
 } from "./comparison.ts";
 import { OwnTimes, type Setback } from "./own_times.ts";
-import { messagesOf, type TopicValues } from "./values.ts";
+import type { TopicValues } from "./values.ts";
 import { firstReceivedMs } from "../first_receipt.ts";
+import { messagesOf } from "../../storage/value_pages.ts";
 
 /**
  * What a value from a bridge is to this broker:

@@ -1,5 +1,5 @@
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import { type Message, recordSize } from "../../storage/record.ts";
+import type { Message } from "../../storage/record.ts";
 import type { LatestStore } from "../../storage/contract.ts";
 import type { Channel } from "../channels/channel.ts";
 import { isAlert, isPresence } from "../../topics/filter.ts";
@@ -7,10 +7,8 @@ import type { Context } from "../context.ts";
 import type { Routes } from "../routes.ts";
 import { isExpired } from "../session/delivery.ts";
 import type { RecordedDeletions } from "./deletions.ts";
+import { messagesOf, PAGE_BYTES } from "../../storage/value_pages.ts";
 
-const FIRST_PAGE_VALUES = 8;
-const PAGE_VALUES = 256;
-const PAGE_BYTES = 1024 * 1024;
 const NEWEST_VALUES = 16;
 const EMPTY = new Uint8Array();
 
@@ -112,20 +110,5 @@ export class TopicValues {
     const channel = this.routes.holder(message.topic);
     if (channel?.kind === "latest" && channel.isPast(message)) return false;
     return !isExpired(message, this.context.clock.wall());
-  }
-}
-
-export async function* messagesOf(store: LatestStore, filter: string, deletions: boolean) {
-  if (store.size() === 0) return;
-  const scan = store.scan(filter, 0, deletions);
-  for (let page, most = FIRST_PAGE_VALUES; (page = await scan.next(most)).length > 0;) {
-    let largest = 1;
-    for (const { message } of page) {
-      largest = Math.max(largest, recordSize(message));
-      yield message;
-    }
-    most = Math.max(1, Math.min(PAGE_VALUES, Math.floor(PAGE_BYTES / largest)));
-    // A memory store answers at once, so a long scan would otherwise block the event loop.
-    await new Promise((resolve) => setImmediate(resolve));
   }
 }

@@ -1,9 +1,6 @@
 /** The topics and payloads in which connects and disconnects are reported. */
-import { createHash } from "node:crypto";
-import { utf8Length } from "../../storage/record.ts";
-import { DEAD_LETTER_LEVEL } from "../../topics/dead_letter.ts";
 import { PRESENCE_EVENTS, PRESENCE_STATES } from "../../topics/filter.ts";
-import { CONTROL_CHARACTER } from "../control_characters.ts";
+import { topicLevelOf } from "../topic_level.ts";
 
 /** The reasons for a disconnect that EMQX's manual lists. */
 export type DisconnectReason =
@@ -52,36 +49,7 @@ export interface PresenceReport {
   readonly change: ConnectFields | DisconnectFields;
 }
 
-/**
- * The longest topic level that spells out a client id. Every id of the default
- * `limits.max_client_id_length` fits, even if each of its 256 bytes is escaped.
- */
-const LONGEST_LEVEL_BYTES = 768;
-
-// deno-lint-ignore no-control-regex
-const ESCAPED = /[%/+#\x00-\x1f]/g;
-
-const CONTROL_CHARACTERS = new RegExp(CONTROL_CHARACTER, "gu");
-
 const encoder = new TextEncoder();
-
-/**
- * Turns a name into one topic level. Different names give different levels, because `%` is escaped
- * too and `%s` is no escape.
- * @param strict true to escape every character that `control_characters: refuse` refuses
- */
-export function topicLevelOf(name: string, strict = false): string {
-  // A topic with this level would belong to the dead letters of a queue.
-  if (name === DEAD_LETTER_LEVEL) return escaped(name[0]) + name.slice(1);
-  let level = name.replace(ESCAPED, escaped);
-  if (strict) level = level.replace(CONTROL_CHARACTERS, encodeURIComponent);
-  if (utf8Length(level) <= LONGEST_LEVEL_BYTES) return level;
-  return `%sha256-${createHash("sha256").update(name).digest("hex")}`;
-}
-
-function escaped(character: string): string {
-  return "%" + character.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0");
-}
 
 /** Returns the topic of a client's retained state. It has no node, so a pair of brokers shares it. */
 export function stateTopicOf(

@@ -17,6 +17,7 @@ import {
   type PresenceReport,
   statePayloadOf,
 } from "./reports.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
 
 /** The most clients whose writes wait for storage at once, so that a storm leaves room for others. */
 const MOST_WRITING = 512;
@@ -169,10 +170,7 @@ export class PresenceWriter {
   /** Makes a last attempt at what is due, and starts no write afterwards. */
   async stop(): Promise<void> {
     this.#retryFailed(TRIED_FIRST);
-    const late = Promise.withResolvers<void>();
-    const deadline = this.context.timers.after(STOP_MS, late.resolve);
-    await Promise.race([this.quiet(), late.promise]);
-    deadline.cancel();
+    await endsWithin(this.quiet(), STOP_MS, this.context.timers);
     this.#stopped = true;
     this.#retry?.cancel();
   }

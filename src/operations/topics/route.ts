@@ -14,6 +14,7 @@ import { type SeenTopic, SeenTopics } from "./seen.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import type { OperationsCore } from "../core.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
 
 export const MESSAGE_ROUTES = ["last", "records", "series", "csv", "suggestion"] as const;
 
@@ -169,11 +170,7 @@ export class TopicsRoute {
       () => this.#stored = "read",
       (error) => this.#stored = error,
     );
-    const { timers } = this.broker.context;
-    await Promise.race([
-      reading,
-      new Promise<void>((resolve) => timers.after(PATIENCE_MS, resolve)),
-    ]);
+    await endsWithin(reading, PATIENCE_MS, this.broker.context.timers);
   }
 
   async #readStored(): Promise<void> {

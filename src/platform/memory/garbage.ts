@@ -4,6 +4,7 @@
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { endsWithin } from "../async/waiting.ts";
 
 const WORKER_BUFFER_BYTES = 16 * 1024 * 1024;
 
@@ -25,10 +26,7 @@ export function collectGarbage(): void {
 }
 
 export async function collectOnThreads(): Promise<void> {
-  const late = Promise.withResolvers<void>();
-  const timer = setTimeout(late.resolve, THREAD_WAIT_MS);
-  await Promise.race([Promise.all([...threadCollectors].map((each) => each())), late.promise]);
-  clearTimeout(timer);
+  await endsWithin(Promise.all([...threadCollectors].map((each) => each())), THREAD_WAIT_MS);
 }
 
 /**

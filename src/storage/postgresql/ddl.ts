@@ -2,7 +2,7 @@
 import { quoted } from "../../config/ingest/names.ts";
 import type { Statement } from "./statement.ts";
 
-interface SchemaChange {
+interface DdlChange {
   readonly verb: "CREATE" | "ALTER" | "DROP";
   readonly kind: "TABLE" | "VIEW" | "INDEX";
   readonly name: string;
@@ -10,11 +10,11 @@ interface SchemaChange {
   readonly column?: string;
 }
 
-export type DdlStatement = Statement & Partial<SchemaChange>;
+export type DdlStatement = Statement & Partial<DdlChange>;
 
 export function ddl(
-  verb: SchemaChange["verb"],
-  kind: SchemaChange["kind"],
+  verb: DdlChange["verb"],
+  kind: DdlChange["kind"],
   name: string,
   rest = "",
 ): DdlStatement {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import * as fc from "fast-check";
-import { topicLevelOf } from "../../../src/broker/presence/reports.ts";
+import { topicLevelOf } from "../../../src/broker/topic_level.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { cheapHash } from "../../auth/cheap_hash.ts";
 import { ADDRESSED, inSeconds, withSecret } from "../../auth/jwt/issuer.ts";
