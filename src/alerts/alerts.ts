@@ -34,7 +34,7 @@ const SWEEP_MS = 3_600_000;
 const PROBLEM_MS = 60_000;
 
 /** How long a start waits for the stored rows, and a stop for the last changes. */
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 
 /** The parts of the broker that alerts use. */
 export interface AlertsCore {
@@ -170,7 +170,7 @@ export class Alerts {
     this.#retentionMs = retentionMs;
     const caughtUp = tables.catchUp(isStart);
     journal.flush();
-    return this.#patiently(caughtUp);
+    return this.#withTimeout(caughtUp);
   }
 
   #restore(notes: readonly DeviceNote[]): void {
@@ -195,7 +195,7 @@ export class Alerts {
     this.journal.start();
     this.time.listen();
     this.#tickLater();
-    await this.#patiently(this.#sweepNow());
+    await this.#withTimeout(this.#sweepNow());
   }
 
   #tickLater(): void {
@@ -211,7 +211,7 @@ export class Alerts {
   }
 
   #endPeriods(): void {
-    this.time.tick(this.#hearing.isDeaf(this.journal.failing));
+    this.time.tick(this.#hearing.isOutage(this.journal.failing));
     for (const watch of this.watches) watch.tick();
   }
 
@@ -320,7 +320,7 @@ export class Alerts {
     this.#tellOfLostStorage();
     this.#checkpoint(0);
     this.journal.flush();
-    await this.#patiently(this.journal.quiet());
+    await this.#withTimeout(this.journal.quiet());
     this.journal.stop();
   }
 
@@ -337,7 +337,7 @@ export class Alerts {
     }
   }
 
-  async #patiently(work: Promise<void>): Promise<void> {
-    await endsWithin(work, PATIENCE_MS, this.core.context.timers);
+  async #withTimeout(work: Promise<void>): Promise<void> {
+    await endsWithin(work, TIMEOUT_MS, this.core.context.timers);
   }
 }

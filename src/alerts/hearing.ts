@@ -19,7 +19,7 @@ export class Hearing {
   ) {}
 
   /** Call it every second. */
-  isDeaf(notesFail: boolean): boolean {
+  isOutage(notesFail: boolean): boolean {
     const now = this.context.clock.monotonic();
     const providers = [...this.providers.values()];
     const failing = notesFail || providers.some((each) => each.failing || each.unconfirmed);

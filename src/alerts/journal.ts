@@ -26,7 +26,7 @@ const AT_ONCE = 256;
 const PROBE = "probe";
 
 /** Storage counts as away when it has taken none of the waiting changes for so many seconds. */
-const PATIENCE_TICKS = 4;
+const TIMEOUT_TICKS = 4;
 
 const OF_STORAGE = `${ALERTS}${BROKER_RULE}/storage/`;
 
@@ -172,7 +172,7 @@ export class AlertJournal {
   /** Offers the changes that storage holds up. Each receiver takes a change once, when it can. */
   #passOn(): void {
     if (!this.#publishing) return;
-    const isAway = this.failing || this.provider.unconfirmed || this.#idleTicks >= PATIENCE_TICKS;
+    const isAway = this.failing || this.provider.unconfirmed || this.#idleTicks >= TIMEOUT_TICKS;
     const mayBeReplaced = this.mayBeReplaced();
     for (const [topic, changes] of this.#changes) {
       if (mayBeReplaced ? !topic.startsWith(OF_STORAGE) : !isAway && !changes[0].refused) continue;

@@ -19,7 +19,7 @@ export class RunningTime {
   /** The monotonic time at which `running` would have shown zero. */
   readonly #origin: number;
   #isListening = false;
-  #deafMs = 0;
+  #outageMs = 0;
   #hearingSince = 0;
   #tickedAt: number;
 
@@ -35,7 +35,7 @@ export class RunningTime {
   listen(): void {
     this.#isListening = true;
     this.#tickedAt = this.clock.monotonic();
-    this.#deafMs = this.running() - this.earlier.listening;
+    this.#outageMs = this.running() - this.earlier.listening;
   }
 
   running(): number {
@@ -44,7 +44,7 @@ export class RunningTime {
 
   /** Like `running`, but it stands still while the broker cannot take messages. */
   listening(): number {
-    return this.#isListening ? this.running() - this.#deafMs : this.earlier.listening;
+    return this.#isListening ? this.running() - this.#outageMs : this.earlier.listening;
   }
 
   /** In Unix milliseconds. */
@@ -57,11 +57,11 @@ export class RunningTime {
     this.#hearingSince = Math.max(this.#hearingSince, monotonic);
   }
 
-  /** @param isDeaf true if devices may have been shut out since the last tick */
-  tick(isDeaf: boolean): void {
+  /** @param isOutage true if devices may have been shut out since the last tick */
+  tick(isOutage: boolean): void {
     const now = this.clock.monotonic();
-    if (isDeaf || now - this.#tickedAt > STALL_MS) {
-      this.#deafMs += Math.round(now - this.#tickedAt);
+    if (isOutage || now - this.#tickedAt > STALL_MS) {
+      this.#outageMs += Math.round(now - this.#tickedAt);
       this.#hearingSince = now;
     }
     this.#tickedAt = now;

@@ -28,7 +28,7 @@ import { helpText } from "./flags.ts";
 import { CONFIGURATION_FILE } from "./init_template.ts";
 import { missingFolders } from "../server/folders.ts";
 import { readReferencedFiles, type ReferencedFiles } from "../server/referenced_files.ts";
-import type { StartVerdict } from "./start_verdict.ts";
+import type { StartDryRun } from "./dry_run.ts";
 import { type Input, TerminalInput } from "./input.ts";
 import { IMPLICIT_RIGHTS_HINT, rolesWithEveryAmqpName } from "../auth/acl/amqp_rules.ts";
 import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
@@ -59,7 +59,7 @@ export interface Dependencies {
     loaded: ConfigurationPair,
     read: readonly string[],
   ) => Promise<readonly string[]>;
-  readonly judgeStart?: (loaded: ConfigurationPair, strict: boolean) => Promise<StartVerdict>;
+  readonly dryRunStart?: (loaded: ConfigurationPair, strict: boolean) => Promise<StartDryRun>;
   /** What a broker writes to in place of `stdout` and `stderr`, which wait for their reader. */
   readonly streams?: () => StandardStreams;
   readonly options: LoadOptions;
@@ -80,8 +80,8 @@ export function realDependencies(
     missingFolders,
     settingWarnings: async (loaded, read) =>
       (await import("../server/warnings/for_check.ts")).warningsForCheck(loaded, read),
-    judgeStart: async (loaded, strict) =>
-      (await import("./start_verdict.ts")).judgeStart(loaded, strict),
+    dryRunStart: async (loaded, strict) =>
+      (await import("./dry_run.ts")).dryRunStart(loaded, strict),
     options: {
       ...DEFAULT_LOAD_OPTIONS,
       readFile: (path) => readNamedFile(path, true),
@@ -224,7 +224,7 @@ async function checkConfig(
   let fails = false;
   if (good) {
     warn(loaded, on);
-    const start = await on.judgeStart?.(loaded, strict === true);
+    const start = await on.dryRunStart?.(loaded, strict === true);
     for (const sentence of await on.settingWarnings?.(loaded, start?.read ?? []) ?? []) {
       on.stderr(`warning: ${visible(sentence)}\n`);
     }

@@ -108,7 +108,7 @@ export async function startBroker(
     services.warnOf(await settingWarnings({ configuration, settings }));
     // A takeover has no time for this.
     if (configuration.ingest !== undefined && !configuration.standby) {
-      await (await import("./forecast/stored.ts")).warnOfLosses(configuration, log);
+      await (await import("./dry_run/stored.ts")).warnOfLosses(configuration, log);
     }
     broker = await Broker.open(
       context,

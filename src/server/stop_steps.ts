@@ -19,7 +19,7 @@ export class StopSteps {
 
   constructor(private readonly log: Log) {}
 
-  readonly run: StopStep = async (step, work, ms = this.#patienceMs()) => {
+  readonly run: StopStep = async (step, work, ms = this.#timeoutMs()) => {
     const error = await endsWithin(Promise.try(work), ms)
       .then((ended) => ended ? undefined : `no end within ${Math.round(ms / 1_000)} s`, errorText);
     if (error === undefined) return;
@@ -27,7 +27,7 @@ export class StopSteps {
     this.log.error("the stop goes on without one of its steps", { step, error });
   };
 
-  #patienceMs(): number {
+  #timeoutMs(): number {
     return Math.max(LATE_STEP_MS, Math.min(STEP_MS, this.#lateAt - performance.now()));
   }
 }

@@ -28,7 +28,7 @@ export interface StoredData extends AsyncDisposable {
   /** Returns true if the database takes two names for the same table. */
   isSameName(one: string, other: string): boolean;
   /** @throws the error that the start would fail with */
-  rehearse(request: OpeningRequest): Promise<void>;
+  dryRun(request: OpeningRequest): Promise<void>;
   /** Returns the start's words for an error, or an `Unreadable` if a start may not have it. */
   explain(error: unknown): Error;
 }

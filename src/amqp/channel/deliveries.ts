@@ -347,7 +347,7 @@ export class Deliveries {
 
 export function asDelivered({ source, message, restored, deliveryCount }: QueueItem): AmqpMessage {
   // The queue's settings cannot decide this, because a policy may have changed them since.
-  if ((restored || source.tookBlindKeys) && notesOf(message!).furtherKeys) {
+  if ((restored || source.hasBccMessages) && notesOf(message!).furtherKeys) {
     message = withHeader(message!, "BCC", undefined);
   }
   if (deliveryCount === undefined) return message!;

@@ -150,7 +150,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     const message = this.#messageIn(queue);
     const entry = queue.admit(message, host.nextSeq(), notes.persistent, notes.priority);
     entry.diedIn = this.diedIn;
-    if (notes.furtherKeys && message === this.published) queue.tookBlindKeys = true;
+    if (notes.furtherKeys && message === this.published) queue.hasBccMessages = true;
     this.#entries.push(entry);
     if (!entry.durable) return;
     const ttlMs = this.#ttlIn(queue);

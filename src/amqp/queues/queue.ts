@@ -78,7 +78,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   policy: QueuePolicy;
   readonly contents: Contents;
   deleted = false;
-  tookBlindKeys = false;
+  hasBccMessages = false;
   /** The number of messages that the queue's length limit has dropped. */
   dropped = 0;
   /** The messages missed since the start, because of a full queue or a suspended binding. */

@@ -13,7 +13,7 @@ export interface ConsumerSource {
   /** Undefined for a job queue, which has no arguments. */
   readonly policy?: QueuePolicy;
   /** True if a message with a `BCC` header has entered the queue since the broker started. */
-  readonly tookBlindKeys?: boolean;
+  readonly hasBccMessages?: boolean;
   /** The number of messages that are ready for delivery. */
   readonly messageCount: number;
   readonly consumerCount: number;

@@ -5,7 +5,7 @@
 import type { Configuration } from "../../config/configuration.ts";
 import { Findings } from "../../config/yaml/finding.ts";
 import type { ReadFile } from "../../config/named_files.ts";
-import { openStored } from "../../storage/inspect.ts";
+import { openStored } from "../../storage/open_stored.ts";
 import { SELECT_USERS } from "../../storage/notes.ts";
 import { loadCredentials } from "../credentials.ts";
 import { parseUser } from "./store.ts";

@@ -281,7 +281,7 @@ export class PeerConnection {
     if (message === undefined && this.#batch !== undefined) this.#batch.largest = 0;
     const bytes = Math.max(message?.payload.length ?? 0, this.#batch?.largest ?? 0);
     const sendingMs = bytes / SLOWEST_BYTES_PER_MS;
-    const patienceMs = keepAliveMs + sendingMs;
+    const pingTimeoutMs = keepAliveMs + sendingMs;
     const timeoutMs = Math.min(this.bridge.publishTimeoutMs, 2 * keepAliveMs);
     if (this.#paused) this.#askedAt = undefined;
     if (this.#paused || message !== this.#owed?.message) {
@@ -297,14 +297,14 @@ export class PeerConnection {
     // The answer to a ping shows whether the peer ignores the message or the link is dead.
     const asks = owedMs >= timeoutMs / 2 && !this.#owed!.pinged;
     if (asks) this.#owed!.pinged = true;
-    if (now - (this.#askedAt ?? now) >= patienceMs) {
+    if (now - (this.#askedAt ?? now) >= pingTimeoutMs) {
       return this.end({ reason: "the peer did not answer within keep_alive" });
     }
     let dueMs = Math.min(this.#heardAt, this.#wroteAt) + keepAliveMs - now;
     if (dueMs <= 0 || asks) {
       this.send(PINGREQ);
       this.#askedAt ??= now;
-      dueMs = Math.min(keepAliveMs, this.#askedAt + patienceMs - now);
+      dueMs = Math.min(keepAliveMs, this.#askedAt + pingTimeoutMs - now);
     }
     this.#timer = this.context.timers.after(
       Math.min(dueMs, timeoutMs / 4),

@@ -5,7 +5,7 @@
 import { X509Certificate } from "node:crypto";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import { readClientTls } from "../../config/resolve/client_tls.ts";
-import { withFiles } from "../../platform/answering_files.ts";
+import { withFiles } from "../../platform/file_timeouts.ts";
 import type { ReadFile } from "../../config/named_files.ts";
 import { unreadable } from "../../config/walk.ts";
 import { signingKeys, signingSecretFault } from "../../config/resolve/webhooks.ts";

@@ -34,7 +34,7 @@ const BATCH = 128;
 const BATCH_BYTES = 256 * 1024;
 
 /** The first request waits this long for stored messages, then returns the topics loaded so far. */
-const PATIENCE_MS = 50;
+const TIMEOUT_MS = 50;
 
 /** The statistics of a topic, summed with those of all topics below it. */
 class TopicBranch {
@@ -170,7 +170,7 @@ export class TopicsRoute {
       () => this.#stored = "read",
       (error) => this.#stored = error,
     );
-    await endsWithin(reading, PATIENCE_MS, this.broker.context.timers);
+    await endsWithin(reading, TIMEOUT_MS, this.broker.context.timers);
   }
 
   async #readStored(): Promise<void> {

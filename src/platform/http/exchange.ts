@@ -44,7 +44,7 @@ export function exchange(
     let answer: IncomingMessage | undefined;
     let isSettled = false;
     let pause: ReturnType<typeof setTimeout> | undefined;
-    let patience: ReturnType<typeof setTimeout> | undefined;
+    let timeout: ReturnType<typeof setTimeout> | undefined;
     const chunks: Uint8Array[] = [];
     let length = 0;
     const restore = acceptBareLineFeeds(socket);
@@ -52,7 +52,7 @@ export function exchange(
       if (isSettled) return;
       isSettled = true;
       clearTimeout(pause);
-      clearTimeout(patience);
+      clearTimeout(timeout);
       signal.removeEventListener("abort", abort);
       socket.off("free", free);
       restore();
@@ -92,7 +92,7 @@ export function exchange(
       // An answer to the head alone says nothing about the body, so it must not count as a success.
       if (!sent.writableEnded && response.statusCode! < 300) {
         settle(new Error("the server answered before it had the body"));
-      } else if (ignoresBody) patience = setTimeout(() => settle(undefined), IGNORED_BODY_MS);
+      } else if (ignoresBody) timeout = setTimeout(() => settle(undefined), IGNORED_BODY_MS);
       response.on("error", () => fail(new Error("the server's answer breaks off")));
       response.on("data", (chunk: Uint8Array) => {
         chunks.push(chunk);

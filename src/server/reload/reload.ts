@@ -10,7 +10,7 @@ import type { Settings } from "../../config/settings.ts";
 import { loadConfiguration, type Loading } from "../../config/load.ts";
 import { NamedFiles } from "../../config/named_files.ts";
 import type { MqttListener } from "../../mqtt/listeners/listener.ts";
-import { awaitFiles, withFiles } from "../../platform/answering_files.ts";
+import { awaitFiles, withFiles } from "../../platform/file_timeouts.ts";
 import { errorText, type Log, type LogfmtLog } from "../../platform/log/log.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/page_size.ts";
 import { renewCertificates } from "../services/certificates.ts";
@@ -69,7 +69,7 @@ export async function reload(
   const [old, now] = [running.inForce.configuration, loading.configuration];
   const heldTables = isDeepStrictEqual(old.ingest, now.ingest)
     ? undefined
-    : await (await import("./forecast.ts")).tablesToHold(old, now, log);
+    : await (await import("./dry_run.ts")).tablesToHold(old, now, log);
   const settings = settingsInForce(running.inForce, loading, { ...room, heldTables });
   const next = resolve(settings, file);
   const changes: PreparedReload[] = [];
@@ -93,7 +93,7 @@ export async function reload(
       keys: waiting.length,
       first: waiting.slice(0, MOST_KEYS).join(","),
     });
-    await (await import("./forecast.ts")).warnOfRestart(next, loading, log);
+    await (await import("./dry_run.ts")).warnOfRestart(next, loading, log);
   }
   logRetention(log, settings, before.settings);
   for (const change of changes) change.report(log);

@@ -6,7 +6,7 @@ import {
   serverText,
 } from "../../config/values/postgresql_url.ts";
 import { looksLikePath } from "../../config/secrets.ts";
-import { awaitFiles } from "../../platform/answering_files.ts";
+import { awaitFiles } from "../../platform/file_timeouts.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { withoutBlankLines } from "../../platform/text/secret_text.ts";
 import {

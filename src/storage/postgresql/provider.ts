@@ -189,11 +189,11 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     const { maxBytes, reserveBytes, timers, log, name: provider } = options;
     const place = this.#place;
     const transactions = new PostgresqlTransactions(ownership, options.acknowledge, this.#session);
-    const patience = timers.after(
+    const timeout = timers.after(
       options.waitMs,
       () => ownership.lose(this.#silence(transactions)),
     );
-    const found = await openStores(transactions, specs).finally(() => patience.cancel());
+    const found = await openStores(transactions, specs).finally(() => timeout.cancel());
     this.unopened = found.unclaimed.map((each) => each.name);
     sayUnclaimed(found.unclaimed, provider, log);
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
@@ -228,7 +228,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       states,
       publishCommit: { kind: "collecting" },
       groupSizes: GROUP_SIZES,
-      lockPatienceMs: options.statementTimeoutMs,
+      lockTimeoutMs: options.statementTimeoutMs,
       timers,
       answerable: (tell) => this.#afterSending(() => tell(undefined)),
       committed: () => this.failing = false,

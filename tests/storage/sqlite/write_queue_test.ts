@@ -350,11 +350,11 @@ Deno.test("S120 S139 relief and maintenance take publish turns", async () => {
   await turn();
   rig.publish("q");
   for (
-    const [place, name] of [["maintenance", "sweep"], ["relief", "job"]] as const
+    const [place, name] of [["maintenance", "sweep"], ["job", "job"]] as const
   ) {
     rig.write(place, name);
   }
-  rig.write("relief", "job2");
+  rig.write("job", "job2");
   const order: string[] = [];
   await rig.commit();
   while (rig.running) {

@@ -50,13 +50,13 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
 
   async recordAttempt(offset: Offset, attempts: number, at: Nanoseconds): Promise<void> {
     const { index: store } = this.state;
-    await this.deps.writes.write("relief", { op: "recordAttempt", store, offset, attempts, at });
+    await this.deps.writes.write("job", { op: "recordAttempt", store, offset, attempts, at });
     this.ages.changed(offset);
   }
 
   async remove(offset: Offset): Promise<boolean> {
     const write = { op: "removeJob", store: this.state.index, offset } as const;
-    const removed = await this.deps.writes.write<boolean>("relief", write);
+    const removed = await this.deps.writes.write<boolean>("job", write);
     this.ages.changed(offset);
     return removed;
   }
@@ -74,7 +74,7 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
   async #deleteSoon(offsets: readonly Offset[]): Promise<void> {
     await Promise.resolve();
     if (this.#finished?.offsets === offsets) this.#finished = undefined;
-    await this.deps.writes.write("relief", { op: "finishJobs", store: this.state.index, offsets });
+    await this.deps.writes.write("job", { op: "finishJobs", store: this.state.index, offsets });
     for (const offset of offsets) this.ages.changed(offset);
   }
 
@@ -88,7 +88,7 @@ export class DatabaseJobs extends DatabaseRecordStore implements JobRows {
     }
     const packer = new Packer();
     packer.add(deadLetter, 0, into.state.index, 0, recordSize(deadLetter), 0n);
-    const taken = await this.deps.writes.write<Offset | undefined>("relief", {
+    const taken = await this.deps.writes.write<Offset | undefined>("job", {
       op: "deadLetter",
       store: this.state.index,
       offset,

@@ -8,7 +8,7 @@ const RETRY_MS = 500;
 interface LockWaitsOptions {
   readonly timers: Timers;
   /** The time after which a write to a locked table fails. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   resume(entries: readonly PublishEntry[]): void;
   refuse(entry: PublishEntry, failure: StorageFailure): void;
   /** Only the first refusal between two attempts is reported. */
@@ -83,7 +83,7 @@ export class LockWaits {
 
   #mayWait(write: object): boolean {
     if (!this.#since.has(write)) this.#since.set(write, performance.now());
-    return !this.#stopped && performance.now() - this.#since.get(write)! < this.options.patienceMs;
+    return !this.#stopped && performance.now() - this.#since.get(write)! < this.options.timeoutMs;
   }
 
   #refuse(entry: PublishEntry): void {

@@ -27,20 +27,20 @@ import { WaitingEntries } from "./waiting_entries.ts";
 const ENTRIES_PER_GROUP = 256;
 /** Limits how much is copied to the database's writer thread at once. */
 const BYTES_PER_GROUP = 8 * 1024 * 1024;
-const RELIEFS_PER_GROUP = 64;
+const JOB_WRITES_PER_GROUP = 64;
 
 /**
  * Says how to schedule a write that is not a publish:
  *
  * - A `Priority` is for a write of session state.
- * - `"relief"` is for updating or removing a job in a work queue. Several such writes share a
+ * - `"job"` is for updating or removing a job in a work queue. Several such writes share a
  *   transaction.
  * - `"maintenance"` is for other work, such as deleting old messages. Each such write has its own
  *   transaction.
  *
  * The last two kinds take turns with the batches of publishes.
  */
-export type WriteClass = Priority | "relief" | "maintenance";
+export type WriteClass = Priority | "job" | "maintenance";
 
 interface WriteQueueOptions {
   /** The name by which error messages refer to the database. */
@@ -66,7 +66,7 @@ interface WriteQueueOptions {
    */
   readonly runsAhead?: boolean;
   /** How long a write waits if another database user has locked an ingest table. */
-  readonly lockPatienceMs?: number;
+  readonly lockTimeoutMs?: number;
   readonly timers: Timers;
   /**
    * Called when a transaction has committed, before any caller gets its result.
@@ -148,7 +148,7 @@ export class WriteQueue {
     const { publishCommit, timers } = options;
     this.lockWaits = new LockWaits({
       timers,
-      patienceMs: options.lockPatienceMs ?? 0,
+      timeoutMs: options.lockTimeoutMs ?? 0,
       resume: (entries) => {
         for (const { bytes } of entries) this.waiting.add(bytes);
         this.#putBack(entries);
@@ -226,7 +226,7 @@ export class WriteQueue {
         }
       };
       const queued = { write, clientId, answered, alone: place === "maintenance" };
-      if (place === "relief" || place === "maintenance") this.#ungrouped.push(queued);
+      if (place === "job" || place === "maintenance") this.#ungrouped.push(queued);
       else this.sessions.push(queued, place);
       this.#signal();
       this.#pumpSoon();
@@ -374,7 +374,7 @@ export class WriteQueue {
   #takeUngrouped(): QueuedWrite[] {
     const group = [this.#ungrouped.shift()!];
     if (group[0].alone) return group;
-    while (group.length < RELIEFS_PER_GROUP && this.#ungrouped.peek()?.alone === false) {
+    while (group.length < JOB_WRITES_PER_GROUP && this.#ungrouped.peek()?.alone === false) {
       group.push(this.#ungrouped.shift()!);
     }
     return group;

@@ -3,7 +3,7 @@ import type { DatabaseSync } from "node:sqlite";
 import type { ProviderConfiguration } from "../config/configuration.ts";
 import { RETAINED } from "./contract.ts";
 import { USER_NOTES } from "./notes.ts";
-import { SqliteInspection } from "./sqlite/inspection.ts";
+import { SqliteStoredData } from "./sqlite/stored_data.ts";
 import type { StoredData } from "./stored_data.ts";
 
 type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
@@ -19,9 +19,9 @@ export async function openStored(
   provider: DatabaseConfiguration,
   { openFile, anyRole }: StoredDataOptions = {},
 ): Promise<StoredData> {
-  if (provider.type === "sqlite") return new SqliteInspection(provider, openFile);
-  const { PostgresqlInspection } = await import("./postgresql/inspection.ts");
-  return new PostgresqlInspection(provider, anyRole);
+  if (provider.type === "sqlite") return new SqliteStoredData(provider, openFile);
+  const { PostgresqlStoredData } = await import("./postgresql/stored_data.ts");
+  return new PostgresqlStoredData(provider, anyRole);
 }
 
 /** The tables that have rows in a database to which no client has written. */

@@ -1,8 +1,8 @@
 /** Compares the stored tables with a configuration, for the check, a start and a reload. */
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
-import { type Loss, lossesOf } from "../../ingest/maintenance/losses.ts";
+import { type Loss, lossesOf } from "./losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
-import { openStored } from "../../storage/inspect.ts";
+import { openStored } from "../../storage/open_stored.ts";
 import { openInPlace } from "../../storage/sqlite/workers/connection.ts";
 
 /** @throws Error if the tables cannot be read */

@@ -1,6 +1,6 @@
 /**
  * Tries a start on a PostgreSQL schema in a read-only transaction. The start's own code plans the
- * changes of the tables. They would lock out a running broker, so they are judged and not run.
+ * changes of the tables. They would lock out a running broker, so they are checked and not run.
  */
 import type { PostgresqlProviderConfiguration } from "../../config/configuration.ts";
 import type { IngestTable } from "../../config/ingest/table.ts";
@@ -30,7 +30,7 @@ import {
 } from "./tables/schema.ts";
 import { NAMES_STANDBY, NO_STANDBY } from "./transactions.ts";
 
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 const PIECE_ROWS = 5_000;
 
 /** The SQLSTATEs of a lock that was not granted, a timeout, and a server that shuts down. */
@@ -48,7 +48,7 @@ const DEPENDENTS =
     AND ($2::text IS NULL OR refobjsubid = (SELECT attnum FROM pg_attribute WHERE attrelid = refobjid AND attname = $2))
   GROUP BY classid, objid, objsubid HAVING every(deptype = 'n')`;
 
-export class PostgresqlInspection implements StoredData, Runner {
+export class PostgresqlStoredData implements StoredData, Runner {
   ranUntil = 0;
   readonly #reads = new GatheringRunner(this);
   #connection: PostgresqlConnection | undefined;
@@ -64,9 +64,9 @@ export class PostgresqlInspection implements StoredData, Runner {
     return this.#opened ??= (async () => {
       this.#connection = await findServer(this.settings, {
         anyRole: this.anyRole,
-        silenceMs: 2 * PATIENCE_MS,
+        silenceMs: 2 * TIMEOUT_MS,
         prepare: false,
-        settings: { statement_timeout: PATIENCE_MS },
+        settings: { statement_timeout: TIMEOUT_MS },
       });
       // One snapshot hides the changes that a running broker makes meanwhile.
       await rowsOf(this, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
@@ -113,15 +113,15 @@ export class PostgresqlInspection implements StoredData, Runner {
     return one === other;
   }
 
-  async rehearse({ stores, ingest }: OpeningRequest): Promise<void> {
+  async dryRun({ stores, ingest }: OpeningRequest): Promise<void> {
     const version = await this.#open();
     if (this.settings.acknowledge === "replicated") {
       await this.#refuse([unless(NO_STANDBY, NAMES_STANDBY)]);
     }
     if (version > 0) await this.run([CHECK_RIGHTS, checkKinds(stores)]);
-    await this.#judge(stepsAfter(version));
+    await this.#check(stepsAfter(version));
     for (const table of ingest) {
-      await this.#judge(await (version > 0 ? changesOf(this.#reads, table) : this.#create(table)));
+      await this.#check(await (version > 0 ? changesOf(this.#reads, table) : this.#create(table)));
     }
   }
 
@@ -145,7 +145,7 @@ export class PostgresqlInspection implements StoredData, Runner {
   }
 
   /** Fails as the server would at the first of these statements that it must refuse. */
-  async #judge(statements: readonly DdlStatement[]): Promise<void> {
+  async #check(statements: readonly DdlStatement[]): Promise<void> {
     const checks: Statement[] = [];
     const dropped: string[] = [];
     let creates = false;

@@ -25,7 +25,7 @@ class UntouchedDirectory extends FileDirectory {
  * @param inMemory the stores that this process will write to the folder when it stops
  * @throws the error that the start would fail with
  */
-export async function rehearseSnapshots(
+export async function dryRunSnapshots(
   provider: string,
   folder: string,
   stores: readonly StoreSpec[],

@@ -7,17 +7,17 @@ import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { demandLockFile, isReadOnly } from "../../storage/lock.ts";
 import { withinReach } from "../../storage/postgresql/reach.ts";
-import { rehearseSnapshots } from "../../storage/snapshot/rehearsal.ts";
+import { dryRunSnapshots } from "../../storage/snapshot/dry_run.ts";
 import { grantAccess } from "../../storage/sqlite/loop/provider.ts";
 import { Unreadable } from "../../storage/stored_data.ts";
 import { demandFolders } from "../folders.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
-import { openStored } from "../../storage/inspect.ts";
+import { openStored } from "../../storage/open_stored.ts";
 import { StorageDamaged } from "../../storage/sqlite/damage.ts";
 import { wouldSalvage } from "../recoveries.ts";
 import { SELECT_USERS } from "../../storage/notes.ts";
 
-export interface Forecast {
+export interface StorageDryRun {
   /** The errors with which a start would fail, at most one for each provider. */
   readonly refusals: Error[];
   /** The providers on whose data a start would succeed. */
@@ -28,45 +28,45 @@ export interface Forecast {
   readonly salvaged: string[];
 }
 
-interface ForecastOptions {
+interface DryRunOptions {
   /** The configuration in force, if this process is the running broker. */
   readonly running?: Configuration;
   /** True to leave a server unread rather than wait for it. */
   readonly quick?: boolean;
 }
 
-export async function forecastStart(
+export async function dryRunStorage(
   configuration: Configuration,
-  { running, quick }: ForecastOptions,
-): Promise<Forecast> {
-  const forecast: Forecast = { refusals: [], passed: [], unread: [], salvaged: [] };
+  { running, quick }: DryRunOptions,
+): Promise<StorageDryRun> {
+  const result: StorageDryRun = { refusals: [], passed: [], unread: [], salvaged: [] };
   try {
     demandFolders(configuration);
   } catch (error) {
-    if (!isReadOnly((error as Error).cause)) return { ...forecast, refusals: [error as Error] };
+    if (!isReadOnly((error as Error).cause)) return { ...result, refusals: [error as Error] };
   }
   for (const name of providersInUse(configuration)) {
     let provider = configuration.storage.providers.get(name)!;
     try {
       if (quick && provider.type === "postgresql") provider = await withinReach(provider);
-      await rehearse(configuration, provider, running);
-      forecast.passed.push(provider);
+      await dryRun(configuration, provider, running);
+      result.passed.push(provider);
       if (running === undefined && provider.type === "memory" && provider.snapshotDir) {
-        forecast.unread.push(`provider ${name}: what a running broker has in memory`);
+        result.unread.push(`provider ${name}: what a running broker has in memory`);
       }
     } catch (error) {
       const isUnread = error instanceof Unreadable || isReadOnly(error) ||
         provider.type === "memory" && isReadOnly((error as Error).cause);
-      if (isUnread) forecast.unread.push(`provider ${name}: ${errorText(error)}`);
+      if (isUnread) result.unread.push(`provider ${name}: ${errorText(error)}`);
       else if (error instanceof StorageDamaged && wouldSalvage(configuration, provider)) {
-        forecast.salvaged.push(name);
-      } else forecast.refusals.push(error as Error);
+        result.salvaged.push(name);
+      } else result.refusals.push(error as Error);
     }
   }
-  return forecast;
+  return result;
 }
 
-async function rehearse(
+async function dryRun(
   configuration: Configuration,
   provider: ProviderConfiguration,
   running: Configuration | undefined,
@@ -80,7 +80,7 @@ async function rehearse(
     inUse(running).find((each) => real(placeOf(each)) === real(place))?.name;
   if (provider.type === "memory") {
     if (place) {
-      await rehearseSnapshots(name, place, stores, ours ? storesOf(running, ours) : undefined);
+      await dryRunSnapshots(name, place, stores, ours ? storesOf(running, ours) : undefined);
     }
     return;
   }
@@ -94,7 +94,7 @@ async function rehearse(
     Promise.try(work).catch((error) => Promise.reject(data.explain(error)));
   const reserveBytes = limits.maxMessageSize + limits.maxHeaderBytes;
   await explained(() =>
-    data.rehearse({
+    data.dryRun({
       stores,
       amqp: amqp?.storage === name,
       ingest: ingest?.storage === name ? ingest.tables : [],

@@ -30,7 +30,7 @@ const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 const PASSING = [5, 6, 10, 15];
 const SQLITE_ERROR = 1;
 
-export class SqliteInspection implements StoredData {
+export class SqliteStoredData implements StoredData {
   readonly ranUntil: number;
   readonly #path: string;
   #opened: DatabaseSync | undefined;
@@ -94,7 +94,7 @@ export class SqliteInspection implements StoredData {
     return one.toLowerCase() === other.toLowerCase();
   }
 
-  rehearse(request: OpeningRequest): Promise<void> {
+  dryRun(request: OpeningRequest): Promise<void> {
     const [file, filePath] = [this.#database, this.#path];
     const say = () => {};
     const isNew = isEmpty(file);

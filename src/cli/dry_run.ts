@@ -3,14 +3,14 @@ import { providersInUse } from "../broker/broker.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import { behindLinks } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
-import { forecastStart } from "../server/forecast/data.ts";
-import { tryPorts } from "../server/forecast/ports.ts";
-import { lossesIn } from "../server/forecast/stored.ts";
+import { dryRunStorage } from "../server/dry_run/data.ts";
+import { tryPorts } from "../server/dry_run/ports.ts";
+import { lossesIn } from "../server/dry_run/stored.ts";
 import { unusedData } from "../server/warnings/unused_data.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection.ts";
 import { retainedWarnings } from "./retained_warnings.ts";
 
-export interface StartVerdict {
+export interface StartDryRun {
   readonly refusals: readonly Error[];
   /** The names of the providers whose data was read. */
   readonly read: readonly string[];
@@ -19,12 +19,12 @@ export interface StartVerdict {
   readonly lines: readonly string[];
 }
 
-export async function judgeStart(
+export async function dryRunStart(
   loaded: ConfigurationPair,
   strict: boolean,
-): Promise<StartVerdict> {
+): Promise<StartDryRun> {
   const { configuration } = loaded;
-  const { refusals, passed, unread, salvaged } = await forecastStart(configuration, {
+  const { refusals, passed, unread, salvaged } = await dryRunStorage(configuration, {
     quick: !strict,
   });
   const retained = await retainedWarnings(configuration, passed);

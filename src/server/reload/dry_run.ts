@@ -4,11 +4,11 @@ import type { Configuration, ProviderConfiguration } from "../../config/configur
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { timeColumnOf } from "../../config/ingest/table.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../config/walk.ts";
-import type { Loss } from "../../ingest/maintenance/losses.ts";
+import type { Loss } from "../dry_run/losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
-import { forecastStart } from "../forecast/data.ts";
-import { listenersOf, tryPorts } from "../forecast/ports.ts";
-import { logLosses, lossesIn } from "../forecast/stored.ts";
+import { dryRunStorage } from "../dry_run/data.ts";
+import { listenersOf, tryPorts } from "../dry_run/ports.ts";
+import { logLosses, lossesIn } from "../dry_run/stored.ts";
 import { readReferencedFiles } from "../referenced_files.ts";
 
 /**
@@ -54,7 +54,7 @@ export async function warnOfRestart(
   log: Log,
 ): Promise<void> {
   const { findings } = await readReferencedFiles(now, DEFAULT_LOAD_OPTIONS.readFile);
-  const { refusals, unread } = await forecastStart(now.configuration, { running });
+  const { refusals, unread } = await dryRunStorage(now.configuration, { running });
   const own = listenersOf(running).map(({ listener }) =>
     listener.kind !== "unix" && listener.address.port
   );
