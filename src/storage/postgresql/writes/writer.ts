@@ -48,6 +48,15 @@ export const COUNTERS_SQL = `SELECT store, counters.*
   FROM unnest($1::int[], $2::text[]) AS given (store, channel),
   LATERAL ${ofChannel("next, floor, bytes, entries", "channel")} AS counters`;
 
+/**
+ * Also aborts the transaction, as a check violation, if its offsets are impossible. Sizes and counts
+ * are left out, because a wrong one must not keep retention from making room.
+ */
+const ASSERTED_COUNTERS_SQL = `${COUNTERS_SQL}
+  WHERE CASE WHEN floor BETWEEN 1 AND next THEN true ELSE saguin_raise('23514', format(
+    'channel "%s" would have impossible counters (floor %s, next offset %s); run saguin --check-storage',
+    channel, floor, next)) = 0 END`;
+
 interface WriterDependencies {
   readonly place: string;
   readonly transactions: PostgresqlTransactions;
@@ -233,7 +242,7 @@ export class PostgresqlWriter {
   #readings(stores: readonly number[]): Statement[] {
     const { states, maxBytes } = this.deps;
     const counters: Statement = [
-      COUNTERS_SQL,
+      ASSERTED_COUNTERS_SQL,
       stores,
       stores.map((store) => states[store].channel),
     ];

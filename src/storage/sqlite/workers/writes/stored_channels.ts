@@ -48,6 +48,17 @@ export class StoredChannel {
   get segmented(): boolean {
     return this.kind === "append" && this.name !== BROADCAST_LOG && !this.indexDamaged;
   }
+
+  /** Sizes are left out, because a wrong one must not keep retention from making room. */
+  assertInvariants(): void {
+    const { name, floor, next, depth, committed } = this;
+    const onlyRise = floor >= committed.floor && next >= committed.next;
+    if (onlyRise && FIRST_OFFSET <= floor && floor <= next && depth >= 0) return;
+    throw new Error(
+      `channel "${name}" would have impossible counters (floor ${floor}, next offset ${next}, ` +
+        `${depth} entries); run saguin --check-storage`,
+    );
+  }
 }
 
 /**
@@ -122,6 +133,7 @@ export class StoredChannels {
   /** Call it just before the commit. */
   write(): void {
     for (const channel of this.#changed) {
+      channel.assertInvariants();
       const { next, floor, bytes, committed } = channel;
       const rowBytes = channel.kind === "queue" ? 0 : bytes;
       const rowHad = channel.kind === "queue" ? 0 : committed.bytes;
