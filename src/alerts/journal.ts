@@ -135,8 +135,10 @@ export class AlertJournal {
     const payload = alertPayloadOf(message);
     const request = { topic, payload, qos: 1, retain: true, properties: NO_PROPERTIES } as const;
     const publish = new UrgentPublish(this.publisher, request);
-    const change = { key: `change/${this.#lastNumber = number}`, message, publish, noted: false };
-    if (this.#changes.get(topic)?.push(change) === undefined) this.#changes.set(topic, [change]);
+    this.#lastNumber = number;
+    const change = { key: `change/${number}`, message, publish, noted: false };
+    if (!this.#changes.has(topic)) this.#changes.set(topic, []);
+    this.#changes.get(topic)!.push(change);
     this.waiting++;
     return change;
   }

@@ -70,7 +70,8 @@ export class WatchedRow {
     }
     if (this.#values === undefined) {
       const { doc, parsed } = this.document();
-      this.#values = new RowValues(this.topic, doc, this.#parsed = parsed ?? JSON.parse(doc));
+      this.#parsed = parsed ?? JSON.parse(doc);
+      this.#values = new RowValues(this.topic, doc, this.#parsed);
     }
     const values = this.#values;
     const from = source ?? this.#sourceOfKey(column);
@@ -85,8 +86,8 @@ export class WatchedRow {
   }
 
   #sourceOfKey(key: RuleColumn): ColumnSource {
-    let source = keySources.get(key);
-    if (source === undefined) keySources.set(key, source = queriedColumn(key.name).source);
+    if (!keySources.has(key)) keySources.set(key, queriedColumn(key.name).source);
+    const source = keySources.get(key)!;
     if (this.#values!.found(source) !== null || !/[_.]/.test(key.name)) return source;
     const name = columnName(key.name);
     const path = pathNamed(this.#parsed, name) ??

@@ -98,7 +98,8 @@ export async function lastReadings(
           if (reading !== undefined) seen[i].push({ ...reading, id, checksum });
         }
       }
-      if ((before = page.next) === undefined) break;
+      before = page.next;
+      if (before === undefined) break;
       read += limit;
       // No reading is dated after its receipt, so older rows cannot have a later one.
       const isFound = (i: number) =>

@@ -236,7 +236,10 @@ export class RuleWatch {
     const dueAt = device.changedAt + (device.holds ? forMs : keepFiringForMs);
     this.#dueAt = Math.min(this.#dueAt, now + (silentForMs ?? Infinity));
     if (device.holds === device.active) return;
-    if (dueAt > now) return void (this.#dueAt = Math.min(this.#dueAt, dueAt));
+    if (dueAt > now) {
+      this.#dueAt = Math.min(this.#dueAt, dueAt);
+      return;
+    }
     device.active = device.holds;
     if (device.active) this.#begin(device, now);
     this.note(device);
@@ -256,9 +259,13 @@ export class RuleWatch {
 
   #announce(device: WatchedDevice): void {
     const { active, value = null } = device;
-    if (active === (device.announced !== undefined)) return void this.#waiting.delete(device);
+    if (active === (device.announced !== undefined)) {
+      this.#waiting.delete(device);
+      return;
+    }
     if (!this.deps.journal.hasRoom || active && this.#announced.size >= MOST_FIRING) {
-      return void this.#waiting.add(device);
+      this.#waiting.add(device);
+      return;
     }
     this.#waiting.delete(device);
     this.#publish(device, active, value, this.terms.sentence(device, active));

@@ -90,7 +90,10 @@ export function growsInto(table: IngestTable, next: IngestTable): boolean {
 function takeAlerts(next: Settings, now: Settings): void {
   const running = next.blocks.get("alerts")?.list("rules") ?? [];
   const written = now.blocks.get("alerts");
-  if (written === undefined) return void next.blocks.delete("alerts");
+  if (written === undefined) {
+    next.blocks.delete("alerts");
+    return;
+  }
   const fits = (rule: Block | undefined) => rule && [...tableFaults(rule, next)].length === 0;
   const alerts = copyOf(written);
   const rules = written.list("rules").flatMap((rule) =>

@@ -184,7 +184,10 @@ export class TableCounts {
 
   #recentOf(column: string): RecentValues {
     let recent = this.#recent.get(column);
-    if (recent === undefined) this.#recent.set(column, recent = new RecentValues());
+    if (recent === undefined) {
+      recent = new RecentValues();
+      this.#recent.set(column, recent);
+    }
     return recent;
   }
 

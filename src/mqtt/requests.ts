@@ -430,7 +430,10 @@ export class Requests {
   }
 
   ping(): void {
-    if (this.#behindRetained !== undefined) return void this.#behindRetained.pings++;
+    if (this.#behindRetained !== undefined) {
+      this.#behindRetained.pings++;
+      return;
+    }
     this.link.output.packets.pingresp();
     this.link.output.schedule();
   }

@@ -19,7 +19,8 @@ export function temporaryFolder(): string {
     // The broker may not read TMPDIR, so a temporary file shows where the folder is.
     const probe = Deno.makeTempFileSync({ prefix: ".saguin-" });
     Deno.removeSync(probe);
-    return found = dirname(probe);
+    found = dirname(probe);
+    return found;
   } catch (error) {
     const folder = dataFolder ?? Deno.env.get("SAGUIN_DATA");
     if (!folder) throw error;

@@ -25,8 +25,7 @@ export function lastingScript(script: URL): () => URL {
     if (replacement !== undefined || isIntact()) return replacement ?? script;
     const code = new Uint8Array(whole.statSync().size);
     for (let at = 0; at < code.length;) at += whole.readSync(code.subarray(at)) ?? Infinity;
-    return replacement = new URL(
-      URL.createObjectURL(new Blob([code], { type: "text/javascript" })),
-    );
+    replacement = new URL(URL.createObjectURL(new Blob([code], { type: "text/javascript" })));
+    return replacement;
   };
 }

@@ -382,7 +382,10 @@ export class Inbox {
   /** Lets alerts judge what waits behind a write that does not end. Call it every second. */
   hearWaiting(): void {
     const first = this.#fresh.peek();
-    if (first !== this.#firstWaiting) return void (this.#firstWaiting = first);
+    if (first !== this.#firstWaiting) {
+      this.#firstWaiting = first;
+      return;
+    }
     const unscreened = new Set<string>();
     for (const entry of this.#fresh.values()) {
       const { packet, request, heard } = entry;

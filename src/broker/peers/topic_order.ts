@@ -73,7 +73,9 @@ export class TopicOrder {
     if (this.#singly > 0 || joinable(first) === undefined) return this.#store(first);
     const joint = new JointWrite(() => this.#singly = SINGLY_AFTER_FAILURE);
     let turn = first;
-    for (let next; joint.add(() => this.#store(turn, joint)) && (next = joinable(turn));) {
+    while (joint.add(() => this.#store(turn, joint))) {
+      const next = joinable(turn);
+      if (next === undefined) break;
       next.joinedTo = turn;
       turn = next;
     }

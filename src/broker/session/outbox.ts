@@ -209,7 +209,8 @@ export class Outbox implements BurstReader {
 
   /** `bytes` is the size of the message plus the caller's own memory overhead for it. */
   fits(bytes: number): boolean {
-    return this.#hasFitted = this.window.fits(bytes + ENTRY_BYTES);
+    this.#hasFitted = this.window.fits(bytes + ENTRY_BYTES);
+    return this.#hasFitted;
   }
 
   /** True if the window had no room for the message that was last offered, or has none at all. */

@@ -152,7 +152,8 @@ export class HttpClient {
     let due = performance.now() + timeoutMs;
     const extend = (ms: number) => {
       clearTimeout(timer);
-      timer = setTimeout(expire, (due += ms) - performance.now());
+      due += ms;
+      timer = setTimeout(expire, due - performance.now());
     };
     signal?.addEventListener("abort", abort);
     this.#running.add(end);

@@ -25,7 +25,8 @@ export async function copyFiles(
     const step = await read(at);
     if (step.length === 0) return;
     await append(copy, step);
-    copied(at += step.length);
+    at += step.length;
+    copied(at);
   }
 }
 

@@ -80,7 +80,8 @@ export class Writes {
         return this.#dropPosition(this.channels.at(write.store).name, write.reader);
       case "rewriteValue": {
         const { name } = this.channels.at(write.store);
-        return void this.#sql.rewriteValue.run(write.payload, name, write.topic);
+        this.#sql.rewriteValue.run(write.payload, name, write.topic);
+        return;
       }
       case "abandonHold": {
         const { name } = this.channels.at(write.store);
