@@ -5,6 +5,7 @@ import { BrokerProcess, configurationText, runToEnd } from "../../support/broker
 import { serverOfFile } from "./support/server.ts";
 import { restore } from "./support/stored.ts";
 import { freePort } from "../../support/ports.ts";
+import { WireClient } from "../../support/wire.ts";
 
 const server = await serverOfFile();
 
@@ -60,3 +61,26 @@ for (const [name, { sql = [], acknowledge, dump, says }] of Object.entries(CASES
     }
   });
 }
+
+Deno.test("--check-config counts the retained messages that a new channel would delete", async () => {
+  const options = { url: server.url, providerKeys: `schema: ${server.schema()}` };
+  await using broker = await BrokerProcess.start((place) => configurationText(place, options));
+  using client = await WireClient.connected(broker.port);
+  await client.publish({
+    topic: "doors/front",
+    payload: "open",
+    qos: 1,
+    packetId: 1,
+    retain: true,
+  });
+  await client.expect("puback");
+  const file = `${broker.directory}/new.yaml`;
+  const channels = "doors: {type: append}";
+  Deno.writeTextFileSync(file, configurationText(broker, { ...options, channels }));
+  const { stdout, stderr } = await runToEnd(["--check-config", file, "--strict"]);
+  assert.match(
+    stderr,
+    /channel doors would delete 1 retained message, such as that of doors\/front/,
+  );
+  assert.doesNotMatch(stdout, /not counted/);
+});
