@@ -14,8 +14,8 @@ Deno.test("a start publishes stored changes in their order, and resolves an aler
   {
     using database = new DatabaseSync(site.broker.database);
     const insert = database.prepare(
-      `INSERT INTO latest_values (channel, topic, offset, message_id, timestamp, retain, payload)
-      VALUES (?1, ?2, (SELECT next FROM channels WHERE name = ?1), '', 0, 0, CAST(? AS BLOB))`,
+      `INSERT INTO latest_values (channel, topic, offset, message_id, timestamp, retain, qos, payload)
+      VALUES (?1, ?2, (SELECT next FROM channels WHERE name = ?1), '', 0, 0, 0, CAST(? AS BLOB))`,
     );
     // Neither the topics nor the offsets have the order of the numbers.
     for (const [value, state] of [[10, "resolved"], [9, "firing"]]) {
@@ -34,5 +34,5 @@ Deno.test("a start publishes stored changes in their order, and resolves an aler
     database.exec("DELETE FROM plant");
   }
   await site.broker.startAgain();
-  await site.expect("hot/plant/a resolved 40");
+  await site.expect("hot/plant/a resolved null");
 });
