@@ -49,7 +49,7 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: page run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign build deb npm test-executable \
+.PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
 	ci check-and-build other-interop built-and-benches clean dependencies
 
@@ -72,6 +72,10 @@ coverage: bin/saguin
 # Bundles page/ into src/operations/page/bundle.html, which is committed.
 page: dependencies
 	$(DENO) run --allow-all --cached-only packaging/page.ts
+
+# Writes the keys of src/config/table/ into rfcs/manual/configuration.md.
+reference: dependencies
+	$(DENO) run --allow-write=rfcs --cached-only src/config/reference_main.ts
 
 # The page is checked apart, so that the broker's code does not get the types of a browser.
 check: dependencies

@@ -138,7 +138,7 @@ Deno.test("rfcs/manual/configuration.md is what the table says", () => {
   assert.equal(
     page,
     writeReference(),
-    "run deno run --allow-write=rfcs src/config/reference_main.ts",
+    "run make reference",
   );
 });
 
