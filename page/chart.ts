@@ -14,8 +14,10 @@ export interface Curve {
   readonly times: readonly number[];
   /** The lines by the number of their colour. */
   readonly lines: readonly (Values | undefined)[];
-  /** The lowest and highest value around each point of the only line, drawn as a band. */
-  readonly band?: readonly [low: Values, high: Values];
+  /** The lowest and highest value around each point of each line. */
+  readonly bands?: readonly (readonly [low: Values, high: Values] | undefined)[];
+  /** The values that the vertical axis must include, if not just those that are drawn. */
+  readonly extent?: { readonly min: number; readonly max: number };
   readonly from: number;
   readonly to: number;
   /** The top of the vertical axis of a small chart. A small chart begins at 0 and has no axes. */
@@ -70,9 +72,9 @@ function linesOf({ top }: Curve): number[] {
 }
 
 function dataOf(curve: Curve): uPlot.AlignedData {
-  const { times, lines, band } = curve;
+  const { times, lines, bands } = curve;
   const none = times.map(() => null);
-  const all = [band?.[1], band?.[0], ...linesOf(curve).map((i) => lines[i])];
+  const all = linesOf(curve).flatMap((i) => [bands?.[i]?.[1], bands?.[i]?.[0], lines[i]]);
   return [[...times], ...all.map((line) => [...line ?? none])];
 }
 
@@ -124,7 +126,7 @@ function axes(live: Chart["live"]): uPlot.Axis[] {
       ...common,
       size: 28,
       space: (_plot, _axis, from, to, width) =>
-        Math.max(60, width * (live.curve.leastStepMs ?? 0) / (to - from)),
+        Math.max(68, width * (live.curve.leastStepMs ?? 0) / (to - from)),
       values: (_plot, times, _axis, _space, step) => times.map((time) => axisTime(time, step)),
     },
     {
@@ -153,7 +155,7 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
     {
       ...size(),
       ms: 1,
-      padding: small ? [2, 0, 2, 0] : isTimeline ? [0, 18, 0, 10] : [10, 22, 0, 0],
+      padding: small ? [2, 0, 2, 0] : isTimeline ? [0, 18, 0, 10] : [10, 30, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: live.events.zoom !== undefined, setScale: false } },
       scales: {
@@ -161,16 +163,15 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
         y: {
           range(_plot, low, high) {
             const { top, scale = small ? [0, top!] as const : undefined } = live.curve;
-            return scale ? [...scale] : uPlot.rangeNum(low ?? 0, high ?? 1, 0.1, true);
+            const { min, max } = live.curve.extent ?? { min: low ?? 0, max: high ?? 1 };
+            return scale ? [...scale] : uPlot.rangeNum(min, max, 0.1, true);
           },
         },
       },
       axes: axes(live),
       series: [
         {},
-        edge,
-        edge,
-        ...linesOf(live.curve).map((line): uPlot.Series => ({
+        ...linesOf(live.curve).flatMap((line): uPlot.Series[] => [edge, edge, {
           stroke: colour(`line-${line}`),
           fill: small ? colour("accent", "22") : undefined,
           width: 1.5,
@@ -180,12 +181,12 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
             size: 5,
             fill: colour(`line-${line}`),
           },
-        })),
+        }]),
       ],
-      bands: [{
-        series: [1, 2],
-        fill: () => colour(`line-${Math.max(0, live.curve.lines.findIndex(Boolean))}`, "30")(),
-      }],
+      bands: linesOf(live.curve).map((line) => ({
+        series: [3 * line + 1, 3 * line + 2],
+        fill: colour(`line-${line}`, "30"),
+      })),
       hooks: { setSelect: [zoom], draw: [(plot) => paint(plot, live.curve)] },
     },
     dataOf(live.curve),

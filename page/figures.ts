@@ -35,6 +35,14 @@ export function duration(seconds: number): string {
   return `${exact(seconds)} s`;
 }
 
+/** Formats a duration to the second, as `2 h 59 min 5 s`, and a short one more finely. */
+export function exactDuration(ms: number): string {
+  if (ms < 10_000) return `${Math.round(ms) / 1_000} s`;
+  const s = Math.round(ms / 1_000);
+  return Object.entries({ d: s / 86_400, h: s / 3_600 % 24, min: s / 60 % 60, s: s % 60 })
+    .flatMap(([unit, amount]) => amount < 1 ? [] : `${Math.floor(amount)} ${unit}`).join(" ");
+}
+
 const TIME = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" } as const;
 const ofToday = new Intl.DateTimeFormat("en", TIME);
 const ofAnotherDay = new Intl.DateTimeFormat("en", { ...TIME, weekday: "short" });
@@ -49,6 +57,7 @@ const DAY = { month: "short", day: "numeric" } as const;
 const ofAnyDay = new Intl.DateTimeFormat("en", { ...SECONDS, ...DAY, year: "numeric" });
 const withSeconds = new Intl.DateTimeFormat("en", SECONDS);
 const dayOnly = new Intl.DateTimeFormat("en", DAY);
+const monthOnly = new Intl.DateTimeFormat("en", { month: "short", year: "numeric" });
 
 export function fullTime(time: number | string): string {
   const date = new Date(time);
@@ -63,8 +72,8 @@ export function localTime(ms: number): string {
 }
 
 const PERIOD_FORMATS = {
-  hour: new Intl.DateTimeFormat("en", { ...DAY, ...TIME, weekday: "short" }),
-  day: new Intl.DateTimeFormat("en", { ...DAY, weekday: "short" }),
+  hour: new Intl.DateTimeFormat("en", { ...DAY, ...TIME, weekday: "short", year: "numeric" }),
+  day: new Intl.DateTimeFormat("en", { ...DAY, weekday: "short", year: "numeric" }),
   month: new Intl.DateTimeFormat("en", { month: "long", year: "numeric" }),
 };
 
@@ -76,8 +85,12 @@ export function periodText(period: keyof typeof PERIOD_FORMATS, ms: number): str
 /** Formats a label of a time axis whose labels are `stepMs` apart. */
 export function axisTime(ms: number, stepMs: number): string {
   if (stepMs < 60_000) return withSeconds.format(ms);
-  const text = ofToday.format(ms);
-  return stepMs >= 86_400_000 || text === "00:00" ? dayOnly.format(ms) : text;
+  const [time, year] = [ofToday.format(ms), new Date(ms).getFullYear()];
+  const days = stepMs / 86_400_000;
+  if (days >= 28) return days >= 365 ? String(year) : monthOnly.format(ms);
+  if (days < 1 && time !== "00:00") return time;
+  return dayOnly.format(ms) +
+    (year === new Date().getFullYear() ? "" : ` ’${String(year).slice(2)}`);
 }
 
 export function waited(seconds: number): string {

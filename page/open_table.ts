@@ -5,6 +5,7 @@ import {
   measuredFirst,
   soundsLikeState,
 } from "../src/operations/topics/measurements.ts";
+import { isStateValue } from "../src/operations/topics/values.ts";
 import { type Content, type FieldEvent, h } from "./dom.ts";
 import type { Retention } from "./figures.ts";
 import { type PlotSource, sourceIn } from "./plot/plot.ts";
@@ -48,6 +49,7 @@ export interface QueryAnswer {
   readonly source: string;
   readonly rows: readonly Cells[];
   readonly notes?: readonly string[];
+  readonly notes_on?: Readonly<Record<"increase" | "retention", readonly string[]>>;
 }
 
 export interface DeviceAnswer extends QueryAnswer {
@@ -114,13 +116,17 @@ export function isNumber({ type }: TableColumn): boolean {
   return type === "REAL" || type === "INTEGER";
 }
 
+/** Returns true for a number, also if it was sent as `"21.5"`. */
+export const isNumeric = (cell: Cells[string]) => !isStateValue(cell ?? "");
+
 /** Returns the keys in the last values of a table that declares no columns for its payloads. */
-function keysIn(rows: readonly Cells[]): TableColumn[] {
+function keysIn(rows: readonly Cells[], levels: readonly TableColumn[]): TableColumn[] {
   return Object.keys(rows[0] ?? {}).slice(1).filter((name) =>
     name !== "_topic" && name !== "_silent"
   ).map((name) => ({
     name,
-    type: rows.some((row) => typeof row[name] === "number") ? "REAL" : "TEXT",
+    type: levels.find((level) => level.name === name)?.type ??
+      (rows.some((row) => isNumeric(row[name])) ? "REAL" : "TEXT"),
   }));
 }
 
@@ -164,7 +170,11 @@ export function openTable(row: TableRow, source: PlotSource, sort?: string): Ope
     everyMs: 5_000,
   });
   const isDeclared = table.columns.some(({ level }) => !level);
-  return { ...table, columns: isDeclared ? table.columns : keysIn(last.body?.rows ?? []), last };
+  return {
+    ...table,
+    columns: isDeclared ? table.columns : keysIn(last.body?.rows ?? [], table.columns),
+    last,
+  };
 }
 
 /** The columns that have had a value since a selection was opened, and the first choice. */

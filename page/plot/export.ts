@@ -19,10 +19,13 @@ function columnsOf(
     // Sums and means have the noise of binary arithmetic in their last digits.
     trace.points.map((
       point,
-    ) => [point.at, Number(point[figure].toPrecision(figure === "value" && bucketMs ? 12 : 15))]),
+    ) => [
+      point.at,
+      Number(point[figure].toPrecision(figure === "value" && (bucketMs || per) ? 12 : 15)),
+    ]),
   ];
   if (kind === "state") return [[`${name} ${field}`, trace.changes]];
-  if (kind === "counter") return [column(` per ${per}`, "value")];
+  if (per) return [column(` per ${per}`, "value")];
   return bucketMs
     ? [column(" mean", "value"), column(" min", "min"), column(" max", "max")]
     : [column("", "value")];
@@ -38,7 +41,9 @@ function csvOf(lines: readonly DrawnLine[]): string {
     }
   });
   const texts = [...rows].sort(([a], [b]) => a - b)
-    .map(([at, cells]) => csvLine([csvTime(localTime(at), SPREADSHEET), ...cells], SPREADSHEET));
+    .map(([at, cells]) =>
+      csvLine([csvTime(localTime(at), SPREADSHEET), ...cells], SPREADSHEET, () => true)
+    );
   return csvHeader(["time", ...columns.map(([name]) => name)], SPREADSHEET) + texts.join("");
 }
 

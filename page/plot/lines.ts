@@ -1,24 +1,11 @@
-// Draws measurements as lines, with gaps where a device was silent and marks for absurd readings.
+// Draws measurements as lines, with gaps where a device was silent and marks for outliers.
 import { longestUsualPause } from "../../src/operations/topics/measurements.ts";
 import { type Curve, MOST_LINES, nearest, type Values } from "../chart.ts";
 import { decimalsOf, exact, fullTime, measured } from "../figures.ts";
-import { absurdNote, type AbsurdReading, boundsOf, FEWEST_POINTS } from "./absurd.ts";
+import { outlierNote } from "./outlier_note.ts";
+import { extentOf, FEWEST_POINTS, scaleOf } from "./outliers.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
 import type { TracePoint } from "./traces.ts";
-
-/** Returns a point without its absurd readings, or nothing if the rest of it is not known. */
-function tamed(
-  point: TracePoint,
-  absurd: readonly number[],
-  [low, high]: readonly [number, number],
-) {
-  if (absurd.length === 0) return [point];
-  const { count, min, max } = point;
-  const value = absurd.reduce((sum, each) => sum - each, point.value * count) /
-    (count - absurd.length);
-  const rest = { ...point, value, min: min < low ? value : min, max: max > high ? value : max };
-  return value >= low && value <= high ? [rest] : [];
-}
 
 /** Returns whether the device was silent before each point. */
 function silences(points: readonly TracePoint[]): boolean[] {
@@ -34,18 +21,12 @@ export function linesPicture(
   span: TimeSpan,
   showsAll: boolean,
 ): Picture {
-  const bounds = showsAll ? [-Infinity, Infinity] as const : boundsOf(lines);
-  const marks: AbsurdReading[] = [];
-  const kept = lines.map((line) =>
-    line.trace.points.flatMap((point) => {
-      const absurd = [...new Set([point.min, point.max])].filter((each) =>
-        each < bounds[0] || each > bounds[1]
-      );
-      marks.push(
-        ...absurd.map((value) => ({ line, at: point.at, value, isHigh: value > bounds[1] })),
-      );
-      return tamed(point, absurd, bounds);
-    })
+  const { outliers, extent } = scaleOf(
+    lines.map(({ trace, data }) => ({ ...trace, showsAll: showsAll || data.isThinned })),
+  );
+  const marks = lines.flatMap((line, n) => outliers[n].map((outlier) => ({ ...outlier, line })));
+  const kept = lines.map(({ trace }) =>
+    trace.points.flatMap((each) => marks.find(({ point }) => point === each)?.rest ?? each)
   );
   const gaps = kept.map(silences);
   const gapTimes = kept.flatMap((points, n) =>
@@ -60,20 +41,22 @@ export function linesPicture(
       kept[n][next]?.at === time ? kept[n][next++][figure] : gaps[n][next] ? null : undefined
     );
   };
-  const drawn = Array.from({ length: MOST_LINES }, (_, colour) => {
-    const n = lines.findIndex((line) => line.colour === colour);
-    return n < 0 ? undefined : valuesOf(n, "value");
-  });
+  const places = Array.from(
+    { length: MOST_LINES },
+    (_, i) => lines.findIndex(({ colour }) => colour === i),
+  );
+  const drawn = places.map((n) => n < 0 ? undefined : valuesOf(n, "value"));
   const curve: Curve = {
     ...span,
     times,
     lines: drawn,
-    band: lines.length === 1 && lines[0].data.bucketMs
-      ? [valuesOf(0, "min"), valuesOf(0, "max")]
-      : undefined,
+    bands: places.map((n) =>
+      lines[n]?.data.bucketMs ? [valuesOf(n, "min"), valuesOf(n, "max")] : undefined
+    ),
+    extent: times.length > 0 ? extent : undefined,
     paint({ x, y, dot, pointer }) {
-      for (const { line, at, isHigh } of marks) {
-        pointer(`line-${line.colour}`, x(at), isHigh);
+      for (const { line, point, isHigh } of marks) {
+        pointer(`line-${line.colour}`, x(point.at), isHigh);
       }
       // A point between two gaps has no line.
       kept.forEach((points, n) =>
@@ -89,8 +72,7 @@ export function linesPicture(
   const decimals = decimalsOf(all.flatMap(({ min, max }) => [min, max]));
   const totals = {
     count: all.reduce((sum, { count }) => sum + count, 0),
-    min: all.reduce((least, { min }) => Math.min(least, min), Infinity),
-    max: all.reduce((most, { max }) => Math.max(most, max), -Infinity),
+    ...extentOf(all),
     ...lines.length === 1 && lines[0].data.totals,
   };
   const mean = totals.avg ??
@@ -114,6 +96,6 @@ export function linesPicture(
       const isInGap = values[times.findIndex((time) => time >= at)] === null;
       return measured(isInGap ? null : values[nearest(times, values, at) ?? -1], decimals);
     },
-    below: marks.map((mark) => absurdNote(mark)),
+    below: marks.map((mark) => outlierNote(mark.line, mark, fullTime(mark.point.at))),
   };
 }

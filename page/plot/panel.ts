@@ -42,7 +42,7 @@ function sharesAxis(a: SourceData, b: SourceData): boolean {
     const sizes = traces.flatMap(({ points }) => points.map(({ value }) => Math.abs(value)));
     return sizes.sort((a, b) => a - b)[Math.floor(0.9 * sizes.length)] ?? 0;
   }).sort((a, b) => a - b);
-  return a.kind === b.kind && (a.kind !== "counter" || a.per === b.per) &&
+  return a.kind === b.kind && a.per === b.per &&
     (a.kind === "state" || large <= 100 || large <= 10 * small);
 }
 
@@ -117,8 +117,8 @@ export function chartsOf(plot: Plot, feeds: readonly Feed<SourceData>[]): ChartG
     const { kind, per } = some[0].data;
     const picture = kind === "state"
       ? timelinePicture(drawn, span)
-      : kind === "counter"
-      ? barsPicture(drawn, span, per!, plot.scale === "all")
+      : per
+      ? barsPicture(drawn, span, per)
       : linesPicture(drawn, span, plot.scale === "all");
     return { lines, drawn, picture };
   });

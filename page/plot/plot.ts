@@ -4,10 +4,12 @@ import { type Query, setQuery, state, withQuery } from "../state.ts";
 export const HOUR_MS = 3_600_000;
 export const DAY_MS = 24 * HOUR_MS;
 
-export const KINDS = ["measurement", "counter", "state"] as const;
+export const KINDS = ["measurement", "counter", "sum", "state"] as const;
 export type ValueKind = typeof KINDS[number];
 
-/** The periods of a counter's bars, with the longest that each can last. */
+export const hasBars = (kind?: ValueKind) => kind === "counter" || kind === "sum";
+
+/** The periods of bars, with the longest that each can last. */
 export const PERIODS = { hour: HOUR_MS, day: 25 * HOUR_MS, month: 31 * DAY_MS };
 export type Period = keyof typeof PERIODS;
 
@@ -37,7 +39,7 @@ export interface PlotRange {
 
 export interface Plot extends PlotRange {
   readonly sources: readonly PlotSource[];
-  /** `all` widens the scale to absurd readings. */
+  /** `all` widens the scale to outliers. */
   readonly scale?: "all";
 }
 
@@ -118,6 +120,20 @@ export function startOf(period: Period, ms: number, later = 0): number {
   if (period === "hour") return ms - date.getMinutes() * 60_000 - ms % 60_000 + later * HOUR_MS;
   const [year, month, day] = [date.getFullYear(), date.getMonth(), date.getDate()];
   return period === "day" ? +new Date(year, month, day + later) : +new Date(year, month + later);
+}
+
+/** Returns the start of the local period in which one of another time zone mostly lies. */
+export function nearestStart(period: Period, start: number): number {
+  return startOf(period, start + PERIODS[period] / 2);
+}
+
+/** Widens a range to whole local periods. */
+export function wholePeriods(period: Period, range: PlotRange): PlotRange {
+  const [from, to] = timesOf(range);
+  return {
+    from: from > -Infinity ? String(startOf(period, from)) : "all",
+    to: range.to && String(startOf(period, to - 1, 1)),
+  };
 }
 
 /** Returns the period for bars that cover `ms`. A chosen one holds unless it gives too many bars. */

@@ -64,13 +64,13 @@ export function plotSectionOf(
   const all = feeds.flatMap(({ body }) => body ?? []);
   const groups = chartsOf(plot, feeds);
   const data = feeds[0].body;
-  const per = all.find(({ kind }) => kind === "counter")?.per;
+  const per = all.find(({ per }) => per)?.per;
   const isLive = first.source === "live";
   const trace = data?.traces[0];
   const state = trace?.changes.at(-1)?.[1];
   const value = trace?.points.at(-1)?.last ?? state;
   const hasMarks = groups.some(({ picture }) =>
-    !picture.headline && [picture.below ?? []].flat().length > 0
+    picture.curve.extent && [picture.below ?? []].flat().length > 0
   );
   const lines = Math.max(
     0,
@@ -128,7 +128,7 @@ export function plotSectionOf(
       "p.about",
       null,
       [...new Set(all.map(({ about }) => about))].map((text) => text && `${text} `),
-      groups.some(({ picture }) => picture.curve.band) &&
+      groups.some(({ picture }) => picture.curve.bands?.some(Boolean)) &&
         "The band spans the lowest to the highest value. ",
       lines > 1 &&
         `Click a name to hide or show it${lines > MOST_LINES ? `, up to ${MOST_LINES}` : ""}. `,

@@ -1,5 +1,5 @@
 // Chooses how a column is asked for: the buckets, and a rollup if that is faster or alone has the data.
-import { localZone, type Retention } from "../figures.ts";
+import { localTime, localZone, type Retention } from "../figures.ts";
 import type { Rollup, SelectedTable } from "../open_table.ts";
 import { type Query, state } from "../state.ts";
 import {
@@ -11,8 +11,8 @@ import {
   type PlotRange,
   type PlotSource,
   rangeQuery,
-  startOf,
   timesOf,
+  wholePeriods,
 } from "./plot.ts";
 
 /** The bucket lengths of a measurement. Each divides a day, so rollups can serve it. */
@@ -31,6 +31,12 @@ const MOST_BUCKETS = 800;
 /** A rollup that has this many buckets in a range gives a good picture. */
 const ENOUGH_BUCKETS = 60;
 
+/** Up to this many readings are quick to read from the rows, which give a finer picture. */
+const FEW_READINGS = 4_000;
+
+/** Up to this many are read from the rows if only those give local days. */
+const MOST_READINGS = 600_000;
+
 export const MOST_CHANGES = 2_000;
 
 export interface SeriesPlan {
@@ -42,8 +48,8 @@ export interface SeriesPlan {
   readonly by: readonly string[];
   readonly ms: number;
   readonly per?: Period;
-  /** True if only a rollup has the start of the range. */
-  readonly needsRollup: boolean;
+  /** True if a rollup shows when the values begin. */
+  readonly hasRollup: boolean;
 }
 
 export function timeColumnOf({ columns }: SelectedTable, source: PlotSource): string | undefined {
@@ -70,7 +76,7 @@ function keepsDevicesApart({ per_topic, by }: Rollup, { items }: SelectedTable):
   return per_topic && items.every((item) => by.includes(item));
 }
 
-function cutoffOf({ retention }: SelectedTable): number {
+export function cutoffOf({ retention }: SelectedTable | Rollup): number {
   return state.me.now_ms - (retention?.period_ms ?? Infinity);
 }
 
@@ -79,30 +85,53 @@ function openEnd({ from }: PlotRange): number | undefined {
   return from === "all" ? undefined : (Math.ceil(state.me.now_ms / HOUR_MS) + 24) * HOUR_MS;
 }
 
-/** Widens a range to a rollup's buckets. A part of one would be read from rows that may be gone. */
-function alignedRange(range: PlotRange, { every_ms: width, time_zone }: Rollup): Query {
-  const [from, to] = timesOf(range);
+/** Returns a time zone's offsets from UTC, today and on each day of the last year. */
+function offsetsOf(timeZone: string): number[] {
+  const format = new Intl.DateTimeFormat("sv", {
+    timeZone,
+    dateStyle: "short",
+    timeStyle: "short",
+  });
+  return Array.from({ length: 366 }, (_, i) => (Math.floor(state.me.now_ms / DAY_MS) - i) * DAY_MS)
+    .map((at) => Date.parse(`${format.format(at).replace(" ", "T")}Z`) - at);
+}
+
+/** Returns the local time zone, or else the nearest whose days consist of the rollup's buckets. */
+function zoneFor({ every_ms: width, time_zone }: Rollup): string {
+  const [local, own] = [localZone, time_zone].map(offsetsOf);
+  if (local.every((offset, i) => (offset - own[i]) % width === 0)) return localZone;
+  if (width >= DAY_MS || own.some((offset) => (offset - own[0]) % width !== 0)) return time_zone;
+  const offset = own[0] + Math.round((local[0] - own[0]) / width) * width;
+  return (offset < 0 ? "-" : "+") + new Date(Math.abs(offset)).toISOString().slice(11, 16);
+}
+
+/**
+ * Widens a range to whole days, or to the buckets of the rollup that must answer. A part of one
+ * would be read from rows that may be gone.
+ */
+function alignedRange(range: PlotRange, bucketMs: number, rollup?: Rollup): Query {
+  const hasDays = bucketMs > HOUR_MS;
+  const [from, to] = timesOf(hasDays ? wholePeriods("day", range) : range);
+  const [width, offset] = rollup ? [rollup.every_ms, offsetsOf(rollup.time_zone)[0]] : [1, 0];
   const edge = (at: number, round: (value: number) => number) =>
-    width < DAY_MS
-      ? round(at / width) * width
-      : new Date(round(at / DAY_MS) * DAY_MS).toISOString().slice(0, 10);
+    hasDays ? localTime(at).slice(0, 10) : round((at + offset) / width) * width - offset;
   return {
     from: from > -Infinity ? edge(from, Math.floor) : undefined,
     to: range.to ? edge(to, Math.ceil) : openEnd(range),
-    time_zone,
+    time_zone: rollup ? zoneFor(rollup) : localZone,
   };
 }
 
 /**
  * @param first the time of the first value, if an earlier answer has shown it
- * @param isFew is true if that answer had so few readings that a rollup would save nothing
+ * @param readings the number of readings in that answer
  */
 export function linesPlan(
   table: SelectedTable,
   source: PlotSource,
   range: PlotRange,
   first: number,
-  isFew: boolean,
+  readings: number,
 ): SeriesPlan {
   const [chosenFrom, to] = timesOf(range);
   const [from, cutoff] = [Math.max(chosenFrom, first), cutoffOf(table)];
@@ -113,36 +142,29 @@ export function linesPlan(
     : serving.find((each) =>
       keepsDevicesApart(each, table) &&
       (fitting[0][1] % each.every_ms === 0 ||
-        !isFew && (to - from) / each.every_ms >= ENOUGH_BUCKETS)
+        readings > FEW_READINGS && (to - from) / each.every_ms >= ENOUGH_BUCKETS)
     );
   const [every, ms] = rollup === undefined
     ? fitting[0]
     : fitting.find(([, ms]) => ms % rollup.every_ms === 0) ?? [rollup.every, rollup.every_ms];
-  // The rollup has shown that there is nothing older, so the answer needs no warning of that.
-  const start = serving.length > 0 && chosenFrom < cutoff && chosenFrom < first &&
-    Math.min(first, Math.ceil(cutoff / HOUR_MS) * HOUR_MS);
-  const times = rollup ? alignedRange(range, rollup) : {
-    from: start || rangeQuery(range).from,
-    to: range.to ?? openEnd(range),
-    time_zone: localZone,
-  };
+  const mayReadRows = ms > HOUR_MS && from >= cutoff && readings <= MOST_READINGS;
+  const times = alignedRange(range, ms, mayReadRows ? undefined : rollup);
   return {
-    id: `lines ${every} ${rollup?.table}`,
+    id: `lines ${every} ${rollup?.table} ${times.time_zone}`,
     route: `${table.route}/series`,
-    query: { ...times, every, figures: "count,avg,min,max,last" },
+    query: { ...times, every, figures: "count,sum,min,max,last,avg" },
     by: rollup?.by ?? ["_topic", ...table.items],
     ms,
-    needsRollup: rollup !== undefined && from < cutoff,
+    hasRollup: serving.length > 0,
   };
 }
 
-/** @param usesRollupZone is true if the periods must be those of the rollup's time zone */
 export function barsPlan(
   table: SelectedTable,
   source: PlotSource,
   range: PlotRange,
   first: number,
-  usesRollupZone: boolean,
+  isCounter: boolean,
 ): SeriesPlan {
   const [chosenFrom, to] = timesOf(range);
   const from = Math.max(chosenFrom, first);
@@ -153,27 +175,25 @@ export function barsPlan(
   if (needsRollup && rollup!.every_ms > PERIODS[per]) {
     per = rollup!.every_ms > DAY_MS ? "month" : "day";
   }
-  const whole = {
-    from: chosenFrom > -Infinity ? String(startOf(per, chosenFrom)) : "all",
-    to: range.to && String(startOf(per, to - 1, 1)),
-  };
-  const times = usesRollupZone && rollup
-    ? alignedRange(whole, rollup)
-    : { ...rangeQuery(whole), to: whole.to ?? openEnd(range), time_zone: localZone };
+  const times = alignedRange(
+    wholePeriods(per, range),
+    PERIODS[per],
+    needsRollup ? rollup : undefined,
+  );
   const every = { hour: "1h", day: "1d", month: "1mo" }[per];
   return {
     id: `bars ${every} ${times.time_zone}`,
     route: `${table.route}/series`,
-    query: { ...times, every, figures: "count,min,max,last,increase" },
+    query: { ...times, every, figures: `count,sum,min,max,last${isCounter ? ",increase" : ""}` },
     by: rollup?.by ?? ["_topic", ...table.items],
     ms: PERIODS[per],
     per,
-    needsRollup,
+    hasRollup: serving.length > 0,
   };
 }
 
 export function changesPlan({ route, items }: SelectedTable, range: PlotRange): SeriesPlan {
   const query = { ...rangeQuery(range), to: range.to ?? openEnd(range), limit: MOST_CHANGES };
   const by = ["_topic", ...items];
-  return { id: "changes", route: `${route}/changes`, query, by, ms: 0, needsRollup: false };
+  return { id: "changes", route: `${route}/changes`, query, by, ms: 0, hasRollup: false };
 }

@@ -1,10 +1,11 @@
 // Reads a column of a table, with a trace for each device. Later reads ask only for the newest part.
 import { MOST_LINES } from "../chart.ts";
-import { duration, localZone } from "../figures.ts";
+import { duration, keptFor, localZone } from "../figures.ts";
 import {
   type Cells,
   type DeviceAnswer,
   devicesQuery,
+  isNumeric,
   type QueryAnswer,
   selected,
   type SelectedTable,
@@ -13,10 +14,21 @@ import {
   timeOf,
 } from "../open_table.ts";
 import { askInTime, type Query, state, withQuery } from "../state.ts";
-import type { PlotRange, PlotSource, ValueKind } from "./plot.ts";
+import {
+  DAY_MS,
+  hasBars,
+  HOUR_MS,
+  nearestStart,
+  type PlotRange,
+  type PlotSource,
+  timesOf,
+  type ValueKind,
+  wholePeriods,
+} from "./plot.ts";
 import {
   barsPlan,
   changesPlan,
+  cutoffOf,
   linesPlan,
   MOST_CHANGES,
   type SeriesPlan,
@@ -26,9 +38,6 @@ import { noteOnChanges } from "./topic_source.ts";
 import { guessKind, knownKind, type SourceData, type Trace, withoutRepeats } from "./traces.ts";
 
 const MOST_IN_LEGEND = 48;
-
-/** Up to this many readings are quick to read from the rows, which give a finer picture. */
-const FEW_READINGS = 4_000;
 
 /** A late row may have an older time than this, and then shows at the next read of everything. */
 const OVERLAP_MS = 60_000;
@@ -40,6 +49,7 @@ interface Devices {
   readonly total: number;
   readonly isMany: boolean;
   readonly isBoolean: boolean;
+  readonly hasWords: boolean;
 }
 
 interface Answered {
@@ -100,29 +110,25 @@ class ColumnReader {
 
   async read(): Promise<TableData> {
     const { source, table, range } = this;
-    let kind = this.isText
-      ? "state"
-      : knownKind(source) ?? (this.devices.isBoolean ? "state" : undefined);
-    let [first, isFew, usesRollupZone] = [-Infinity, false, false];
+    let kind = this.isText ? "state" : knownKind(source) ??
+      (this.devices.isBoolean || this.devices.hasWords ? "state" : undefined);
+    let [first, readings] = [-Infinity, Infinity];
     let done: Answered | undefined;
     // Each answer shows when the values begin and how many they are, which may allow a finer plan.
     for (let tries = 0; tries < 6; tries++) {
       const plan: SeriesPlan = kind === "state"
         ? changesPlan(table, range)
-        : kind === "counter"
-        ? barsPlan(table, source, range, first, usesRollupZone)
-        : linesPlan(table, source, range, first, isFew);
+        : hasBars(kind)
+        ? barsPlan(table, source, range, first, kind === "counter")
+        : linesPlan(table, source, range, first, readings);
       if (plan.id === done?.plan.id) break;
       done = await this.#ask(kind ?? "measurement", plan);
-      const { rows, source: answeredBy, notes } = done.answer;
+      const { rows } = done.answer;
       const devices = this.#traces(done).map(({ points }) => points);
       const guess: ValueKind = kind ?? guessKind(source, devices);
       if (guess !== "measurement") kind = guess;
-      // The rows are gone, and the rollup's buckets do not line up with the browser's time zone.
-      const lacksRollup = done.kind === "counter" && plan.needsRollup && answeredBy === table.table;
-      if (lacksRollup && notes && !usesRollupZone) usesRollupZone = true;
-      else if (rows.length > 0) first = firstTimeOf(rows);
-      isFew = devices.flat().reduce((sum, { count }) => sum + count, 0) <= FEW_READINGS;
+      if (rows.length > 0) first = firstTimeOf(rows);
+      readings = devices.flat().reduce((sum, { count }) => sum + count, 0);
     }
     return this.#dataOf(done!, this.#began, firstTimeOf(done!.answer.rows));
   }
@@ -163,20 +169,24 @@ class ColumnReader {
     return this.#dataOf({ ...done, answer: { ...answer, rows } }, now, first);
   }
 
-  #traces({ kind, plan: { by }, answer }: Answered): Trace[] {
+  /** Returns true if the range begins after what retention has deleted, or a rollup's values do. */
+  #isComplete({ plan: { per, hasRollup }, answer }: Answered, cutoff: number): boolean {
+    const [from] = timesOf(per ? wholePeriods(per, this.range) : this.range);
+    const [first, second = first] = [...new Set(answer.rows.map(timeOf))].sort((a, b) => a - b);
+    return from >= cutoff || hasRollup && first - (second - first) > cutoff;
+  }
+
+  #traces({ kind, plan: { by, ms, per = "day" }, answer }: Answered): Trace[] {
     const { source: { field }, table: { selection }, devices: { known, isBoolean } } = this;
     const rows = answer.rows.filter((row) => !isBirth(row, selection));
     const stateOf = (row: Cells) => String(isBoolean ? row[field] === 1 : row[field]);
+    const shown = kind === "counter" ? "increase" : kind === "sum" ? "sum" : "avg";
     const pointOf = (row: Cells) => {
-      const [count, min, max, last, value] = [
-        "count",
-        "min",
-        "max",
-        "last",
-        kind === "counter" ? "increase" : "avg",
-      ]
+      const [count, sum, min, max, last, value] = ["count", "sum", "min", "max", "last", shown]
         .map((figure) => row[`${field}_${figure}`] as number);
-      return { at: timeOf(row), count, min, max, last, value };
+      const start = timeOf(row);
+      const at = ms < DAY_MS ? start : nearestStart(per, start);
+      return { at, start, count, sum, min, max, last, value };
     };
     return [...Map.groupBy(rows, namer(by, known))].map(([name, own]) => ({
       name,
@@ -200,19 +210,20 @@ class ColumnReader {
     const names = isMany && kind !== "state" && known.length > 0
       ? [...new Set(known.map(namer(plan.by, known)))]
       : traces.map(({ name }) => name).slice(0, MOST_IN_LEGEND);
-    const [onIncrease, notes] = [true, false].map((is) =>
-      answer.notes?.filter((note) => note.startsWith("The increase") === is) ?? []
-    );
+    const rollup = table.rollups.find(({ table }) => table === answer.source);
+    const cutoff = Math.min(cutoffOf(table), cutoffOf(rollup ?? table));
+    const { increase = [], retention = [] } = answer.notes_on ?? {};
+    const harmless = [...increase, ...this.#isComplete(done, cutoff) ? retention : []];
+    const notes = answer.notes?.filter((note) => !harmless.includes(note)) ?? [];
     if (traces.some(({ changes }) => changes.length >= MOST_CHANGES)) {
       notes.push(noteOnChanges(MOST_CHANGES));
     }
     if (names.length === MOST_IN_LEGEND && total > MOST_IN_LEGEND) {
       notes.push(`Only ${MOST_IN_LEGEND} devices are listed. Enter a topic filter to find others.`);
     }
-    const rollup = table.rollups.some(({ table }) => table === answer.source)
-      ? `, from the rollup ${answer.source}`
-      : "";
-    const zone = plan.query.time_zone === localZone
+    const kept = retention.length > 0 ? `, which keeps ${keptFor(rollup?.retention ?? null)}` : "";
+    const origin = rollup ? `, from the rollup ${rollup.table}${kept}` : "";
+    const zone = plan.query.time_zone === localZone || plan.ms <= HOUR_MS && !plan.per
       ? ""
       : ` in the time zone ${plan.query.time_zone}`;
     // The picture of a short span soon needs other buckets, and is quick to read.
@@ -223,8 +234,10 @@ class ColumnReader {
       timeColumn: timeColumnOf(table, this.source),
       empty: `The table has no value of ${field} in this range.`,
       about: {
-        measurement: `Each point is the mean of ${duration(plan.ms / 1_000)}${rollup}.`,
-        counter: [`Each bar is the use of one ${plan.per}${zone}.`, ...onIncrease].join(" "),
+        measurement: `Each point is the mean of ${duration(plan.ms / 1_000)}${zone}${origin}.`,
+        counter: [`Each bar is the use of one ${plan.per}${zone}${kept && origin}.`, ...increase]
+          .join(" "),
+        sum: `Each bar is the sum of one ${plan.per}${zone}${origin}.`,
         state: "",
       }[kind],
       // An empty range is read whole each time, so a slow one must rest for long.
@@ -257,9 +270,9 @@ export async function fromColumn(source: PlotSource, range: PlotRange): Promise<
   );
   const known = rows.filter((row) => !isBirth(row, table.selection));
   const isMany = known.length > MOST_LINES || total > MOST_IN_LEGEND;
-  const isText = column
-    ? column.type === "TEXT"
-    : known.length > 0 && known.every((row) => typeof row[field] === "string");
-  const devices = { known, total, isMany, isBoolean: !isText && booleans.includes(field) };
+  const isText = column?.type === "TEXT";
+  const hasWords = known.length > 0 && !known.some((row) => isNumeric(row[field]));
+  const isBoolean = !isText && !hasWords && booleans.includes(field);
+  const devices = { known, total, isMany, isBoolean, hasWords };
   return await new ColumnReader(source, range, table, devices, isText).read();
 }

@@ -1,7 +1,7 @@
 // Draws states as a timeline with a row for each device. The usual state is pale, and the others stand out.
 import { MOST_LINES } from "../chart.ts";
 import { h } from "../dom.ts";
-import { duration, exact, fullTime } from "../figures.ts";
+import { exact, exactDuration, fullTime } from "../figures.ts";
 import { plainTable } from "../table.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
 
@@ -20,7 +20,11 @@ interface Stay extends TimeSpan {
 }
 
 const shownMs = (stays: readonly Stay[]) => stays.reduce((sum, each) => sum + each.shownMs, 0);
-const lasting = ({ from, to }: Stay) => duration((to - from) / 1_000);
+
+function lasting({ from, to, shownMs }: Stay): string {
+  const part = shownMs < to - from ? ` (${exactDuration(shownMs)} in this range)` : "";
+  return exactDuration(to - from) + part;
+}
 
 /** Returns the stays of each state, with the state that lasts longest first. */
 function byState(stays: readonly Stay[]): Stay[][] {
@@ -85,7 +89,7 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
       },
     },
     headline: named ? `${exact(named.length)} × ${named[0].state}` : "No change",
-    caption: () => named ? `for ${duration(shownMs(named) / 1_000)} in all` : "in this range",
+    caption: () => named ? `for ${exactDuration(shownMs(named))} in all` : "in this range",
     figures: [count ? ["values", exact(count)] : ["changes", exact(stays.length - lines.length)]],
     reading(line, at) {
       if (at === undefined) return line.trace.changes.at(-1)![1];

@@ -10,17 +10,19 @@ import { exact, restAfter } from "../figures.ts";
 import { routeOf, type StoredRows } from "../open_table.ts";
 import { askInTime, state, withQuery } from "../state.ts";
 import {
+  hasBars,
   periodFor,
   type PlotRange,
   type PlotSource,
   rangeQuery,
   startOf,
   timesOf,
+  wholePeriods,
 } from "./plot.ts";
 import {
+  bucketPoint,
   guessKind,
   knownKind,
-  readingPoint,
   type SourceData,
   type StateChange,
   type TracePoint,
@@ -41,20 +43,25 @@ function dataOf(source: PlotSource, range: PlotRange, readings: readonly FieldRe
   for (const [at, value] of readings) {
     const number = numberOf(value);
     const time = Math.max(at, (points.at(-1)?.at ?? 0) + 1);
-    if (number !== undefined) points.push(readingPoint(time, number));
+    if (number !== undefined) points.push(bucketPoint(time, [number]));
   }
   const isText = readings.length > 0 && points.length === 0;
   const isState = readings.length > 0 && readings.every(([, value]) => isStateValue(value));
   const kind = isText
     ? "state"
     : knownKind(source) ?? (isState ? "state" : guessKind(source, [points]));
-  const per = periodFor(timesOf(range)[1] - (points[0]?.at ?? state.me.now_ms), range.per);
-  if (kind === "counter") {
-    const bars = new Map(points.map((point) => [startOf(per, point.at), { ...point, value: 0 }]));
-    const rises = new Rises((at, use) => bars.get(startOf(per, at))!.value += use);
+  const spanMs = timesOf(range)[1] - (points[0]?.at ?? state.me.now_ms);
+  const per = hasBars(kind) ? periodFor(spanMs, range.per) : undefined;
+  if (per) {
+    const uses = new Map<number, number>();
+    const count = (at: number, use: number) =>
+      uses.set(startOf(per, at), use + (uses.get(startOf(per, at)) ?? 0));
+    const rises = new Rises(count);
     for (const { at, value } of points) rises.add(at, value);
     rises.end();
-    points = [...bars].map(([at, bar]) => ({ ...bar, at }));
+    points = [...Map.groupBy(points, ({ at }) => startOf(per, at))]
+      .map(([at, own]) => bucketPoint(at, own.map(({ value }) => value)))
+      .map((bar) => ({ ...bar, value: kind === "sum" ? bar.sum : uses.get(bar.at) ?? 0 }));
   }
   const changes = kind === "state"
     ? readings.map(([at, value]): StateChange => [at, `${value}`])
@@ -66,6 +73,13 @@ function dataOf(source: PlotSource, range: PlotRange, readings: readonly FieldRe
   return { kind, field: source.field, traces, names, isText, per, totals } satisfies Partial<
     SourceData
   >;
+}
+
+/** The first bar must not lack the start of its period. */
+function askedRange(source: PlotSource, range: PlotRange) {
+  const [from, to] = timesOf(range);
+  const whole = wholePeriods(periodFor(to - from, range.per), range);
+  return rangeQuery(hasBars(knownKind(source)) ? whole : range);
 }
 
 interface ChannelSeries {
@@ -90,7 +104,7 @@ async function fromChannel(source: PlotSource, range: PlotRange): Promise<Source
     withQuery("messages/series", {
       topic,
       field: field || undefined,
-      ...rangeQuery(range),
+      ...askedRange(source, range),
       changes: 1,
     }),
   );
@@ -103,7 +117,7 @@ async function fromChannel(source: PlotSource, range: PlotRange): Promise<Source
   return {
     ...hasStates
       ? { ...dataOf({ ...named, kind: "state" }, range, shown), totals: undefined }
-      : { ...numbers, totals: { count, min, max, avg } },
+      : { ...numbers, isThinned: body.thinned, totals: { count, min, max, avg } },
     fields: body.fields,
     empty: body.records === 0
       ? "The channel has no record of this topic in this range."
@@ -117,6 +131,10 @@ async function fromChannel(source: PlotSource, range: PlotRange): Promise<Source
       hasStates && shown.length < changes.length && noteOnChanges(MOST_CHANGES),
     ].filter((note) => note !== false),
     restMs: Math.max(2_000, restAfter(body.took_ms)),
+    ...body.thinned && numbers.kind === "sum" && {
+      names: [],
+      empty: "These are too many records to sum. Choose a shorter range, or keep them in a table.",
+    },
   };
 }
 
@@ -127,7 +145,7 @@ export function noteOnChanges(most: number): string {
 async function fromRows(source: PlotSource, range: PlotRange): Promise<SourceData> {
   const { table = "", topic, field } = source;
   const { rows, next } = await askInTime<StoredRows>(
-    withQuery(routeOf(table), { topic, ...rangeQuery(range), limit: MOST_ROWS }),
+    withQuery(routeOf(table), { topic, ...askedRange(source, range), limit: MOST_ROWS }),
   );
   const readings: FieldReading[] = [];
   for (const { received_at: at, doc } of rows.toReversed()) {
@@ -138,7 +156,7 @@ async function fromRows(source: PlotSource, range: PlotRange): Promise<SourceDat
   return {
     ...dataOf(source, range, readings),
     empty: `The table has no value of ${field} in this range.`,
-    about: `The table has no column for ${field}, so no rollup keeps it. The plot reads the rows.`,
+    about: `The table has no figures of ${field}, so no rollup keeps it. The plot reads the rows.`,
     notes: next === null
       ? []
       : [`Only the newest ${exact(rows.length)} rows of this range are shown.`],

@@ -6,7 +6,7 @@ import {
 import type { Query } from "../state.ts";
 import type { Period, PlotSource, ValueKind } from "./plot.ts";
 
-/** A reading, or the figures of a bucket. A counter's `value` is its use, and any other's a mean. */
+/** A reading, or the figures of a bucket. A bar's `value` is its use, and a line's a mean. */
 export interface TracePoint {
   readonly at: number;
   readonly value: number;
@@ -14,6 +14,9 @@ export interface TracePoint {
   readonly min: number;
   readonly max: number;
   readonly last: number;
+  readonly sum: number;
+  /** The bucket's true start, which is not `at` for a day of another time zone. */
+  readonly start?: number;
 }
 
 export type StateChange = readonly [at: number, state: string];
@@ -37,7 +40,10 @@ export interface SourceData {
   readonly isText?: boolean;
   /** The length of a measurement's buckets. Without it, each point is a reading. */
   readonly bucketMs?: number;
+  /** Only bars have a period. */
   readonly per?: Period;
+  /** True if the points are only the peaks of the readings. */
+  readonly isThinned?: boolean;
   /** The column that has the times of the points, unless they are times of receipt. */
   readonly timeColumn?: string;
   /** The figures of all readings, if the traces do not show them. */
@@ -53,8 +59,10 @@ export interface SourceData {
   readonly restMs: number;
 }
 
-export function readingPoint(at: number, value: number): TracePoint {
-  return { at, value, count: 1, min: value, max: value, last: value };
+export function bucketPoint(at: number, readings: readonly number[]): TracePoint {
+  const [count, sum] = [readings.length, readings.reduce((a, b) => a + b)];
+  const [min, max] = [Math.min(...readings), Math.max(...readings)];
+  return { at, value: sum / count, count, sum, min, max, last: readings[count - 1] };
 }
 
 /** Leaves out the changes that repeat the state before them. */

@@ -176,10 +176,12 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
   // A new kind of device may share only its battery with those that the table was made for.
   const isOwnFirst = own.length > 0 && !isSideline(own[0]) && isSideline(first ?? "");
   const wanted = chosen.field || ((isOwnFirst ? own[0] : first ?? own[0]) ?? "");
-  const column = [...found.fields, ...found.others].find((each) => each === wanted) ??
+  // A TEXT column has no figures, so its quoted numbers are read from the payloads.
+  const others = found.others.filter((name) => !own.includes(name));
+  const column = [...found.fields, ...others].find((each) => each === wanted) ??
     columnOf(open, topic, wanted);
   const choice = fieldChoice([...found.fields, ...own].sort(measuredFirst), column ?? wanted, [
-    ...found.others,
+    ...others,
     ...ownTexts,
   ]);
   if (column === undefined && (isStored || !hasRows || wanted === "")) {

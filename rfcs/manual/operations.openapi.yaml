@@ -953,6 +953,7 @@ paths:
                   rows: {type: array, items: {}}
                   returned: {type: number}
                   notes: {type: array, items: {}}
+                  notes_on: {type: object, description: The notes on `increase` and on `retention`.}
             text/csv: {}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
@@ -994,6 +995,7 @@ paths:
                   rows: {type: array, items: {}}
                   returned: {type: number}
                   notes: {type: array, items: {}}
+                  notes_on: {type: object, description: The notes on `increase` and on `retention`.}
             text/csv: {}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
@@ -1032,6 +1034,7 @@ paths:
                   rows: {type: array, items: {}}
                   returned: {type: number}
                   notes: {type: array, items: {}}
+                  notes_on: {type: object, description: The notes on `increase` and on `retention`.}
             text/csv: {}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}

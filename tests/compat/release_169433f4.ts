@@ -7,6 +7,12 @@ export const RELEASE_169433F4: Release = {
   notBlackBox: LATER_NOT_BLACK_BOX,
   exceptions: [
     ...LATER_EXCEPTIONS,
+    {
+      file: "interop/page_week_test.ts",
+      reason: "the page's wording or layout",
+      detail: "The note below a plot has the class outlier.",
+      replace: [[`".absurd"`, `".outlier"`]],
+    },
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     {

@@ -143,7 +143,7 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
   });
   await open(`${url}#tables?table=rooms`);
 
-  await t.step("all rooms come from the rollup, and one absurd reading is marked", async () => {
+  await t.step("all rooms come from the rollup, and one outlier is marked", async () => {
     await browser.until("#plot", "6,553.5 is off the scale: bedroom[^]*60 min, from the rollup");
     assert.deepEqual(await browser.texts(".legend [aria-pressed=true] bdi"), ROOMS);
     await shot("rooms");
@@ -170,7 +170,7 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
     await press("Delete this row");
     await browser.click("#confirm");
     await browser.until("#plot .figures", "max 23\\.\\dvalues");
-    assert.deepEqual(await browser.texts(".absurd"), []);
+    assert.deepEqual(await browser.texts(".outlier"), []);
   });
 
   await t.step(
@@ -232,11 +232,11 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
   );
 
   await t.step(
-    "a meter's absurd readings flatten no bar, and each mark opens its own",
+    "a meter's outliers flatten no bar, and each mark opens its own",
     async () => {
       await go("#tables?table=boilers&field=total&from=-30d&kind=counter");
       for (const days of [20, 3]) {
-        await browser.until(".absurd", "99,999,999 is off the scale: boiler/gas");
+        await browser.until(".outlier", "99,999,999 is off the scale: boiler/gas");
         if (days === 20) await shot("boiler");
         await press("Show the reading");
         const day = new Date(now - days * DAY).toLocaleString("en", {
@@ -254,6 +254,31 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
       await press("7 d");
       // The mean leaves out today. A week in which the clocks change has an hour more or less.
       await browser.until("#plot .figures", "mean per day 24max 2[45]");
+    },
+  );
+
+  await t.step(
+    "sums and means are those of local days, with no warning where a rollup has all",
+    async () => {
+      const days = Map.groupBy(
+        rows.filter(([table]) => table === "meters"),
+        ([, , at]) => `${local.format(at).slice(0, 10)} 00:00:00`,
+      );
+      await go("#tables?table=meters&field=power&from=all&kind=sum");
+      await browser.until("#plot", "sum of one day, from the rollup");
+      assert.deepEqual(
+        (await exported()).slice(1),
+        [...days].map(([day, own]) => [
+          day,
+          `${own.reduce((sum, row) => sum + row[3].power, 0)}`,
+        ]),
+      );
+      assert.deepEqual(await browser.texts("#plot .warn"), []);
+      await choose("#plot [aria-label='Kind of power']", "Measurement");
+      await browser.until("#plot", "mean of 6 h, from the rollup");
+      for (const [time] of (await exported()).slice(1)) assert.match(time, / (00|06|12|18):00:00$/);
+      await go("#tables?table=rooms&field=battery&from=all");
+      await browser.until("#plot .warn", "may lack older data");
     },
   );
 

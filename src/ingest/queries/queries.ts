@@ -92,7 +92,8 @@ export class TableQueries {
         cutoff,
         this.oldestImported,
       );
-      return { ...result, notes: [...result.notes ?? [], ...onRetention] };
+      const notesOn = { increase: result.notes ?? [], retention: onRetention };
+      return { ...result, notesOn, notes: [...result.notes ?? [], ...onRetention] };
     } catch (error) {
       inquiry.discard();
       throw error;

@@ -42,6 +42,8 @@ export interface QueryResult extends Disposable {
   /** True if the rows are read from a temporary file. The result then holds little memory. */
   readonly large: boolean;
   readonly notes?: readonly string[];
+  /** Those of the notes that have these subjects. */
+  readonly notesOn?: Readonly<Record<"increase" | "retention", readonly string[]>>;
 }
 
 export type AnswerRow = readonly [time: number, ...cells: Cell[]];

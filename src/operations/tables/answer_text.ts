@@ -66,13 +66,14 @@ async function* textOf(
     isTime[i] && typeof cell === "number" && cell >= EARLIEST && cell < LATEST
       ? timeText(cell)
       : cell;
-  const head = { table, source: answer.source, ...notes.length > 0 && { notes }, ...more };
+  const noted = { notes, notes_on: answer.notesOn };
+  const head = { table, source: answer.source, ...notes.length > 0 && noted, ...more };
   let text = csv ? csvHeader(columns, csv) : `${JSON.stringify(head).slice(0, -1)},"rows":[`;
   let returned = 0;
   for await (const rows of answer.batches) {
     for (const row of rows) {
       const cells = row.map(shown);
-      if (csv) text += csvLine(cells, csv);
+      if (csv) text += csvLine(cells, csv, (i) => !types.has(columns[i]));
       else {
         const fields = cells.map((cell, i) => keys[i] + JSON.stringify(cell));
         text += `${returned > 0 ? "," : ""}{${fields}}`;

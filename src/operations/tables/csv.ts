@@ -13,12 +13,21 @@ export function csvHeader(names: readonly string[], format: CsvFormat): string {
   return (format === "csv" ? "" : "\u{feff}") + csvLine(names, format);
 }
 
-export function csvLine(cells: readonly CsvValue[], format: CsvFormat): string {
-  if (format !== "spreadsheet-semicolon") return `${cells.map(csvCell)}\r\n`;
-  const texts = cells.map((cell) =>
-    typeof cell === "number" ? String(cell).replace(".", ",") : csvCell(cell)
+/** @param isUntyped is true for a column in which `"21.5"` is a number for a spreadsheet */
+export function csvLine(
+  cells: readonly CsvValue[],
+  format: CsvFormat,
+  isUntyped?: (column: number) => boolean,
+): string {
+  if (format === "csv") return `${cells.map(csvCell)}\r\n`;
+  const [point, separator] = format === "spreadsheet" ? ".," : ",;";
+  const texts = cells.map((cell, i) =>
+    typeof cell === "number" ||
+      isUntyped?.(i) && /^(-?\d+|[-+]?\d*\.\d+)(e[-+]?\d+)?$/i.test(cell ?? "")
+      ? String(cell).replace(".", point)
+      : csvCell(cell)
   );
-  return `${texts.join(";")}\r\n`;
+  return `${texts.join(separator)}\r\n`;
 }
 
 /** @param time a local time in the form of RFC 3339 */

@@ -1,0 +1,35 @@
+// Names an outlier below its plot, with the way to its row.
+import { type Content, h } from "../dom.ts";
+import { measured } from "../figures.ts";
+import { showReading } from "../rows.ts";
+import type { Outlier } from "./outliers.ts";
+import type { DrawnLine } from "./picture.ts";
+import { HOUR_MS } from "./plot.ts";
+
+/** Opens the row within the reading's bucket, because the same value may be right at another time. */
+function showRow({ source, trace, data }: DrawnLine, { point, value }: Outlier): void {
+  const from = point.start ?? point.at;
+  const { field, bucketMs = 1, timeColumn } = data;
+  // A long bucket gains an hour when the clocks go back.
+  const to = from + bucketMs + (bucketMs > HOUR_MS ? HOUR_MS : 0);
+  // A row whose clock was not set is plotted at its time of receipt.
+  const times = [
+    ...timeColumn ? [{ [`${timeColumn}.gte`]: from, [`${timeColumn}.lt`]: to }] : [],
+    { from, to },
+  ];
+  showReading(
+    source.table!,
+    times.map((each) => ({ ...trace.rows, ...each, [`${field}.eq`]: value })),
+  );
+}
+
+export function outlierNote(line: DrawnLine, outlier: Outlier, when: string): Content {
+  const [{ trace, label }, { value, isHigh }] = [line, outlier];
+  return h(
+    "p.outlier",
+    null,
+    `${isHigh ? "▲" : "▼"} ${measured(value)} is off the scale: ${label}, ${when}. `,
+    trace.rows &&
+      h("button.plain.link", { onclick: () => showRow(line, outlier) }, "Show the reading"),
+  );
+}
