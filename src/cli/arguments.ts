@@ -59,13 +59,15 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
   });
   const given = new Map<string, { readonly flag: Flag; readonly value: string | undefined }>();
   const operands: string[] = [];
+  const columns: string[] = [];
   for (const token of tokens) {
     if (token.kind === "positional") operands.push(token.value);
     if (token.kind !== "option") continue;
     const flag = FLAGS.find(({ name }) => name === token.name);
     if (flag === undefined) return { refusal: unknownFlag(argv[token.index].split("=", 1)[0]) };
     const says = `--${flag.name}`;
-    if (given.has(flag.name)) return { refusal: `${says} is given twice; give it once` };
+    if (flag.name === "column") columns.push(token.value ?? "");
+    else if (given.has(flag.name)) return { refusal: `${says} is given twice; give it once` };
     // With --from-mosquitto, --output takes a directory, which may be written as
     // --output=DIRECTORY.
     const moves = tokens.some((other) =>
@@ -77,12 +79,13 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
     }
     given.set(flag.name, { flag, value: token.value });
   }
-  return command(given, operands);
+  return command(given, operands, columns);
 }
 
 function command(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
+  columns: readonly string[],
 ): Command | { readonly refusal: string } {
   // After --health or --import, --config only names the file.
   const commands = [...given.values()].filter(({ flag }) =>
@@ -99,7 +102,7 @@ function command(
       return { refusal: `--${flag.name} goes with ${goes} only` };
     }
   }
-  if (chosen === "import") return readImport(given, operands);
+  if (chosen === "import") return readImport(given, operands, columns);
   if (commands.length === 0 && operands.length > 0) {
     return {
       refusal: `${visible(operands[0])} is no flag; write --config FILE to start, or --help`,

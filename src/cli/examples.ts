@@ -23,9 +23,10 @@ Example:
 Examples:
   saguin --check-config saguin.yaml --strict
   saguin --check-config saguin.yaml --output`,
-  "import": `Stop the broker first. Importing a file again adds only what is missing.
+  "import": `Try --dry-run, then stop the broker. Importing a file again adds only what is missing.
 
 Examples:
+  saguin --import history.csv --table climate -c saguin.yaml --dry-run
   saguin --import history.csv --table climate -c saguin.yaml
   saguin --import export.gz --table states -c saguin.yaml --topic 'ha/{domain}/{entity_id}'`,
   "route": `Example:

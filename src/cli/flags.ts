@@ -117,6 +117,20 @@ export const FLAGS: readonly Flag[] = [
     doc: "the table that gets the rows",
   },
   {
+    name: "dry-run",
+    operands: "",
+    command: false,
+    with: ["import"],
+    doc: "show how the file would be read, and change nothing",
+  },
+  {
+    name: "column",
+    operands: "NAME=HEADING",
+    command: false,
+    with: ["import"],
+    doc: "fill a column from this heading; may be repeated",
+  },
+  {
     name: "topic",
     operands: "TEMPLATE",
     command: false,
@@ -139,7 +153,7 @@ export const FLAGS: readonly Flag[] = [
   },
   {
     name: "date-order",
-    operands: "dmy|mdy",
+    operands: "dmy|mdy|ymd",
     command: false,
     with: ["import"],
     doc: "how to read a date such as 01/02/2026",

@@ -28,7 +28,7 @@ import { ProgressLine } from "./storage/progress_line.ts";
 const LOGGED_EVERY_MS = 5_000;
 
 export async function importCommand(
-  { from, table: name, flags }: ImportCommand,
+  { from, table: name, flags, isDryRun }: ImportCommand,
   configuration: Configuration,
   on: Dependencies,
 ): Promise<number> {
@@ -37,6 +37,10 @@ export async function importCommand(
   const warn = (text: string) => {
     line.clear();
     on.stderr(`${visible(text)}\n`);
+  };
+  const show = (text: string) => {
+    line.clear();
+    on.stdout(`${visible(text)}\n`);
   };
   const { tables = [], routes = [] } = configuration.ingest ?? {};
   const table = tables.find((each) => each.name.toLowerCase() === name.toLowerCase());
@@ -59,7 +63,8 @@ export async function importCommand(
   const work = new TableImport(new ImportFile(from), table, own, report);
   try {
     await work.examine(flags);
-    await withStorage(configuration, on, (provider) => work.run(provider));
+    if (isDryRun) await work.dryRun(show);
+    else await withStorage(configuration, on, (provider) => work.run(provider));
   } catch (error) {
     if (error instanceof StorageFailure) {
       const isHeld = error instanceof StorageHeld;
@@ -67,11 +72,13 @@ export async function importCommand(
     } else if (error instanceof ImportStopped) warn(`saguin: ${from}: ${error.message}`);
     else if (isFileError(error)) warn(`saguin: ${from}: ${reason(error)}`);
     else throw error;
-    if (report.stored > 0) warn(`${report.stored} rows are stored. The next import adds the rest.`);
+    if (report.stored > 0 && !isDryRun) {
+      warn(`${report.stored} rows are stored. The next import adds the rest.`);
+    }
     return 1;
   }
   line.clear();
-  const summary = report.summary((clock.monotonic() - began) / 1000);
+  const summary = report.summary((clock.monotonic() - began) / 1000, isDryRun);
   (report.succeeded ? on.stdout : on.stderr)(summary.map((text) => `${visible(text)}\n`).join(""));
   return report.succeeded ? 0 : 1;
 }

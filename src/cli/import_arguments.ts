@@ -10,13 +10,16 @@ export interface ImportCommand extends ConfigurationChoice {
   readonly from: string;
   readonly table: string;
   readonly flags: ImportFlags;
+  readonly isDryRun: boolean;
 }
 
 export function readImport(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
+  mappings: readonly string[],
 ): ImportCommand | { readonly refusal: string } {
   for (const { flag: { name, operands }, value } of given.values()) {
+    if (operands === "") continue;
     const isChoice = !operands.includes("|") || operands.split("|").includes(value!);
     if (!value || value.startsWith("--") || !isChoice) {
       return { refusal: `--${name} needs a value; write --${name} ${operands}` };
@@ -30,7 +33,18 @@ export function readImport(
   if (table === undefined) return { refusal: "--import needs a table; add --table NAME" };
   const fault = timeZone && zoneFault(timeZone);
   if (fault) return { refusal: `--time-zone ${visible(timeZone)} ${fault}` };
+  const columns = new Map<string, string>();
+  for (const mapping of mappings) {
+    const [, name, heading] = /^([^=]+?) *= *(.+)$/.exec(mapping.trim()) ?? [];
+    if (heading === undefined || columns.has(heading)) {
+      return {
+        refusal: `--column ${visible(mapping)} must be NAME=HEADING, with each heading once`,
+      };
+    }
+    columns.set(heading, name.toLowerCase());
+  }
   const flags = {
+    columns: columns.size > 0 ? [...columns] : undefined,
     topic: of("topic"),
     timeColumn: of("time-column"),
     timeZone,
@@ -42,6 +56,7 @@ export function readImport(
     from: of("import")!,
     table,
     flags,
+    isDryRun: given.has("dry-run"),
     file: of("config"),
     data: of("data"),
   };

@@ -11,7 +11,8 @@ import { timeFormatOf } from "../config/values/time_format.ts";
 import { Zone } from "../platform/time/buckets.ts";
 import { numberIn } from "../storage/tables/column_values.ts";
 import { MONTHS, numberRanges, timeOfNumber, timeOfText } from "../storage/tables/times.ts";
-import type { FileReading } from "./reading.ts";
+import type { FileReading, ImportFlags, ImportRemark } from "./reading.ts";
+import { tagName } from "./topics.ts";
 
 /** A column whose value is in the payload. */
 interface PayloadColumn extends Column {
@@ -23,20 +24,33 @@ type JsonTree = string | Map<string | number, JsonTree>;
 
 const MOST_NAMES = 10_000;
 
+/** The usual names of a field that tells the devices on one topic apart. */
+const DEVICE_NAME = /^(id|serial|mac|(device|sensor|node)_?(id|name)?|dev_?eui)$/i;
+
 export class Documents {
   /** The columns by which queries and rollups place a row. They get the time of the reading. */
   readonly timeColumns: readonly PayloadColumn[];
   readonly valueColumns: readonly string[];
+  readonly #deviceColumns: readonly PayloadColumn[];
   readonly #columns: readonly PayloadColumn[];
   readonly #byName = new Map<string, PayloadColumn | undefined>();
   readonly #timeWriters = new Map<Column, (at: number) => string>();
 
   /** @param isInflux true if the table's messages are line protocol, whose values are in `fields` */
-  constructor(table: IngestTable, private readonly isInflux: boolean) {
+  constructor(
+    table: IngestTable,
+    private readonly isInflux: boolean,
+    private readonly remark: ImportRemark,
+    private readonly chosen: NonNullable<ImportFlags["columns"]> = [],
+  ) {
     this.#columns = columnsOf(table).filter((each): each is PayloadColumn => "path" in each.source);
     const times = [timeColumnOf(table), ...(table.rollups ?? []).map(({ time }) => time)];
     this.timeColumns = this.#columns.filter(({ name }) => times.includes(name));
     this.valueColumns = this.#columns.map(({ name }) => name).filter((it) => !times.includes(it));
+    const keys = [...table.unique ?? [], ...(table.rollups ?? []).flatMap(({ by }) => by)];
+    this.#deviceColumns = this.#columns.filter(({ name }) =>
+      !times.includes(name) && (keys.includes(name) || DEVICE_NAME.test(name))
+    );
     for (const column of this.#columns) this.#timeWriters.set(column, timeWriter(column.source));
   }
 
@@ -48,13 +62,24 @@ export class Documents {
     return this.#byName.get(field);
   }
 
+  columnOfTag(tag: string): PayloadColumn | undefined {
+    return this.columnOf(this.chosen.find(([it]) => tagName(it) === tag)?.[0] ?? tag);
+  }
+
+  /** Returns true if `--column` says which heading has the value at `path`. */
+  #isChosen(path: DocumentPath): boolean {
+    return this.chosen.some(([heading]) => `${this.columnOf(heading)?.source.path}` === `${path}`);
+  }
+
   /** Telegraf joins the keys of a path with `_`, and calls a payload that is a bare number `value`. */
   #find(field: string): PayloadColumn | undefined {
+    const [, chosen] = this.chosen.find(([heading]) => heading === field) ?? [];
+    if (chosen) return this.#columns.find(({ name }) => name.toLowerCase() === chosen);
     const loose = (name: string) => name.toLowerCase().replace(/[. ]/g, "_");
     const plain = loose(keyOf(field));
     const names = [loose(field), plain, `fields_${plain}`, `tags_${plain}`];
     if (plain === "value") names.push("payload");
-    const columns = this.#columns;
+    const columns = this.#columns.filter(({ source }) => !this.#isChosen(source.path));
     return columns.find(({ name }) => name === field) ?? names.flatMap((wanted) => [
       ...columns.filter(({ name }) => loose(name) === wanted),
       ...columns.filter(({ source }) => loose(source.path.join("_")) === wanted),
@@ -62,7 +87,9 @@ export class Documents {
   }
 
   pathOf(field: string): DocumentPath {
-    return this.columnOf(field)?.source.path ?? (this.isInflux ? ["fields", field] : [field]);
+    const own = (name: string) => this.isInflux ? ["fields", name] : [name];
+    return this.columnOf(field)?.source.path ??
+      own(this.#isChosen(own(field)) ? `${field} (file)` : field);
   }
 
   /** Returns true if the field's column takes numbers and its value is none. */
@@ -74,21 +101,35 @@ export class Documents {
   /** Every field is stored, and a tag only if a column has its name. */
   of({ at, tags, fields }: FileReading): string {
     const tree: JsonTree = new Map();
+    const filled = new Set<Column | undefined>();
+    const lost = (name: string) =>
+      this.remark("Values that share a place in doc, of which one is not stored", name);
     for (const [name, text] of tags) {
-      const column = this.columnOf(name);
-      if (column !== undefined) put(tree, column.source.path, JSON.stringify(text));
+      const column = this.columnOfTag(name);
+      filled.add(column);
+      if (column !== undefined && !put(tree, column.source.path, JSON.stringify(text))) lost(name);
     }
     for (const column of this.timeColumns) {
       put(tree, column.source.path, this.#timeWriters.get(column)!(at));
     }
     for (const [name, json] of fields) {
       const column = this.columnOf(name);
-      if (column?.type !== "TIMESTAMP") put(tree, this.pathOf(name), json);
-      else {
-        const own = timeIn(JSON.parse(json), column.source);
-        if (own !== null) put(tree, column.source.path, this.#timeWriters.get(column)!(own));
-        else if (!this.timeColumns.includes(column)) put(tree, column.source.path, json);
-      }
+      filled.add(column);
+      const own = column?.type === "TIMESTAMP" ? timeIn(JSON.parse(json), column.source) : null;
+      const value = own === null ? json : this.#timeWriters.get(column!)!(own);
+      if (!this.timeColumns.includes(column!)) {
+        if (!put(tree, this.pathOf(name), value)) lost(name);
+      } else if (own === null) lost(name);
+      else put(tree, this.pathOf(name), value);
+    }
+    const [first] = fields.keys();
+    const device = this.#deviceColumns.find((column) => !filled.has(column))?.name ??
+      (fields.size === 1 && !this.columnOf(first) && DEVICE_NAME.test(first) && first);
+    if (device) {
+      this.remark(
+        `Rows whose values are not together with the ${device} that names their device`,
+        `one with ${first}. From InfluxDB, only the CSV of a SELECT keeps a reading's fields together`,
+      );
     }
     return textOf(tree);
   }
@@ -128,13 +169,19 @@ function timeWriter({ format, unit, timeZone }: TimeOptions): (at: number) => st
   };
 }
 
-/** A value does not replace an object, in which columns have their values. */
-function put(tree: Exclude<JsonTree, string>, path: DocumentPath, json: string): void {
-  for (const step of path.slice(0, -1)) {
-    if (!(tree.get(step) instanceof Map)) tree.set(step, new Map());
-    tree = tree.get(step) as typeof tree;
-  }
-  if (!(tree.get(path.at(-1)!) instanceof Map)) tree.set(path.at(-1)!, json);
+/**
+ * A value does not replace an object, in which columns have their values.
+ * @return false if this value or another one is lost
+ */
+function put(
+  tree: Exclude<JsonTree, string>,
+  [step, ...rest]: DocumentPath,
+  json: string,
+): boolean {
+  const old = tree.get(step);
+  if (old instanceof Map) return rest.length > 0 && put(old, rest, json);
+  tree.set(step, rest.reduceRight<JsonTree>((inner, key) => new Map([[key, inner]]), json));
+  return old === undefined || old === tree.get(step);
 }
 
 function textOf(tree: JsonTree): string {

@@ -44,7 +44,7 @@ export class ImportFile {
 
   async sample(): Promise<string[]> {
     const sample: string[] = [];
-    for await (const lines of this.#lines()) {
+    for await (const lines of this.lines()) {
       sample.push(...lines.slice(0, SAMPLE_LINES - sample.length));
       if (sample.length === SAMPLE_LINES || this.#read > 4 * LONGEST_LINE) break;
     }
@@ -74,7 +74,7 @@ export class ImportFile {
       [waiting, before] = [waiting.slice(at), before + at];
       return taken;
     };
-    for await (const lines of this.#lines()) {
+    for await (const lines of this.lines()) {
       waiting = waiting.concat(lines);
       yield take(false);
     }
@@ -82,7 +82,7 @@ export class ImportFile {
   }
 
   /** Reads UTF-8, Latin-1, and UTF-16 with a byte order mark. */
-  async *#lines(): AsyncIterable<string[]> {
+  async *lines(): AsyncIterable<string[]> {
     let utf16: TextDecoder | undefined;
     let rest: string | undefined;
     const decoded = (line: string) =>

@@ -7,12 +7,14 @@ import type { Provider, PublishRow } from "../storage/contract.ts";
 import { IMPORTED_ID } from "../storage/ingest.ts";
 import { noted, noteRow, retainedText, storeRows } from "../storage/notes.ts";
 import { topicFault } from "../topics/filter.ts";
+import { withColumns } from "./columns.ts";
 import { CsvLines } from "./csv.ts";
 import { Documents } from "./documents.ts";
 import type { ImportFile } from "./file.ts";
-import { isLineProtocol, LINE_PROTOCOL } from "./line_protocol.ts";
+import { headingsOfPoints, isLineProtocol, LINE_PROTOCOL } from "./line_protocol.ts";
+import { headingText, rowText } from "./preview.ts";
 import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
-import type { FileReading, LineFormat } from "./reading.ts";
+import type { FileHeading, FileReading, LineFormat } from "./reading.ts";
 import { type ImportedRow, Repeats } from "./repeats.ts";
 import type { ImportReport } from "./report.ts";
 import { reachBack } from "./rollups.ts";
@@ -21,6 +23,8 @@ import { namesIn, templatesOfLevels, type TopicChoice, Topics } from "./topics.t
 /** With more, the rows outlive the young heap, which costs memory and time. */
 const ROWS_A_COMMIT = 1_000;
 const CHARACTERS_A_COMMIT = 1024 * 1024;
+
+const SHOWN_ROWS = 5;
 
 const EARLIEST_MS = Date.UTC(1975, 0);
 /** A row further ahead would be its device's last value until that time has come. */
@@ -35,19 +39,19 @@ interface ImportPass extends TopicChoice {
 }
 
 export class TableImport {
-  readonly #documents: Documents;
+  #documents!: Documents;
   readonly #filters: readonly string[];
   #format: LineFormat = LINE_PROTOCOL;
   #topics!: Topics;
+  #headings: FileHeading[] | undefined;
   #hash = "";
 
   constructor(
     private readonly file: ImportFile,
     private readonly table: IngestTableConfiguration,
-    routes: readonly IngestRoute[],
+    private readonly routes: readonly IngestRoute[],
     private readonly report: ImportReport,
   ) {
-    this.#documents = new Documents(table, routes.every(({ payload }) => payload === "influx"));
     this.#filters = routes.map(({ filter }) => filter);
   }
 
@@ -56,19 +60,53 @@ export class TableImport {
     const sample = await this.file.sample();
     if (sample.length === 0) throw new ImportStopped("it is empty");
     const filters = this.#filters;
-    let templates = [flags.topic ?? "{topic}"];
-    const inCsv = flags.topic
-      ? templates
-      : [...templates, ...templatesOfLevels(this.table, filters)];
-    const csv = new CsvLines(flags, this.#documents, namesIn(inCsv));
-    if (csv.prepare(sample)) [this.#format, templates] = [csv, inCsv];
-    else if (!isLineProtocol(sample)) {
+    const { file, report: { remark } } = this;
+    const isInflux = this.routes.every(({ payload }) => payload === "influx");
+    this.#documents = new Documents(this.table, isInflux, remark, flags.columns);
+    const written = flags.topic
+      ? [flags.topic]
+      : ["{topic}", ...templatesOfLevels(this.table, filters)];
+    const { timeColumn, templates } = withColumns(flags, this.#documents, written);
+    const csv = new CsvLines({ ...flags, timeColumn }, this.#documents, namesIn(templates), remark);
+    if (csv.prepare(sample)) {
+      this.#format = csv;
+      this.#headings = await csv.survey(file.lines());
+    } else if (isLineProtocol(sample)) {
+      // Tags fill the table's levels only where --column asks for it.
+      if (templates[1] === written[1]) templates.length = 1;
+      if (flags.columns) this.#headings = await headingsOfPoints(file.lines());
+    } else {
       throw new ImportStopped(
-        `it is neither line protocol nor CSV with a column ${cited(flags.timeColumn ?? "time")}; ` +
+        `it is neither line protocol nor CSV with a column ${cited(timeColumn ?? "time")}; ` +
           "if its header has another name for the time, add --time-column NAME",
       );
     }
     this.#topics = new Topics({ templates, filters });
+    for (const [heading] of flags.columns ?? []) {
+      const names = this.#headings!.map(({ name }) => name);
+      if (names.includes(heading)) continue;
+      throw new ImportStopped(
+        `it has no heading ${cited(heading)}; it has ${names.map(cited).join(", ")}`,
+      );
+    }
+  }
+
+  /** Reads the file as `run` does, without any storage. */
+  async dryRun(show: (text: string) => void): Promise<void> {
+    const { file, report } = this;
+    for (const heading of this.#headings ?? await headingsOfPoints(file.lines())) {
+      show(headingText(heading, this.#documents, this.#topics.names));
+    }
+    for await (const batch of file.readings(this.#format)) {
+      for (const [line, read] of batch) {
+        if (typeof read === "string") report.bad(line, read);
+        const row = typeof read === "string" ? undefined : this.#rowOf(line, read);
+        if (row === undefined) continue;
+        if (report.stored < SHOWN_ROWS) show(`Line ${line}: ${rowText(row, this.table)}`);
+        report.committed([row], 0);
+      }
+      report.progress(`${report.stored} rows read`);
+    }
   }
 
   async run(provider: Provider): Promise<void> {
@@ -175,6 +213,10 @@ export class TableImport {
       for (const [name, json] of fields) {
         if (this.#documents.columnOf(name) === undefined) report.withoutColumn(name);
         else if (this.#documents.isMisfit(name, json)) report.misfit(line, name, json);
+      }
+      for (const tag of tags.keys()) {
+        const isUsed = tag === "field" || this.#topics.names.includes(tag);
+        if (!isUsed && !this.#documents.columnOfTag(tag)) report.unusedTag(tag);
       }
       return { topic, at, doc: this.#documents.of(reading), fields };
     }

@@ -1,6 +1,6 @@
 /** Reads InfluxDB's line protocol, as `influx_inspect export` writes it. */
 import { influxPoint } from "../ingest/payloads/influx.ts";
-import { cited, type LineFormat } from "./reading.ts";
+import { cited, type FileHeading, type LineFormat } from "./reading.ts";
 import { timeOfDigits } from "./times.ts";
 
 /** Empty lines, comments, and the statements with which an export begins. */
@@ -20,6 +20,18 @@ export const LINE_PROTOCOL: LineFormat = {
     return { at, tags, fields: point.fields };
   },
 };
+
+export async function headingsOfPoints(batches: AsyncIterable<string[]>): Promise<FileHeading[]> {
+  const found = new Map<string, FileHeading>();
+  found.set("measurement", { name: "measurement", tag: "measurement" });
+  for await (const lines of batches) {
+    for (const point of lines.map((line) => influxPoint(line.trim()))) {
+      for (const [name] of point?.tags ?? []) found.set(name, { name, tag: name.toLowerCase() });
+      for (const [name] of point?.fields ?? []) found.set(name, { name });
+    }
+  }
+  return [...found.values()];
+}
 
 export function isLineProtocol(sample: readonly string[]): boolean {
   return sample.some((line) =>

@@ -9,8 +9,16 @@ const FORMS: Readonly<Record<DecimalMark, RegExp>> = {
   comma: /^[+-]?(\d*|[1-9]\d{0,2}([.\s'’]\d{3})+)(,\d*)?(e[+-]?\d+)?$/i,
 };
 
+const WITH_UNIT = /^([+−-]?[\d.,'’ ]{0,40}\d(?:e[+-]?\d+)?)\s?((?:[\p{L}°%℃℉/²³]{1,12}[23]?)?)$/iu;
+
 /** A thousand times larger with one decimal mark than with the other. */
 const AMBIGUOUS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
+
+/** Splits a cell such as `21.5 °C`. A plain number has the unit "", and a text has none. */
+export function splitUnit(cell: string): [number: string, unit: string | undefined] {
+  const [, number = cell, unit] = WITH_UNIT.exec(cell) ?? [];
+  return [number, unit];
+}
 
 export class NumberReader {
   /** The marks of the file's numbers that can be read in one way only. */

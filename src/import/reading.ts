@@ -1,12 +1,20 @@
 /** What the readers of both file formats share. */
 
+export const DATE_ORDERS = ["dmy", "mdy", "ymd"] as const;
+export type DateOrder = typeof DATE_ORDERS[number];
+
+/** Counts something that the summary must tell. The first example of each kind is shown. */
+export type ImportRemark = (what: string, example: string) => void;
+
 /** The flags that say how to read a file. */
 export interface ImportFlags {
   readonly topic?: string;
   readonly timeColumn?: string;
   readonly timeZone?: string;
-  readonly dateOrder?: "dmy" | "mdy";
+  readonly dateOrder?: DateOrder;
   readonly decimal?: "comma" | "point";
+  /** From `--column`. The names are in lower case. */
+  readonly columns?: readonly (readonly [heading: string, name: string])[];
 }
 
 /** One line of a file. */
@@ -17,6 +25,16 @@ export interface FileReading {
   readonly tags: ReadonlyMap<string, string>;
   /** The values as JSON texts, so that a number keeps its digits. */
   readonly fields: ReadonlyMap<string, string>;
+  /** The line has fewer cells than its header. */
+  readonly isShort?: boolean;
+}
+
+/** A heading of a CSV file, or the name of a tag or a field in line protocol. */
+export interface FileHeading {
+  readonly name: string;
+  /** Its name among the tags of a reading, if it is one. */
+  readonly tag?: string;
+  readonly isTime?: boolean;
 }
 
 export interface LineFormat {

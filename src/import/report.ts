@@ -1,7 +1,7 @@
 /** Counts what becomes of a file's lines, and tells the user. */
 import type { IngestTableConfiguration } from "../config/configuration.ts";
 import { writeDuration } from "../config/values/units.ts";
-import { cited, type FileReading } from "./reading.ts";
+import { cited, type FileReading, type ImportRemark } from "./reading.ts";
 import type { ImportedRow } from "./repeats.ts";
 
 const MOST_BAD_LINES = 100;
@@ -24,7 +24,8 @@ export class ImportReport {
   #newest = -Infinity;
   readonly #withoutTopic: LineCount = { count: 0 };
   readonly #otherTopic: LineCount = { count: 0 };
-  readonly #misfits: LineCount = { count: 0 };
+  readonly #remarks = new Map<string, LineCount>();
+  readonly #unusedTags = new Set<string>();
   readonly #withoutColumn = new Set<string>();
 
   constructor(
@@ -57,8 +58,17 @@ export class ImportReport {
   }
 
   misfit(line: number, field: string, json: string): void {
-    this.#misfits.count++;
-    this.#misfits.first ??= `${field} ${cited(JSON.parse(json))} in line ${line}`;
+    const example = `${field} ${cited(JSON.parse(json))} in line ${line}`;
+    this.remark("Values that are no number, kept only in doc", example);
+  }
+
+  readonly remark: ImportRemark = (what, first) => {
+    if (!this.#remarks.has(what)) this.#remarks.set(what, { count: 0, first });
+    this.#remarks.get(what)!.count++;
+  };
+
+  unusedTag(tag: string): void {
+    if (this.#unusedTags.size < MOST_NAMES) this.#unusedTags.add(tag);
   }
 
   withoutColumn(field: string): void {
@@ -76,10 +86,12 @@ export class ImportReport {
     }
   }
 
-  summary(seconds: number): string[] {
+  summary(seconds: number, isDryRun = false): string[] {
     const { stored, table: { name } } = this;
-    const span = stored === 0 ? "" : `, from ${minute(this.#oldest)} to ${minute(this.#newest)}, ` +
-      `in ${seconds.toFixed(1)} s (${Math.round(stored / seconds)} rows a second)`;
+    const speed = `, in ${seconds.toFixed(1)} s (${Math.round(stored / seconds)} rows a second)`;
+    const span = stored === 0
+      ? ""
+      : `, from ${minute(this.#oldest)} to ${minute(this.#newest)}${isDryRun ? "" : speed}`;
     const named = this.#bad > MOST_BAD_LINES ? `; the first ${MOST_BAD_LINES} are named above` : "";
     const counts: [count: number, what: string, more?: string][] = [
       [this.earlier, "Lines that an earlier import of this file has stored"],
@@ -95,18 +107,18 @@ export class ImportReport {
         `Lines whose topic does not match ${this.filters.join(" or ")}, left out`,
         `, such as ${this.#otherTopic.first}. To take them, add a route or --topic`,
       ],
-      [
-        this.#misfits.count,
-        "Values that are no number, kept only in doc",
-        `, such as ${this.#misfits.first}`,
-      ],
     ];
+    const tags = [...this.#unusedTags].join(", ");
+    const verb = isDryRun ? "Would import" : "Imported";
     const others = [...this.#withoutColumn].join(", ");
     return [
-      `Imported ${stored} ${stored === 1 ? "row" : "rows"} into ${name}${span}.`,
+      `${verb} ${stored} ${stored === 1 ? "row" : "rows"} into ${name}${span}.`,
       ...counts.flatMap(([count, what, more = ""]) => count ? `${what}: ${count}${more}.` : []),
+      ...[...this.#remarks].map(([what, it]) => `${what}: ${it.count}, such as ${it.first}.`),
+      ...tags ? [`Tags in neither the topic nor a column, not stored: ${tags}.`] : [],
       ...others ? [`Fields without a column, kept in doc: ${others}.`] : [],
       ...this.succeeded ? this.#kept() : [],
+      ...isDryRun ? ["Nothing was changed. A dry run does not look for repeats."] : [],
     ];
   }
 

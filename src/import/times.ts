@@ -2,7 +2,9 @@
 import type { TimeOptions } from "../config/ingest/table.ts";
 import { Zone } from "../platform/time/buckets.ts";
 import { MONTHS, timeOfNumber, timeOfText } from "../storage/tables/times.ts";
-import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
+import { Steadiness } from "./date_order.ts";
+import { cited, DATE_ORDERS, ImportStopped } from "./reading.ts";
+import type { DateOrder, ImportFlags, ImportRemark } from "./reading.ts";
 
 const DAY_MS = 24 * 3_600_000;
 
@@ -20,26 +22,68 @@ export function timeOfDigits(digits: string): number | null {
   return timeOfNumber(Number(/^\d{19}$/.test(digits) ? digits.slice(0, -6) : digits), undefined);
 }
 
+/** Where a series stands around the hour that occurs twice. */
+interface SeriesClock {
+  /** The last local time, and how many lines had it. */
+  local: number;
+  lines: number;
+  /** How many lines share one moment. Further ones with that local time are of the other hour. */
+  together: number;
+  phase: "outside" | "entered" | "turned";
+  falling: boolean;
+}
+
 export class TimeReader {
   readonly #zone: Zone | undefined;
   #order: ImportFlags["dateOrder"];
   #last = NaN;
   #falling = false;
-  /** The last time that each series had in an hour that occurs twice. */
-  readonly #repeated = new Map<string, number>();
+  readonly #series = new Map<string, SeriesClock>();
+  readonly #orders = DATE_ORDERS.map((order) => new Steadiness(order));
+  /** The last date that `learn` has seen, and its midnight under each order. */
+  #date: RegExpExecArray | undefined;
+  #midnights: number[] = [];
 
   /** @param column the options of the table's column, if the file's times are in that column */
-  constructor(private readonly flags: ImportFlags, private readonly column: TimeOptions = {}) {
+  constructor(
+    private readonly flags: ImportFlags,
+    private readonly remark: ImportRemark,
+    private readonly column: TimeOptions = {},
+  ) {
     const zone = flags.timeZone ?? column.timeZone;
     this.#zone = zone === undefined ? undefined : new Zone(zone);
     this.#order = flags.dateOrder;
   }
 
-  /** Notes the order of day and month, if `text` can be read in one way only. */
+  /** Takes each time of the file in turn, to find the order of its dates. */
   learn(text: string): void {
-    const [, first, , second] = DATE.exec(text) ?? [];
-    if (!(first?.length <= 2) || Number(first) > 12 === Number(second) > 12) return;
-    this.#order ??= Number(first) > 12 ? "dmy" : "mdy";
+    if (this.flags.dateOrder || /^\d{4}/.test(text) || this.#formatted(text, "UTC") !== null) {
+      return;
+    }
+    const { date, clock } = partsOf(text) ?? {};
+    if (date === undefined || /^\D/.test(text)) return;
+    const isNew = date[0] !== this.#date?.[0];
+    if (isNew) {
+      this.#date = date;
+      this.#learnOrder(date);
+      this.#midnights = DATE_ORDERS.map((it) =>
+        timeOfText(`${dayOf(date, it)}T00:00:00Z`, {}) ?? NaN
+      );
+    }
+    const ms = Date.parse(`1970-01-01T${clock!.slice(0, 8)}Z`) || 0;
+    this.#orders.forEach((order, i) => order.add(this.#midnights[i] + ms, isNew));
+  }
+
+  /** @throws ImportStopped if what `learn` has seen speaks against the guessed order */
+  checkOrder(): void {
+    const date = this.#date;
+    const guess = date && this.#orders.find(({ order }) => order === this.#orderOf(date));
+    if (!date || !guess) return;
+    const day = dayOf(date, guess.order);
+    const others = guess.rivals(this.#orders).filter((order) => dayOf(date, order) !== day);
+    if (others.length === 0) return;
+    const what = `Headings whose dates also fit --date-order ${others.join(" or ")}`;
+    this.remark(what, `that of ${cited(date[0])}, which is read as ${day}`);
   }
 
   /**
@@ -48,10 +92,11 @@ export class TimeReader {
    * @throws ImportStopped if the time is ambiguous
    */
   read(text: string, tags: ReadonlyMap<string, string>): number | null {
-    const { format, unit } = this.column;
-    const timeZone = this.#zone?.name;
-    const formatted = format === undefined ? null : timeOfText(text, { format, timeZone });
-    if (formatted !== null) return formatted;
+    const { unit } = this.column;
+    const zoned = this.#formatted(text, undefined);
+    if (zoned !== null) return zoned;
+    const formatted = this.#formatted(text, "UTC");
+    if (formatted !== null && this.#zone) return this.#moment(this.#zone, formatted, text, tags);
     const compact = unit === undefined && COMPACT.exec(text);
     if (compact) {
       const [, year, month, day, hour = "00", minute = "00", second = "00"] = compact;
@@ -60,12 +105,12 @@ export class TimeReader {
       const digits = text.replace(",", ".");
       return unit === undefined ? timeOfDigits(digits) : timeOfNumber(Number(digits), unit);
     }
-    const iso = this.#iso(text.toUpperCase().replace(/\s+/g, " "));
+    const iso = this.#iso(text);
     if (iso === undefined) return null;
     const at = timeOfText(iso, {});
     const local = at === null ? timeOfText(iso, { timeZone: "UTC" }) : null;
     if (local === null) return at;
-    if (this.#zone !== undefined) return this.#moment(this.#zone, local, tags);
+    if (this.#zone !== undefined) return this.#moment(this.#zone, local, text, tags);
     throw new ImportStopped(
       `the time ${
         cited(text)
@@ -73,51 +118,101 @@ export class TimeReader {
     );
   }
 
-  #iso(text: string): string | undefined {
-    const date = DATE.exec(text);
-    const clock = date && CLOCK.exec(text.slice(date[0].length));
-    if (!clock) return undefined;
-    const [year, month, day] = this.#dateOf(date);
-    const [, hours = "0", minute = "00", second = "00", fraction = "", half, zone] = clock;
-    const hour = half === undefined ? hours : Number(hours) % 12 + (half === "P" ? 12 : 0);
-    const two = (number: string | number) => `${number}`.padStart(2, "0");
-    const named = /^\d/.test(month) ? month : MONTHS.split(" ").indexOf(month.slice(0, 3)) + 1;
-    return `${year.length === 2 ? `20${year}` : year}-${two(named)}-${two(day)}` +
-      `T${two(hour)}:${minute}:${second}${fraction}${zone}`;
+  #formatted(text: string, timeZone: string | undefined): number | null {
+    const { format } = this.column;
+    return format === undefined ? null : timeOfText(text, { format, timeZone });
   }
 
-  #dateOf([date, a, mark, b, c]: RegExpExecArray): [year: string, month: string, day: string] {
-    if (/^\d{4}/.test(a)) return [a, b, c];
-    if (/^\D/.test(a)) return [c, a, b];
-    if (/^\D/.test(b) || mark === "." && this.flags.dateOrder === undefined) return [c, b, a];
-    this.learn(date);
-    if (this.#order === undefined && Number(a) !== Number(b)) {
+  #iso(text: string): string | undefined {
+    const { date, clock } = partsOf(text) ?? {};
+    if (date === undefined) return undefined;
+    this.#learnOrder(date);
+    const order = this.#orderOf(date);
+    if (order === undefined && Number(date[1]) !== Number(date[3])) {
       throw new ImportStopped(
-        `${
-          cited(date)
-        } may begin with the day or the month; add --date-order dmy or --date-order mdy`,
+        `${cited(date[0])} may begin with the day or the month; ` +
+          "add --date-order dmy or --date-order mdy, or ymd if it begins with the year",
       );
     }
-    return this.#order === "mdy" ? [c, a, b] : [c, b, a];
+    return `${dayOf(date, order ?? "dmy")}T${clock}`;
+  }
+
+  #learnOrder([, first, , second]: RegExpExecArray): void {
+    if (first.length > 2 || Number(first) > 12 === Number(second) > 12) return;
+    this.#order ??= Number(first) > 12 ? "dmy" : "mdy";
+  }
+
+  #orderOf([, a, mark, b]: RegExpExecArray): DateOrder | undefined {
+    const { dateOrder } = this.flags;
+    if (/^\d{4}/.test(a)) return "ymd";
+    if (/^\D/.test(a)) return "mdy";
+    if (/^\D/.test(b)) return dateOrder === "ymd" ? "ymd" : "dmy";
+    return dateOrder ?? (mark === "." ? "dmy" : this.#order);
   }
 
   /** A local time that occurs twice is the one that continues its series in the file's direction. */
-  #moment(zone: Zone, local: number, tags: ReadonlyMap<string, string>): number {
+  #moment(zone: Zone, local: number, text: string, tags: ReadonlyMap<string, string>): number {
     const offsets = [zone.offsetAt(local - DAY_MS).ms, zone.offsetAt(local + DAY_MS).ms];
-    const moments = offsets.map((ms) => local - ms)
+    const moments = [...new Set(offsets)].map((ms) => local - ms)
       .filter((at) => at + zone.offsetAt(at).ms === local);
-    if (moments.length < 2 || moments[0] === moments[1]) {
+    if (moments.length === 2) {
+      this.remark(
+        "Times that occur twice in autumn, placed by the order of the lines",
+        cited(text),
+      );
+    } else {
       if (local !== this.#last) this.#falling = local < this.#last;
       this.#last = local;
-      return moments[0] ?? local - offsets[0];
     }
-    const [first, second] = this.#falling ? moments.reverse() : moments;
-    const series = JSON.stringify([...tags.values()]);
-    const last = this.#repeated.get(series) ?? NaN;
-    const passed = (this.#falling ? last <= first : last >= first) &&
-      Math.abs(last - first) < DAY_MS;
-    if (this.#repeated.size === MOST_SERIES) this.#repeated.clear();
-    this.#repeated.set(series, passed ? second : first);
-    return passed ? second : first;
+    if (moments.length === 0) {
+      this.remark(`Times that ${zone.name} skips in spring, read as winter time`, cited(text));
+    }
+    const isLater = offsets[0] > offsets[1] && this.#follow(tags, local, moments.length === 2);
+    return moments[isLater ? 1 : 0] ?? local - offsets[0];
   }
+
+  /** Moves a series on to `local`, and returns true if that is the later of two moments. */
+  #follow(tags: ReadonlyMap<string, string>, local: number, isTwice: boolean): boolean {
+    const key = JSON.stringify([...tags.values()]);
+    let series = this.#series.get(key);
+    if (series === undefined || Math.abs(local - series.local) > DAY_MS) {
+      if (this.#series.size === MOST_SERIES) this.#series.clear();
+      series = { local: NaN, lines: 1, together: 1, phase: "outside", falling: this.#falling };
+      this.#series.set(key, series);
+    }
+    const step = local - series.local;
+    if (!isTwice) series.phase = "outside";
+    else if (series.phase === "outside") {
+      series.phase = "entered";
+      series.together = series.lines;
+      if (!Number.isNaN(step)) series.falling = step < 0;
+    } else if (series.falling ? step > 0 : step < 0) series.phase = "turned";
+    // A file that is sorted by local time has each time doubled, and any other turns back.
+    else if (step !== 0 && series.lines <= series.together) series.together = Infinity;
+    series.lines = step === 0 ? series.lines + 1 : 1;
+    series.local = local;
+    const isSecond = series.phase === "turned" || series.lines > series.together;
+    return isTwice && isSecond !== series.falling;
+  }
+}
+
+/** Splits a time into its date as written, and the rest as ISO 8601 writes it. */
+function partsOf(written: string): { date: RegExpExecArray; clock: string } | undefined {
+  const text = written.toUpperCase().replace(/\s+/g, " ");
+  const date = DATE.exec(text);
+  const clock = date && CLOCK.exec(text.slice(date[0].length));
+  if (!clock) return undefined;
+  const [, hours = "0", minute = "00", second = "00", fraction = "", half, zone] = clock;
+  const hour = half === undefined ? hours : Number(hours) % 12 + (half === "P" ? 12 : 0);
+  return { date, clock: `${two(hour)}:${minute}:${second}${fraction}${zone}` };
+}
+
+function dayOf([, a, , b, c]: RegExpExecArray, order: DateOrder): string {
+  const [year, month, day] = { dmy: [c, b, a], mdy: [c, a, b], ymd: [a, b, c] }[order];
+  const named = /^\d/.test(month) ? month : MONTHS.split(" ").indexOf(month.slice(0, 3)) + 1;
+  return `${year.length === 2 ? `20${year}` : year}-${two(named)}-${two(day)}`;
+}
+
+function two(number: string | number): string {
+  return `${number}`.padStart(2, "0");
 }

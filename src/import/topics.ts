@@ -26,7 +26,11 @@ export function namesIn(templates: readonly string[]): string[] {
   return [...templates.join("/").matchAll(PLACEHOLDER)].map(([, name]) => tagName(name));
 }
 
-function tagName(written: string): string {
+export function withTag(template: string, name: string, tag: string): string {
+  return template.replace(PLACEHOLDER, (all, it) => tagName(it) === name ? `{${tag}}` : all);
+}
+
+export function tagName(written: string): string {
   return written.toLowerCase().replace(/^_/, "");
 }
 
@@ -34,7 +38,10 @@ export class Topics {
   /** Each template as its texts, with the names of the tags between them. */
   readonly #templates: readonly string[][];
 
+  readonly names: readonly string[];
+
   constructor(readonly rule: TopicChoice) {
+    this.names = namesIn(rule.templates);
     this.#templates = rule.templates.map((template) =>
       template.split(PLACEHOLDER).map((part, i) => i % 2 === 1 ? tagName(part) : part)
     );

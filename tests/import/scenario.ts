@@ -91,7 +91,7 @@ export async function importScenario(
   const point = (field: string, days: number) =>
     `mqtt_consumer,host=pi,topic=tele/oven/SENSOR ${field} ${daysAgo(days)}000000\n`;
 
-  await t.step("a running broker refuses it", async () => {
+  await t.step("a running broker allows only a dry run", async () => {
     using client = await WireClient.connected(broker.port);
     await client.publish({
       topic: "home/hall/climate",
@@ -103,6 +103,7 @@ export async function importScenario(
     const { code, stderr } = await runToEnd(site.argumentsOf("climate", history, []));
     assert.equal(code, 1);
     assert.match(stderr, /stop the broker for the import/);
+    assert.match(await site.imports("climate", history, "--dry-run"), /Would import 5 rows/);
     await broker.stop();
   });
 

@@ -1,0 +1,63 @@
+/** Learns from all lines of a CSV file what a single line does not show. */
+import { keyOf } from "./documents.ts";
+import { splitUnit } from "./numbers.ts";
+import { cited, ImportStopped } from "./reading.ts";
+
+/** A number of cells is usual if it recurs within this many lines. A lone short line may be torn. */
+const NEARBY_LINES = 10;
+const MOST_UNITS = 5;
+
+export class CellSurvey {
+  readonly usualWidths = new Set<number>();
+  #line = 0;
+  readonly #lineOfWidth = new Map<number, number>();
+  readonly #lastCells = new Map<string, { heading: string; cell: string; line: number }>();
+  readonly #units = new Map<string, Set<string>>();
+
+  line(width: number): void {
+    this.#line++;
+    const last = this.#lineOfWidth.get(width) ?? -Infinity;
+    if (this.#line - last <= NEARBY_LINES) this.usualWidths.add(width);
+    this.#lineOfWidth.set(width, this.#line);
+  }
+
+  /** Two spellings of a name may take turns in a column, unless their brackets differ. */
+  fills(column: string, heading: string, cell: string | undefined): void {
+    if (!cell) return;
+    const last = this.#lastCells.get(column);
+    this.#lastCells.set(column, { heading, cell, line: this.#line });
+    if (last === undefined || last.heading === heading) return;
+    const brackets = (name: string) => name.slice(keyOf(name).length).trim();
+    const conflicts = last.line === this.#line && last.cell !== cell;
+    if (!conflicts && brackets(last.heading) === brackets(heading)) return;
+    throw new ImportStopped(
+      `${cited(last.heading)} and ${cited(heading)} would both fill ${column}; ` +
+        `choose one, as in --column '${column.replace(/[{}]/g, "")}=${last.heading}'`,
+    );
+  }
+
+  number(heading: string, cell: string): void {
+    const [, unit] = splitUnit(cell);
+    const units = this.#units.get(heading) ?? new Set();
+    if (unit === "" || unit && units.size < MOST_UNITS) this.#units.set(heading, units.add(unit));
+  }
+
+  /** Grafana scales each value by itself, so that 950 W is followed by 1.2 kW. */
+  checkUnits(): void {
+    for (const [heading, units] of this.#units) {
+      if (units.size === 1 || units.has("")) continue;
+      throw new ImportStopped(
+        `${cited(heading)} has several units (${[...units].join(", ")}); ` +
+          'export plain numbers, in Grafana without "Formatted data"',
+      );
+    }
+  }
+
+  /** Removes the unit only if all numbers under the heading have it. */
+  withoutUnit(heading: string, cell: string): string {
+    const units = this.#units.get(heading);
+    if (units === undefined || units.has("")) return cell;
+    const [number, unit = ""] = splitUnit(cell);
+    return units.has(unit) ? number : cell;
+  }
+}

@@ -1,0 +1,225 @@
+/** How files are read, seen through a dry run in this process. */
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { readArguments } from "../../src/cli/arguments.ts";
+import { ImportFile } from "../../src/import/file.ts";
+import { TableImport } from "../../src/import/import.ts";
+import { ImportStopped } from "../../src/import/reading.ts";
+import type { ImportedRow } from "../../src/import/repeats.ts";
+import { ImportReport } from "../../src/import/report.ts";
+import { accepted, LEAST, load } from "../config/support.ts";
+import { seeded } from "../support/random.ts";
+
+const NOON = "2025-07-01T12:00:00Z";
+const HOUR = 3_600_000;
+const HALL = ["--topic=home/hall", "--time-zone=UTC"];
+const BERLIN = ["--topic=home/hall", "--time-zone=Europe/Berlin"];
+
+async function read(lines: string[], flags = HALL, columns = "temp: REAL") {
+  const route = `{filter: home/+, table: t, levels: {room: 2}, columns: {${columns}}}`;
+  const { tables: [table], routes } = accepted(load(`${LEAST}ingest: {routes: [${route}]}`))
+    .ingest!;
+  const command = readArguments(["--import=file", "--table=t", ...flags]);
+  assert.ok("flags" in command, JSON.stringify(command));
+  const said: string[] = [];
+  const rows: ImportedRow[] = [];
+  const report = new class extends ImportReport {
+    override committed(fresh: readonly ImportedRow[], repeats: number) {
+      rows.push(...fresh);
+      super.committed(fresh, repeats);
+    }
+  }(table, ["home/+"], Date.now(), (text) => said.push(text), () => {});
+  const path = Deno.makeTempFileSync();
+  try {
+    Deno.writeTextFileSync(path, `${lines.join("\n")}\n`);
+    const work = new TableImport(new ImportFile(path), table, routes, report);
+    await work.examine(command.flags);
+    await work.dryRun((text) => said.push(text));
+  } finally {
+    Deno.removeSync(path);
+  }
+  return {
+    rows,
+    times: rows.map(({ at }) => at),
+    docs: rows.map(({ doc }) => JSON.parse(doc)),
+    said: [...said, ...report.summary(1, true)].join("\n"),
+  };
+}
+
+const timed = (times: string[]) => ["time,temp", ...times.map((time) => `${time},1`)];
+
+Deno.test("a dry run shows the headings, the first rows, the times and what is left out", async () => {
+  const { said } = await read(
+    ["Time,Room,Temp (C),rssi,_host", `${NOON},a,2.5,3,pi`, "x,a,1,,"],
+    [],
+  );
+  assert.deepEqual(said.split("\n").slice(0, 8), [
+    '"Time" gives the time.',
+    '"Room" gives the topic.',
+    '"_host" is not stored.',
+    '"Temp (C)" gives the column temp (REAL).',
+    '"rssi" stays in doc.',
+    'Line 2: 2025-07-01T12:00:00.000Z home/a room="a" temp=2.5',
+    'line 3 is left out: "x" is no time such as 2026-07-01T12:00:00Z',
+    "Would import 1 row into t, from 2025-07-01T12:00Z to 2025-07-01T12:00Z.",
+  ]);
+});
+
+Deno.test("--column fills a value, a level and the time, and displaces no cell", async () => {
+  const lines = ["Zeit (a),Zeit (b),Ort (x),Außen,temp", `0,${NOON},loft,1,2`];
+  const flags = ["temp=Außen", "room=Ort (x)", "time=Zeit (b)"].map((it) => `--column=${it}`);
+  const { rows: [{ topic, at }], docs } = await read(lines, flags);
+  assert.deepEqual([topic, at], ["home/loft", Date.parse(NOON)]);
+  assert.deepEqual(docs, [{ "Zeit (a)": 0, temp: 1, "temp (file)": 2 }]);
+  const point = ["m,Place=a t=1 1751371200"];
+  const mapped = await read(point, ["--column=temp=t", "--column=room=Place"]);
+  assert.deepEqual([mapped.rows[0].topic, mapped.docs], ["home/a", [{ temp: 1 }]]);
+  await assert.rejects(read(point, ["--column=temp=x"]), /no heading "x"/);
+  await assert.rejects(read(point, ["--column=tmp=t"]), /cannot fill tmp/);
+  await assert.rejects(read(point, ["--column=temp"]), /must be NAME=HEADING/);
+});
+
+Deno.test("headings share a column only as spellings that take turns", async () => {
+  const turns = [`${NOON},1,`, `${NOON},,2`];
+  assert.deepEqual((await read(["time,Temp,temp", ...turns])).docs, [{ temp: 1 }, { temp: 2 }]);
+  await assert.rejects(read(["time,temp (C),temp (F)", ...turns]), /both fill temp.*--column/);
+  await assert.rejects(read(["time,Temp,temp", `${NOON},1,2`]), /both fill temp/);
+  const { docs } = await read(["time,temp,temp", `${NOON},1,2`], [...HALL, "--column=temp=temp"]);
+  assert.deepEqual(docs, [{ temp: 1, "temp (2)": 2 }]);
+  assert.match((await read(["m Temp=1,temp=2 1751371200"])).said, /one is not stored: 1/);
+});
+
+Deno.test("short lines are read, unless they look torn", async () => {
+  assert.equal((await read(["entity_id,temp,last_changed,mode", `a,1,${NOON}`])).rows.length, 1);
+  assert.equal((await read(["time,temp,note", `${NOON},1`, `${NOON},2`])).rows.length, 2);
+  assert.match(
+    (await read(["time,temp,n", `${NOON},21,1`, `${NOON},2`])).said,
+    /line 3 is left out/,
+  );
+});
+
+Deno.test("a unit is removed only if its whole column has it", async () => {
+  const of = (...cells: string[]) => read(["time;temp", ...cells.map((it) => `${NOON};${it}`)]);
+  const { docs, said } = await of("-2,5 °C", "1.021,5°C");
+  assert.deepEqual(docs, [{ temp: -2.5 }, { temp: 1021.5 }]);
+  assert.match(said, /without their unit: 2/);
+  await assert.rejects(of(...Array(1500).fill("950 W"), "1.2 kW"), /several units \(W, kW\)/);
+  assert.match((await of("950", "1.2 K")).said, /no number, kept only in doc: 1/);
+});
+
+Deno.test("dates that run steadily only in another order stop the import", async () => {
+  const minutes = Array.from({ length: 1500 }, (_, i) => Date.UTC(2024, 4, 9, 0, i));
+  for (
+    const [order, form] of [["ymd", "$1.$2.$3"], ["ymd", "$1/$2/$3"], ["ymd", "$1-May-$3"], [
+      "mdy",
+      "$2.$3.20$1",
+    ]]
+  ) {
+    const lines = timed(
+      minutes.map((at) => new Date(at).toISOString().replace(/20(..)-(..)-(..)/, form)),
+    );
+    await assert.rejects(read(lines), new RegExp(`add --date-order ${order}`));
+    assert.deepEqual((await read(lines, [...HALL, `--date-order=${order}`])).times, minutes);
+  }
+});
+
+Deno.test("monthly, yearly and irregular readings need no flag", async () => {
+  for (
+    const dates of [
+      "01.01.24,01.02.24,01.03.24,01.09.24,01.01.24,01.02.24",
+      "01.01.24,01.01.24 00:05,01.02.24,01.02.24 00:05,01.03.24",
+      "01.01.24,01.01.23,01.01.22",
+      "01.01.24,03.01.24,01.03.24",
+    ]
+  ) assert.equal((await read(timed(dates.split(",")))).times[0], Date.UTC(2024, 0));
+  assert.match((await read(timed(["24.05.09"]))).said, /also fit --date-order ymd.*2009-05-24/);
+});
+
+Deno.test("autumn's repeated hour is placed in each layout", async () => {
+  const layouts = [
+    [-1, 0, 1, 2],
+    [-0.5, 0, 0.5, 1, 1.5, 2],
+    [-0.5, 0, 1, 0.5, 1.5, 2],
+    [-1, -1, 0, 0, 1, 1, 2, 2],
+    [-0.5, 0, 0.25, 0.25, 0.5, 1, 1.5, 2],
+    [-1, 0, 1, 2, -1, 0, 1, 2],
+  ];
+  const formatted = 'temp: REAL, time: {type: TIMESTAMP, format: "%Y-%m-%d %H:%M:%S"}';
+  for (const hours of layouts.flatMap((it) => [it, it.toReversed()])) {
+    const moments = hours.map((hour) => Date.UTC(2025, 9, 26) + hour * HOUR);
+    const local = moments.map((at) =>
+      new Date(at).toLocaleString("sv", { timeZone: "Europe/Berlin" })
+    );
+    for (const columns of [undefined, formatted]) {
+      const { times, said } = await read(timed(local), BERLIN, columns);
+      assert.deepEqual(times, moments, `${hours}`);
+      assert.match(said, /occur twice/);
+    }
+  }
+  assert.match((await read(timed(["2025-03-30 02:30"]), BERLIN)).said, /skips in spring/);
+});
+
+Deno.test("values without the field that names their device get a warning", async () => {
+  for (const columns of ["id: INTEGER, temp: REAL", "temp: REAL"]) {
+    const parted = await read(["m id=7 1751371200", "m temp=1 1751371200"], HALL, columns);
+    assert.match(parted.said, /the id that names their device: 1,/);
+    assert.doesNotMatch((await read(["m id=7,temp=1 1751371200"], HALL, columns)).said, /device/);
+  }
+});
+
+Deno.test("a time column gets the time in its format, with the month's name", async () => {
+  const columns = 'temp: REAL, ts: {type: TIMESTAMP, format: "%d %b %Y %H:%M", time_zone: UTC}';
+  const { docs } = await read(timed(["2025-01-31", NOON, "2025-12-02"]), HALL, columns);
+  assert.deepEqual(docs.map(({ ts }) => ts.slice(0, 11)), [
+    "31 JAN 2025",
+    "01 JUL 2025",
+    "02 DEC 2025",
+  ]);
+});
+
+Deno.test("every cell of a generated file is stored or reported", async () => {
+  const heading = fc.constantFrom(
+    ..."temp,Temp,temp (F),air,air_t,note,x,x [2],,_host,tags,_value".split(","),
+  );
+  const cell = fc.constantFrom("N", "N", "N", "N.5", "", "N W", "N kW", "aN", '"a;N,b"');
+  const files = fc.record({
+    headings: fc.array(heading, { maxLength: 4 }),
+    lines: fc.array(fc.array(cell, { minLength: 5, maxLength: 5 }), { minLength: 1, maxLength: 5 }),
+    extra: fc.array(fc.constantFrom(0, 0, 0, -1, 1), { minLength: 5, maxLength: 5 }),
+    delimiter: fc.constantFrom(",", ";", "\t"),
+    flags: fc.constantFrom(HALL, [...HALL, "--column=temp=hum"]),
+  });
+  const numberAt = (line: number, cell: number) => `77${line}${cell}`;
+  let imported = 0;
+  const property = fc.asyncProperty(files, async ({ headings, lines, extra, delimiter, flags }) => {
+    const names = ["hum", ...headings];
+    const table = lines.map((cells, n) =>
+      cells.slice(0, names.length + extra[n]).map((it, i) => it.replace("N", numberAt(n, i)))
+    );
+    const text = [["time", ...names], ...table.map((cells, n) => [1751371200 + n, ...cells])];
+    const columns = "hum: REAL, temp: REAL, air.t: REAL, note: TEXT";
+    const result = await read(text.map((it) => it.join(delimiter)), [...flags], columns).catch(
+      (error) => {
+        if (!(error instanceof ImportStopped)) throw error;
+        assert.match(error.message, /would both fill|several units/);
+      },
+    );
+    if (!result) return;
+    imported++;
+    const { rows, said } = result;
+    const unusedTags = /^Tags .*/m.exec(said)?.[0] ?? "";
+    let missing = 0;
+    for (const [n, cells] of table.entries()) {
+      const row = rows.find(({ at }) => at === (1751371200 + n) * 1000);
+      assert.equal(said.includes(`line ${n + 2} is left out`), row === undefined, said);
+      missing += cells.filter((cell, i) =>
+        row && cell && !row.doc.includes(numberAt(n, i)) &&
+        !(names[i] && unusedTags.includes(names[i].replace("_", "")))
+      ).length;
+    }
+    const counts = [...said.matchAll(/not stored: (\d+)/g)].map(([, count]) => Number(count));
+    assert.ok(missing <= counts.reduce((sum, count) => sum + count, 0), said);
+  });
+  await fc.assert(property, { seed: seeded("import cells").below(2 ** 31), numRuns: 300 });
+  assert.ok(imported > 100, `only ${imported} files were imported`);
+});
