@@ -55,6 +55,7 @@ interface Chart {
   readonly live: { curve: Curve; events: ChartEvents };
 }
 
+const YEAR_MS = 365 * 86_400_000;
 const NO_SELECTION = { left: 0, top: 0, width: 0, height: 0 };
 
 /** A finger that moves less than this points at a value and does not zoom. */
@@ -125,8 +126,11 @@ function axes(live: Chart["live"]): uPlot.Axis[] {
     {
       ...common,
       size: 28,
+      // The labels of years are the narrowest.
       space: (_plot, _axis, from, to, width) =>
-        Math.max(68, width * (live.curve.leastStepMs ?? 0) / (to - from)),
+        width * YEAR_MS / (to - from) < 68
+          ? 40
+          : Math.max(68, width * (live.curve.leastStepMs ?? 0) / (to - from)),
       values: (_plot, times, _axis, _space, step) => times.map((time) => axisTime(time, step)),
     },
     {
@@ -143,7 +147,11 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
   const small = live.curve.top !== undefined;
   const { isTimeline } = live.curve;
   const size = () => ({ width: element.clientWidth, height: element.clientHeight });
-  const edge = { stroke: "transparent", points: { show: false } };
+  // Without an outline, a narrow peak of a band could not be seen.
+  const edge = (line: number) => ({
+    stroke: colour(`line-${line}`, "60"),
+    points: { show: false },
+  });
   const zoom = (plot: uPlot) => {
     const { left, width } = plot.select;
     if (width < 4) return;
@@ -171,7 +179,7 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
       axes: axes(live),
       series: [
         {},
-        ...linesOf(live.curve).flatMap((line): uPlot.Series[] => [edge, edge, {
+        ...linesOf(live.curve).flatMap((line): uPlot.Series[] => [edge(line), edge(line), {
           stroke: colour(`line-${line}`),
           fill: small ? colour("accent", "22") : undefined,
           width: 1.5,

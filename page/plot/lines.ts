@@ -54,15 +54,16 @@ export function linesPicture(
       lines[n]?.data.bucketMs ? [valuesOf(n, "min"), valuesOf(n, "max")] : undefined
     ),
     extent: times.length > 0 ? extent : undefined,
-    paint({ x, y, dot, pointer }) {
+    paint({ x, y, box, dot, pointer }) {
       for (const { line, point, isHigh } of marks) {
         pointer(`line-${line.colour}`, x(point.at), isHigh);
       }
-      // A point between two gaps has no line.
+      // A point between two gaps has no line and no band.
       kept.forEach((points, n) =>
-        points.forEach(({ at, value }, i) => {
+        points.forEach(({ at, value, min, max }, i) => {
           if ((i === 0 || gaps[n][i]) && (gaps[n][i + 1] ?? true)) {
             dot(`line-${lines[n].colour}`, x(at), y(value));
+            box(`line-${lines[n].colour}`, x(at) - 0.5, y(max), 1, y(min) - y(max));
           }
         })
       );
