@@ -65,6 +65,9 @@ export function change(fields: Partial<typeof state>): void {
 /** Query parameters. One whose value is undefined is left out, and a list is repeated. */
 export type Query = Readonly<Record<string, string | number | readonly string[] | undefined>>;
 
+/** The path below which a reverse proxy serves the page, without a slash at its end. */
+export const PAGE_PATH = location.pathname.replace(/\/+$/, "");
+
 export function place() {
   const [view, query] = location.hash.slice(1).split("?");
   return { view: view || "overview", query: new URLSearchParams(query) };
@@ -96,19 +99,25 @@ export function storage(): Storage | undefined {
   }
 }
 
+// Several brokers may share an origin.
+const TOKEN_KEY = `token${PAGE_PATH}`;
+
 // The token is not a cookie, because a browser sends a cookie to every port of the machine.
-let token = storage()?.getItem("token") ?? undefined;
+let token = storage()?.getItem(TOKEN_KEY) ?? undefined;
 
 /** Takes the token out of the link that the broker printed, and removes it from the address bar. */
 export function takeToken(): void {
   const given = /^#token=([\w-]+)$/.exec(location.hash)?.[1];
   if (given === undefined) return;
-  storage()?.setItem("token", token = given);
+  storage()?.setItem(TOKEN_KEY, token = given);
   history.replaceState(null, "", location.pathname);
   readAllAgain();
 }
 
 // --------------------------------------------------------------------------------------- routes
+
+/** The path that the routes are below, once the first answer of `me` has shown it. */
+let routesPath: string | undefined;
 
 /** A failed request. `status` is undefined if the broker did not respond. */
 export class RouteError extends Error {
@@ -135,17 +144,24 @@ export async function fetchBody(
   const headers = { ...options.headers, ...sent && { Authorization: `Bearer ${sent}` } };
   let response, body;
   try {
-    response = await fetch(url, { ...options, headers });
+    response = await fetch(
+      location.origin + (routesPath ?? PAGE_PATH) + url.pathname + url.search,
+      { ...options, headers },
+    );
     body = await response.blob();
   } catch {
     throw new RouteError("The broker does not answer");
   }
   const { ok, status } = response;
+  // A proxy may serve only the page at its path, and the routes at the root.
+  if (route === "me") {
+    routesPath ??= status === 404 || ok && body.type !== "application/json" ? "" : PAGE_PATH;
+  }
   if (ok) return { body, headers: response.headers };
   if (status === 401 && sent !== undefined) {
     // The token is from an earlier start, so the browser may now ask for a password.
     if (token === sent) token = undefined;
-    storage()?.removeItem("token");
+    storage()?.removeItem(TOKEN_KEY);
     return fetchBody(route, options);
   }
   const text = await body.text();

@@ -26,6 +26,8 @@ const commands = {
     context = await browser.newContext({
       viewport: { width, height },
       colorScheme: scheme,
+      // The tests make their own certificates.
+      ignoreHTTPSErrors: true,
       ...user === undefined ? {} : { httpCredentials: { username: user, password } },
     });
     page = await context.newPage();

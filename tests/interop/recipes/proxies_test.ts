@@ -1,9 +1,12 @@
 /** nginx and HAProxy before the broker, with the very configurations of the manual. */
 import assert from "node:assert/strict";
+import { parseDocument } from "yaml";
 import { example, ROOT } from "../../manual/pages.ts";
 import { BrokerProcess } from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
+import { FirstHour } from "../../support/first_hour.ts";
 import { freePort } from "../../support/ports.ts";
+import { Browser } from "../browser.ts";
 import { accepts } from "../examples/started.ts";
 import { quickstart, run } from "../quickstart.ts";
 import { Program } from "./program.ts";
@@ -21,6 +24,18 @@ function writeCertificates(directory: string): void {
   }
 }
 
+function startNginx(cwd: string, server: string): Program {
+  writeCertificates(cwd);
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+    .map((kind) => `${kind}_temp_path ${kind};`).join(" ");
+  Deno.writeTextFileSync(
+    `${cwd}/nginx.conf`,
+    `daemon off; master_process off; pid nginx.pid; events {}
+    http { access_log off; ${temporary} ${server.replaceAll("/etc/ssl/saguin", cwd)} }`,
+  );
+  return new Program("/usr/sbin/nginx", "-p", cwd, "-c", "nginx.conf");
+}
+
 Deno.test("nginx passes the WebSockets of its own pages, and the broker refuses those of others", async () => {
   const [inner, port] = [freePort(), freePort()];
   const moved = (language: string) =>
@@ -30,15 +45,7 @@ Deno.test("nginx passes the WebSockets of its own pages, and the broker refuses 
     );
   await using broker = await BrokerProcess.start((place) => quickstart(place, 0, moved("yaml")));
   const cwd = broker.directory;
-  writeCertificates(cwd);
-  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-    .map((kind) => `${kind}_temp_path ${kind};`).join(" ");
-  Deno.writeTextFileSync(
-    `${cwd}/nginx.conf`,
-    `daemon off; master_process off; pid nginx.pid; events {}
-    http { access_log off; ${temporary} ${moved("nginx").replaceAll("/etc/ssl/saguin", cwd)} }`,
-  );
-  await using nginx = new Program("/usr/sbin/nginx", "-p", cwd, "-c", "nginx.conf");
+  await using nginx = startNginx(cwd, moved("nginx"));
   await nginx.until("its port", () => accepts(port));
   const publishFrom = (origin: string) =>
     run("node", [
@@ -55,6 +62,74 @@ Deno.test("nginx passes the WebSockets of its own pages, and the broker refuses 
   assert.equal(own.stdout, "acknowledged\n", own.stderr);
   assert.equal((await publishFrom("https://other.example")).stdout, "");
   await broker.line(/level=WARN.*other\.example/);
+});
+
+Deno.test("the page and event streams work below a path of nginx", async () => {
+  await using hour = new FirstHour();
+  const [port, api] = [freePort(), freePort()];
+  const { device, operator } = await hour.init();
+  hour.edit((text) => {
+    const document = parseDocument(text);
+    document.setIn(["broker", "start_link"], true);
+    document.setIn(["broker", "http"], { listen: { tcp: { address: `127.0.0.1:${api}` } } });
+    document.set("channels", { hall: { type: "append", filter: "hall/#" } });
+    return String(document);
+  });
+  await hour.start("-c saguin.yaml");
+  await hour.publish(device, "hall/lux", "215");
+  const recipe = example(PAGE, "nginx", "nginx");
+  const [block] = /location \/broker\/ {[^}]*}/.exec(recipe)!;
+  const exactly = (path: string) => block.replace("/broker/", `= ${path}`);
+  // nginx adds the slash to /broker, but not to /bare. The page at /alone has its routes at the root.
+  const blocks = [
+    block,
+    exactly("/bare"),
+    block.replace("broker", "bare"),
+    exactly("/alone"),
+    block.replace("broker", "v1").replace("9883/", "9883"),
+    block.replace("broker", "api").replace("9883", "API"),
+  ];
+  await using nginx = startNginx(
+    hour.directory,
+    recipe.replace(block, blocks.join("\n")).replace("8443", `127.0.0.1:${port}`).replace(
+      /\b9883\b/g,
+      `${hour.page}`,
+    ).replace("API", `${api}`),
+  );
+  await nginx.until("its port", () => accepts(port));
+  await using browser = Browser.start();
+  const origin = `https://127.0.0.1:${port}`;
+  const [token] = /#token=[\w-]+/.exec(hour.output)!;
+  const login = { user: operator.userName, password: operator.password };
+  for (const [path, opening] of [["/broker", token], ["/bare", ""]]) {
+    await browser.open({ url: origin + path + opening, ...opening === "" && login });
+    await browser.click("main a[title='hall/lux']");
+    assert.match(await browser.download("button:text-is('Export CSV')"), /,215/);
+    await browser.click("button:text-is('Publish')");
+    await browser.click("#confirm");
+    await browser.until("#notice", "was published");
+    const { requests } = await browser.heard();
+    assert.deepEqual(requests.filter((url) => !url.startsWith(origin + path)), []);
+  }
+  await browser.go(`${origin}/alone`);
+  await browser.until("main", "hall/lux");
+
+  using client = Deno.createHttpClient({
+    caCerts: [Deno.readTextFileSync(`${hour.directory}/clients-ca.pem`)],
+  });
+  const authorization = `Basic ${btoa(`${device.userName}:${device.password}`)}`;
+  const stream = await fetch(`https://localhost:${port}/api/v1/channels/hall/records?from=0`, {
+    client,
+    headers: { authorization, accept: "text/event-stream" },
+    signal: AbortSignal.timeout(CLIENT_MS),
+  });
+  await hour.publish(device, "hall/later", "1");
+  let events = "";
+  for await (const text of stream.body!.pipeThrough(new TextDecoderStream())) {
+    events += text;
+    if (events.includes("hall/later")) break;
+  }
+  assert.match(events, /hall\/later/);
 });
 
 Deno.test("HAProxy hands the broker the name of a client's certificate", async () => {
