@@ -66,8 +66,8 @@ export function firingAlerts(): Content {
           h(
             "a",
             { href: linkOf(alert) },
-            badge(alert.rule, "bad"),
-            h("span", null, alert.text.slice(alert.text.indexOf(": ") + 2)),
+            badge("firing", "bad"),
+            h("span", null, alert.text),
             h("span.quiet", null, "began ", ago(alert.since)),
           ),
           dismissButton(alert),
