@@ -73,7 +73,7 @@ export interface StoredRows {
 /** A table with the rows that the user has selected. */
 export interface SelectedTable extends TableRow {
   readonly route: string;
-  /** The text columns that tell the readings of one topic apart, such as the name of a tag. */
+  /** The columns that tell the readings of one topic apart, such as the name of a tag. */
   readonly items: readonly string[];
   /** The query parameters that select a topic, and a value of the first of `items`. */
   readonly selection: Query & { readonly topic?: string };
@@ -145,10 +145,12 @@ export function tableFeed(name: string): Feed<unknown> & { readonly table?: Tabl
 
 export function selected(table: TableRow, { topic, by, is, time }: PlotSource): SelectedTable {
   const texts = table.columns.filter(({ type }) => type === "TEXT");
-  const rolled = texts.filter(({ name, level }) => !level && table.rollups[0]?.by.includes(name));
+  const rolled = (table.rollups[0]?.by ?? []).flatMap((each) =>
+    table.columns.filter(({ name, level }) => !level && name === each)
+  );
   const items =
-    (by !== undefined
-      ? texts.filter(({ name }) => name === by)
+    (by !== undefined && by !== rolled[0]?.name
+      ? table.columns.filter(({ name }) => name === by)
       : rolled.length > 0
       ? rolled
       : texts.filter(({ name }) => /^(id|n|_key)$/.test(name)).slice(0, 1)).map(({ name }) => name);
@@ -197,7 +199,7 @@ export function plottable({ route, columns, items, selection, last }: OpenTable)
   );
   const all = [...numbers, ...texts].sort(measuredFirst);
   const is = selection[`${items[0]}.eq`];
-  const rows = last.body.rows.filter((row) => is === undefined || row[items[0]] === is);
+  const rows = last.body.rows.filter((row) => is === undefined || String(row[items[0]]) === is);
   const devices = (name: string) => rows.filter((row) => row[name] !== null).length;
   for (const name of all) if (devices(name) > 0) known.names.add(name);
   const present = all.filter((name) => known.names.has(name) && !isLabel(name));

@@ -1,5 +1,6 @@
 // The data of a plot's source, whatever it was read from, and the guess of its kind.
 import {
+  isIdentifier,
   soundsLikeCounter,
   soundsLikeMeasurement,
 } from "../../src/operations/topics/measurements.ts";
@@ -88,6 +89,7 @@ export function guessKind(source: PlotSource, devices: readonly (readonly TraceP
 }
 
 function kindOf(field: string, devices: readonly (readonly TracePoint[])[]): ValueKind {
+  if (isIdentifier(field) && !soundsLikeMeasurement(field)) return "state";
   const lastWord = field.split(/[._]/).at(-1)!;
   if (soundsLikeMeasurement(field) && !soundsLikeCounter(lastWord)) return "measurement";
   const values = new Set(devices.flat().flatMap(({ min, max, last }) => [min, max, last]));

@@ -8,6 +8,7 @@ import { waiting } from "../table.ts";
 
 interface Suggestion {
   readonly yaml: string;
+  readonly by: readonly string[];
   readonly left_out: readonly string[];
   readonly filter: string;
   readonly topics: number;
@@ -72,6 +73,10 @@ function promises(suggestion: Suggestion): Content {
       rollup_days > 0 &&
         `, and the mean, lowest and highest value of each hour for ${rollup_days} days`,
       ". Nothing changes for your devices.",
+      suggestion.by.length > 0
+        ? ` The readings of one topic are kept apart by ${suggestion.by.join(", ")}.`
+        : rollup_days > 0 &&
+          [" If several share a topic, add the column that names them to ", code("by"), "."],
     ),
     h(
       "p",

@@ -1,4 +1,5 @@
 // The view of the ingest tables: their series, last values, rows and misfits.
+import { isIdentifier } from "../../src/operations/topics/measurements.ts";
 import { snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { exact, fullTime, keptFor, measured, some } from "../figures.ts";
@@ -96,9 +97,11 @@ function retentionNote({ retention, rollups }: TableRow): Content {
   );
 }
 
-/** Draws the menu that splits the last values of each topic by a text column. */
+/** Draws the menu that splits the last values of each topic by a text or an identifier. */
 function groupChoice({ columns }: TableRow, by: string | undefined): Content {
-  const texts = columns.filter(({ type, level }) => type === "TEXT" && !level);
+  const texts = columns.filter(({ name, type, level }) =>
+    !level && (type === "TEXT" || isIdentifier(name) || name === by)
+  );
   return texts.length > 0 && h(
     "select",
     {

@@ -550,6 +550,7 @@ paths:
                 required: [yaml, left_out]
                 properties:
                   yaml: {type: string, description: The configuration.}
+                  by: {type: array, items: {type: string}, description: The columns that tell the readings of one topic apart.}
                   left_out: {type: array, items: {type: string}, description: The fields that get no column.}
                   filter: {type: string}
                   topics: {type: integer, description: The number of known topics that the filter matches.}

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { AlertSite } from "../alerts/site.ts";
 import { Receiver } from "../bridge/receiver.ts";
+import { FirstHour } from "../support/first_hour.ts";
 import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 
@@ -71,4 +72,39 @@ Deno.test("K14 a plot's rule is pasted, fires, reaches a receiver, and is resolv
   await browser.click("#confirm");
   await browser.until("#problems", "Nothing needs attention");
   assert.deepEqual((await browser.heard()).complaints, []);
+});
+
+Deno.test("sensors that share a topic get their own lines and alerts", async () => {
+  await using hour = new FirstHour();
+  const { device, operator } = await hour.init();
+  await hour.start("-c saguin.yaml");
+  const send = (id: number) =>
+    hour.publish(device, "radio", JSON.stringify({ id, temperature: id === 17 ? 21 : -19 }));
+  await send(17);
+  await using browser = Browser.start();
+  const page = `http://127.0.0.1:${hour.page}/`;
+  await browser.open({ url: `${page}#topics?topic=radio`, user: operator.userName, ...operator });
+  const paste = async (selector: string, pattern: string) => {
+    const lines = await browser.until(selector, pattern);
+    hour.edit((text) => `${text}\n${lines}`);
+    assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);
+    for (const id of [17, 203]) await send(id);
+  };
+  // One message does not tell a sensor's number from a counter.
+  await browser.until("#keep-history", "If several share a topic");
+  await browser.until("#plot .reading", "21");
+  await send(203);
+  await browser.until("#plot .reading", "-19");
+  await send(17);
+  await browser.evaluate("location.reload()");
+  await paste("#keep-history pre", "by: \\[_topic, id\\]");
+  await browser.until("#plot:has(#add-alert) .legend", "^1721203-19$");
+  await browser.click("#add-alert");
+  await browser.fill("dialog [name=limit]", "0");
+  await browser.fill("dialog [name=for]", "");
+  await paste("dialog pre", "by: id, value: temperature, above: 0, keep");
+  await browser.go(`${page}#overview`);
+  await browser.until("#alerts", "17 on radio");
+  await browser.click("#alerts a");
+  await browser.until("#plot .figures", "min 21mean 21");
 });

@@ -84,6 +84,11 @@ const DEVICES: readonly (readonly [string, string, string, ...Message[]])[] = [
     "v",
     ["kepware/a", { values: [{ id: "T", v: 20, t: now }, { id: "P", v: 22, t: now }] }],
   ],
+  ["rtl_433/+/events", "rtl_433_events", "temperature_C", ["rtl_433/pi/events", {
+    model: "Bresser",
+    id: 17,
+    temperature_C: 20,
+  }], ["rtl_433/pi/events", { model: "Nexus", id: 17, channel: 2, temperature_C: 22 }]],
   ["probe/+", "probe", "t", ["probe/a", { t: 20 }], ["probe/b", { t: 22 }]],
   ["senml/+", "senml", "v", ["senml/a", [{ bn: "urn:1:", n: "T", v: 20 }, { n: "P", v: 22 }]]],
   ["telegraf/+", "telegraf", "fields_temp", [

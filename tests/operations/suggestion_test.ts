@@ -12,8 +12,8 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const KEPWARE = '{"timestamp":1767225600000,"values":[{"id":"Oven.T","v":21.5,"t":1767225600000}]}';
 const INFLUX = "air,room=hall temp=21.5,count=3i";
 
-/** Returns how the suggested route reads the payloads. The configuration must accept the route. */
-function suggested(topic: string, ...payloads: string[]) {
+/** The configuration must accept the route. */
+function routeFor(topic: string, ...payloads: string[]) {
   const samples = payloads.toReversed().map((text) => (
     { topic, payload: bytes(text), atMs: 1_767_225_600_000 }
   ));
@@ -21,7 +21,12 @@ function suggested(topic: string, ...payloads: string[]) {
   assert.ok("settings" in loaded);
   const { yaml } = suggestRoute(siblingsOf(samples[0], []), samples, [], loaded.settings, []);
   accepted(load(BASE + yaml));
-  const route = Object.entries(parse(yaml).ingest.routes[0]);
+  return parse(yaml).ingest.routes[0];
+}
+
+/** Returns how the suggested route reads the payloads. */
+function suggested(topic: string, ...payloads: string[]) {
+  const route = Object.entries(routeFor(topic, ...payloads));
   // deno-lint-ignore no-explicit-any
   return Object.fromEntries<any>(route.filter(([key]) => /^(payload|each|columns)$/.test(key)));
 }
@@ -69,6 +74,43 @@ Deno.test("the suggested route fits the shape of a device's payloads", () => {
   assert.equal(suggested("a", INFLUX).columns.timestamp, "TIMESTAMP");
   assert.deepEqual(suggested("spBv1.0/plant/DDATA/node/oven", "\x08"), { payload: "sparkplug" });
   assert.deepEqual(suggested("a", "21.5", "22"), { columns: { payload: "REAL" } });
+});
+
+Deno.test("the rollup keeps the devices of one topic apart, and averages no identifier", () => {
+  const [mac, eui, uuid] = [
+    "A4:C1:38:0B:5E:ED",
+    "0004a30b001c0530",
+    "f81d4fae-7dec-11d0-a765-00a0c91e6bf6",
+  ];
+  const ids = (...all: unknown[]) => all.map((id) => ({ id }));
+  const chirpstack = { deduplicationId: uuid, deviceInfo: { devEui: eui }, fCnt: 7, fPort: 2 };
+  const cases: [by: string, topic: string, ...messages: object[]][] = [
+    ["id,channel,model", "rtl_433/pi/events", { model: "Nexus-TH", id: 17, channel: 1 }],
+    ["id,channel,model", "rtl_433/1/events", { model: "Nexus-TH", id: 17, channel: 1 }],
+    ["channel,id,model", "a", ...[1, 2].map((channel) => ({ model: "WT450", id: 1, channel }))],
+    ["id", "home/omg/BTtoMQTT", { id: mac }],
+    ["", "home/omg/BTtoMQTT/A4C1380B5EED", { id: mac, model: "LYWSD03MMC" }],
+    ["deviceInfo.devEui", "lora/up", chirpstack],
+    ["", `application/1/device/${eui}/event/up`, chirpstack],
+    ["sensorId", "a", { sensorId: 4, messageId: 81 }],
+    ["sensor", "esp/attic", { device: "attic", sensor: "flow" }],
+    ["device2", "lora/gateway", { device: "attic" }],
+    ["id", "a", ...ids("freezer")],
+    ["id", "a", ...ids(17, 203, 17)],
+    ["", "a", ...ids(1, 2, 2, 3)],
+    ["", "a", ...ids("msg-17")],
+    ["", "a", ...ids(...Array.from({ length: 20 }, (_, i) => `job-${i}`))],
+    ["", "a", { id: uuid, model: "T1", msgid: 4, sequence_num: 2 }],
+  ];
+  for (const [expected, topic, ...messages] of cases) {
+    const payloads = messages.map((fields) => JSON.stringify({ ...fields, humid: 40 }));
+    const { columns, rollups: [{ by, values }] } = routeFor(topic, ...payloads);
+    assert.deepEqual([by.slice(1).join(), values], [expected, ["humid"]], payloads[0]);
+    assert.equal(columns.id === "TEXT", by.includes("id"), "the page groups by a text column id");
+  }
+  assert.deepEqual(routeFor("a", ...[5, 6, 5].map((n) => `{"sensor":${n}}`)).rollups[0].values, [
+    "sensor",
+  ]);
 });
 
 Deno.test("a recent time of something else does not become the time of the rows", () => {

@@ -1,8 +1,11 @@
 /** Tells by a field's name and times how a person wants to see it. The page uses this file too. */
 
-/** Matches a number that dates or identifies a message, so that its mean means nothing. */
+/** Matches a number that dates or counts a message, so that its mean means nothing. */
 const LABEL =
-  /(^|[._])(bt|ts|tst|time|timestamp|uptime|uptimesec|id|seq|sequence|seen|at|version|f_cnt|f_port)$/i;
+  /(^|[._])(bt|ts|tst|time|timestamp|uptime|uptimesec|(seq|sequence)(_?(no|num|number))?|seen|at|version|f_?cnt|f_?port)$/i;
+
+const IDENTIFIER =
+  /(^|[._])((dev|device|sensor|node|chip|msg|message|u|uu)?id|(dev)?(eui|addr)|address|mac|imei|serial(_?(no|number))?)$|^(channel|model|protocol|node|device|sn)$/i;
 
 /** Matches a name that may be a time or a temperature. */
 const DOUBTFUL = /(^|[._])t$/;
@@ -19,8 +22,13 @@ const FAVOURITES = [
   /(^|[._])(humidity|pressure|co2|value|v)$/i,
 ];
 
+/** Returns true for a field that names something, even if it does so by a number. */
+export function isIdentifier(name: string): boolean {
+  return IDENTIFIER.test(name) || /[a-z]I[dD]$/.test(name);
+}
+
 export function isLabel(name: string): boolean {
-  return LABEL.test(name);
+  return LABEL.test(name) || isIdentifier(name);
 }
 
 /** Returns true for a quantity that people buy a device for, such as a temperature. */
@@ -54,7 +62,9 @@ export function longestUsualPause(pauses: readonly number[]): number {
 }
 
 function rankOf(name: string): number {
-  const last = [LABEL, DOUBTFUL, HOUSEKEEPING, COUNTER].findIndex((each) => each.test(name));
+  const last = isIdentifier(name)
+    ? 0
+    : [LABEL, DOUBTFUL, HOUSEKEEPING, COUNTER].findIndex((each) => each.test(name));
   if (last >= 0) return FAVOURITES.length + 4 - last;
   const first = FAVOURITES.findIndex((each) => each.test(name));
   return first < 0 ? FAVOURITES.length : first;

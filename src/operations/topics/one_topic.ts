@@ -337,10 +337,11 @@ export class TopicRequest {
       neighbours.filter(isWhole),
     );
     const covered = await this.#others((other) => matches(siblings.filter, other));
-    const samples = covered.values().filter((seen) => seen.topic !== topic && isWhole(seen))
-      .take(SAMPLE_TOPICS).map(({ topic, payload, at }) => (
-        { topic, payload, atMs: this.#now - 1_000 * (now - at) }
-      ));
+    const earlier = own.length === 1 ? this.seen.earlier(topic) : [];
+    const others = covered.values().filter((seen) => seen.topic !== topic && isWhole(seen));
+    const samples = [...earlier, ...others.take(SAMPLE_TOPICS)].map(({ topic, payload, at }) => (
+      { topic, payload, atMs: this.#now - 1_000 * (now - at) }
+    ));
     const traffic = covered.map((seen) => (
       { topic: seen.topic, bytes: seen.bytes, perSecond: seen.perSecond(now) }
     ));

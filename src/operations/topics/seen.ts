@@ -26,6 +26,9 @@ const SILENT_SECONDS = 600;
 const WHOLE_BYTES = 16 * 1024;
 const LONG_PAYLOADS_BYTES = 4 * 1024 * 1024;
 
+/** So many earlier payloads are kept of the topic that an operator is viewing. */
+const MOST_EARLIER = 20;
+
 const NO_BYTES = new Uint8Array(0);
 
 export class SeenTopic {
@@ -86,6 +89,7 @@ export class SeenTopics {
   /** The total bytes of the buffers that are larger than `PREVIEW_BYTES`. */
   #long = 0;
   #watched: SeenTopic | undefined;
+  #earlier: Pick<SeenTopic, "topic" | "payload" | "at">[] = [];
   #sweptAt = -Infinity;
   /** Messages that arrived in the same millisecond share a timestamp and one reading of the clock. */
   #stamp: Nanoseconds | undefined;
@@ -115,7 +119,21 @@ export class SeenTopics {
     if (isListed && before !== seen && this.#long > LONG_PAYLOADS_BYTES) {
       this.#setBuffer(before, before.buffer.slice(0, PREVIEW_BYTES));
     }
+    if (before !== seen) this.#earlier = [];
     return this.#watched = seen;
+  }
+
+  /** Returns the messages before a topic's last since it has been viewed, newest first. */
+  earlier(topic: string) {
+    return this.topics.get(topic) === this.#watched ? this.#earlier : [];
+  }
+
+  #keepEarlier({ topic, payload, bytes, at }: SeenTopic): void {
+    if (bytes === 0 || bytes > Math.min(payload.length, WHOLE_BYTES)) return;
+    this.#earlier = [{ topic, payload: payload.slice(), at }, ...this.#earlier].slice(
+      0,
+      MOST_EARLIER,
+    );
   }
 
   published(message: AcceptedMessage & { timestamp?: Nanoseconds }, clientId: string): void {
@@ -125,6 +143,8 @@ export class SeenTopics {
     if (known === undefined && isSystem(topic)) return;
     const seen = known ?? this.#admit(topic);
     if (seen === undefined) return this.#makeRoom();
+    // A fast topic is sampled only at the start of each minute, to keep its publishes cheap.
+    if (seen === this.#watched && seen.inMinute < 3 * MOST_EARLIER) this.#keepEarlier(seen);
     if (timestamp === undefined || timestamp !== this.#stamp) this.#stampSeenAt = this.now;
     this.#stamp = timestamp;
     const now = this.#stampSeenAt;

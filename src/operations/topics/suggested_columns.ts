@@ -7,6 +7,7 @@ import { Declarations } from "../../ingest/payloads/sparkplug_declarations.ts";
 import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
 import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
+import { deviceFields } from "./device_fields.ts";
 import { influxLines, MOST_FIELDS, parsedPayload } from "./fields.ts";
 import { isLabel, measuredFirst } from "./measurements.ts";
 import type { TopicPayload } from "./siblings.ts";
@@ -233,6 +234,8 @@ export interface SuggestedColumns {
   readonly time: string | undefined;
   /** The columns that tell the readings of one topic apart. */
   readonly items: readonly string[];
+  /** How many readings they have told apart on the first sample's topic. */
+  readonly devices: number;
   /** The columns of numbers that are worth a rollup. */
   readonly values: readonly string[];
   readonly leftOut: string[];
@@ -256,7 +259,17 @@ export function suggestColumns(
   // Plots leave out a row without its time, and a time without a zone would shift them by hours.
   const time = fields.find(({ timely }) => timely === documents.length);
   const hasItems = keys.each !== undefined || keys.payload === "senml" || keys.payload === "influx";
-  const isItem = ({ from }: SampledField) => hasItems && ITEM_NAME.test(from);
+  const topic = samples[0]?.topic ?? "";
+  const own = samples.filter((sample) => sample.topic === topic && keys.payload === undefined)
+    .flatMap((sample) => rowsOf(sample).slice(0, MOST_ITEMS))
+    .map((row) => new Map(fieldsOf([[row, 0]]).map(({ from, values }) => [from, values[0]])));
+  const items = new Set([
+    ...fields.filter(({ from }) => hasItems && ITEM_NAME.test(from)).sort((a, b) =>
+      measuredFirst(a.from, b.from)
+    ),
+    ...deviceFields(topic, own).flatMap((name) => fields.filter(({ from }) => from === name)),
+  ]);
+  const isItem = (field: SampledField) => items.has(field);
   const isValue = (field: SampledField) =>
     typeOf(field) === "REAL" && !isLabel(field.from) && !isItem(field) && !isUnixTime(field);
   // If there are too many fields, those at the end of this order are left out.
@@ -277,18 +290,21 @@ export function suggestColumns(
       continue;
     }
     const isPlain = PLAIN_PATH.test(from) && from.length <= LONGEST_COLUMN && !isTaken(from);
-    const name = isPlain ? from : freeName(field, isTaken);
     const type = field === time ? "TIMESTAMP" : isItem(field) ? "TEXT" : typeOf(field);
+    let name = isPlain ? from : freeName(field, isTaken);
+    // The page would draw a line for each value of a text column `id`.
+    if (name === "id" && type === "TEXT" && !isItem(field)) name = numbered("payload_id", isTaken);
     taken.add(columnName(name).toLowerCase());
     names.set(field, name);
-    columns.set(name, isPlain ? type : { type, from });
+    columns.set(name, isPlain && name === from ? type : { type, from });
   }
   const named = (some: readonly SampledField[]) => some.flatMap((field) => names.get(field) ?? []);
   return {
     keys,
     columns,
     time: names.get(time),
-    items: named(fields.filter(isItem)),
+    items: named([...items]),
+    devices: new Set(own.map((row) => [...items].map(({ from }) => row.get(from)).join())).size,
     values: named(fields.filter(isValue)),
     leftOut,
     rowsOf,

@@ -51,7 +51,7 @@ function tableName({ filter, name }: Siblings, stored: readonly string[]): strin
 
 /** Estimates the size of the table and of its rollup when both have reached their retention. */
 function diskUse(
-  { rowsOf, items, values, time }: SuggestedColumns,
+  { rowsOf, items, devices, values, time }: SuggestedColumns,
   samples: readonly ReceivedPayload[],
   traffic: readonly TopicTraffic[],
 ) {
@@ -71,7 +71,8 @@ function diskUse(
     const perDay = 86_400 * perSecond;
     messages += perDay;
     table += ROW_DAYS * perDay * (bytes + perMessage * (ROW_BYTES + topicCopies * topic.length));
-    rollup += ROLLUP_DAYS * Math.min(24, perDay) * (items.length > 0 ? perMessage : 1) *
+    rollup += ROLLUP_DAYS * Math.min(24, perDay) *
+      (items.length > 0 ? Math.max(perMessage, devices) : 1) *
       (BUCKET_BYTES + topic.length + figures);
   }
   return {
@@ -157,6 +158,7 @@ export function suggestRoute(
   const [listed] = repeated.length > 0 ? [] : existing;
   return {
     yaml: yamlOf({ ingest: { storage: database?.name, routes: [route, ...repeated] } }),
+    by: items,
     left_out: found.leftOut,
     filter,
     topics: traffic.length,

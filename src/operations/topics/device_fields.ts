@@ -1,0 +1,61 @@
+/** Guesses the fields that tell the devices on one topic apart. The page uses this file too. */
+import type { PayloadValue } from "./values.ts";
+
+/** Matches a field that names a device, whatever its value. */
+const DEVICE =
+  /^(\w+\.)?(dev|device|sensor|probe|node|station|meter|endpoint)[._]?(id|eui|name)$|^(device|node|eui|mac(_?address)?|serial(_?(number|no))?|imei)$/i;
+
+/** Matches a field that may name a device, or else the message, an event or a reading. */
+const DOUBTFUL = /^(id|name|sensor|probe|station|addr|address|sender|room|location)$/i;
+
+/** These match values such as `attic-2` and a MAC address, but no counter, UUID or hash. */
+const NAME = /^(?!msg|message|evt|event|req)\p{L}[\p{L} _-]+\d{0,3}([ _-]\w{1,6})?$/iu;
+const ADDRESS = /^([\da-f]{2}[:-]){5,7}[\da-f]{2}$|^28-[\da-f]{12}$/i;
+
+/** A doubtful field that differs in so many messages, and never repeats, names the message. */
+const MESSAGES_WITHOUT_REPEAT = 20;
+
+const plain = (text: PayloadValue) => String(text).replace(/[:-]/g, "").toLowerCase();
+
+/** Returns true if a value comes back after another one. A message that is sent twice does not. */
+function recurs(values: readonly PayloadValue[]): boolean {
+  return values.filter((value, i) => value !== values[i - 1]).length > new Set(values).size;
+}
+
+/**
+ * Returns the fields, beginning with the one that tells the most devices apart.
+ * @param messages the fields of the topic's last messages, in order. Often only one is known.
+ */
+export function deviceFields(
+  topic: string,
+  messages: readonly ReadonlyMap<string, PayloadValue>[],
+): string[] {
+  const names = [...new Set(messages.flatMap((fields) => [...fields.keys()]))];
+  const valuesOf = (name: string) => messages.flatMap((fields) => fields.get(name) ?? []);
+  const distinct = (name: string) => new Set(valuesOf(name)).size;
+  const namesDevice = (name: string) => {
+    const values = valuesOf(name);
+    if (distinct(name) === values.length && values.length >= MESSAGES_WITHOUT_REPEAT) return false;
+    // Readings recur too, and a number called `sensor` may be one.
+    const mayBeReading = /^(sensor|probe|room)$/i.test(name) && !isNaN(Number(values[0]));
+    return !mayBeReading && recurs(values) ||
+      values.every((value) =>
+        typeof value === "string" && (NAME.test(value) || ADDRESS.test(value))
+      );
+  };
+  // The short ids of rtl_433 are unique only within a model and a channel.
+  const radio = ["id", "channel", "model"].filter((name) => names.includes(name));
+  const isRadio = radio.includes("model") && radio.length > 1 &&
+    !/[\w-]{20}/.test(valuesOf("id").join());
+  const found = isRadio ? radio : [
+    ...names.filter((name) => DEVICE.test(name)),
+    ...names.filter((name) => DOUBTFUL.test(name) && namesDevice(name)),
+  ];
+  // If the topic has the device's name, another field must show that it tells more.
+  const levels = topic.split("/").map(plain);
+  const isInTopic = (isRadio ? found.slice(0, 1) : found).some((name) =>
+    valuesOf(name).every((value) => levels.includes(plain(value)))
+  );
+  return found.filter((name) => !isInTopic || distinct(name) > 1 || /^(sensor|probe)/i.test(name))
+    .sort((a, b) => distinct(b) - distinct(a));
+}
