@@ -70,8 +70,8 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
     ],
     caption: (at) =>
       at === undefined ? (isCounter ? "used in all" : "in all") : periodText(per, at),
-    reading: ({ trace }, at) =>
-      measured(
+    reading: ({ trace }, at, format) =>
+      format(
         at === undefined ? sumOf(trace.points) : bars.get(trace)!.get(startOf(per, at)),
         decimals,
       ),

@@ -91,11 +91,11 @@ export function linesPicture(
       at === undefined
         ? `last value${lines.length > 1 ? "s" : ""}`
         : fullTime(pointTimes[nearest(pointTimes, pointTimes, at) ?? -1]),
-    reading({ colour, trace }, at) {
-      if (at === undefined) return measured(trace.points.at(-1)?.last, decimals);
+    reading({ colour, trace }, at, format) {
+      if (at === undefined) return format(trace.points.at(-1)?.last, decimals);
       const values = drawn[colour]!;
       const isInGap = values[times.findIndex((time) => time >= at)] === null;
-      return measured(isInGap ? null : values[nearest(times, values, at) ?? -1], decimals);
+      return format(isInGap ? null : values[nearest(times, values, at) ?? -1], decimals);
     },
     below: marks.map((mark) => outlierNote(mark.line, mark, fullTime(mark.point.at))),
   };

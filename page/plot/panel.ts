@@ -2,12 +2,14 @@
 import { chart, MOST_LINES } from "../chart.ts";
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
+import { measured } from "../figures.ts";
 import { change, computed, type Feed, state } from "../state.ts";
 import { waiting } from "../table.ts";
 import { barsPicture } from "./bars.ts";
 import { setRange } from "./controls.ts";
 import { linesPicture } from "./lines.ts";
 import type { DrawnLine, Picture, PlotLine, TimeSpan } from "./picture.ts";
+import { briefFormat, staleMark } from "./pin_values.ts";
 import { changeSource, type Plot, timesOf } from "./plot.ts";
 import { fromColumn, shownLines, type TableData } from "./table_source.ts";
 import { timelinePicture } from "./timeline.ts";
@@ -34,6 +36,9 @@ interface ChartGroup {
   readonly drawn: readonly DrawnLine[];
   readonly picture: Picture;
 }
+
+/** The unit of each source of a pin. A large plot has no such list. */
+type PinUnits = readonly string[];
 
 type SourceLines = Pick<PlotLine, "source" | "index" | "data">;
 
@@ -135,7 +140,8 @@ function toggle(plot: Plot, lines: readonly PlotLine[], { index, name, colour }:
   changeSource(plot, index, { line: next.length > 0 ? next : [""] });
 }
 
-function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, isLarge: boolean): Content {
+function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, units?: PinUnits): Content {
+  const isLarge = units === undefined;
   const { curve, headline, legend, below } = picture;
   // A live plot has only what came while it was open, so its figures would say little.
   const isLive = plot.sources[0].source === "live";
@@ -145,7 +151,10 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, isLarge: 
   const fields = [...new Set(lines.map(({ data }) => data.field))].join(", ");
   const reading = (line: PlotLine) => {
     const shown = drawn.find(({ index, name }) => index === line.index && name === line.name);
-    return shown ? picture.reading(shown, at) : "–";
+    if (!shown) return "–";
+    if (isLarge) return picture.reading(shown, at, measured);
+    const text = picture.reading(shown, at, briefFormat(shown, units[line.index]));
+    return [text, plot.to === undefined && staleMark(shown)];
   };
   const entry = (line: PlotLine) => [
     h("span.swatch", { class: line.colour >= 0 && `line-${line.colour}` }),
@@ -208,10 +217,10 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, isLarge: 
 export function plotBody(
   plot: Plot,
   feeds: readonly Feed<SourceData>[],
-  isLarge: boolean,
+  units?: PinUnits,
 ): Content {
   return [
-    chartsOf(plot, feeds).map((group) => chartBlock(plot, group, isLarge)),
+    chartsOf(plot, feeds).map((group) => chartBlock(plot, group, units)),
     feeds.map((each) =>
       !each.body
         ? waiting(each)

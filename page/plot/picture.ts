@@ -1,6 +1,7 @@
 // What the three kinds of plots have in common.
 import type { Curve } from "../chart.ts";
 import type { Content } from "../dom.ts";
+import type { measured } from "../figures.ts";
 import type { PlotSource } from "./plot.ts";
 import type { SourceData, Trace } from "./traces.ts";
 
@@ -27,7 +28,7 @@ export interface Picture {
   readonly figures: readonly (readonly [label: string, text: string])[];
   /** Returns what the readings are, such as "last value". */
   caption(at: number | undefined): string;
-  reading(line: DrawnLine, at: number | undefined): string;
+  reading(line: DrawnLine, at: number | undefined, format: typeof measured): string;
   /** A timeline has these in place of the readings and the legend of lines. */
   readonly headline?: string;
   readonly legend?: Content;

@@ -1,9 +1,10 @@
-// The plots that are pinned to the overview. A pin is the address of its plot, and the browser keeps it.
-import { notify, showDetails, snippet } from "../dialogs.ts";
-import { type Content, h } from "../dom.ts";
+// The plots that are pinned to the overview. A pin is the address of its plot with an optional
+// `name` and a `unit` for each source, and the browser keeps it.
+import { closeDialog, notify, showDetails, snippet } from "../dialogs.ts";
+import { type Content, type FieldEvent, h } from "../dom.ts";
 import { fullTime } from "../figures.ts";
 import { notes } from "../open_table.ts";
-import { place, setQuery, state, storage, withQuery } from "../state.ts";
+import { PAGE_PATH, place, setQuery, state, storage, withQuery } from "../state.ts";
 import { rangeLabel } from "./controls.ts";
 import { plotBody, sourceFeed } from "./panel.ts";
 import { linkTo, type Plot, plotIn } from "./plot.ts";
@@ -13,32 +14,58 @@ import type { SourceData } from "./traces.ts";
 let unstored: string[] = [];
 
 function storedPins(): string[] {
-  return storage()?.getItem("pins")?.split("\n").filter(Boolean) ?? unstored;
+  // Several brokers may share an origin. Earlier versions stored pins without the path.
+  const stored = storage()?.getItem(`pins${PAGE_PATH}`) ?? storage()?.getItem("pins");
+  return stored?.split("\n").filter(Boolean) ?? unstored;
 }
 
 function storePins(pins: readonly string[], done: string): void {
   unstored = [...new Set(pins)];
-  storage()?.setItem("pins", unstored.join("\n"));
+  storage()?.setItem(`pins${PAGE_PATH}`, unstored.join("\n"));
   notify(
     storage() ? done : `${done} This browser stores nothing, so bookmark the overview's link.`,
   );
+}
+
+function readPin(pin: string) {
+  const query = new URLSearchParams(pin.slice(pin.indexOf("?") + 1));
+  return { plot: plotIn(query), name: query.get("name") ?? "", units: query.getAll("unit") };
+}
+
+function editPin(pin: string): void {
+  const { plot, name, units } = readPin(pin);
+  const labels = ["Name", ...plot.sources.map(({ field }) => `Unit of ${field}`)];
+  const texts = labels.map((_, i) => [name, ...units][i] ?? "");
+  const input = (label: string, i: number) => {
+    const oninput = ({ target }: FieldEvent) => texts[i] = target.value;
+    return h("label.field", null, h("span", null, label), h("input", { value: texts[i], oninput }));
+  };
+  const onclick = () => {
+    const [name, ...unit] = texts.map((text) => text.trim());
+    const edited = `${linkTo(plot)}&${withQuery("", { name, unit }).slice(1)}`;
+    storePins(storedPins().map((each) => each === pin ? edited : each), "The pin was saved.");
+    closeDialog();
+  };
+  const buttons = h("button", { id: "confirm", onclick }, "Save");
+  showDetails("Name and unit", () => ({ more: labels.map(input), buttons }));
 }
 
 export function pinButton(plot: Plot, data: readonly SourceData[]): Content {
   // A pin names the kinds that were guessed, so that it stays what the user has seen.
   const sources = plot.sources.map((source, i) => ({ ...source, kind: data[i]?.kind }));
   const [pin, pins] = [linkTo({ ...plot, sources }), storedPins()];
-  const isPinned = pins.includes(pin);
+  const others = pins.filter((each) => linkTo(readPin(each).plot) !== linkTo(readPin(pin).plot));
+  const isPinned = others.length < pins.length;
   const onclick = () =>
     isPinned
-      ? storePins(pins.filter((each) => each !== pin), "The plot was unpinned.")
+      ? storePins(others, "The plot was unpinned.")
       : storePins([...pins, pin], "The plot is pinned to the overview.");
   const disabled = data.length < sources.length;
   return h("button", { key: "pin", disabled, onclick }, isPinned ? "Unpin" : "Pin");
 }
 
 function pinnedPlot(pin: string, buttons: Content): Content {
-  const plot = plotIn(new URLSearchParams(pin.slice(pin.indexOf("?") + 1)));
+  const { plot, name, units } = readPin(pin);
   const feeds = plot.sources.map((_, index) => sourceFeed(plot, index, pin));
   const fields = [...new Set(plot.sources.map(({ field }) => field))].join(", ");
   const places = [...new Set(plot.sources.map(({ table, topic, is }) => is ?? topic ?? table))]
@@ -58,13 +85,12 @@ function pinnedPlot(pin: string, buttons: Content): Content {
       h(
         "a.name",
         { href: linkTo(plot), title: `${fields} of ${places}` },
-        fields,
-        h("span.quiet", null, ` ${places}`),
+        name || [fields, h("span.quiet", null, ` ${places}`)],
       ),
       h("span", null, range),
       buttons,
     ),
-    plotBody(plot, feeds, false),
+    plotBody(plot, feeds, units),
     notes({ notes: feeds.flatMap(({ body }) => body?.notes ?? []) }),
   );
 }
@@ -88,17 +114,14 @@ export function pinnedPlots(): Content {
     storePins([...storedPins(), ...linked], "The plots are pinned.");
     setQuery({ pin: undefined });
   };
-  const button = (label: string, sign: string, next: () => string[], done: string) =>
-    h(
-      "button.plain",
-      { "aria-label": label, title: label, onclick: () => storePins(next(), done) },
-      sign,
-    );
+  const button = (label: string, sign: string, onclick: () => void) =>
+    h("button.plain", { "aria-label": label, title: label, onclick }, sign);
   const buttons = (pin: string, i: number) =>
     linked.length === 0 && [
       i > 0 && button("Move forward", "‹", () =>
-        pins.toSpliced(i - 1, 2, pin, pins[i - 1]), "The plot was moved."),
-      button("Unpin", "×", () => pins.toSpliced(i, 1), "The plot was unpinned."),
+        storePins(pins.toSpliced(i - 1, 2, pin, pins[i - 1]), "The plot was moved.")),
+      button("Name and unit", "✎", () => editPin(pin)),
+      button("Unpin", "×", () => storePins(pins.toSpliced(i, 1), "The plot was unpinned.")),
     ];
   return pins.length > 0 && h(
     "section",

@@ -83,7 +83,7 @@ export function plotSectionOf(
     h(
       "div.panel.large",
       { class: !data ? "unknown" : isLive && "live" },
-      plotBody(plot, feeds, true),
+      plotBody(plot, feeds),
     ),
     h(
       "div.title.tools",

@@ -92,6 +92,10 @@ function conditionsFor(by: readonly string[], devices: readonly Cells[]): Query 
   );
 }
 
+function devicesWith(table: SelectedTable, field: string): string {
+  return devicesQuery(table, { ...table.selection, has: field, limit: MOST_IN_LEGEND });
+}
+
 function firstTimeOf(rows: readonly Cells[]): number {
   return rows.reduce((least, row) => Math.min(least, timeOf(row)), Infinity);
 }
@@ -231,6 +235,7 @@ class ColumnReader {
       Math.min(LONGEST_BETWEEN_WHOLE_READS_MS, (this.#began - first) / 20);
     return {
       ...{ kind, field, traces, names, isText, notes, bucketMs: plan.ms, per: plan.per },
+      devices: { route: devicesWith(table, field), nameOf: namer(plan.by, known) },
       timeColumn: timeColumnOf(table, this.source),
       empty: `The table has no value of ${field} in this range.`,
       about: {
@@ -265,9 +270,7 @@ export async function fromColumn(source: PlotSource, range: PlotRange): Promise<
   if (!column && table.columns.some(({ level }) => !level)) {
     throw new Error(`The table ${name} has no column ${field}.`);
   }
-  const { rows, total, booleans } = await askInTime<DeviceAnswer>(
-    devicesQuery(table, { ...table.selection, has: field, limit: MOST_IN_LEGEND }),
-  );
+  const { rows, total, booleans } = await askInTime<DeviceAnswer>(devicesWith(table, field));
   const known = rows.filter((row) => !isBirth(row, table.selection));
   const isMany = known.length > MOST_LINES || total > MOST_IN_LEGEND;
   const isText = column?.type === "TEXT";

@@ -4,6 +4,7 @@ import {
   soundsLikeCounter,
   soundsLikeMeasurement,
 } from "../../src/operations/topics/measurements.ts";
+import type { Cells } from "../open_table.ts";
 import type { Query } from "../state.ts";
 import type { Period, PlotSource, ValueKind } from "./plot.ts";
 
@@ -37,6 +38,8 @@ export interface SourceData {
   readonly traces: readonly Trace[];
   /** The devices for the legend. Only those that have a line may have been read. */
   readonly names: readonly string[];
+  /** The route that lists a table's devices, and the name of each row's line. */
+  readonly devices?: { readonly route: string; nameOf(row: Cells): string };
   /** True if the field is text, and so can only be a state. */
   readonly isText?: boolean;
   /** The length of a measurement's buckets. Without it, each point is a reading. */

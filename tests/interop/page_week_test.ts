@@ -337,6 +337,16 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
         await shot("pins", width);
       };
       await go("#overview");
+      const names = [["Indoors and outdoors", "°C", "°C"], ["Electricity", "kWh"], [
+        "Doors and freezer",
+      ]];
+      for (const [i, texts] of names.entries()) {
+        await browser.click(`.pin:nth-child(${i + 1}) [aria-label='Name and unit']`);
+        for (const [n, text] of texts.entries()) {
+          await browser.fill(`dialog input >> nth=${n}`, text);
+        }
+        await press("Save");
+      }
       await browser.evaluate("location.reload()");
       await shown(1280);
       await browser.until("main", "Pinned plots[^]*Publishes per second");
@@ -346,6 +356,8 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
       await open(link, 390);
       await press("Pin these plots");
       await shown(390);
+      assert.deepEqual(await browser.texts(".pin .name"), names.map(([name]) => name));
+      await browser.until("#pins", "temperature\\d\\d\\.\\d °C[^]*×\\d{3} kWhused");
       for (const [i, name] of ["outdoor", "meter", "doors"].entries()) {
         await browser.click(`.pin:nth-child(${i + 1}) a`);
         await browser.until("#plot:has(canvas)", "^(?![^]*Reading…)[^]*Unpin");
@@ -355,6 +367,26 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
       await browser.click(".pin [aria-label=Unpin]");
       assert.equal((await browser.texts(".pin")).length, 2);
       assert.deepEqual((await browser.heard()).complaints, []);
+    },
+  );
+
+  await t.step(
+    "a link without names opens, and only the silent device's value is stale",
+    async () => {
+      const pin = (more: string) =>
+        `pin=${encodeURIComponent(`tables?table=rooms&field=battery&from=-30d${more}`)}`;
+      await go(
+        `#overview?${pin("")}&${pin("&kind=state&name=<b>%26?")}&${pin(`&to=${now - DAY}`)}`,
+      );
+      for (const n of [1, 2]) await browser.until(`.pin:nth-child(${n})`, "shed4stale, 9 d old");
+      await browser.until(".pin:nth-child(3)", "shed4");
+      assert.equal((await browser.texts(".pin .badge")).length, 2);
+      assert.deepEqual(await browser.texts(".pin .name"), [
+        "battery rooms",
+        "<b>&?",
+        "battery rooms",
+      ]);
+      await shot("stale", 390);
     },
   );
 });

@@ -7,7 +7,7 @@ import type { QueryResult, TableQuery } from "../../ingest/queries/query.ts";
 import { compareGroups } from "../../ingest/queries/tally.ts";
 import { type Cell, type IngestStore, LONGEST_CELL } from "../../storage/ingest.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
-import { longestUsualPause } from "../topics/measurements.ts";
+import { isSilence } from "../topics/measurements.ts";
 import { BadParameter, readLimit, single, splitKeys } from "./parameters.ts";
 
 const OWN_PARAMETERS = ["sort", "has", "limit"];
@@ -23,12 +23,6 @@ const [FEWEST_ROWS, MOST_ROWS, ROWS_OF_ALL] = [20, 500, 1_500];
 
 /** After this time, the remaining devices are listed with their last row. */
 const LONGEST_MS = 3_000;
-
-/** No shorter pause counts as silence. */
-const SHORTEST_SILENCE_MS = 600_000;
-
-/** The silence of a device with too few rows to have a habit. Many report only once a day. */
-const UNKNOWN_SILENCE_MS = 25 * 3_600_000;
 
 interface RecentRow {
   readonly receivedAt: number;
@@ -153,10 +147,7 @@ export class DeviceList {
 
   /** Goes by the times of receipt, because a device's own clock may be wrong. */
   #isSilent([time]: DeviceRow, recent: readonly RecentRow[]): boolean {
-    const times = recent.map(({ receivedAt }) => receivedAt).sort((a, b) => b - a);
-    // Messages within a second are one report.
-    const pauses = times.slice(1).map((each, i) => times[i] - each).filter((ms) => ms >= 1_000);
-    const longest = pauses.length < 3 ? UNKNOWN_SILENCE_MS : longestUsualPause(pauses);
-    return this.now - (times[0] ?? time) > Math.max(SHORTEST_SILENCE_MS, longest);
+    const times = recent.map(({ receivedAt }) => receivedAt).sort((a, b) => a - b);
+    return isSilence(this.now - (times.at(-1) ?? time), times);
   }
 }

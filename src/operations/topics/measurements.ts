@@ -22,6 +22,12 @@ const FAVOURITES = [
   /(^|[._])(humidity|pressure|co2|value|v)$/i,
 ];
 
+/** No shorter pause counts as silence. */
+const SHORTEST_SILENCE_MS = 600_000;
+
+/** The silence of a device with too few rows to have a habit. Many report only once a day. */
+const UNKNOWN_SILENCE_MS = 25 * 3_600_000;
+
 /** Returns true for a field that names something, even if it does so by a number. */
 export function isIdentifier(name: string): boolean {
   return IDENTIFIER.test(name) || /[a-z]I[dD]$/.test(name);
@@ -59,6 +65,14 @@ export function soundsLikeState(name: string): boolean {
 /** Returns the longest pause between two readings that is no silence, for a device with these. */
 export function longestUsualPause(pauses: readonly number[]): number {
   return 5 * pauses.toSorted((a, b) => a - b)[Math.floor(0.9 * (pauses.length - 1))];
+}
+
+/** Returns true if a pause is too long for a device that has reported at these rising times. */
+export function isSilence(pauseMs: number, times: readonly number[]): boolean {
+  // Messages within a second are one report.
+  const pauses = times.slice(1).map((each, i) => each - times[i]).filter((ms) => ms >= 1_000);
+  const longest = pauses.length < 3 ? UNKNOWN_SILENCE_MS : longestUsualPause(pauses);
+  return pauseMs > Math.max(SHORTEST_SILENCE_MS, longest);
 }
 
 function rankOf(name: string): number {

@@ -1,0 +1,42 @@
+// How a pin shows a value: with few digits, with its unit, and with a mark if it is stale.
+import { isSilence } from "../../src/operations/topics/measurements.ts";
+import type { Content } from "../dom.ts";
+import { duration, measured } from "../figures.ts";
+import { type DeviceAnswer, timeOf } from "../open_table.ts";
+import { feed, state } from "../state.ts";
+import { badge } from "../table.ts";
+import type { DrawnLine } from "./picture.ts";
+import { PERIODS } from "./plot.ts";
+
+const placesFor = (size: number, digits: number) =>
+  size > 0 ? digits - 1 - Math.floor(Math.log10(size)) : 0;
+
+/** Keeps three digits, and up to two more if a line moves only in those, as 49.98 Hz does. */
+export function briefFormat({ trace, data }: DrawnLine, unit = ""): typeof measured {
+  const values = trace.points.map(({ value }) => value);
+  const spread = data.kind === "measurement" ? Math.max(...values) - Math.min(...values) : 0;
+  return (value, decimals = Infinity) => {
+    if (typeof value !== "number") return measured(value);
+    const usual = placesFor(Math.abs(value), 3);
+    const places = Math.max(0, usual, Math.min(usual + 2, placesFor(spread, 2)));
+    return `${measured(value, Math.min(places, decimals))} ${unit}`.trim();
+  };
+}
+
+/** Returns the time of the last value, if the next one is overdue. */
+function staleSince({ name, trace: { points }, data }: DrawnLine): number | undefined {
+  const { devices, per, bucketMs = per ? PERIODS[per] : 0 } = data;
+  const answer = devices && feed<DeviceAnswer>(devices.route, devices.route, { everyMs: 30_000 });
+  const own = answer?.body?.rows.filter((row) => devices!.nameOf(row) === name) ?? [];
+  if (own.length > 0 && own.every((row) => row._silent === 1)) return Math.max(...own.map(timeOf));
+  // A device may go on without this field. The points show that, though buckets show it late.
+  if (data.kind === "state" || points.length === 0) return undefined;
+  const end = points.at(-1)!.at + bucketMs;
+  return isSilence(state.me.now_ms - end, points.map(({ at }) => at)) ? end : undefined;
+}
+
+export function staleMark(line: DrawnLine): Content {
+  const since = staleSince(line);
+  return since !== undefined &&
+    badge(`stale, ${duration((state.me.now_ms - since) / 1_000)} old`, "warn");
+}
