@@ -145,9 +145,9 @@ export function tableFeed(name: string): Feed<unknown> & { readonly table?: Tabl
 
 export function selected(table: TableRow, { topic, by, is, time }: PlotSource): SelectedTable {
   const texts = table.columns.filter(({ type }) => type === "TEXT");
-  const rolled = (table.rollups[0]?.by ?? []).flatMap((each) =>
-    table.columns.filter(({ name, level }) => !level && name === each)
-  );
+  // A link's `is` means the first of these, so their order must stay.
+  const rolled = [...texts, ...table.columns.filter(isNumber)]
+    .filter(({ name, level }) => !level && table.rollups[0]?.by.includes(name));
   const items =
     (by !== undefined && by !== rolled[0]?.name
       ? table.columns.filter(({ name }) => name === by)

@@ -263,18 +263,18 @@ export function suggestColumns(
   const own = samples.filter((sample) => sample.topic === topic && keys.payload === undefined)
     .flatMap((sample) => rowsOf(sample).slice(0, MOST_ITEMS))
     .map((row) => new Map(fieldsOf([[row, 0]]).map(({ from, values }) => [from, values[0]])));
-  const items = new Set([
-    ...fields.filter(({ from }) => hasItems && ITEM_NAME.test(from)).sort((a, b) =>
-      measuredFirst(a.from, b.from)
-    ),
-    ...deviceFields(topic, own).flatMap((name) => fields.filter(({ from }) => from === name)),
-  ]);
-  const isItem = (field: SampledField) => items.has(field);
+  const listed = fields.map(({ from }) => from).filter((from) => hasItems && ITEM_NAME.test(from));
+  const items = [...listed.sort(measuredFirst), ...deviceFields(topic, own)];
+  const isItem = ({ from }: SampledField) => items.includes(from);
   const isValue = (field: SampledField) =>
     typeOf(field) === "REAL" && !isLabel(field.from) && !isItem(field) && !isUnixTime(field);
   // If there are too many fields, those at the end of this order are left out.
   const order = (field: SampledField) =>
-    field === time ? 0 : isItem(field) ? 1 : isValue(field) ? 2 : 3;
+    field === time
+      ? -1
+      : isItem(field)
+      ? items.indexOf(field.from)
+      : items.length + Number(!isValue(field));
   fields.sort((a, b) => order(a) - order(b) || measuredFirst(a.from, b.from));
   const columns = new Map<string, string | { type: string; from: string }>();
   const names = new Map<SampledField | undefined, string>();
@@ -303,8 +303,8 @@ export function suggestColumns(
     keys,
     columns,
     time: names.get(time),
-    items: named([...items]),
-    devices: new Set(own.map((row) => [...items].map(({ from }) => row.get(from)).join())).size,
+    items: named(fields.filter(isItem)),
+    devices: new Set(own.map((row) => items.map((from) => row.get(from)).join())).size,
     values: named(fields.filter(isValue)),
     leftOut,
     rowsOf,
