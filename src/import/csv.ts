@@ -7,6 +7,7 @@ import { cited, type ImportFlags, ImportStopped, type LineFormat } from "./readi
 import type { FileHeading, FileReading, ImportRemark } from "./reading.ts";
 import { CellSurvey } from "./survey.ts";
 import { TimeReader } from "./times.ts";
+import { tagName } from "./topics.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 
@@ -124,7 +125,9 @@ export class CsvLines implements LineFormat {
     this.#survey.line(cells.length);
     this.#times.learn(time.map((i) => cells[i]).join(" "));
     if (cells.findLastIndex(Boolean) >= names.length) return;
-    for (const i of tags) this.#survey.fills(`{${keys[i].replace(/^_/, "")}}`, names[i], cells[i]);
+    for (const i of tags) {
+      if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
+    }
     for (const i of fields) {
       const column = cells[i] ? this.documents.columnOf(names[i]) : undefined;
       if (column === undefined || isNumeric(column) && NO_NUMBER.test(cells[i])) continue;
@@ -213,8 +216,12 @@ export class CsvLines implements LineFormat {
     }
     const tags = new Map<string, string>();
     for (const i of header.tags.filter((i) => cells[i])) {
+      const [tag, text] = [tagName(keys[i]), unguarded(cells[i])];
+      if ((tags.get(tag) ?? text) !== text) {
+        this.remark("Tags that a later one replaces, not stored", tag);
+      }
       if (keys[i] === "tags" && cells[i].includes("=")) addTags(tags, cells[i]);
-      else tags.set(keys[i].replace(/^_/, ""), unguarded(cells[i]));
+      else tags.set(tag, text);
     }
     const time = header.time.map((i) => cells[i]).join(" ");
     const at = this.#times.read(time, tags) ??
@@ -271,7 +278,7 @@ function headingsOf({ names, keys, time, tags, fields }: CsvHeader): FileHeading
   const plainTags = tags.filter((i) => !["_field", "tags"].includes(keys[i]));
   return [
     ...time.map((i) => ({ name: names[i], isTime: true })),
-    ...plainTags.map((i) => ({ name: names[i], tag: keys[i].replace(/^_/, "") })),
+    ...plainTags.map((i) => ({ name: names[i], tag: tagName(keys[i]) })),
     ...fields.map((i) => ({ name: names[i] })),
   ];
 }

@@ -120,7 +120,12 @@ export class Documents {
       if (!this.timeColumns.includes(column!)) {
         if (!put(tree, this.pathOf(name), value)) lost(name);
       } else if (own === null) lost(name);
-      else put(tree, this.pathOf(name), value);
+      else if (!put(tree, this.pathOf(name), value)) {
+        this.remark(
+          `Rows whose ${column!.name} differs from their time of receipt`,
+          `${name} ${json}`,
+        );
+      }
     }
     const [first] = fields.keys();
     const device = this.#deviceColumns.find((column) => !filled.has(column))?.name ??

@@ -36,6 +36,8 @@ const FAR_AHEAD_MS = 24 * 3_600_000;
  */
 interface ImportPass extends TopicChoice {
   readonly line: number;
+  /** Absent if the pass left out all lines with fewer cells than the header. */
+  readonly tookShort?: true;
 }
 
 export class TableImport {
@@ -165,7 +167,7 @@ export class TableImport {
     const key = `${tableKey}/${this.#hash}`;
     const note = await notes.get(key);
     const passes = note === undefined ? [] : noted(note.message) as ImportPass[];
-    const rules = passes.map((pass) => ({ last: pass.line, topics: new Topics(pass) }));
+    const rules = passes.map((pass) => ({ pass, topics: new Topics(pass) }));
     if (this.#format instanceof CsvLines) {
       this.#format.topicNames.push(...namesIn(passes.flatMap(({ templates }) => templates)));
     }
@@ -173,8 +175,10 @@ export class TableImport {
     const index = store.tables.findIndex(({ name }) => name === table.name);
     let isFirst = true;
     return {
-      earlier: (line: number, { tags }: FileReading) =>
-        rules.some(({ last, topics }) => line <= last && topics.takes(topics.of(tags))),
+      earlier: (line: number, { tags, isShort }: FileReading) =>
+        rules.some(({ pass, topics }) =>
+          line <= pass.line && (pass.tookShort || !isShort) && topics.takes(topics.of(tags))
+        ),
       commit: async (read: readonly ImportedRow[], line: number) => {
         if (isFirst) {
           for (const rollup of table.rollups ?? []) await reachBack(store, table, rollup);
@@ -188,7 +192,7 @@ export class TableImport {
           };
           return { kind: "ingest", store, table: index, message, offset: 0 } satisfies PublishRow;
         });
-        const pass: ImportPass = { ...this.#topics.rule, line };
+        const pass: ImportPass = { ...this.#topics.rule, line, tookShort: true };
         oldest = Math.min(oldest, ...read.map(({ at }) => at));
         const progress = [noteRow(notes, key, [...passes, pass]), noteRow(notes, tableKey, oldest)];
         await storeRows(provider, [...progress, ...rows]);

@@ -109,12 +109,14 @@ export class ImportReport {
       ],
     ];
     const tags = [...this.#unusedTags].join(", ");
+    // A repeat must not claim that the stored rows were read as this run reads them.
+    const remarks = stored === 0 && this.earlier > 0 ? [] : [...this.#remarks];
     const verb = isDryRun ? "Would import" : "Imported";
     const others = [...this.#withoutColumn].join(", ");
     return [
       `${verb} ${stored} ${stored === 1 ? "row" : "rows"} into ${name}${span}.`,
       ...counts.flatMap(([count, what, more = ""]) => count ? `${what}: ${count}${more}.` : []),
-      ...[...this.#remarks].map(([what, it]) => `${what}: ${it.count}, such as ${it.first}.`),
+      ...remarks.map(([what, it]) => `${what}: ${it.count}, such as ${it.first}.`),
       ...tags ? [`Tags in neither the topic nor a column, not stored: ${tags}.`] : [],
       ...others ? [`Fields without a column, kept in doc: ${others}.`] : [],
       ...this.succeeded ? this.#kept() : [],

@@ -25,14 +25,14 @@ export class CellSurvey {
   fills(column: string, heading: string, cell: string | undefined): void {
     if (!cell) return;
     const last = this.#lastCells.get(column);
+    if (last?.line === this.#line && last.cell === cell) return;
     this.#lastCells.set(column, { heading, cell, line: this.#line });
     if (last === undefined || last.heading === heading) return;
     const brackets = (name: string) => name.slice(keyOf(name).length).trim();
-    const conflicts = last.line === this.#line && last.cell !== cell;
-    if (!conflicts && brackets(last.heading) === brackets(heading)) return;
+    if (last.line < this.#line && brackets(last.heading) === brackets(heading)) return;
     throw new ImportStopped(
       `${cited(last.heading)} and ${cited(heading)} would both fill ${column}; ` +
-        `choose one, as in --column '${column.replace(/[{}]/g, "")}=${last.heading}'`,
+        `choose one, as in --column '${column}=${last.heading}'`,
     );
   }
 

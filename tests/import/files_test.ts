@@ -92,6 +92,13 @@ Deno.test("N42 files are read as people save them", async (t) => {
     assert.deepEqual(climate(), [[NOON, "hall", 1, null], [NOON, "Loft", 2, null]]);
   });
 
+  await t.step("short lines are stored once", async () => {
+    const text = `time,room,temp,note\n${NOON},a,1\n${NOON},b,2\n`;
+    await site.imports("climate", text);
+    assert.doesNotMatch(await site.imports("climate", text), /fewer cells/);
+    assert.deepEqual(climate(), [[NOON, "a", 1, null], [NOON, "b", 2, null]]);
+  });
+
   await t.step("a time of day may follow its date, in the next cell or without marks", async () => {
     const zone = "--time-zone=Europe/Berlin";
     const split = "Datum;Uhrzeit;room;temp\n01.07.2025;14:00;a;1\n01.07.2025;15:00:00;a;2\n";

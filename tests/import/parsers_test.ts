@@ -83,6 +83,7 @@ Deno.test("headings share a column only as spellings that take turns", async () 
   const turns = [`${NOON},1,`, `${NOON},,2`];
   assert.deepEqual((await read(["time,Temp,temp", ...turns])).docs, [{ temp: 1 }, { temp: 2 }]);
   await assert.rejects(read(["time,temp (C),temp (F)", ...turns]), /both fill temp.*--column/);
+  assert.equal((await read(["time,temp,temp (C)", `${NOON},1,1`, `${NOON},2,2`])).rows.length, 2);
   await assert.rejects(read(["time,Temp,temp", `${NOON},1,2`]), /both fill temp/);
   const { docs } = await read(["time,temp,temp", `${NOON},1,2`], [...HALL, "--column=temp=temp"]);
   assert.deepEqual(docs, [{ temp: 1, "temp (2)": 2 }]);
