@@ -28,13 +28,12 @@ export async function reachBack(
   await removeChosen(store, { ...EVERY_ROW, table: rollup.name, time: BUCKET, to: since });
   let hasOlder = false;
   for await (const rows of scanPlaced(store, table, source.scanOf(undefined, since))) {
-    if ((hasOlder = rows.length > 0)) break;
+    hasOlder = rows.length > 0;
+    if (hasOlder) break;
   }
-  const parts = hasOlder ? wholeBuckets(source, { upTo, since: undefined }, () => {}) : [];
+  const parts = hasOlder ? wholeBuckets(source, { upTo, since: undefined }, () => {}, since) : [];
   for await (const part of parts) {
-    const older = part.filter(({ bucket }) => bucket < since);
-    if (older.length === 0 && part.length > 0) break;
-    while (older.length > 0) await write(older.splice(0, ROWS_A_WRITE), since);
+    while (part.length > 0) await write(part.splice(0, ROWS_A_WRITE), since);
   }
   await write([], undefined);
 }

@@ -70,6 +70,7 @@ export class Ingest implements Copying {
       this.store,
       context,
       this.waiting,
+      temporaryFolder,
     );
     this.queries = new TableQueries(
       this.store,

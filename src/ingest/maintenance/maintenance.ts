@@ -61,6 +61,7 @@ export class IngestMaintenance {
     private readonly store: IngestStore,
     private readonly context: Context,
     private readonly waiting: WaitingRows,
+    private readonly temporaryFolder?: string,
   ) {
     this.#idle = new IdleTables(store);
     this.#adopt(configuration);
@@ -76,7 +77,9 @@ export class IngestMaintenance {
       const serial = this.#serials[i] ??= new Serial();
       this.rollups[i] = (table.rollups ?? []).map((rollup) => {
         const kept = this.rollups[i]?.find((each) => each.rollup.name === rollup.name);
-        if (kept === undefined) return new KeptRollup(rollup, table, filters, this.store);
+        if (kept === undefined) {
+          return new KeptRollup(rollup, table, filters, this.store, this.temporaryFolder);
+        }
         kept.filters = filters;
         void serial.run(() => kept.adopt(rollup, table));
         return kept;
@@ -252,13 +255,12 @@ export class IngestMaintenance {
         if (progress === undefined) return;
         const { table, index, done } = progress;
         if (index === built) continue;
-        if (done === 1) log.info("an index is built", { table, index: built = index });
-        else if (index !== begun || isDue()) {
-          log.info("building an index", {
-            table,
-            index: begun = index,
-            percent: Math.floor(done * 100),
-          });
+        if (done === 1) {
+          built = index;
+          log.info("an index is built", { table, index });
+        } else if (index !== begun || isDue()) {
+          begun = index;
+          log.info("building an index", { table, index, percent: Math.floor(done * 100) });
         }
       }
     });

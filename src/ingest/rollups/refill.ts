@@ -1,78 +1,65 @@
+import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
+import { LATEST } from "../../platform/time/buckets.ts";
 import type { RollupRow, RollupState } from "../../storage/ingest.ts";
+import { figureCells, merged, readFigures } from "../../storage/tables/figures.ts";
+import { type Entry, SortedRuns } from "../queries/sorted_runs.ts";
 import { Tally } from "../queries/tally.ts";
 import { isCounted, type RollupSource } from "./source.ts";
 
-/** A part ends with the bucket that takes it beyond this many source rows. */
-const ROWS_A_PART = 20_000;
+/** Beyond this many rollup rows, the figures go to a temporary file. */
+const MOST_IN_MEMORY = 20_000;
+const ROWS_A_BLOCK = 100;
 
-/** The rows of a bucket are found again by blocks of this many ids. */
-const BLOCK = 1_024;
-
-interface RowsOfBucket {
-  count: number;
-  readonly blocks: number[];
-}
+type FigureCells = (number | null)[];
 
 /**
- * Computes the figures of the counted rows again, and yields them in parts of whole buckets. A part
- * can therefore replace what is stored, and may be written again after a kill.
+ * Computes the figures of the counted rows before `to` again, and yields them in parts. Each rollup
+ * row is whole, so it can replace what is stored, and may be written again after a kill.
  *
- * A time column need not have an index. So a first pass notes where the rows of each bucket are.
+ * The table is read once, whatever the order of its rows.
  */
 export async function* wholeBuckets(
   source: RollupSource,
-  state: RollupState,
+  { upTo, since }: RollupState,
   progress: (rows: number) => void,
+  to = LATEST,
 ): AsyncIterable<RollupRow[]> {
-  const places = await placesOf(source.of({ by: [], values: [] }), state);
-  let [starts, blocks, waiting, done] = [new Set<number>(), new Set<number>(), 0, 0];
-  const all = Float64Array.from(places.keys()).sort();
-  for (const start of all) {
-    const place = places.get(start)!;
-    starts.add(start);
-    for (const block of place.blocks) blocks.add(block);
-    if ((waiting += place.count) < ROWS_A_PART && start !== all.at(-1)) continue;
-    yield await figuresOf(source, state, starts, blocks);
-    progress(done += waiting);
-    [starts, blocks, waiting] = [new Set(), new Set(), 0];
-  }
-}
-
-async function placesOf(
-  source: RollupSource,
-  { upTo, since }: RollupState,
-): Promise<Map<number, RowsOfBucket>> {
-  const places = new Map<number, RowsOfBucket>();
-  for await (const rows of upTo === 0 ? [] : source.byId(0, upTo)) {
-    for (const [id, , at] of rows) {
-      if (!isCounted(at, since)) continue;
-      const [start, block] = [source.buckets.start(at), Math.floor(id / BLOCK)];
-      let place = places.get(start);
-      if (place === undefined) places.set(start, place = { count: 0, blocks: [block] });
-      else if (place.blocks.at(-1) !== block) place.blocks.push(block);
-      place.count++;
-    }
-  }
-  return places;
-}
-
-async function figuresOf(
-  source: RollupSource,
-  { upTo, since }: RollupState,
-  starts: ReadonlySet<number>,
-  blocks: ReadonlySet<number>,
-): Promise<RollupRow[]> {
-  const tally = new Tally();
-  for (const first of blocks) {
-    if (blocks.has(first - 1)) continue;
-    let end = first + 1;
-    while (blocks.has(end)) end++;
-    for await (const rows of source.byId(first * BLOCK - 1, Math.min(upTo, end * BLOCK - 1))) {
+  let [first, last] = [Infinity, -Infinity];
+  try {
+    using runs = new SortedRuns<FigureCells>(source.temporaryFolder);
+    let [tally, read] = [new Tally(), 0];
+    for await (const rows of upTo === 0 ? [] : source.byId(0, upTo)) {
       for (const [id, , at, ...cells] of rows) {
-        if (!isCounted(at, since) || !starts.has(source.buckets.start(at))) continue;
+        if (!isCounted(at, since) || at >= to) continue;
+        first = Math.min(first, at);
+        last = Math.max(last, at);
         source.add(tally, id, at, cells);
       }
+      read += rows.length;
+      progress(read);
+      if (tally.size < MOST_IN_MEMORY || last < source.buckets.end(first)) continue;
+      await runs.add(entriesOf(tally), ROWS_A_BLOCK);
+      tally = new Tally();
     }
+    if (runs.count === 0) yield [...tally.rows()];
+    else await runs.add(entriesOf(tally), ROWS_A_BLOCK);
+    for await (const entries of runs.merged(combine)) {
+      yield entries.map(([group, bucket, , all]) => ({ group, bucket, figures: readFigures(all) }));
+    }
+  } catch (error) {
+    if (!(error instanceof TemporaryFileFailure)) throw error;
+    // Retention waits for the rollup, so it must fill without a file too, in shorter spans of time.
+    const middle = source.buckets.end(Math.floor((first + source.buckets.start(last) - 1) / 2));
+    yield* wholeBuckets(source, { upTo, since }, progress, middle);
+    yield* wholeBuckets(source, { upTo, since: middle }, progress, to);
   }
-  return [...tally.rows()];
+}
+
+function entriesOf(tally: Tally): Iterable<Entry<FigureCells>> {
+  return tally.rows().map(({ group, bucket, figures }) => [group, bucket, 0, figureCells(figures)]);
+}
+
+function combine(into: FigureCells, later: FigureCells): void {
+  const others = readFigures(later);
+  Object.assign(into, figureCells(readFigures(into).map((own, i) => merged(own, others[i]))));
 }

@@ -56,9 +56,10 @@ export class KeptRollup {
     private table: IngestTable,
     public filters: readonly string[],
     private readonly store: IngestStore,
+    private readonly temporaryFolder?: string,
   ) {
     this.buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
-    this.#source = new RollupSource(rollup, this.buckets, table, store);
+    this.#source = new RollupSource(rollup, this.buckets, table, store, temporaryFolder);
   }
 
   /** Takes the values and the retention period of a reload, which storage knows already. */
@@ -67,7 +68,13 @@ export class KeptRollup {
       await Promise.all(this.#readers);
       this.rollup = rollup;
       this.table = table;
-      this.#source = new RollupSource(rollup, this.buckets, table, this.store);
+      this.#source = new RollupSource(
+        rollup,
+        this.buckets,
+        table,
+        this.store,
+        this.temporaryFolder,
+      );
       this.#state = this.#trimmedTo = undefined;
     });
   }
@@ -137,7 +144,8 @@ export class KeptRollup {
         this.#source.add(tally, id, at, cells);
         if (tally.size >= 4 * ROWS_A_WRITE) await write();
       }
-      progress(read += rows.length);
+      read += rows.length;
+      progress(read);
     }
     if (read > 0) await write();
     this.filling = false;

@@ -12,11 +12,13 @@ export class RollupSource {
     readonly buckets: Buckets,
     readonly table: IngestTable,
     readonly store: IngestStore,
+    readonly temporaryFolder?: string,
   ) {}
 
   /** Returns a source that reads other columns of the same rows. */
   of(columns: Partial<Pick<Rollup, "by" | "values">>): RollupSource {
-    return new RollupSource({ ...this.rollup, ...columns }, this.buckets, this.table, this.store);
+    const { rollup, buckets, table, store, temporaryFolder } = this;
+    return new RollupSource({ ...rollup, ...columns }, buckets, table, store, temporaryFolder);
   }
 
   scanOf(from: number | undefined, to: number | undefined): IngestScan {
