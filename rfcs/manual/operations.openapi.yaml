@@ -906,10 +906,10 @@ paths:
   "/v1/operations/ingest/{table}/{id}":
     delete:
       tags: [monitoring]
-      summary: Delete one row of an ingest table.
+      summary: Delete one row of an ingest table, or the ids FIRST-LAST.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
-        - {name: id, in: path, required: true, schema: {type: integer}}
+        - {name: id, in: path, required: true, schema: {oneOf: [{type: integer}, {type: string}]}}
       responses:
         "200":
           description: The deletion is done.

@@ -1,6 +1,7 @@
 /** Stores the lines of a file as rows of a table, once. */
 import type { IngestRoute, IngestTableConfiguration } from "../config/configuration.ts";
-import { importNotes, oldestImported } from "../ingest/maintenance/imported.ts";
+import { pruneExpired } from "../ingest/maintenance/expired_imports.ts";
+import { importNotes, type ImportPass, oldestImported } from "../ingest/maintenance/imported.ts";
 import { KeptRollup } from "../ingest/rollups/rollup.ts";
 import { fromMilliseconds } from "../platform/time/clock.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";
@@ -12,13 +13,14 @@ import { CsvLines } from "./csv.ts";
 import { Documents } from "./documents.ts";
 import type { ImportFile } from "./file.ts";
 import { headingsOfPoints, isLineProtocol, LINE_PROTOCOL } from "./line_protocol.ts";
+import { EarlierPasses } from "./passes.ts";
 import { headingText, rowText } from "./preview.ts";
 import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
 import type { FileHeading, FileReading, LineFormat } from "./reading.ts";
 import { type ImportedRow, Repeats } from "./repeats.ts";
 import type { ImportReport } from "./report.ts";
 import { reachBack } from "./rollups.ts";
-import { namesIn, templatesOfLevels, type TopicChoice, Topics } from "./topics.ts";
+import { namesIn, templatesOfLevels, Topics } from "./topics.ts";
 
 /** With more, the rows outlive the young heap, which costs memory and time. */
 const ROWS_A_COMMIT = 1_000;
@@ -30,16 +32,6 @@ const EARLIEST_MS = Date.UTC(1975, 0);
 /** A row further ahead would be its device's last value until that time has come. */
 const FAR_AHEAD_MS = 24 * 3_600_000;
 
-/**
- * Says that the lines up to `line` are stored, if the rule gives them a topic of the table. A pass
- * with another `--topic` or other routes therefore adds just the lines that were left out.
- */
-interface ImportPass extends TopicChoice {
-  readonly line: number;
-  /** Absent if the pass left out all lines with fewer cells than the header. */
-  readonly tookShort?: true;
-}
-
 export class TableImport {
   #documents!: Documents;
   readonly #filters: readonly string[];
@@ -47,6 +39,8 @@ export class TableImport {
   #topics!: Topics;
   #headings: FileHeading[] | undefined;
   #hash = "";
+  #flags: ImportFlags = {};
+  #pass: ImportPass | undefined;
 
   constructor(
     private readonly file: ImportFile,
@@ -59,6 +53,7 @@ export class TableImport {
 
   /** Finds out what the file is, which needs no storage. */
   async examine(flags: ImportFlags): Promise<void> {
+    this.#flags = flags;
     const sample = await this.file.sample();
     if (sample.length === 0) throw new ImportStopped("it is empty");
     const filters = this.#filters;
@@ -128,11 +123,11 @@ export class TableImport {
   async #storeLines(provider: Provider): Promise<void> {
     const { file, report } = this;
     const { earlier, commit } = await this.#resume(provider);
-    let [rows, characters, reached] = [[] as ImportedRow[], 0, 0];
+    let [rows, characters, reached, checksum] = [[] as ImportedRow[], 0, 0, 0];
     let committing = Promise.resolve();
     const flush = async () => {
       await committing;
-      if (rows.length > 0) committing = commit(rows, reached);
+      if (rows.length > 0) committing = commit(rows, reached, checksum);
       // A failure is thrown where the commit is awaited.
       committing.catch(() => {});
       [rows, characters] = [[], 0];
@@ -141,21 +136,25 @@ export class TableImport {
       for await (const batch of file.readings(this.#format)) {
         for (const [line, read] of batch) {
           if (typeof read === "string") report.bad(line, read);
-          else if (earlier(line, read)) report.earlier++;
+          else if (earlier.advance(line, read)) report.earlier++;
           else {
             const row = this.#rowOf(line, read);
             if (row === undefined) continue;
             characters += row.doc.length + row.topic.length;
             reached = line;
+            checksum = earlier.checksum;
             if (rows.push(row) >= ROWS_A_COMMIT || characters >= CHARACTERS_A_COMMIT) await flush();
           }
         }
         report.progress(`${Math.floor(file.done * 100)}% read, ${report.stored} rows stored`);
       }
+      earlier.check(Infinity);
       await flush();
     } finally {
       await committing;
     }
+    report.earlier = Math.min(report.earlier, earlier.lines);
+    report.advice = earlier.advice(this.#pass);
   }
 
   async #resume(provider: Provider) {
@@ -167,23 +166,27 @@ export class TableImport {
     const key = `${tableKey}/${this.#hash}`;
     const note = await notes.get(key);
     const passes = note === undefined ? [] : noted(note.message) as ImportPass[];
-    const rules = passes.map((pass) => ({ pass, topics: new Topics(pass) }));
     if (this.#format instanceof CsvLines) {
       this.#format.topicNames.push(...namesIn(passes.flatMap(({ templates }) => templates)));
     }
     const repeats = new Repeats(store, table, this.#documents);
     const index = store.tables.findIndex(({ name }) => name === table.name);
-    let isFirst = true;
+    const passRow = () => noteRow(notes, key, [...passes, this.#pass]);
+    const earlier = new EarlierPasses(
+      passes,
+      this.#flags,
+      table.name,
+      this.#topics,
+      this.#documents,
+    );
     return {
-      earlier: (line: number, { tags, isShort }: FileReading) =>
-        rules.some(({ pass, topics }) =>
-          line <= pass.line && (pass.tookShort || !isShort) && topics.takes(topics.of(tags))
-        ),
-      commit: async (read: readonly ImportedRow[], line: number) => {
-        if (isFirst) {
-          for (const rollup of table.rollups ?? []) await reachBack(store, table, rollup);
+      earlier,
+      commit: async (read: readonly ImportedRow[], line: number, checksum: number) => {
+        const before = this.#pass;
+        for (const rollup of before ? [] : table.rollups ?? []) {
+          await reachBack(store, table, rollup);
+          await pruneExpired(provider, new KeptRollup(rollup, table, this.#filters, store));
         }
-        isFirst = false;
         const fresh = await repeats.without(read);
         const rows = fresh.map(({ topic, doc, at }) => {
           const message = {
@@ -192,11 +195,23 @@ export class TableImport {
           };
           return { kind: "ingest", store, table: index, message, offset: 0 } satisfies PublishRow;
         });
-        const pass: ImportPass = { ...this.#topics.rule, line, tookShort: true };
+        const lines = (before?.read?.lines ?? 0) + read.length;
+        const ids = before?.ids && [before.ids[0], before.ids[1] + rows.length] as const;
+        this.#pass = {
+          ...this.#topics.rule,
+          line,
+          ids,
+          read: { flags: earlier.flags, checksum, lines },
+        };
         oldest = Math.min(oldest, ...read.map(({ at }) => at));
-        const progress = [noteRow(notes, key, [...passes, pass]), noteRow(notes, tableKey, oldest)];
-        await storeRows(provider, [...progress, ...rows]);
+        await storeRows(provider, [passRow(), noteRow(notes, tableKey, oldest), ...rows]);
         report.committed(fresh, read.length - fresh.length);
+        // Only the database knows where the ids begin, and it may skip some.
+        const [last] = await store.lastIds([table.name]);
+        if (last === ids?.[1]) return;
+        const first = ids && report.stored > rows.length ? ids[0] : last - rows.length + 1;
+        this.#pass = { ...this.#pass, ids: [first, last] };
+        await storeRows(provider, [passRow()]);
       },
     };
   }

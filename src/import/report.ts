@@ -17,6 +17,7 @@ export class ImportReport {
   stored = 0;
   /** The lines that an earlier import of the file has stored. */
   earlier = 0;
+  advice: readonly string[] = [];
   #repeats = 0;
   #bad = 0;
   #expired = 0;
@@ -120,6 +121,7 @@ export class ImportReport {
       ...tags ? [`Tags in neither the topic nor a column, not stored: ${tags}.`] : [],
       ...others ? [`Fields without a column, kept in doc: ${others}.`] : [],
       ...this.succeeded ? this.#kept() : [],
+      ...this.advice,
       ...isDryRun ? ["Nothing was changed. A dry run does not look for repeats."] : [],
     ];
   }

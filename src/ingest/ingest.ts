@@ -92,7 +92,8 @@ export class Ingest implements Copying {
       return { ...table, waitMs: Math.max(0, ...own.map(({ waitMs = 0 }) => waitMs)) };
     });
     const undated = new UndatedRetention(this.provider, this.context);
-    return new IngestRetention(swept, this.store, this.context, mayTrim, undated);
+    const expire = (table: number, to: number) => this.maintenance.expireImported(table, to);
+    return new IngestRetention(swept, this.store, this.context, mayTrim, undated, expire);
   }
 
   async #routesOf(

@@ -11,6 +11,8 @@ import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import { type Provider, StorageFailure } from "../../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../../storage/ingest.ts";
+import { expireImported, pruneExpired, unlessFull } from "./expired_imports.ts";
+import { expiredOf, forgetPasses, isUndo, type KeptSpan, spansOf } from "./undo.ts";
 import { removeChosen } from "./removal.ts";
 import { IdleTables } from "../rollups/idle_tables.ts";
 import { KeptRollup } from "../rollups/rollup.ts";
@@ -49,6 +51,8 @@ export class IngestMaintenance {
   readonly #serials: Serial[] = [];
   /** Runs index builds one at a time. Both the start and a reload can begin a build. */
   readonly #building = new Serial();
+  /** Keeps imported rows from expiring during a deletion. Unlike `#serials`, no step holds it. */
+  readonly #deleting: Serial[] = [];
   readonly #timers = new Set<Timer>();
   /** The tables whose rollups are updated periodically. */
   readonly #started = new Set<number>();
@@ -74,6 +78,7 @@ export class IngestMaintenance {
         filter
       );
       this.#idle.touch(i);
+      this.#deleting[i] ??= new Serial();
       const serial = this.#serials[i] ??= new Serial();
       this.rollups[i] = (table.rollups ?? []).map((rollup) => {
         const kept = this.rollups[i]?.find((each) => each.rollup.name === rollup.name);
@@ -148,17 +153,37 @@ export class IngestMaintenance {
   /**
    * The table's rollups are corrected first, because the correction needs to read the rows.
    * @return the number of deleted rows (`rows`), and of rollup rows that were changed or deleted
-   *   (`figures`)
+   *   (`figures`). For an undo of imports, `kept` has the buckets that had to stay.
    */
-  erase(table: number, choice: RowChoice): Promise<{ rows: number; figures: number }> {
+  erase(table: number, choice: RowChoice) {
+    return this.#serials[table].run(() =>
+      this.#deleting[table].run(() => this.#erase(table, choice))
+    );
+  }
+
+  async #erase(table: number, choice: RowChoice) {
+    const { provider } = this;
     const { name } = this.store.tables[table];
-    return this.#serials[table].run(async () => {
-      await this.waiting.commit(table);
-      let figures = 0;
-      for (const kept of this.rollups[table]) figures += await kept.forget(choice);
-      const rows = await removeChosen(this.store, { ...choice, table: name, time: "_received_at" });
-      return { rows, figures };
-    });
+    await this.waiting.commit(table);
+    let [figures, kept] = [0, [] as KeptSpan[]];
+    for (const rollup of this.rollups[table]) {
+      const expired = isUndo(choice) ? await expiredOf(provider, rollup, choice) : undefined;
+      const { changed, settled, mixed } = await rollup.forget(choice, expired);
+      figures += changed;
+      if (expired) kept = kept.concat(spansOf(rollup, mixed));
+      await pruneExpired(provider, rollup, settled).catch(unlessFull);
+    }
+    const rows = await removeChosen(this.store, { ...choice, table: name, time: "_received_at" });
+    if (isUndo(choice)) await forgetPasses(provider, name, choice, kept.length > 0);
+    return { rows, figures, kept };
+  }
+
+  /** Returns the number of deleted rows. Retention deletes the others, and those that this leaves. */
+  async expireImported(table: number, before: number): Promise<number> {
+    const rollups = this.rollups[table];
+    if (rollups.length === 0) return 0;
+    const expire = () => expireImported(this.provider, rollups, before).catch(unlessFull);
+    return await this.#deleting[table].run(expire) ?? 0;
   }
 
   /**

@@ -40,6 +40,7 @@ export class IngestRetention {
     /** Adds a table's rows to its rollups. If it returns false, no rows are deleted this time. */
     private readonly mayTrim: (table: number) => Promise<boolean>,
     private readonly undated: UndatedRetention,
+    private readonly expireImported?: (table: number, before: number) => Promise<number>,
   ) {
     this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs, waitMs = 0 }, table) =>
       periodMs === undefined
@@ -96,6 +97,7 @@ export class IngestRetention {
     const dated = Math.min(before, toMilliseconds(datedFrom(this.context.clock.wall())));
     let removed = 0;
     try {
+      removed += await this.expireImported?.(table, before) ?? 0;
       while (!this.#stopped) {
         const some = await this.store.trim(table, before, after, dated);
         removed += some;

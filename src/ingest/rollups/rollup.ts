@@ -18,11 +18,14 @@ import { wholeBuckets } from "./refill.ts";
 import { EVERY_ROW, removeAll, removeChosen, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { RollupCorrections } from "./corrections.ts";
 import { isCounted, RollupSource } from "./source.ts";
-import { Tally } from "../queries/tally.ts";
+import { Groups, Tally } from "../queries/tally.ts";
 import type { UndatedRetention } from "../../broker/undated.ts";
 
 /** Up to this many rows, a search for early times costs too little to store a note of it. */
 const MOST_SEARCHED_AGAIN = 10_000;
+
+/** A number of rows for each group, bucket and value of a rollup. */
+export type BucketCounts = Groups<Map<number, number[]>>;
 
 /**
  * Keeps one rollup up to date. A rollup is a table of aggregates per time interval, computed from a
@@ -53,7 +56,7 @@ export class KeptRollup {
   /** @param filters the MQTT topic filters whose messages are stored in the source table `table` */
   constructor(
     public rollup: Rollup,
-    private table: IngestTable,
+    public table: IngestTable,
     public filters: readonly string[],
     private readonly store: IngestStore,
     private readonly temporaryFolder?: string,
@@ -245,16 +248,25 @@ export class KeptRollup {
   /**
    * Removes the source rows that match `choice` from the rollup's aggregates. Call this before
    * those rows are deleted from the source table.
-   * @return the number of rollup rows that were deleted or changed
+   * @param touched has the expired rows of `choice`, and gets the stored ones added
+   * @return how many rollup rows were deleted or `changed`, which buckets are `settled` because
+   *   they now count stored rows only, and which are `mixed` with other expired rows and stay
    */
-  async forget(choice: RowChoice): Promise<number> {
+  async forget(choice: RowChoice, touched: BucketCounts = new Groups(() => new Map())) {
     const { name: table, by } = this.rollup;
+    const [settled, mixed] = [bucketSets(), bucketSets()];
     const own = this.translate(choice);
-    if (own !== undefined) return removeChosen(this.store, { ...own, table, time: BUCKET });
+    if (own !== undefined) {
+      const changed = await removeChosen(this.store, { ...own, table, time: BUCKET });
+      return { changed, settled, mixed };
+    }
     await this.#fillNewValues(() => {});
-    const touched = await this.#tally(choice, EARLIEST, LATEST);
+    for (const { group, bucket, figures } of (await this.#tally(choice, EARLIEST, LATEST)).rows()) {
+      const counts = touched.of(group).get(bucket) ?? [];
+      touched.of(group).set(bucket, figures.map((it, i) => (it?.count ?? 0) + (counts[i] ?? 0)));
+    }
     let changed = 0;
-    for (const [group, buckets] of touched.groups.sorted()) {
+    for (const [group, buckets] of touched.sorted()) {
       const ofGroup = {
         among: new Map(by.map((column, i) => [column, [group[i]]])),
         conditions: [],
@@ -272,11 +284,13 @@ export class KeptRollup {
       ) {
         for (const [id, bucket, ...counts] of stored) {
           const [gone, figures] = [buckets.get(bucket), staying.get(bucket)];
-          // A bucket cannot be recomputed if retention has deleted some of its rows.
-          const whole = counts.every((n, i) =>
-            (n ?? 0) === (gone?.[i]?.count ?? 0) + (figures?.[i]?.count ?? 0)
-          );
-          if (gone === undefined || !whole) continue;
+          if (gone === undefined) continue;
+          const surplus = counts.map((n, i) => Number(n) - (figures?.[i]?.count ?? 0));
+          const isDone = surplus.every((n) => n === 0);
+          // A bucket cannot be recomputed if retention has deleted some of its other rows.
+          const whole = surplus.every((n, i) => n === (gone[i] ?? 0));
+          (isDone || whole ? settled : mixed).of(group).add(bucket);
+          if (isDone || !whole) continue;
           if (figures === undefined) emptied.push(id);
           else rows.push({ group, bucket, figures });
         }
@@ -286,7 +300,16 @@ export class KeptRollup {
         await this.#change(rows.splice(0, ROWS_A_WRITE), true, await this.#known());
       }
     }
-    return changed;
+    return { changed, settled, mixed };
+  }
+
+  async storedBuckets(choice: RowChoice): Promise<Groups<Set<number>>> {
+    const { name: table, by: columns } = this.rollup;
+    const stored = bucketSets();
+    for await (const rows of this.store.scan({ ...choice, table, time: BUCKET, columns })) {
+      for (const [, bucket, ...group] of rows) stored.of(group).add(bucket);
+    }
+    return stored;
   }
 
   /**
@@ -333,4 +356,8 @@ export class KeptRollup {
       this.#state = state;
     });
   }
+}
+
+function bucketSets(): Groups<Set<number>> {
+  return new Groups(() => new Set());
 }

@@ -153,7 +153,7 @@ export function readChoice(
 
 /**
  * Reads which rows to delete.
- * @param id the id of one row. It is a part of the path, because any parameter may name a column.
+ * @param id one row's id, or `FIRST-LAST`. It is in the path, as any parameter may name a column.
  */
 export function readDeletion(
   table: IngestTable,
@@ -161,6 +161,14 @@ export function readDeletion(
   parameters: URLSearchParams,
 ): RowChoice {
   const choice = readChoice(table, parameters, []);
+  if (id?.includes("-")) {
+    const ends = id.split("-").map((end, i): IngestCondition => ({
+      column: "_id",
+      is: i === 0 ? ">=" : "<=",
+      value: numberOf("the id", end),
+    }));
+    return { ...choice, conditions: [...choice.conditions, ...ends] };
+  }
   if (id !== undefined) {
     return { ...choice, among: new Map(choice.among).set("_id", [numberOf("the id", id)]) };
   }

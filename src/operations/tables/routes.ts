@@ -34,10 +34,13 @@ import {
 } from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
 import type { TopicsRoute } from "../topics/route.ts";
+import type { KeptSpan } from "../../ingest/maintenance/undo.ts";
 import type { OperationsCore } from "../core.ts";
 
 /** After this time, the broker answers 202 and the deletion continues in the background. */
 const ANSWER_WITHIN_MS = 20_000;
+
+const MOST_LISTED = 200;
 
 export class TableRoutes {
   #madeSpool: Spool | undefined;
@@ -86,7 +89,7 @@ export class TableRoutes {
     const table = ingest.store.tables[place];
     const query = withColumnNames(table, request.query);
     if (method === "DELETE") {
-      if (kind !== undefined && !/^\d+$/.test(kind)) {
+      if (kind !== undefined && !/^\d+(-\d+)?$/.test(kind)) {
         return textResponse(405, "this route takes GET\n", [["Allow", "GET"]]);
       }
       return await this.actions.run(request, operator, () => {
@@ -173,7 +176,7 @@ export class TableRoutes {
   #deleting(
     { path, query }: HttpRequest,
     user: string | undefined,
-    work: Promise<Record<string, number>>,
+    work: Promise<{ rows: number; figures: number; kept?: readonly KeptSpan[] }>,
   ): Promise<HttpResponse> {
     const { log, timers } = this.broker.context;
     const fields = { user, path, what: [...query].map((pair) => pair.join("=")).join("&") };
@@ -182,10 +185,15 @@ export class TableRoutes {
         ANSWER_WITHIN_MS,
         () => resolve(jsonResponse(202, { done: false })),
       );
-      work.then((gone) => {
+      work.then(({ kept: spans = [], ...counted }) => {
         for (const counts of this.tablesNow()?.tables ?? []) counts.forgetExamples();
+        const kept = spans.length > 0 ? spans.slice(0, MOST_LISTED) : undefined;
+        const gone = { ...counted, kept_total: kept && spans.length };
+        for (const span of kept ?? []) {
+          log.info("an undo kept mixed buckets", { ...span, group: span.group.join() });
+        }
         log.info("a deletion is done", { ...fields, ...gone });
-        resolve(jsonResponse(200, { done: true, ...gone }));
+        resolve(jsonResponse(200, { done: true, ...gone, kept }));
       }, (error) => {
         log.error("a deletion ended before it was done", { ...fields, error: errorText(error) });
         resolve(textResponse(503, `not everything was deleted: ${errorText(error)}; ask again\n`));
