@@ -2,7 +2,9 @@
  * The protobuf schema of a Sparkplug B payload. Field numbers follow Eclipse Sparkplug 3.0, chapter
  * 6.
  */
+import { unzipSync } from "node:zlib";
 import protobuf from "protobufjs";
+import { LONGEST_READ_BYTES, PayloadTooLarge } from "./decoded.ts";
 import { lazyDecoder, type Repeated } from "./protobuf.ts";
 
 /** Four Sparkplug message types have these same six fields with different field numbers. */
@@ -91,5 +93,20 @@ export interface Payload {
   readonly body?: Uint8Array;
 }
 
-/** @throws Error if the bytes are not a Sparkplug B payload */
-export const decodePayload: (bytes: Uint8Array) => Payload = lazyDecoder(PAYLOAD);
+const decode = lazyDecoder<Payload>(PAYLOAD);
+
+/**
+ * Eclipse Tahu compresses a payload into the body of another. Its DEFLATE has a zlib header, so the
+ * body itself tells it from GZIP.
+ * @throws Error if the bytes are not a Sparkplug B payload, or inflate to too many
+ */
+export function decodePayload(bytes: Uint8Array): Payload {
+  const payload = decode(bytes);
+  if (payload.uuid !== "SPBV1.0_COMPRESSED" || payload.body === undefined) return payload;
+  try {
+    return decode(unzipSync(payload.body, { maxOutputLength: LONGEST_READ_BYTES }));
+  } catch (cause) {
+    if ((cause as { code?: string }).code === "ERR_BUFFER_TOO_LARGE") throw new PayloadTooLarge();
+    throw new Error("its compressed body is not Sparkplug in DEFLATE or GZIP", { cause });
+  }
+}
