@@ -66,7 +66,9 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
         ? [[`mean per ${per}`, measured(sumOf(ended) / periods, decimals)] as const]
         : [],
       ["max", measured(heights.at(-1), decimals)],
-      ...only && isCounter ? [["counter", measured(all.at(-1)!.last)] as const] : [],
+      ...only && isCounter
+        ? [["counter", measured(all.findLast(({ count }) => count > 0)?.last)] as const]
+        : [],
     ],
     caption: (at) =>
       at === undefined ? (isCounter ? "used in all" : "in all") : periodText(per, at),

@@ -194,7 +194,9 @@ class ColumnReader {
     };
     return [...Map.groupBy(rows, namer(by, known))].map(([name, own]) => ({
       name,
-      points: kind === "state" ? [] : own.map(pointOf).filter(({ count }) => count > 0),
+      points: kind === "state"
+        ? []
+        : own.map(pointOf).filter(({ count, value }) => count > 0 || value > 0),
       changes: kind === "state"
         ? withoutRepeats(own.map((row) => [timeOf(row), stateOf(row)]))
         : [],

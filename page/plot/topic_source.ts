@@ -59,7 +59,9 @@ function dataOf(source: PlotSource, range: PlotRange, readings: readonly FieldRe
     const rises = new Rises(count);
     for (const { at, value } of points) rises.add(at, value);
     rises.end();
-    points = [...Map.groupBy(points, ({ at }) => startOf(per, at))]
+    // A counter's reading on a boundary closes the bar before it, as in `Rises`.
+    const lead = kind === "counter" ? 1 : 0;
+    points = [...Map.groupBy(points, ({ at }, i) => startOf(per, i === 0 ? at : at - lead))]
       .map(([at, own]) => bucketPoint(at, own.map(({ value }) => value)))
       .map((bar) => ({ ...bar, value: kind === "sum" ? bar.sum : uses.get(bar.at) ?? 0 }));
   }

@@ -5,12 +5,8 @@ import { meets, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { deviceText } from "./messages.ts";
 import { clockHasFallen } from "./order.ts";
-import {
-  type DeviceName,
-  type DeviceReading,
-  FIRST_VALID_TIME,
-  type WatchedRow,
-} from "./readings.ts";
+import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
+import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings.ts";
 import type { Provenance } from "./senders.ts";
 import type { LastReadings, StoredReading } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";

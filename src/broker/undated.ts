@@ -18,6 +18,9 @@ import type { Context } from "./context.ts";
 /** The internal store of the marks. It is made only if something is undated. */
 const MARKS = "$saguin/undated";
 
+/** Rollups outlive the undated rows that they lack, so this internal store remembers those. */
+const DELETIONS = "$saguin/undated-deletions";
+
 /** A further mark replaces the newest one, which only delays a deletion. */
 const MOST_MARKS = 32;
 
@@ -54,6 +57,26 @@ export class UndatedRetention {
       this.#failed(name, error);
       return 0;
     }
+  }
+
+  /** Notes that undated rows are deleted, which arrived before `ms`. A failure is logged. */
+  async noteDeleted(table: string, ms: number): Promise<void> {
+    try {
+      const row = { ...noteRow(await this.#deletions(), table, ms), usesReserve: true };
+      await storeRows(this.provider, [row]);
+    } catch (error) {
+      this.#failed(table, error);
+    }
+  }
+
+  async deletedBefore(table: string): Promise<number> {
+    const note = await (await this.#deletions()).get(table);
+    return note === undefined ? -Infinity : Number(noted(note.message));
+  }
+
+  async #deletions(): Promise<LatestStore> {
+    await this.provider.addStores([{ channel: DELETIONS, kind: "latest" }]);
+    return this.provider.latest(DELETIONS);
   }
 
   /** Removes the marks that `expiredBelow` has read, so that the ids may be used again. */

@@ -93,6 +93,7 @@ export class Ingest implements Copying {
     });
     const undated = new UndatedRetention(this.provider, this.context);
     const expire = (table: number, to: number) => this.maintenance.expireImported(table, to);
+    this.queries.undatedDeletedBefore = (table) => undated.deletedBefore(table);
     return new IngestRetention(swept, this.store, this.context, mayTrim, undated, expire);
   }
 

@@ -15,7 +15,7 @@ import { numberOf, RowValues } from "../storage/tables/column_values.ts";
 import { documentOf } from "../storage/tables/document.ts";
 import { withLatin1 } from "../storage/tables/repair.ts";
 import { repeatsKey } from "../storage/tables/repeated_keys.ts";
-import { isEarlyTime } from "../storage/tables/times.ts";
+import { FIRST_VALID_TIME, isEarlyTime } from "../storage/tables/times.ts";
 import { EarlyTimes } from "./queries/early_times.ts";
 import {
   type Advice,
@@ -107,7 +107,8 @@ export class TableCounts {
    * column also searches the table's most recent stored rows, and then adds the column to this set.
    */
   readonly examinedTimes = new Set<string>();
-  readonly earlyTimes = new EarlyTimes();
+  readonly earlyTimes = new EarlyTimes("placed");
+  readonly undatedRows = new EarlyTimes("undated");
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
   /** The routes that write to the table. */
   routes: readonly IngestRoute[] = [];
@@ -149,8 +150,12 @@ export class TableCounts {
    */
   accepted({ topic, payload, timestamp }: BorrowedMessage, isReading = true): void {
     this.rows++;
-    if (this.#columns.length === 0) return;
     const at = toMilliseconds(timestamp);
+    if (at < FIRST_VALID_TIME || payload.length > LONGEST_READ_BYTES) {
+      this.undatedRows.arrived("_received_at");
+      for (const { name } of this.#columns) this.undatedRows.arrived(name);
+    }
+    if (this.#columns.length === 0) return;
     if (payload.length > LONGEST_READ_BYTES) {
       for (const { name } of this.#columns) this.earlyTimes.arrived(name);
       if (isReading) this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
@@ -210,6 +215,9 @@ export class TableCounts {
       return typeof found === "string" && !found.isWellFormed() ? LONE_SURROGATE : undefined;
     }
     const cell = row.cell(column) as number | null;
+    if (cell !== null && cell < FIRST_VALID_TIME && canBeTime(column)) {
+      this.undatedRows.arrived(name);
+    }
     if (cell === null && canBeTime(column)) {
       const text = row.text(source)!;
       const isEarly = type === "TIMESTAMP" &&

@@ -8,6 +8,17 @@ export const RELEASE_169433F4: Release = {
   exceptions: [
     ...LATER_EXCEPTIONS,
     {
+      file: "operations/counters.ts",
+      reason: "a corrected wrong result",
+      detail: "A reading on a boundary closes the bucket before it, and zeros may be a dropout.",
+      replace: [
+        ['event === "failed read" ? 0 : value', 'event === "failed read" ? 1 : value'],
+        ["[start, 1_000]", "[start + 1, 1_000]"],
+        ["[2, 4, 6]", "[4, 4, 4]"],
+        ["[2, 2]);", "[4, 0]);"],
+      ],
+    },
+    {
       file: "interop/page_week_test.ts",
       reason: "the page's wording or layout",
       detail: "The note below a plot has the class outlier.",

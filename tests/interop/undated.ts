@@ -149,28 +149,38 @@ export async function assertUndatedRetention(storage: BrokerOptions, sql: Sql): 
 
 export async function assertUndatedAtCentre(): Promise<void> {
   await using centre = await Plant.start({
-    ingest: readings("retention_period: 10d, received_at: origin"),
+    ingest: readings(
+      "retention_period: 10d, received_at: origin, rollups: " +
+        "[{table: hourly, time: _received_at, by: [device], values: [value], retention_period: 90d}]",
+    ),
   });
+  const isNoted = async (from: string) => {
+    const query = `series?time=received_at&values=value&every=1h&from=${from}`;
+    return (await centre.request(`ingest/readings/${query}`)).body.includes("clock was not set");
+  };
   const rows = () => centre.sql("SELECT device FROM readings").map(({ device }) => device).join("");
   await centre.broker.stop();
   await using gateway = await Site.start({
     bridges: { up: to(centre.broker, [rule("out", "plant/#")]) },
   });
   await boot(gateway.broker, IN_1970);
-  await publish(gateway, "plant/x/a=1");
+  await publish(gateway, 'plant/x/a={"value":1}');
   await boot(gateway.broker, day(0), "kill");
   const marks = "SELECT 1 FROM latest_values WHERE channel = '$saguin/undated'";
   using database = openDatabase(gateway.broker.database, { readOnly: true });
   await until("a sweep of the buffer", () => database.prepare(marks).get());
   await boot(centre.broker, day(0), "kill");
   await gateway.bridge(({ sent }) => sent === 1);
+  assert.ok(await isNoted("-5d"));
   centre.sql(
     "INSERT INTO readings (_topic, _received_at, _message_id, doc) " +
       `VALUES ('plant/x/i', ${Date.UTC(2005, 0)}, 'import', '{}')`,
   );
   await boot(centre.broker, day(1), "kill");
   await until("a sweep of the table", () => centre.sql(marks).length > 0);
-  assert.equal(rows(), "a");
+  await becomes("the table", rows, "a");
+  assert.ok(await isNoted("-5d"));
   await boot(centre.broker, day(12), "kill");
   await becomes("the table", rows, "");
+  assert.deepEqual([await isNoted("-30d"), await isNoted("-5d")], [true, false]);
 }

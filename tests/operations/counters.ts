@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { AlertSite, type SiteOptions } from "../alerts/site.ts";
+import { SIMULATED_METER } from "../ingest/meters.ts";
 import { until } from "../support/wait.ts";
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
@@ -26,7 +27,7 @@ const ROUTES = [
   route("mixed", hourly("mixed_hourly", "site")),
 ];
 
-/** The rule of the manual, applied to all readings of one counter at once. */
+/** The rule for restarts and failed reads, applied to all readings of one counter at once. */
 function usesOf(readings: readonly Reading[]): Reading[] {
   let base = readings[0][1];
   return readings.map(([at, value], i) => {
@@ -55,12 +56,12 @@ const STEP = fc.record({
 const METER = fc.array(STEP, { minLength: 70, maxLength: 90 });
 
 function readingsOf(start: number, steps: { minutes: number; event: string; amount: number }[]) {
-  let [at, value] = [start, 1_000];
+  let [at, value] = [start + 1, 1_000];
   return steps.map(({ minutes, event, amount }): Reading => {
     if (event === "rise") value += amount;
     if (event === "power cut") value = Math.ceil(0.97 * value);
     if (event === "restart") value = amount;
-    return [at += minutes * MINUTE, event === "failed read" ? 0 : value];
+    return [at += minutes * MINUTE, event === "failed read" ? 1 : value];
   });
 }
 
@@ -88,7 +89,7 @@ export async function assertCounters(
     const answer = await site.get(`ingest/${table}/series?values=kwh&figures=increase&${query}`);
     return { ...answer, uses: answer.rows.map((row: never) => row["kwh_increase"]) };
   };
-  const send = (topic: string, values: number[], step = 20 * MINUTE) =>
+  const send = (topic: string, values: (number | null)[], step = 20 * MINUTE) =>
     site.publish(...values.map((kwh, i) => [topic, { ts: STARTS[0] + i * step, kwh }] as const));
 
   await t.step("increase equals a simple computation, from rows and from rollups", async () => {
@@ -138,12 +139,93 @@ export async function assertCounters(
     }
   });
 
+  await t.step("increase is the true use of simulated meters, in any range", async () => {
+    const seed = Number(Deno.env.get("SAGUIN_SEED") ?? 57);
+    const ranges = fc.array(fc.tuple(fc.nat(60), fc.integer({ min: 1, max: 9 })), {
+      minLength: 8,
+      maxLength: 8,
+    });
+    const runs = await fc.sample(fc.tuple(SIMULATED_METER, ranges), { seed, numRuns: 5 });
+    for (const table of ["plain", "rolled"]) {
+      for (const [i, [reports]] of runs.entries()) {
+        await send(`${table}/true/m${i}`, reports.map(({ value }) => value), HOUR / 2);
+      }
+    }
+    await counted(
+      "true",
+      runs.flatMap(([all]) => all).filter(({ value }) => value !== null).length,
+    );
+    for (const [i, [reports, some]] of runs.entries()) {
+      for (const [first, hours] of [[0, 200], ...some]) {
+        const from = STARTS[0] + first * HOUR;
+        const useAt = (half: number) => reports[2 * first + half]?.use ?? 0;
+        const truth = Array.from({ length: hours }, (_, n) => useAt(2 * n + 1) + useAt(2 * n + 2));
+        const query = `site=true&device=m${i}&every=1h&from=${from}&to=${from + hours * HOUR}`;
+        for (const table of ["plain", "rolled"]) {
+          const uses = truth.map(() => 0);
+          for (const { time, kwh_increase } of (await increases(table, query)).rows) {
+            uses[(Date.parse(time) - from) / HOUR] = kwh_increase;
+          }
+          assert.deepEqual(uses, truth, `seed ${seed}, ${table}, ${query}`);
+        }
+      }
+    }
+  });
+
+  await t.step("a reading on a boundary closes a bucket that has no other figures", async () => {
+    await send("plain/gap/a", [5, 8], 2 * HOUR);
+    const { rows } = await site.get(
+      "ingest/plain/series?site=gap&every=1h&values=kwh&figures=count,last,increase",
+    );
+    assert.deepEqual(rows.map((row) => Object.values(row).slice(1)), [[1, 5, 0], [0, null, 3], [
+      1,
+      8,
+      0,
+    ]]);
+  });
+
+  await t.step("a rollup's bucket keeps the use before a dropout", async () => {
+    await send("rolled/dusk/a", [800, 804, 0, 0, 804, 805]);
+    await counted("dusk", 6);
+    assert.deepEqual((await increases("rolled", "site=dusk&every=1h")).uses, [4, 1]);
+  });
+
+  await t.step("only an answer that lacks a reading of 1970 has a note", async () => {
+    const isNoted = async (query: string) =>
+      /clock was not set/.test(`${(await site.get(`ingest/rolled/${query}`)).notes}`);
+    const ts = Date.now();
+    await site.publish(["rolled/clock/set", { ts, kwh: 1 }], ["rolled/clock/unset", {
+      ts,
+      kwh: 1,
+    }]);
+    assert.equal(await isNoted("last?by=device"), false);
+    await site.publish(["rolled/clock/unset", { ts: "1970-01-01T00:00:12Z", kwh: 2 }]);
+    assert.equal(await isNoted("devices"), true);
+    for (
+      const query of [
+        "last?by=device",
+        "series?from=-1h",
+        "series?from=-2d&every=1h&values=kwh",
+        "changes?from=-1h&values=kwh",
+      ]
+    ) {
+      assert.equal(await isNoted(query), true, query);
+      for (const other of ["topic=rolled/clock/set", "time=received_at", "to=-30m"]) {
+        assert.equal(await isNoted(`${query}&${other}`), false, `${query}&${other}`);
+      }
+    }
+    await site.publish(["rolled/clock/unset", { ts: ts + 1, kwh: 3 }]);
+    for (const query of ["last?by=device", "series?site=clock", "series?from=-1h&values=open"]) {
+      assert.equal(await isNoted(query), false, query);
+    }
+  });
+
   await t.step("a power cut, a failed read and a restart count as the manual says", async () => {
     await send("plain/real/plug", [100, 102, 99, 101, 0, 103, 2, 5, 6]);
     const { uses } = await increases("plain", "site=real&every=1h");
-    assert.deepEqual(uses, [2, 4, 6]);
+    assert.deepEqual(uses, [4, 4, 4]);
     const cut = `from=${STARTS[0] + 90 * MINUTE}&to=${STARTS[0] + 130 * MINUTE}`;
-    assert.deepEqual((await increases("plain", `site=real&every=1h&${cut}`))["uses"], [2, 2]);
+    assert.deepEqual((await increases("plain", `site=real&every=1h&${cut}`))["uses"], [4, 0]);
     const { rows } = await site.get("ingest/plain/series?site=real&every=1h");
     assert.equal("kwh_increase" in rows[0], false);
   });

@@ -129,6 +129,9 @@ export class IngestRetention {
         if (messageId === IMPORTED_ID || id < below!) expired.push(id);
         else end = Math.max(end, id + 1);
       }
+      if (rows.some(([id, , messageId]) => messageId !== IMPORTED_ID && id < below!)) {
+        await this.undated.noteDeleted(table, toMilliseconds(this.context.clock.wall()) - periodMs);
+      }
       removed += await removeAll(this.store, table, expired);
     }
     if (end > 0) await this.undated.expiredBelow(name, end, periodMs);

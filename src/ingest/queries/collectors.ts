@@ -91,6 +91,6 @@ function keepNewer(newest: ScannedRow[], scan: number, row: ScannedRow): void {
   if (newest[scan] === undefined || inOrder(row, newest[scan]) >= 0) newest[scan] = row;
 }
 
-function inOrder(a: ScannedRow, b: ScannedRow): number {
+export function inOrder(a: ScannedRow, b: ScannedRow): number {
   return a[1] - b[1] || a[0] - b[0];
 }

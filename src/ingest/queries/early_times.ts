@@ -1,6 +1,6 @@
 /**
- * Places the rows of a device whose clock is not set. Its times lie before 1975, so their TIMESTAMP
- * column is NULL. Queries and rollups use the time of receipt for such rows.
+ * Places the rows of a device whose clock is not set. Its times lie before 1975. If they leave their
+ * TIMESTAMP column NULL, queries and rollups use the time of receipt.
  */
 import { type Column, columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import {
@@ -9,6 +9,7 @@ import {
   PLACED_AT,
   type ScannedRow,
 } from "../../storage/ingest.ts";
+import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 
 export function timestampColumn(table: IngestTable, name: string): Column | undefined {
@@ -45,6 +46,9 @@ export class EarlyTimes {
   /** A column has an entry once it is known to have an early time, or its search has begun. */
   readonly #states = new Map<string, "searched" | "none" | "some">();
 
+  /** @param kind whether to look for rows that lie at their receipt, or that stay before 1975 */
+  constructor(private readonly kind: "placed" | "undated") {}
+
   /** Notes that a new row has an early time in `column`, or may have one. */
   arrived(column: string): void {
     this.#states.set(column, "some");
@@ -61,8 +65,12 @@ export class EarlyTimes {
   }
 
   async #search(store: IngestStore, table: IngestTable, time: string): Promise<void> {
-    const scan = earlyScan(table, { ...EVERY_ROW, table: table.name, time, columns: [] });
-    for await (const rows of scan === undefined ? [] : store.scan(scan)) {
+    const all = { ...EVERY_ROW, table: table.name, time, columns: [] };
+    const early = earlyScan(table, all);
+    const found = this.kind === "undated"
+      ? scanPlaced(store, table, { ...all, to: FIRST_VALID_TIME })
+      : early && store.scan(early);
+    for await (const rows of found ?? []) {
       if (rows.length > 0) return this.arrived(time);
     }
     if (this.#states.get(time) === "searched") this.#states.set(time, "none");

@@ -69,6 +69,11 @@ async function newestWithoutTime(
   return at;
 }
 
+/** Full storage may refuse to open the notes. The query then gets its answer, with a warning. */
+export function assuming(time: number): (error: unknown) => number | Promise<never> {
+  return (error) => error instanceof StorageFailure ? time : Promise.reject(error);
+}
+
 /**
  * Returns a warning for the client if retention may have deleted rows that its query needs.
  * @param from the earliest time for which the query read raw rows instead of precomputed aggregates
@@ -86,9 +91,7 @@ export async function notesOnRetention(
   // Retention deletes the oldest rows first, so only imported ones are missing while the first exists.
   const scan = store.scan({ ...EVERY_ROW, table, time: "_id", from: 1, to: 2, columns: [] });
   const first: readonly ScannedRow[] = (await Array.fromAsync(scan)).flat();
-  // Full storage may refuse to open the notes. The query then gets its answer, with the warning.
-  const unknown = (error: unknown) => error instanceof StorageFailure ? 0 : Promise.reject(error);
-  if (first.length > 0 && await oldestImported(table).catch(unknown) >= cutoff) return [];
+  if (first.length > 0 && await oldestImported(table).catch(assuming(0)) >= cutoff) return [];
   return [
     `Retention deletes the rows that were received before ${new Date(cutoff).toISOString()}. ` +
     "No rollup replaces all of these rows for this query, so the answer may lack older data.",

@@ -9,7 +9,7 @@ import type { Figures } from "../../storage/tables/figures.ts";
 import type { EveryRow } from "./collectors.ts";
 import { QueryLimitExceeded, type TableQuery } from "./query.ts";
 import type { ResultMemory } from "./result_memory.ts";
-import { Rises } from "./rises.ts";
+import { hasFallen, Rises } from "./rises.ts";
 import { Groups } from "./tally.ts";
 
 /** The search for a reading outside the range reads spans that grow from the first to the last. */
@@ -23,16 +23,19 @@ const MOST_LISTED = 500;
 /** Counters cannot be moved to a temporary file, as their readings can. */
 const MOST_COUNTERS = 100_000;
 
-type Reading = readonly [at: number, id: number, value: number];
+/**
+ * Beyond each end of the range, a few readings show an outlier. Around a fall, the search goes on
+ * until it has several different values, which show a dropout, or gives up.
+ */
+const [FEW_READINGS, SEVERAL_VALUES, MOST_READINGS] = [4, 6, 10_000];
 
 /** One column of one device. */
 interface Counter {
   /** The cells of the device's columns, and then the position of the value in the query. */
   readonly key: readonly Cell[];
   isInRange: boolean;
-  /** The two newest readings before the range. The older one shows if the newer was a failed read. */
-  before: Reading[];
-  after?: Reading;
+  min: number;
+  max: number;
 }
 
 /** Passes the readings of a span of time to `Increases`, at least those of the listed devices. */
@@ -81,8 +84,13 @@ export async function mixesTopics(
 
 export class Increases {
   #count = 0;
+  /** What a search has found so far, for each counter that needs more. */
+  #sought: Map<Counter, { readings: number; values: Set<number> }> | undefined;
   readonly #counters = new Groups<Counter>((key) => {
-    if (++this.#count <= MOST_COUNTERS) return { key, isInRange: false, before: [] };
+    this.#count++;
+    if (this.#count <= MOST_COUNTERS) {
+      return { key, isInRange: false, min: Infinity, max: -Infinity };
+    }
     throw new QueryLimitExceeded(
       "size",
       `an increase takes at most ${MOST_COUNTERS} counters; ask for fewer topics or values`,
@@ -95,6 +103,7 @@ export class Increases {
     private readonly from: number,
     private readonly to: number,
     private readonly memory: ResultMemory<Cell[], EveryRow>,
+    private readonly now: number,
   ) {}
 
   /** Takes a row that has the cells of `columns`, and then the values. */
@@ -103,7 +112,7 @@ export class Increases {
     for (let i = valuesAt; i < row.length; i++) {
       const value = Number(row[i] ?? NaN);
       if (!wanted[i - valuesAt] || !Number.isFinite(value)) continue;
-      this.#add([...row.slice(2, valuesAt), i - valuesAt], [row[1], row[0], value]);
+      this.#add([...row.slice(2, valuesAt), i - valuesAt], row[1], row[0], value);
     }
   }
 
@@ -112,19 +121,28 @@ export class Increases {
     const device = row.slice(2, 2 + this.columns.length);
     figures.forEach((each, i) => {
       if (each === undefined) return;
-      this.#add([...device, i], [each.first_at, -2, each.first]);
-      if (each.count > 1) this.#add([...device, i], [each.last_at, -1, each.last]);
+      const { first, last, max } = each;
+      this.#add([...device, i], each.first_at, -3, first);
+      // The maximum shows how far the counter had come before it dropped out.
+      if (last === 0 && max > first && !hasFallen(max, first)) {
+        this.#add([...device, i], each.last_at, -2, max);
+      }
+      if (each.count > 1) this.#add([...device, i], each.last_at, -1, last);
     });
   }
 
-  #add(key: readonly Cell[], reading: Reading): void {
+  #add(key: readonly Cell[], at: number, id: number, value: number): void {
     const counter = this.#counters.of(key);
-    const [at, id, value] = reading;
-    if (at < this.from) counter.before = [...counter.before, reading].sort(inOrder).slice(-2);
-    else if (at < this.to) {
-      counter.isInRange = true;
-      this.memory.collector.add(counter.key, [id, at, ...key, value]);
-    } else if (inOrder(reading, counter.after ?? reading) <= 0) counter.after = reading;
+    if (this.#sought !== undefined) {
+      const found = this.#sought.get(counter);
+      if (found === undefined) return;
+      found.readings++;
+      if (found.values.size < SEVERAL_VALUES) found.values.add(value);
+    }
+    counter.isInRange ||= at > this.from && at <= this.to;
+    counter.min = Math.min(counter.min, value);
+    counter.max = Math.max(counter.max, value);
+    this.memory.collector.add(counter.key, [id, at, ...key, value]);
   }
 
   /**
@@ -136,54 +154,45 @@ export class Increases {
     count: (device: readonly Cell[], value: number, at: number, use: number) => void,
     makeRoom: () => Promise<unknown>,
   ): Promise<void> {
+    if (this.to < LATEST) await read(this.to, this.to + 1, new Map());
     const counters = this.#counters.sorted().map(([, each]) => each).filter((each) =>
       each.isInRange
     );
     await this.#search(counters, this.from, EARLIEST, read);
-    const all = new Map<Counter, Rises>();
-    for (const counter of counters) {
-      const { key, before } = counter;
-      const rises = new Rises((at, use) => {
-        if (use > 0 && at >= this.from && at < this.to) count(key, Number(key.at(-1)), at, use);
-      });
-      for (const [at, , value] of before) rises.add(at, value);
-      all.set(counter, rises);
-    }
+    if (this.to < this.now) await this.#search(counters, this.to + 1, this.now + 1, read);
+    const all = new Groups((key) =>
+      new Rises((at, use) => {
+        if (at >= this.from && at < this.to) count(key, Number(key.at(-1)), at, use);
+      })
+    );
     for await (const entries of await this.memory.finish()) {
-      for (const [key, at, , [value]] of entries) {
-        all.get(this.#counters.of(key))!.add(at, Number(value));
-      }
+      for (const [key, at, , [value]] of entries) all.of(key).add(at, Number(value));
       await makeRoom();
     }
-    const undecided = counters.filter((each) => all.get(each)!.isUndecided);
-    await this.#search(undecided, this.to, LATEST, read);
-    for (const counter of undecided) {
-      const rises = all.get(counter)!;
-      if (counter.after !== undefined) rises.add(counter.after[0], counter.after[2]);
-      rises.end();
-    }
+    for (const { key } of counters) all.of(key).end();
   }
 
   /** Reads from one end of the range towards `bound`, until the counters have their readings there. */
-  async #search(lacking: Counter[], edge: number, bound: number, read: SpanReader): Promise<void> {
+  async #search(counters: Counter[], edge: number, bound: number, read: SpanReader): Promise<void> {
     const way = Math.sign(bound - edge);
-    for (let near = edge, span = FIRST_SPAN_MS; near !== bound && lacking.length > 0;) {
+    const sought = new Map(
+      counters.map((each) => [each, { readings: 0, values: new Set<number>() }]),
+    );
+    this.#sought = sought;
+    for (let near = edge, span = FIRST_SPAN_MS; near !== bound && sought.size > 0;) {
       const far = span > LAST_SPAN_MS || span > way * (bound - edge) ? bound : edge + way * span;
       const lists = this.columns.map((column, i) =>
-        [column, [...new Set(lacking.map(({ key }) => key[i]))]] as const
+        [column, [...new Set(sought.keys().map(({ key }) => key[i]))]] as const
       );
       const among = lists.filter(([, cells]) =>
         cells.length <= MOST_LISTED && !cells.includes(null)
       );
       await read(Math.min(near, far), Math.max(near, far), new Map(among));
-      lacking = lacking.filter(({ before, after }) =>
-        way < 0 ? before.length < 2 || before[0][0] < far : !after || after[0] >= far
-      );
+      for (const [counter, { readings, values }] of sought) {
+        const enough = hasFallen(counter.max, counter.min) ? MOST_READINGS : FEW_READINGS;
+        if (readings >= enough || values.size >= SEVERAL_VALUES) sought.delete(counter);
+      }
       [near, span] = [far, span * GROWTH];
     }
   }
-}
-
-function inOrder(a: Reading, b: Reading): number {
-  return a[0] - b[0] || a[1] - b[1];
 }

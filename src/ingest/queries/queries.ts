@@ -13,13 +13,14 @@ import type {
   ScannedRow,
 } from "../../storage/ingest.ts";
 import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
+import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { KeyReader } from "./document_keys.ts";
 import { scanPlaced, withPlace } from "./early_times.ts";
 import { FigureSink, groupOf } from "./figure_sink.ts";
 import { FutureRows } from "./future_rows.ts";
-import { notesOnRetention } from "./gaps.ts";
+import { assuming, notesOnRetention } from "./gaps.ts";
 import {
   deviceColumns,
   Increases,
@@ -40,6 +41,7 @@ import type { KeptRollup } from "../rollups/rollup.ts";
 import type { Entry } from "./sorted_runs.ts";
 import type { TableCounts } from "../table_counts.ts";
 import type { Kept } from "./tally.ts";
+import { lacksUndatedRows, NOTE_ON_UNSET_CLOCK } from "./unset_clocks.ts";
 
 /** This limit restarts whenever a large query writes rows to its temporary file. */
 const LONGEST_MS = 20_000;
@@ -53,6 +55,7 @@ export class TableQueries {
   /** The retention period of each table, or undefined for a table that keeps all rows. */
   retentionPeriodsMs: readonly (number | undefined)[] = [];
   oldestImported = (_table: string) => Promise.resolve(Infinity);
+  undatedDeletedBefore = (_table: string) => Promise.resolve(-Infinity);
   readonly #held: HeldPoints = { points: 0 };
 
   /** @param folder the folder for temporary files, or undefined for the system's temporary folder */
@@ -61,7 +64,7 @@ export class TableQueries {
     private readonly rollups: readonly (readonly KeptRollup[])[],
     private readonly clock: Pick<Clock, "monotonic" | "wall">,
     readonly folder: string | undefined,
-    private readonly counts: readonly Pick<TableCounts, "earlyTimes">[] = [],
+    private readonly counts: readonly Pick<TableCounts, "earlyTimes" | "undatedRows">[] = [],
   ) {}
 
   /**
@@ -72,12 +75,15 @@ export class TableQueries {
    */
   async ask(query: TableQuery, progress: () => void): Promise<QueryResult> {
     const { store } = this;
-    const { kind, every, table, time, zone } = query;
+    const { kind, every, table, time, zone, from = EARLIEST } = query;
     const early = this.counts[table]?.earlyTimes.mayHave(store, store.tables[table], time) ?? true;
     const inquiry = new Inquiry(query, store, early, this.clock, this.#held, this.folder, progress);
     const now = toMilliseconds(this.clock.wall());
     try {
-      if (kind === "last") return await inquiry.last(now + FAR_AHEAD_MS);
+      const mayLack = now >= FIRST_VALID_TIME &&
+        this.counts[table]?.undatedRows.mayHave(store, store.tables[table], time);
+      const onClocks = mayLack && await inquiry.lacksUndatedRows() ? [NOTE_ON_UNSET_CLOCK] : [];
+      if (kind === "last") return { ...await inquiry.last(now + FAR_AHEAD_MS), notes: onClocks };
       const result = kind === "changes"
         ? await inquiry.changes()
         : every === undefined
@@ -93,7 +99,11 @@ export class TableQueries {
         this.oldestImported,
       );
       const notesOn = { increase: result.notes ?? [], retention: onRetention };
-      return { ...result, notesOn, notes: [...result.notes ?? [], ...onRetention] };
+      if (result.source !== name && from < cutoff && onClocks.length === 0) {
+        const deleted = await this.undatedDeletedBefore(name).catch(assuming(cutoff));
+        if (from < deleted) onClocks.push(NOTE_ON_UNSET_CLOCK);
+      }
+      return { ...result, notesOn, notes: [...result.notes ?? [], ...onRetention, ...onClocks] };
     } catch (error) {
       inquiry.discard();
       throw error;
@@ -114,7 +124,7 @@ class Inquiry {
     private readonly query: TableQuery,
     store: IngestStore,
     private readonly mayHaveEarlyTimes: boolean,
-    private readonly clock: Pick<Clock, "monotonic">,
+    private readonly clock: Pick<Clock, "monotonic" | "wall">,
     private readonly held: HeldPoints,
     private readonly folder: string | undefined,
     private readonly progress: () => void,
@@ -135,6 +145,14 @@ class Inquiry {
       aggregated: every === undefined ? undefined : values,
     };
     this.#deadline = clock.monotonic() + LONGEST_MS;
+  }
+
+  async lacksUndatedRows(): Promise<boolean> {
+    const scan = { ...this.#scan, aggregated: undefined };
+    const read = (each: IngestScan) => scanPlaced(this.#source, this.#table, each);
+    const lacks = await lacksUndatedRows(this.query, scan, read);
+    this.#prolong();
+    return lacks;
   }
 
   discard(): void {
@@ -299,13 +317,14 @@ class Inquiry {
     this.discard();
     const memory: AggregateMemory = this.#collect(Aggregates);
     this.rowsFrom = Infinity;
+    const now = toMilliseconds(this.clock.wall());
     for (const kept of new Set(sources)) {
       const wanted = sources.map((source) => source === kept);
       const device = kept
         ? [...new Set([...by, ...kept.rollup.by])]
         : deviceColumns(this.#table, this.query);
       const increases = this.#wantsIncrease
-        ? new Increases(device, from, to, this.#collect<Cell[], EveryRow>(EveryRow))
+        ? new Increases(device, from, to, this.#collect<Cell[], EveryRow>(EveryRow), now)
         : undefined;
       const sink = new FigureSink(memory.collector, buckets, by.length, wanted, oldest, increases);
       if (kept === undefined) {
@@ -478,7 +497,8 @@ async function resultOf<T>(
 }
 
 function figureOf(figures: Kept | undefined, name: Figure): number | null {
-  if (figures === undefined) return name === "count" ? 0 : null;
-  if (name === "increase") return figures.increase ?? 0;
+  if (figures !== undefined && name === "increase") return figures.increase ?? 0;
+  // A bucket without readings has an increase if a reading on its end closes it.
+  if (figures === undefined || figures.count === 0) return name === "count" ? 0 : null;
   return name === "avg" ? figures.sum / figures.count : figures[name];
 }

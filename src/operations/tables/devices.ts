@@ -102,7 +102,8 @@ export class DeviceList {
     const listed = rows.filter((row) => !lacks(row, wanted)).sort(order).slice(0, limit);
     const batches = ReadableStream.from([listed]);
     const columns = [...last.columns, "_silent"];
-    return { source: last.source, columns, batches, large: false, [Symbol.dispose]() {} };
+    const { source, notes } = last;
+    return { source, notes, columns, batches, large: false, [Symbol.dispose]() {} };
   }
 
   /** Returns the position of a column in a row, or -1 for no column. */

@@ -35,8 +35,11 @@ function rangeOf(unit: TimeUnit, fromMs: number, toMs: number): NumberRange {
   return { least: numberOf(fromMs), most: numberOf(toMs - 1000), scale };
 }
 
+/** An earlier time comes from a clock that was not set. */
+export const FIRST_VALID_TIME = Date.UTC(1975, 0);
+
 const GUESSED = (["s", "ms", "us", "ns"] as const).map((unit) =>
-  rangeOf(unit, Date.UTC(1975, 0), Date.UTC(2101, 0))
+  rangeOf(unit, FIRST_VALID_TIME, Date.UTC(2101, 0))
 );
 
 /**

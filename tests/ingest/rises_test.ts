@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { Rises } from "../../src/ingest/queries/rises.ts";
+import { SIMULATED_METER } from "./meters.ts";
+
+function usesOf(values: readonly (number | null)[]): number[] {
+  const uses = values.map(() => 0);
+  const rises = new Rises((at, use) => uses[at + 1] += use);
+  for (const [at, value] of values.entries()) if (value !== null) rises.add(at, value);
+  rises.end();
+  return uses;
+}
+
+Deno.test("05 17.60 rises are the true use of meters with restarts, dropouts and spikes", () => {
+  const isTrue = fc.property(
+    SIMULATED_METER,
+    (reports) =>
+      assert.deepEqual(usesOf(reports.map(({ value }) => value)), reports.map(({ use }) => use)),
+  );
+  fc.assert(isTrue, { seed: Number(Deno.env.get("SAGUIN_SEED") ?? 57), numRuns: 500 });
+});
+
+Deno.test("05 17.60 a fall that may be a restart counts as one", () => {
+  assert.deepEqual(usesOf([0, 3, 3, 0, 0, 3, 3]), [0, 3, 0, 0, 0, 3, 0], "a rain gauge");
+  assert.deepEqual(usesOf([19, 20, 0, 0, 22, 60, 99]), [0, 1, 0, 0, 22, 38, 39], "a sunny day");
+  assert.deepEqual(usesOf([1, 400, 1, 300, 1]), [0, 399, 1, 299, 1], "two readings a day");
+  assert.deepEqual(usesOf([168, 173, 178, 173, 178]), [0, 5, 5, 0, 5], "a power cut");
+  assert.deepEqual(usesOf([39, 40, 0, 0, 5, 41, 41]), [0, 1, 0, 0, 5, 36, 0], "a fast charge");
+});
+
+Deno.test("05 17.60 the manual's readings give the manual's increases", () => {
+  const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/queries.md", import.meta.url));
+  const rows = [...manual.matchAll(/^\| (100, [\d, ]+) \| (\d+) \|/gm)];
+  assert.equal(rows.length, 5);
+  for (const [row, readings, increase] of rows) {
+    assert.equal(usesOf(readings.split(",").map(Number)).reduce((a, b) => a + b), +increase, row);
+  }
+});
