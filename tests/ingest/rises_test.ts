@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { Rises } from "../../src/ingest/queries/rises.ts";
 import { SIMULATED_METER } from "./meters.ts";
+import { Plant, readings } from "./plant.ts";
 
 function usesOf(values: readonly (number | null)[]): number[] {
   const uses = values.map(() => 0);
@@ -32,7 +33,32 @@ Deno.test("05 17.60 the manual's readings give the manual's increases", () => {
   const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/queries.md", import.meta.url));
   const rows = [...manual.matchAll(/^\| (100, [\d, ]+) \| (\d+) \|/gm)];
   assert.equal(rows.length, 5);
-  for (const [row, readings, increase] of rows) {
-    assert.equal(usesOf(readings.split(",").map(Number)).reduce((a, b) => a + b), +increase, row);
+  for (const [row, values, increase] of rows) {
+    assert.equal(usesOf(values.split(",").map(Number)).reduce((a, b) => a + b), +increase, row);
+  }
+});
+
+Deno.test("05 17.60 increase from rows is the true use of simulated meters", async () => {
+  await using plant = await Plant.start({ ingest: readings() });
+  const timeOf = (hour: number) => Date.UTC(2025, 0, 1, hour);
+  const seed = Number(Deno.env.get("SAGUIN_SEED") ?? 58);
+  const runs = await fc.sample(fc.tuple(SIMULATED_METER, fc.nat(50), fc.nat(99)), {
+    seed,
+    numRuns: 8,
+  });
+  for (const [device, [reports, first, hours]] of runs.entries()) {
+    await plant.publish(
+      reports.map(({ value }, i) => [`plant/a/${device}`, { ts: timeOf(i), value }]),
+    );
+    const range = `from=${timeOf(first)}&to=${timeOf(first + hours + 1)}`;
+    const { rows } = await plant.ask(
+      `series?device=${device}&values=value&figures=increase&every=1h&${range}`,
+    );
+    const truth = reports.slice(first + 1, first + hours + 2).map(({ use }) => use);
+    assert.deepEqual(
+      rows.map((row) => row.value_increase).filter(Boolean),
+      truth.filter(Boolean),
+      `seed ${seed}`,
+    );
   }
 });
