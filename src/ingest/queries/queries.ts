@@ -497,7 +497,7 @@ async function resultOf<T>(
 }
 
 function figureOf(figures: Kept | undefined, name: Figure): number | null {
-  if (figures !== undefined && name === "increase") return figures.increase ?? 0;
+  if (name === "increase") return figures === undefined ? null : figures.increase ?? 0;
   // A bucket without readings has an increase if a reading on its end closes it.
   if (figures === undefined || figures.count === 0) return name === "count" ? 0 : null;
   return name === "avg" ? figures.sum / figures.count : figures[name];
