@@ -25,9 +25,9 @@ const devices = fc.record({
 });
 const far = fc.constantFrom(60, 85, 2_000, 6_553.5, 1e8, 3.4e38, -60, -127, -1e8, -3.4e38);
 
-Deno.test("any excursion of three or more readings is within the scale", () => {
+Deno.test("any excursion of three or more readings is within the scale", async () => {
   const excursions = fc.array(far, { minLength: 3, maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(devices, excursions, fc.boolean(), (device, excursion, isLong) => {
       const { size, level, noise, place } = device;
       const readings = quiet(size, level, noise);
@@ -40,8 +40,8 @@ Deno.test("any excursion of three or more readings is within the scale", () => {
   );
 });
 
-Deno.test("a reading that is known to be lone is left off the scale, and no other", () => {
-  fc.assert(
+Deno.test("a reading that is known to be lone is left off the scale, and no other", async () => {
+  await fc.assert(
     fc.property(devices, far, ({ size, level, place }, wild) => {
       const readings = quiet(size, level, 1);
       readings[size + place % (readings.length - 2 * size)] = wild;
