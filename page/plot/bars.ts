@@ -21,16 +21,18 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
   ]));
   const all = lines.flatMap(({ trace }) => trace.points);
   const times = [...new Set(all.map(({ at }) => placeOf(at)))].sort((a, b) => a - b);
+  // A bar has no reading of its own if the one that closes it lies on its boundary.
+  const read = all.filter(({ count }) => count > 0);
   const decimals = Math.min(
     3,
-    decimalsOf(all.flatMap(({ min, max, last }) => isCounter ? [min, last] : [min, max])),
+    decimalsOf(read.flatMap(({ min, max, last }) => [min, isCounter ? last : max])),
   );
   const heights = all.map(({ value }) => value).sort((a, b) => a - b);
   const [bottom, top] = [Math.min(0, heights[0] ?? 0), Math.max(0, heights.at(-1) ?? 0)];
   // No bar is cut. A counter's outlier that no bar shows is named, so that it can be deleted.
   const marks = lines.flatMap((line) =>
     scaleOf([{ ...line.trace, showsAll: !isCounter || line.data.isThinned }]).outliers[0]
-      .filter(({ isHigh }) => isHigh)
+      .filter(({ value, isHigh }) => isHigh && value > top)
       .map((outlier) => outlierNote(line, outlier, periodText(per, placeOf(outlier.point.at))))
   );
   const [only] = lines.length === 1 ? lines : [];
@@ -66,9 +68,7 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
         ? [[`mean per ${per}`, measured(sumOf(ended) / periods, decimals)] as const]
         : [],
       ["max", measured(heights.at(-1), decimals)],
-      ...only && isCounter
-        ? [["counter", measured(all.findLast(({ count }) => count > 0)?.last)] as const]
-        : [],
+      ...only && isCounter ? [["counter", measured(read.at(-1)?.last)] as const] : [],
     ],
     caption: (at) =>
       at === undefined ? (isCounter ? "used in all" : "in all") : periodText(per, at),
