@@ -70,7 +70,7 @@ export function linesPicture(
     },
   };
   const all = lines.flatMap(({ trace }) => trace.points);
-  const decimals = decimalsOf(all.flatMap(({ min, max }) => [min, max]));
+  const decimals = decimalsOf(all.flatMap(({ min, max, last }) => [min, max, last]));
   const totals = {
     count: all.reduce((sum, { count }) => sum + count, 0),
     ...extentOf(all),
