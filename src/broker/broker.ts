@@ -44,6 +44,7 @@ import type { Presence } from "./presence/presence.ts";
 import { OPERATIONS_NOTES } from "../storage/notes.ts";
 import { Peers } from "./peers/peers.ts";
 import { ClientRequests } from "./client_requests.ts";
+import { WaitingRows } from "./publishing/waiting_rows.ts";
 
 /**
  * The broker core, which the listeners call. It manages sessions, channels and stores, and does not
@@ -66,6 +67,7 @@ export class Broker {
   readonly clients: ClientRequests;
   /** Tells whether the session storage has room for data that the broker may do without. */
   readonly optionalSpace: OptionalSpace;
+  readonly waiting = new Map<Provider, WaitingRows>();
   readonly #broadcastLog: BroadcastLog;
   #sweeps: Sweeps;
   readonly #wills: Wills;
@@ -86,6 +88,7 @@ export class Broker {
   ) {
     const provider = (name: string): Provider => providers.get(name)!;
     this.#providers = providers;
+    for (const each of providers.values()) this.waiting.set(each, new WaitingRows(each, context));
     this.#sessionProvider = provider(configuration.session.storage);
     const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
     const placements = placeChannels(configuration.channels, provider, context, broadcast);
@@ -129,6 +132,11 @@ export class Broker {
         broadcastLog: this.#broadcastLog,
         shares,
         retained,
+        beginRetainedWait: () => {
+          const ms = this.configuration.retained.qos0CommitIntervalMs;
+          if (ms === undefined || retainedProvider.failing) return false;
+          return this.waiting.get(retainedProvider)!.add(RETAINED, ms);
+        },
         providerOf: (store) => homes.get(store.channel)!,
       },
       [...providers.values()],
@@ -333,6 +341,9 @@ export class Broker {
   /** All changes take effect together, in one event-loop turn. */
   reconfigure(next: Configuration, addition: AddedChannels | undefined): void {
     let changed = next.retained.retentionPeriodMs !== this.configuration.retained.retentionPeriodMs;
+    if (next.retained.qos0CommitIntervalMs !== this.configuration.retained.qos0CommitIntervalMs) {
+      void this.commitWaiting();
+    }
     this.configuration = next;
     for (const settings of next.channels) {
       const before = this.channelSettings.get(settings.name);
@@ -361,6 +372,10 @@ export class Broker {
       this.#sweeps,
     );
     void this.#sweeps.start();
+  }
+
+  async commitWaiting(): Promise<void> {
+    await Promise.all(this.waiting.values().map((each) => each.commit()));
   }
 
   sweepNow(): void {
@@ -402,6 +417,7 @@ export class Broker {
   /** Call it after the listeners have stopped accepting connections. */
   async stopSessions(step = PATIENTLY): Promise<void> {
     this.#sweeps.stop();
+    for (const each of this.waiting.values()) each.stop();
     await step("jobs", () => this.#stopQueues());
     await step("sessions", () => this.sessions.disconnects.stop());
     // Store the jobs that the closed connections returned to their queues, before the providers

@@ -50,7 +50,10 @@ export function settingsInForce(
     "default_retention_period",
     "default_retention_bytes",
   ]);
-  take(broker.block("retained"), written.block("retained"), ["retention_period"]);
+  take(broker.block("retained"), written.block("retained"), [
+    "retention_period",
+    "qos0_commit_interval",
+  ]);
   const presence = written.blocks.get("presence");
   if (presence !== undefined) broker.blocks.set("presence", presence);
   else broker.blocks.delete("presence");

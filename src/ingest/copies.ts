@@ -21,7 +21,7 @@ import {
 import type { PayloadDecoder } from "./payloads/decoders.ts";
 import type { BirthWrites } from "./payloads/sparkplug_births.ts";
 import type { TableCounts } from "./table_counts.ts";
-import type { WaitingRows } from "./waiting_rows.ts";
+import type { WaitingRows } from "../broker/publishing/waiting_rows.ts";
 import { atFirstReceipt } from "../broker/first_receipt.ts";
 
 export interface TableRoute {

@@ -14,7 +14,7 @@ import { RefusedReadings } from "./refused_readings.ts";
 import { IngestRetention } from "./maintenance/retention.ts";
 import { TableCounts } from "./table_counts.ts";
 import { IngestMaintenance } from "./maintenance/maintenance.ts";
-import { WaitingRows } from "./waiting_rows.ts";
+import type { WaitingRows } from "../broker/publishing/waiting_rows.ts";
 import { UndatedRetention } from "../broker/undated.ts";
 
 /** Is told of each row when its message is accepted, before the row is handed to storage. */
@@ -43,7 +43,6 @@ export class Ingest implements Copying {
   readonly store: IngestStore;
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
-  readonly waiting: WaitingRows;
   watcher: RowWatcher | undefined;
   readonly #decoders: Decoders;
   readonly #refused = new RefusedReadings();
@@ -56,6 +55,7 @@ export class Ingest implements Copying {
     private readonly configuration: IngestConfiguration,
     private readonly provider: Provider,
     private readonly context: Context,
+    readonly waiting: WaitingRows,
     temporaryFolder?: string,
   ) {
     const { tables } = configuration;
@@ -63,7 +63,6 @@ export class Ingest implements Copying {
     this.tables = tables.map((table) =>
       new TableCounts(table, context.log, this.store.longestIndexed)
     );
-    this.waiting = new WaitingRows(provider, context);
     this.maintenance = new IngestMaintenance(
       configuration,
       provider,

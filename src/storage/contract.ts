@@ -304,8 +304,23 @@ export interface TopicScan {
 /** Returns true if a value stays although its timestamp is old enough for its removal. */
 export type Spares = (offset: Offset, timestamp: Nanoseconds) => boolean;
 
+/**
+ * Retained messages that wait as deferred entries. The store's reads return them at once, with
+ * provisional offsets that are above all real ones, and that `removeMany` does not know.
+ */
+export interface DeferredValues {
+  /** Replaces the topic's waiting value. The payload must not be empty. */
+  set(message: Message, lost: (failure: StorageFailure) => void): void;
+  /** Returns a test for the matching values that wait now, which still holds after their commit. */
+  snapshot(filters: readonly string[]): (record: StoredRecord) => boolean;
+  /** Resolves when the values that wait now are stored or have failed. */
+  commit(): Promise<void>;
+}
+
 export interface LatestStore extends RecordStore {
   readonly kind: "latest";
+  /** Only databases have it. */
+  readonly deferred?: DeferredValues;
   /** The number of stored topics, including those with a deletion marker. */
   size(): number;
   /**

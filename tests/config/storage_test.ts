@@ -71,7 +71,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
         }],
       ]),
     },
-    retained: { storage: "disk", retentionPeriodMs: undefined },
+    retained: { storage: "disk", retentionPeriodMs: undefined, qos0CommitIntervalMs: undefined },
     qos2: { maxInflightPerClient: 1024, expiresAfterMs: undefined },
     share: {
       expiresAfterMs: undefined,
@@ -168,7 +168,11 @@ Deno.test("02b 3.4 stores take their own provider and their own figures", () => 
     "pid_file: /run/saguin.pid",
     "mqtt: {min_protocol_version: 5, allow_anonymous: true}",
   )));
-  assert.deepEqual(configuration.retained, { storage: "ram", retentionPeriodMs: 86_400_000 });
+  assert.deepEqual(configuration.retained, {
+    storage: "ram",
+    retentionPeriodMs: 86_400_000,
+    qos0CommitIntervalMs: undefined,
+  });
   assert.deepEqual(configuration.qos2, { maxInflightPerClient: 1, expiresAfterMs: 1_000 });
   assert.deepEqual(configuration.session, {
     storage: "ram",

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { IngestMaintenance } from "../../src/ingest/maintenance/maintenance.ts";
 import { TableQueries } from "../../src/ingest/queries/queries.ts";
 import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
-import { WaitingRows } from "../../src/ingest/waiting_rows.ts";
+import { WaitingRows } from "../../src/broker/publishing/waiting_rows.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
 import { MS, rowOf, submit } from "../storage/sqlite/support/ingest.ts";
 import { until } from "../support/wait.ts";

@@ -204,9 +204,15 @@ export class PublishOrder {
    * Delays the sending of retained messages to a new subscription until every earlier retained
    * publish has been stored.
    * @param next the offset that the retained message store will assign next
+   * @param waited recognizes the earlier values that wait for `qos0_commit_interval`
    * @param stored called when the wait ends, which may be at once
    */
-  subscribe(session: Session, next: Offset, stored: (wasRetained: WasRetained) => void): void {
+  subscribe(
+    session: Session,
+    next: Offset,
+    waited: WasRetained | undefined,
+    stored: (wasRetained: WasRetained) => void,
+  ): void {
     const newcomer = this.#newcomers.get(session) ?? { waiting: 0, heard: new Map() };
     this.#newcomers.set(session, newcomer);
     newcomer.waiting++;
@@ -218,8 +224,9 @@ export class PublishOrder {
         this.#hearers.delete(session);
       }
       const end = Math.max(next, this.#end);
-      stored(({ offset, message }) =>
-        offset < end && (newcomer.heard.get(message.topic) ?? 0) <= since
+      stored((record) =>
+        (record.offset < end || waited?.(record) === true) &&
+        (newcomer.heard.get(record.message.topic) ?? 0) <= since
       );
     });
   }

@@ -119,8 +119,9 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     // No answer waits behind an earlier request that is stuck.
     const isFirst = this.#requests.length === 0;
     const end = store.next();
-    this.#request(filters).wasRetained = ({ offset, message }) =>
-      offset < end && !pending.has(message.topic);
+    const waited = store.deferred?.snapshot(filters);
+    this.#request(filters).wasRetained = (record) =>
+      (record.offset < end || waited?.(record) === true) && !pending.has(record.message.topic);
     if (pending.size > 0) this.#askOnceStored([...pending]);
     this.#wake();
     if (!isFirst) return;
@@ -131,10 +132,15 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   #askOnceStored(filters: readonly string[]): void {
     const { store, order } = this.deps;
     const request = this.#request(filters);
-    order.subscribe(this.session, store.next(), (wasRetained) => {
-      request.wasRetained = wasRetained;
-      this.#wake();
-    });
+    order.subscribe(
+      this.session,
+      store.next(),
+      store.deferred?.snapshot(filters),
+      (wasRetained) => {
+        request.wasRetained = wasRetained;
+        this.#wake();
+      },
+    );
   }
 
   #request(filters: readonly string[]): Request {

@@ -51,6 +51,7 @@ async function eraseRecords({ store, tail }: AppendChannel, filter: string): Pro
  * @throws StorageFailure
  */
 export async function eraseValues(store: LatestStore, filter: string): Promise<number> {
+  await store.deferred?.commit();
   const scan = store.scan(filter, 0, true);
   for (let erased = 0;; await nextTurn()) {
     const values = await scan.next(RECORDS_A_WRITE);

@@ -109,6 +109,8 @@ export interface Destinations {
   readonly broadcastLog: BroadcastLog;
   readonly shares: Shares;
   readonly retained: LatestStore;
+  /** Sets the deadline for a retained QoS 0 message. Returns false if it may not wait. */
+  beginRetainedWait(): boolean;
   providerOf(store: { readonly channel: string }): Provider;
 }
 

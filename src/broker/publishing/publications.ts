@@ -76,6 +76,8 @@ abstract class GeneralPublication implements Backpressure {
   overloaded: Provider | undefined;
   protected readonly message: BorrowedMessage;
   protected readonly bytes: number;
+  /** True if a retained message is handed to storage before any later SUBSCRIBE is handled. */
+  protected retainsAtOnce = false;
   #pending = 0;
   #failure: StorageFailure | undefined;
   readonly #written: Provider[] = [];
@@ -130,7 +132,7 @@ abstract class GeneralPublication implements Backpressure {
     for (const part of this.#requiredRows(release)) {
       const logs = part.home === logHome;
       logged ||= logs;
-      if (!logs && this.#defers(part)) continue;
+      if (!logs && this.#mayWait() && this.#defers(part)) continue;
       const enter = () => this.#write(part, logs ? logRow : undefined);
       if (part.home !== release?.provider) enter();
       else {
@@ -177,15 +179,30 @@ abstract class GeneralPublication implements Backpressure {
     return parts;
   }
 
+  #mayWait(): boolean {
+    const { publisher, message, callback: { silentAtQos0, joint } } = this;
+    // A joint write is submitted later, so deferred rows would overtake it.
+    if (message.qos > 0 || !silentAtQos0 || joint !== undefined) return false;
+    if (!message.retain) return true;
+    if (!this.retainsAtOnce || message.payload.length === 0 || this.logRow !== undefined) {
+      return false;
+    }
+    // The retry of an earlier write would overwrite this value.
+    if (publisher.values.follows(message.topic)) return false;
+    if (this.accepted.copies.some(({ rows, defer }) => rows.length > 0 && !defer)) return false;
+    return publisher.destinations.beginRetainedWait();
+  }
+
   /** Returns true if the rows wait for a later commit, and the publish goes on without them. */
   #defers({ home, rows }: ProviderRows): boolean {
-    const { publisher, message: { qos, retain, topic, clientId } } = this;
-    const { silentAtQos0, joint, user, address } = this.callback;
-    // A joint write is submitted later, so deferred rows would overtake it.
-    if (qos > 0 || retain || !silentAtQos0 || joint !== undefined) return false;
+    const { publisher, message, callback: { user, address } } = this;
+    const values = rows[0].kind === "retain" ? rows[0].store.deferred : undefined;
+    const copies = this.accepted.copies.find((each) => each.defer && each.provider === home);
     // Rows that share their transaction with another write of the publish stay with it.
-    const copies = this.accepted.copies.find((each) => each.rows === rows);
-    if (!copies?.defer?.(reportLoss(publisher, topic, clientId, { user, address }))) return false;
+    if (rows.length !== (values ? 1 : 0) + (copies?.rows.length ?? 0)) return false;
+    const lost = reportLoss(publisher, message.topic, message.clientId, { user, address });
+    if (copies?.defer?.(lost) === false) return false;
+    values?.set(ownedMessage(message), lost);
     this.#written.push(home);
     if (!home.accepting) this.overloaded = home;
     return true;
@@ -350,6 +367,7 @@ export class BroadcastPublication extends GeneralPublication {
     const stores = release !== undefined || this.logRow !== undefined ||
       this.accepted.copies.length > 0;
     const { order } = this.publisher.destinations.broadcast;
+    this.retainsAtOnce = order.isOpen;
     const place = this.#place = order.publish(this.message, stores);
     if (place === undefined) return super.submit(release);
     const submit = () => {
@@ -490,8 +508,13 @@ function reportLoss(
   clientId: string,
   sender: Pick<PublishCallback, "user" | "address">,
 ): (failure: StorageFailure) => void {
-  return (failure) =>
+  let reported = false;
+  return (failure) => {
+    // A retained value and its rows are one publish.
+    if (reported) return;
+    reported = true;
     publisher.failed(topic, clientId, { ...sender, answered() {} }, 0, failure, true);
+  };
 }
 
 function retainRow(retained: LatestStore, message: BorrowedMessage): ChannelRow {

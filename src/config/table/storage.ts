@@ -291,6 +291,12 @@ export const STORAGE_KEYS = [
     doc: "The age at which a retained message is deleted.",
   },
   {
+    path: "broker.retained.qos0_commit_interval",
+    kind: milliseconds("1s", "1m", "no wait"),
+    default: "none",
+    doc: "How long QoS 0 values may wait for a commit.",
+  },
+  {
     path: "broker.qos2",
     kind: block,
     why: "QoS 2 is always offered; deny it to a client in the ACL file",

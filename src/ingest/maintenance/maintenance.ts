@@ -16,7 +16,7 @@ import { expiredOf, forgetPasses, isUndo, type KeptSpan, spansOf } from "./undo.
 import { removeChosen } from "./removal.ts";
 import { IdleTables } from "../rollups/idle_tables.ts";
 import { KeptRollup } from "../rollups/rollup.ts";
-import type { WaitingRows } from "../waiting_rows.ts";
+import type { WaitingRows } from "../../broker/publishing/waiting_rows.ts";
 import { UndatedRetention } from "../../broker/undated.ts";
 
 const ROLLUP_EVERY_MS = 2_000;

@@ -34,6 +34,7 @@ export class IngestService {
       this.configuration,
       providers.get(storage)!,
       broker.context,
+      broker.waiting.get(providers.get(storage)!)!,
       temporaryFolder,
     );
     await this.#ingest.loadRoutes();

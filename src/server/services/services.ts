@@ -174,7 +174,7 @@ export class Services {
     http?.serve(this.#broker, admission);
     this.#serveOperators(settings, startedAt);
     bridges?.start();
-    backups?.start(() => this.features.ingest?.tables.waiting.commit(), this.#broker.providers);
+    backups?.start(() => this.#broker.commitWaiting(), this.#broker.providers);
     this.#certificates.start();
   }
 

@@ -98,6 +98,7 @@ async function round(port: number, random: Random, publishers: EagerClient[]): P
 const STORES: Readonly<Record<string, BrokerOptions>> = {
   memory: { provider: "memory" },
   sqlite: {},
+  "waiting values": { broker: "retained: {qos0_commit_interval: 1s}" },
   "commit interval": {
     providerKeys: "publish_commit_interval: 2ms\npublish_commit_max_records: 1000",
   },

@@ -1,4 +1,4 @@
-import type { Nanoseconds } from "../../../platform/time/clock.ts";
+import { fromMilliseconds, type Nanoseconds } from "../../../platform/time/clock.ts";
 import type { LatestStore, Removed, Scan, ScanFilter, Spares, TopicScan } from "../../contract.ts";
 import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
 import type { RemovalCutoffs } from "../../index/value_summary.ts";
@@ -7,6 +7,7 @@ import type { DueAnswer, TopicsAnswer, ValuesAnswer, ValueSetsAnswer } from "../
 import type { RecordPack } from "../packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { ValueWalk } from "./value_walk.ts";
+import { WaitingValues } from "./waiting_values.ts";
 
 const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 
@@ -20,12 +21,29 @@ const VALUES_PER_REMOVAL = 500;
  */
 export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   readonly kind = "latest";
+  readonly deferred: WaitingValues = new WaitingValues(
+    this,
+    this.deps.writes,
+    (topics) => this.#areStored(topics),
+  );
 
   size(): number {
-    return this.state.depth;
+    return this.deferred.sizeWith(this.state.depth);
   }
 
   async get(topic: string): Promise<StoredRecord | undefined> {
+    return this.deferred.get(topic) ?? await this.#stored(topic);
+  }
+
+  async #areStored(topics: readonly string[]): Promise<boolean[]> {
+    if (this.state.depth === 0) return topics.map(() => false);
+    const filters = topics.map((filter) => ({ filter, from: 0, deletions: true }));
+    const sets = topics.length > 1 ? await this.#storedSets(filters, SCAN_BYTES) : [];
+    if (sets.length > 0) return sets.map((values) => values.length > 0);
+    return [await this.#stored(topics[0]) !== undefined];
+  }
+
+  async #stored(topic: string): Promise<StoredRecord | undefined> {
     const found = await this.deps.reads.read<RecordPack>({
       op: "value",
       store: this.state.index,
@@ -63,10 +81,17 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
         if (answer.values.length > 0) return answer.values;
       }
     };
-    return { next: page };
+    return this.deferred.mergedWith({ next: page }, filter, SCAN_BYTES);
   }
 
   async readTogether(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]> {
+    // A filter with waiting values is left to `scan`.
+    const end = filters.findIndex(({ filter }) => this.deferred.topics(filter).length > 0);
+    if (end === 0) return [];
+    return await this.#storedSets(end < 0 ? filters : filters.slice(0, end), maxBytes);
+  }
+
+  async #storedSets(filters: readonly ScanFilter[], maxBytes: number): Promise<StoredRecord[][]> {
     const read = { op: "valueSets", store: this.state.index, filters, maxBytes } as const;
     const { records, counts } = await this.deps.reads.read<ValueSetsAnswer>(read);
     const values = this.unpack(records);
@@ -94,6 +119,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   topics(outside: readonly string[]): TopicScan {
     let after: string | undefined = "";
     const page = async (max: number): Promise<readonly string[]> => {
+      if (after === "") await this.deferred.commit();
       while (after !== undefined) {
         const answer: TopicsAnswer = await this.deps.reads.read<TopicsAnswer>({
           op: "topics",
@@ -124,6 +150,11 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
    */
   async #remove(due: RemovalCutoffs, spares?: Spares): Promise<Removed> {
     const { reads } = this.deps;
+    await this.deferred.commit(({ timestamp, properties: { messageExpiry } }) =>
+      timestamp < due.valuesBefore ||
+      messageExpiry !== undefined &&
+        timestamp + fromMilliseconds(1_000 * messageExpiry) <= due.expiredAt
+    );
     const walk = new ValueWalk(reads, this.state.index, EVERY_TOPIC, due);
     let removed = 0;
     let freed = 0;
@@ -132,7 +163,10 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
         reads.read<DueAnswer>({ op: "dueValues", ...step, ...due })
       );
       if (answer === undefined) break;
-      const values = answer.values.filter(({ offset, timestamp }) => !spares?.(offset, timestamp));
+      // A value that is about to be replaced is not worth a commit.
+      const values = answer.values.filter(({ topic, offset, timestamp }) =>
+        this.deferred.get(topic) === undefined && !spares?.(offset, timestamp)
+      );
       const went = await this.removeMany(values);
       removed += went.removed;
       freed += went.freed;

@@ -119,6 +119,7 @@ export class WriteQueue {
   #packer = new Packer();
   #closed: StorageFailure | undefined;
   #refusing: StorageFailure | undefined;
+  #lull: PromiseWithResolvers<void> | undefined;
   #onceIdle: (() => void) | undefined;
 
   readonly #interval: CommitInterval | undefined;
@@ -189,6 +190,20 @@ export class WriteQueue {
     this.#interval?.add(entry);
     this.#signal();
     this.#pumpSoon();
+  }
+
+  /** Takes back a deferred entry, which then never settles. Returns false if it is too late. */
+  withdraw(entry: PublishEntry): boolean {
+    const removed = this.#deferred.remove(entry);
+    if (removed) this.waiting.settled(entry.bytes);
+    return removed;
+  }
+
+  /** Resolves when no write is running or due. */
+  lull(): Promise<void> {
+    this.#lull ??= Promise.withResolvers();
+    this.#pumpSoon();
+    return this.#lull.promise;
   }
 
   commitDeferred(): Promise<void> {
@@ -341,6 +356,8 @@ export class WriteQueue {
   }
 
   #idle(): void {
+    this.#lull?.resolve();
+    this.#lull = undefined;
     if (this.#onceIdle === undefined || this.#publishes.length > 0) return;
     if (this.#groupsUnanswered > 0 || !this.#outcomes.empty) return;
     const idle = this.#onceIdle;

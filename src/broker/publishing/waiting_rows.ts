@@ -1,15 +1,15 @@
-import type { Timer } from "../platform/time/timers.ts";
-import type { Context } from "../broker/context.ts";
-import type { Provider } from "../storage/contract.ts";
+import type { Timer } from "../../platform/time/timers.ts";
+import type { Context } from "../context.ts";
+import type { Provider, RETAINED } from "../../storage/contract.ts";
 
 /**
- * Ends the waits that `qos0_commit_interval` allows. All tables share one deadline, so that their
- * rows and rollups reach the disk with one flush. The rows themselves wait in the provider, which
- * keeps their order and may commit them sooner.
+ * Ends the waits that `qos0_commit_interval` allows. A provider's tables and retained messages share
+ * one deadline, so that they and the rollups reach the disk with one flush. The rows themselves wait
+ * in the provider, which keeps their order and may commit them sooner.
  */
 export class WaitingRows {
-  /** The tables that got a row from a route with the key since the last wait ended. */
-  readonly #tables = new Set<number>();
+  /** The tables that got a row under the key since the last wait ended. */
+  readonly #tables = new Set<number | typeof RETAINED>();
   #end = Promise.withResolvers<void>();
   #lastEnd: Promise<void> | undefined;
   #deadline = Infinity;
@@ -22,7 +22,7 @@ export class WaitingRows {
   ) {}
 
   /** Notes a new row, whose wait ends within `ms`. Returns false if it may not wait at all. */
-  add(table: number, ms: number): boolean {
+  add(table: number | typeof RETAINED, ms: number): boolean {
     if (this.#stopped) return false;
     this.#tables.add(table);
     const deadline = this.context.clock.monotonic() + ms;
@@ -47,7 +47,7 @@ export class WaitingRows {
       this.#tables.clear();
       this.#timer?.cancel();
       this.#deadline = Infinity;
-      this.#lastEnd = this.provider.commitDeferred!();
+      this.#lastEnd = this.provider.commitDeferred?.();
       this.#end.resolve(this.#lastEnd);
       this.#end = Promise.withResolvers();
     }
