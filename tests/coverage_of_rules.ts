@@ -14,13 +14,8 @@ const OTHER_DOCUMENT = /\b(?:0[1-9][ab]? sections? \d+|DESIGN\b|spec README|[iI]
 const prefixOf = (id: string) => id.replace(/[\d.]+$/, "");
 
 function readRules(tree: Tree) {
-  return [...search(tree, /^rfcs\/rules\//, /^- \*\*(.+?)\*\* (.*)/gm)].map(
-    ({ place, match: [, id, text] }) => ({
-      id,
-      place,
-      untested: /\(No test: .+\)$/.test(text),
-      provedWith: /\(Proved with (.+)\.\)$/.exec(text)?.[1],
-    }),
+  return [...search(tree, /^rfcs\/rules\//, /^- \*\*(.+?)\*\* /gm)].map(
+    ({ place, match: [, id] }) => ({ id, place }),
   );
 }
 
@@ -35,7 +30,7 @@ function* cited(text: string, prefixes: ReadonlySet<string>): Generator<string> 
   }
 }
 
-/** Every rule has a test or says why not, and every id in the name of a test is a rule. */
+/** Every rule has a test, and the id that begins a test's name belongs to an area of the rules. */
 export const coverageOfRules: Check = (tree) => {
   const findings: string[] = [];
   const rules = readRules(tree);
@@ -44,32 +39,21 @@ export const coverageOfRules: Check = (tree) => {
     if (ids.has(id)) findings.push(`${place} ${id} is the id of two rules`);
     ids.add(id);
   }
-  const groups = new Set(rules.map(({ id }) => id.replace(/\.\d+$/, "")));
   const prefixes = new Set(rules.map(({ id }) => prefixOf(id)));
   const proved = new Set<string>();
-  const cite = (place: string, name: string, deadLetters: ReadonlySet<string>) => {
-    for (const id of cited(name, deadLetters)) {
-      proved.add(id);
-      if (!ids.has(id) && !groups.has(id)) {
-        findings.push(`${place} ${id} is no rule of rfcs/rules/`);
-      }
-    }
-  };
   for (const { place, text } of literals(tree, TESTS)) {
     if (!NAME.test(text)) continue;
-    // What a name begins with is meant as an id, whatever its letter is.
-    const first = prefixOf(text.match(ID)![0]);
-    cite(place, text, new Set([...prefixes, first]));
-  }
-  for (const { place, match: [, , name] } of search(tree, TESTS, DECLARED)) {
-    if (!NAME.test(name)) cite(place, name, prefixes);
-  }
-  for (const { id, place, untested, provedWith } of rules) {
-    if (proved.has(id) && (untested || provedWith !== undefined)) {
-      findings.push(`${place} ${id} has a test now: remove the note at its end`);
-    } else if (!untested && !proved.has(provedWith ?? id)) {
-      findings.push(`${place} ${provedWith ?? id} is in the name of no test`);
+    const [first] = text.match(ID)!;
+    if (!prefixes.has(prefixOf(first))) {
+      findings.push(`${place} ${first} is in no area of rfcs/rules/`);
     }
+    for (const id of cited(text, prefixes)) proved.add(id);
+  }
+  for (const { match: [, , name] } of search(tree, TESTS, DECLARED)) {
+    for (const id of cited(name, prefixes)) proved.add(id);
+  }
+  for (const { id, place } of rules) {
+    if (!proved.has(id)) findings.push(`${place} ${id} is in the name of no test`);
   }
   return findings;
 };

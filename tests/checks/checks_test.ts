@@ -21,9 +21,9 @@ const SOUND: Readonly<Record<string, string>> = {
     "| In `src` | Owns |\n|---|---|\n| `cli/` |\n| `server/` |\n| `mosquitto/` |\n| `listeners/` |\n" +
     "| `broker/`, `http/` |\n| `auth/` |\n| `config/` |\n\n" +
     "| In `src/broker` | Owns |\n|---|---|\n| `broker.ts` |\n| `high/` |\n| `low/` |\n| `*.ts` |\n",
-  [RULES]: "- **D1.1** A.\n- **D1.2** B.\n- **D1.3** C.\n- **05 4.3** D. (No test: advice.)",
+  [RULES]: "- **D1.1** A.\n- **D1.2** B.\n- **D1.3** C.\n- **05 4.3** D.",
   [LOG]: "# The log\n| `disk is full` | Free it. |",
-  [TEST]: 'Deno.test("D1.1 to D1.3 all hold on V8", run);',
+  [TEST]: 'Deno.test("D1.1 to D1.4 all hold on V8", run); Deno.test("so does 05 4.3", run);',
   "main.ts": 'import "./src/broker/broker.ts"; import type { A } from "./src/http/a.ts";\n' +
     'await import("./src/auth/jwt/a.ts");',
   "src/broker/broker.ts": 'import "./high/a.ts";',
@@ -34,12 +34,9 @@ const SOUND: Readonly<Record<string, string>> = {
 
 /** What is added to which file, and what the check then says. */
 const MISTAKES: readonly (readonly [Check, path: string, added: string, says: string])[] = [
-  [coverageOfRules, TEST, 'rules({ "D1.4 holds"() {} });', "D1.4 is no rule"],
-  [coverageOfRules, TEST, 'Deno.test("it holds (D9.9)", run);', "D9.9 is no rule"],
-  [coverageOfRules, TEST, 'Deno.test("Q1 holds", run);', "Q1 is no rule"],
-  [coverageOfRules, TEST, 'Deno.test("05 4.3 holds", run);', "05 4.3 has a test now"],
+  [coverageOfRules, TEST, 'rules({ "Q2 holds"() {} });', "Q2 is in no area"],
+  [coverageOfRules, TEST, 'Deno.test("Q1 holds", run);', "Q1 is in no area"],
   [coverageOfRules, RULES, "- **D2.1** E.", "D2.1 is in the name of no test"],
-  [coverageOfRules, RULES, "- **D2.1** E. (Proved with D7.7.)", "D7.7 is in the name of no test"],
   [coverageOfRules, RULES, "- **D1.1** E.", "D1.1 is the id of two rules"],
   [idsInComments, LOW, 'split(/"/); // As D1.2 says of ".', `${LOW}:3 a comment cites D1.2`],
   [idsInComments, LOW, "/** See 05\n * section 7. */", "cites 05 section 7"],
