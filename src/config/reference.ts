@@ -56,6 +56,7 @@ does not show that. Without \`broker.operations\`, it has no web page.
   begins with it.
 - A size is in bytes, or has the unit \`KiB\`, \`MiB\`, \`GiB\` or \`TiB\`. \`kB\`, \`MB\`, \`GB\` and \`TB\` are powers of 1000.
 - Numbers, sizes and durations are whole, and at least 1 or \`1s\` unless the table gives another minimum.
+  An alert's thresholds may be any number.
 - A relative path starts at the folder of its file. The data folder is \`saguin-data\` beside the configuration, unless \`--data\` or
   \`SAGUIN_DATA\` names another.
 - [Environment variables](install.md) can set any key, and a value can refer to one as \`\${env:SAGUIN_NAME}\`.
