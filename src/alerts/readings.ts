@@ -5,12 +5,9 @@ import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
 import { RowValues } from "../storage/tables/column_values.ts";
-import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
+import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import type { Document } from "../storage/tables/document.ts";
 import { comparable, type ReadingValue } from "./conditions.ts";
-
-/** A wrong time zone puts a clock less far ahead than this. */
-const MOST_AHEAD_MS = 86_400_000;
 
 export interface DeviceName {
   readonly topic: string;

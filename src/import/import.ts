@@ -7,6 +7,7 @@ import { fromMilliseconds } from "../platform/time/clock.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";
 import { IMPORTED_ID } from "../storage/ingest.ts";
 import { noted, noteRow, retainedText, storeRows } from "../storage/notes.ts";
+import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import { topicFault } from "../topics/filter.ts";
 import { withColumns } from "./columns.ts";
 import { CsvLines } from "./csv.ts";
@@ -27,10 +28,6 @@ const ROWS_A_COMMIT = 1_000;
 const CHARACTERS_A_COMMIT = 1024 * 1024;
 
 const SHOWN_ROWS = 5;
-
-const EARLIEST_MS = Date.UTC(1975, 0);
-/** A row further ahead would be its device's last value until that time has come. */
-const FAR_AHEAD_MS = 24 * 3_600_000;
 
 export class TableImport {
   #documents!: Documents;
@@ -226,8 +223,8 @@ export class TableImport {
     else if (fault) report.bad(line, `${cited(topic)} is no topic: ${fault}`);
     else if (!this.#topics.takes(topic)) report.otherTopic(line, topic);
     else if (fields.size === 0) report.bad(line, "it has no value");
-    else if (at < EARLIEST_MS) report.bad(line, "its time lies before 1975");
-    else if (at > report.now + FAR_AHEAD_MS) report.bad(line, "its time lies in the future");
+    else if (at < FIRST_VALID_TIME) report.bad(line, "its time lies before 1975");
+    else if (at > report.now + MOST_AHEAD_MS) report.bad(line, "its time lies in the future");
     else {
       for (const [name, json] of fields) {
         if (this.#documents.columnOf(name) === undefined) report.withoutColumn(name);

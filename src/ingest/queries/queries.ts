@@ -13,7 +13,7 @@ import type {
   ScannedRow,
 } from "../../storage/ingest.ts";
 import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
-import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
+import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../../storage/tables/times.ts";
 import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { KeyReader } from "./document_keys.ts";
@@ -45,9 +45,6 @@ import { lacksUndatedRows, NOTE_ON_UNSET_CLOCK } from "./unset_clocks.ts";
 
 /** This limit restarts whenever a large query writes rows to its temporary file. */
 const LONGEST_MS = 20_000;
-
-/** A timestamp further in the future is assumed to come from a device with a wrong clock. */
-const FAR_AHEAD_MS = 24 * 3_600_000;
 
 type AggregateMemory = ResultMemory<(Kept | undefined)[], Aggregates>;
 
@@ -83,7 +80,7 @@ export class TableQueries {
       const mayLack = now >= FIRST_VALID_TIME &&
         this.counts[table]?.undatedRows.mayHave(store, store.tables[table], time);
       const onClocks = mayLack && await inquiry.lacksUndatedRows() ? [NOTE_ON_UNSET_CLOCK] : [];
-      if (kind === "last") return { ...await inquiry.last(now + FAR_AHEAD_MS), notes: onClocks };
+      if (kind === "last") return { ...await inquiry.last(now + MOST_AHEAD_MS), notes: onClocks };
       const result = kind === "changes"
         ? await inquiry.changes()
         : every === undefined

@@ -7,6 +7,7 @@ import {
   type Figures,
   readFigures,
 } from "../../storage/tables/figures.ts";
+import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { earlyScan } from "../queries/early_times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import { isCounted, type RollupSource } from "./source.ts";
@@ -111,7 +112,7 @@ export class RollupCorrections {
   /** Computes a group's buckets before 1975 again, unless they also count rows that are deleted. */
   async #emptyEarlyBuckets(totals: Groups<number[]>): Promise<void> {
     const { rollup: { name: table, by, values }, buckets, store } = this.source;
-    const [from, to] = [buckets.start(0), buckets.start(Date.UTC(1975, 0))];
+    const [from, to] = [buckets.start(0), buckets.start(FIRST_VALID_TIME)];
     const columns = [...by, ...figureColumns(values).map(({ name }) => name)];
     const stored = new Tally();
     for await (const rows of store.scan({ ...EVERY_ROW, table, time: BUCKET, from, to, columns })) {

@@ -38,6 +38,9 @@ function rangeOf(unit: TimeUnit, fromMs: number, toMs: number): NumberRange {
 /** An earlier time comes from a clock that was not set. */
 export const FIRST_VALID_TIME = Date.UTC(1975, 0);
 
+/** A time further ahead comes from a wrong clock. A wrong time zone stays within this. */
+export const MOST_AHEAD_MS = 86_400_000;
+
 const GUESSED = (["s", "ms", "us", "ns"] as const).map((unit) =>
   rangeOf(unit, FIRST_VALID_TIME, Date.UTC(2101, 0))
 );
