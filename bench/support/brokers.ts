@@ -72,7 +72,7 @@ export function plainSaguin(
   return configured(name, text, executable);
 }
 
-function configured(name: string, text: (place: Place) => string, executable?: string) {
+export function configured(name: string, text: (place: Place) => string, executable?: string) {
   return {
     name,
     async start() {
