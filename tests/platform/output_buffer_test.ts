@@ -48,7 +48,9 @@ Deno.test("two output buffers on one page pool each return their own bytes in or
 });
 
 Deno.test("the page pool keeps at most 1 MiB of each size", () => {
-  for (const [size, kept] of [[256, 4_096], [4_096, 256], [65_536, 16], [65_537, 0]]) {
+  for (
+    const [size, kept] of [[256, 4_096], [4_096, 256], [65_536, 16], [65_537, 8], [524_289, 0]]
+  ) {
     const pages = new PagePool();
     const taken = new Set(Array.from({ length: kept + 6 }, () => pages.take(size)));
     for (const page of taken) pages.giveBack(page);

@@ -141,7 +141,7 @@ export class Broadcast {
 
   /** Like `deliver`, but the payload is copied only if a session has to keep it. */
   deliverBorrowed(message: BorrowedMessage, live: readonly Session[]): void {
-    this.#offer(Outgoing.ofBorrowed(message), live);
+    this.#offer(Outgoing.ofBorrowed(message, live.length), live);
   }
 
   #offer(outgoing: Outgoing<BorrowedMessage>, live: readonly Session[]): void {

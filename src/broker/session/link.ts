@@ -22,6 +22,8 @@ export interface Delivery<M extends BorrowedMessage = Message> {
   readonly reply?: { readonly responseTopic: string; readonly correlationData: Uint8Array };
   /** In seconds. If it is undefined, the property is not sent. */
   readonly expiry: number | undefined;
+  /** The payload is about to be overwritten, so the link must copy it whatever its size. */
+  readonly borrowed?: boolean;
 }
 
 export type BorrowedDelivery = Delivery<BorrowedMessage>;
@@ -48,7 +50,8 @@ export interface ClientLink {
   traffic?(): { seconds: number; publishes: number; bytesReceived: number; bytesSent: number };
   /**
    * `packetId` is 0 at QoS 0. Returns false and sends nothing if the packet exceeds the client's
-   * Maximum Packet Size. The link may keep only a payload of `SHARED_PAYLOAD_BYTES` or more.
+   * Maximum Packet Size. The link may keep only a payload of `SHARED_PAYLOAD_BYTES` or more,
+   * and none that is `borrowed`.
    */
   readonly deliver: (delivery: BorrowedDelivery, packetId: number, dup: boolean) => boolean;
   /** Returns true if the delivery fits the client's Maximum Packet Size. */

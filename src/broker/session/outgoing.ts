@@ -1,3 +1,4 @@
+import { LARGEST_POOLED_BYTES } from "../../platform/page_pool.ts";
 import {
   type BorrowedMessage,
   type Message,
@@ -40,17 +41,23 @@ export class Outgoing<M extends BorrowedMessage = Message> {
     this.message = message;
   }
 
-  static ofBorrowed(message: BorrowedMessage): Outgoing<BorrowedMessage> {
+  static ofBorrowed(message: BorrowedMessage, receivers: number): Outgoing<BorrowedMessage> {
     const outgoing = new Outgoing(message as Message);
     outgoing.#borrowed = true;
-    // A link keeps a large payload until the socket has taken it.
-    return message.payload.length >= SHARED_PAYLOAD_BYTES ? outgoing.owned() : outgoing;
+    // A few copies into reused pages cost less than one new buffer that the links share.
+    const { length } = message.payload;
+    const isShared = length >= SHARED_PAYLOAD_BYTES && length * receivers > LARGEST_POOLED_BYTES;
+    return isShared ? outgoing.owned() : outgoing;
   }
 
   static ofChannel({ message, offset }: StoredRecord, knownAs = offset, bytes?: number): Outgoing {
     const outgoing = new Outgoing(message, knownAs, bytes);
     outgoing.channelOffset = offset;
     return outgoing;
+  }
+
+  get borrowed(): boolean {
+    return this.#borrowed;
   }
 
   /** Copies a borrowed payload, once for all sessions. */

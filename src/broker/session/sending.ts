@@ -294,6 +294,7 @@ function build<M extends BorrowedMessage>(
       outgoing.attempt,
     ),
     expiry: expires ? expiryOf(source.context, outgoing, labels) : undefined,
+    borrowed: outgoing.borrowed,
   };
   // The remaining interval keeps changing, so a delivery that has one is not reused.
   if (!expires) outgoing.built = delivery;

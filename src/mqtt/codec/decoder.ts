@@ -6,6 +6,7 @@ import {
   readDeclaredLevel,
 } from "./decode.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
+import { sharedPages } from "../../platform/page_pool.ts";
 import { MalformedPacket, OversizePacket } from "./fault.ts";
 import { NO_BYTES, PacketReader } from "./primitives.ts";
 import { TopicCache } from "./text.ts";
@@ -23,6 +24,8 @@ export type OnPacket = (packet: InboundPacket) => void | boolean;
 /** The size of the longest fixed header: the first byte and a four-byte Remaining Length. */
 const LONGEST_HEADER_BYTES = 5;
 const FIRST_CARRY_BYTES = 64;
+/** A packet of which this much has arrived may move to a page of the pool. */
+const POOLED_FROM_BYTES = 16 * 1024;
 
 /**
  * Decodes the incoming bytes of one connection into packets, and stops at the first error.
@@ -31,7 +34,8 @@ const FIRST_CARRY_BYTES = 64;
  * copied into a separate buffer until the rest arrives.
  *
  * That buffer starts at 64 bytes, and grows only after the packet's declared length has been
- * checked. It never grows beyond that length, or beyond twice the bytes received.
+ * checked. It never grows beyond that length, or beyond twice the bytes received. A large packet
+ * takes an unused page of the pool instead, and gives it back if its payload is released.
  */
 export class Decoder {
   readonly #maximumPacketSize: number;
@@ -46,8 +50,10 @@ export class Decoder {
   #at = 0;
   /** How many payloads point into the chunk and have not been released. */
   #views = 0;
-  /** The payload that is being handled, if it points into the chunk. */
+  /** The payload that is being handled, until it is released. */
   #view: Uint8Array | undefined = undefined;
+  /** The buffer of that payload, unless it points into the chunk. */
+  #assembled: Uint8Array | undefined = undefined;
   /** The buffer for an incomplete packet. Its first `#kept` bytes are filled. */
   #carry: Uint8Array = NO_BYTES;
   #kept = 0;
@@ -82,7 +88,8 @@ export class Decoder {
   release(payload: Uint8Array): void {
     if (payload !== this.#view) return;
     this.#view = undefined;
-    this.#views--;
+    if (this.#assembled === undefined) this.#views--;
+    else sharedPages.giveBack(this.#assembled);
   }
 
   get carryBytes(): number {
@@ -125,6 +132,7 @@ export class Decoder {
       if (packet === undefined) break;
       const goesOn = onPacket(packet);
       this.#view = undefined;
+      this.#assembled = undefined;
       if (goesOn === false) {
         this.#paused = true;
         if (this.#at === this.#chunk.length) this.#releaseChunk();
@@ -172,14 +180,21 @@ export class Decoder {
     const carry = this.#carry;
     this.#carry = NO_BYTES;
     this.#kept = 0;
-    return this.#decode(carry, 0);
+    const packet = this.#decode(carry, 0);
+    if (packet.type === PacketType.Publish) {
+      this.#view = packet.payload;
+      this.#assembled = carry;
+    }
+    return packet;
   }
 
   #keep(count: number): void {
     const needed = this.#kept + count;
     if (needed > this.#carry.length) {
       const limit = this.#packetSize === 0 || this.#oversize ? FIRST_CARRY_BYTES : this.#packetSize;
-      const grown = new Uint8Array(Math.min(limit, Math.max(FIRST_CARRY_BYTES, needed * 2)));
+      const page = needed >= POOLED_FROM_BYTES ? sharedPages.takeUnused(limit) : undefined;
+      const grown = page ??
+        new Uint8Array(Math.min(limit, Math.max(FIRST_CARRY_BYTES, needed * 2)));
       grown.set(this.#carry.subarray(0, this.#kept));
       this.#carry = grown;
     }

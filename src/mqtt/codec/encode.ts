@@ -125,7 +125,7 @@ export class PacketWriter {
     const remaining = this.#publishRemaining(delivery, alias);
     const out = this.output;
     const { payload, topic } = delivery.message;
-    const shared = payload.length >= SHARED_PAYLOAD_BYTES;
+    const shared = payload.length >= SHARED_PAYLOAD_BYTES && !delivery.borrowed;
     const first = (PacketType.Publish << 4) | (dup ? 0x08 : 0) | (delivery.qos << 1) |
       (delivery.retain ? 0x01 : 0);
     if (!this.#begin(first, remaining, shared ? payload.length : 0)) return false;
