@@ -12,6 +12,8 @@ export interface ByteLink {
    * connection is lost.
    */
   write(bytes: Uint8Array): Promise<void>;
+  /** Like `write`, but resolves to a count as soon as the kernel has accepted some of the bytes. */
+  writeSome?(bytes: Uint8Array): Promise<number>;
   /** The bytes that have arrived but cannot be read yet, because their TLS record is incomplete. */
   readonly arriving?: number;
   /** Pending reads return null and pending writes reject. It is safe to call more than once. */

@@ -30,6 +30,10 @@ export class ConnLink implements ByteLink {
     });
   }
 
+  writeSome(bytes: Uint8Array): Promise<number> {
+    return this.conn.write(bytes);
+  }
+
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

@@ -5,7 +5,7 @@ import type { ByteLink } from "./byte_link.ts";
 const NOW = Promise.resolve();
 
 export interface WriteEvents {
-  /** Larger output is split into several writes. There is no limit if this is unset. */
+  /** Larger output is split, unless the link has `writeSome`. Unset means no limit. */
   readonly maxWriteBytes?: number;
   /**
    * Called just before bytes are taken from the output buffer. It can still append to that write.
@@ -74,16 +74,17 @@ export class SocketWriter {
 
   /** Starts the next write, or ends the run of writes if nothing is left. */
   #write(): void {
-    const { events } = this;
+    const { events, link } = this;
     this.#state = "writing";
     try {
       if (this.#pending === 0 && !this.#take()) return this.#rest();
       const piece = this.#piece!;
-      const most = events.maxWriteBytes ?? Infinity;
+      const most = link.writeSome ? Infinity : events.maxWriteBytes ?? Infinity;
       const at = piece.length - this.#pending;
-      const part = piece.length > most ? piece.subarray(at, at + most) : piece;
+      const part = at > 0 || piece.length > most ? piece.subarray(at, at + most) : piece;
       events.beforeWrite();
-      this.link.write(part).then(() => this.#wrote(part.length), (error) => this.#fail(error));
+      const writing: Promise<number | void> = link.writeSome?.(part) ?? link.write(part);
+      writing.then((count) => this.#wrote(count ?? part.length), (error) => this.#fail(error));
     } catch (error) {
       this.#fail(error);
     }

@@ -9,8 +9,8 @@ import { readingMs } from "../broker/bursts.ts";
 const STALL_CHECKS = 8;
 
 /**
- * The maximum size of one socket write. A large message is written in parts, so that the write
- * timeout can see that a slow client makes progress.
+ * The maximum size of one write over TLS or WebSocket. A large message is written in parts, so that
+ * the write timeout can see that a slow client makes progress.
  */
 const WRITE_BYTES = 32 * 1024;
 
