@@ -332,6 +332,8 @@ export interface LatestStore extends RecordStore {
    * the priority `answering`. Only databases have this method.
    */
   rewrite?(topic: string, payload: Uint8Array): Promise<void>;
+  /** False if no value matches, as far as a database can tell without a read. */
+  mayMatch?(filter: string): boolean;
   /** Skips offsets below `from`. Deletion markers are included only if `deletions` is true. */
   scan(filter: string, from: Offset, deletions: boolean): Scan;
   /**

@@ -63,7 +63,9 @@ export function serveRetained(
   deps: RetainedDependencies,
   context: Context,
 ): void {
-  if (deps.store.size() === 0 && deps.order.retainedSettled) return;
+  const { store, order } = deps;
+  const mayMatch = store.size() > 0 && filters.some((filter) => store.mayMatch?.(filter) ?? true);
+  if (!mayMatch && order.retainedSettled) return;
   (serving.of(session) ?? new RetainedValues(session, deps, context)).ask(filters);
 }
 

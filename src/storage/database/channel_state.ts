@@ -1,4 +1,5 @@
-import type { StoreKind } from "../contract.ts";
+import { RETAINED, type StoreKind } from "../contract.ts";
+import { TopicPrefixes } from "../index/topic_prefixes.ts";
 import type { Offset } from "../record.ts";
 import { COUNTERS, type Eviction, type StoreCounters } from "./messages.ts";
 
@@ -23,8 +24,12 @@ export class ChannelState {
    * Only the broadcast log has one.
    */
   evicted: ((offsets: readonly Offset[]) => void) | undefined;
+  /** Only the retained store has it. A topic is added before its row waits or is written. */
+  readonly prefixes: TopicPrefixes | undefined;
 
-  constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {}
+  constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {
+    this.prefixes = channel === RETAINED ? new TopicPrefixes() : undefined;
+  }
 
   hasRoomFor(size: number): boolean {
     return this.maxBytes === undefined || this.bytes + this.formingBytes + size <= this.maxBytes;

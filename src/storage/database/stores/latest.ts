@@ -1,5 +1,6 @@
 import { fromMilliseconds, type Nanoseconds } from "../../../platform/time/clock.ts";
 import type { LatestStore, Removed, Scan, ScanFilter, Spares, TopicScan } from "../../contract.ts";
+import type { TopicPrefixes } from "../../index/topic_prefixes.ts";
 import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
 import type { RemovalCutoffs } from "../../index/value_summary.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
@@ -15,6 +16,9 @@ const SCAN_BYTES = 1024 * 1024;
 
 const VALUES_PER_REMOVAL = 500;
 
+/** The topics of earlier runs are listed once, after this many lookups, unless they are too many. */
+const LISTING = { afterLookups: 64, mostTopics: 100_000, pageTopics: 500 };
+
 /**
  * Stores the latest message of each topic in a database. It is used for `latest` channels and for
  * retained messages.
@@ -26,9 +30,32 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     this.deps.writes,
     (topics) => this.#areStored(topics),
   );
+  #lookups = 0;
+  #listed = false;
 
   size(): number {
     return this.deferred.sizeWith(this.state.depth);
+  }
+
+  mayMatch(filter: string): boolean {
+    const { prefixes } = this.state;
+    if (prefixes === undefined) return true;
+    if (this.#listed) return prefixes.mayMatch(filter);
+    this.#lookups++;
+    if (this.#lookups === LISTING.afterLookups && this.size() <= LISTING.mostTopics) {
+      // The read pool counts a failure. Every lookup then goes on to a scan, which reports its own.
+      this.#list(prefixes).catch(() => {});
+    }
+    return true;
+  }
+
+  async #list(prefixes: TopicPrefixes): Promise<void> {
+    const scan = this.#storedTopics([]);
+    while (!this.#listed) {
+      const topics = await scan.next(LISTING.pageTopics);
+      for (const topic of topics) prefixes.add(topic);
+      this.#listed = topics.length === 0;
+    }
   }
 
   async get(topic: string): Promise<StoredRecord | undefined> {
@@ -117,9 +144,19 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   }
 
   topics(outside: readonly string[]): TopicScan {
+    const scan = this.#storedTopics(outside);
+    let committed: Promise<void> | undefined;
+    const page = async (max: number): Promise<readonly string[]> => {
+      committed ??= this.deferred.commit();
+      await committed;
+      return scan.next(max);
+    };
+    return { next: page };
+  }
+
+  #storedTopics(outside: readonly string[]): TopicScan {
     let after: string | undefined = "";
     const page = async (max: number): Promise<readonly string[]> => {
-      if (after === "") await this.deferred.commit();
       while (after !== undefined) {
         const answer: TopicsAnswer = await this.deps.reads.read<TopicsAnswer>({
           op: "topics",

@@ -8,6 +8,7 @@ import {
 } from "../../contract.ts";
 import { orderFor } from "../../index/topic_ranges.ts";
 import { type Message, type Offset, recordSize, type StoredRecord } from "../../record.ts";
+import type { StateHolder } from "../writes/publish_group.ts";
 import type { WriteQueue } from "../writes/queue.ts";
 
 /** The estimated memory of a waiting value, besides its message. */
@@ -35,13 +36,14 @@ export class WaitingValues implements DeferredValues {
 
   /** @param areStored answers for the first of the topics, and for as many more as it likes */
   constructor(
-    private readonly store: LatestStore,
+    private readonly store: LatestStore & StateHolder,
     private readonly writes: WriteQueue,
     private readonly areStored: (topics: readonly string[]) => Promise<boolean[]>,
   ) {}
 
   set(message: Message, lost: (failure: StorageFailure) => void): void {
     const { topic } = message;
+    this.store.state.prefixes?.add(topic);
     const older = this.#values.get(topic);
     const replaced = older !== undefined && this.writes.withdraw(older.entry);
     if (!replaced) this.#unknown.add(topic);

@@ -133,6 +133,7 @@ export class PublishGroup implements PendingOutcome {
       const { packetId, heldAt } = row.hold;
       this.packer.add(message, RowKind.Hold | first, state.index, packetId, size, heldAt);
     } else {
+      state.prefixes?.add(message.topic);
       const extra = row.kind === "set" && row.usesReserve ? USES_RESERVE : 0;
       this.packer.add(message, KINDS[row.kind] | first, state.index, extra, size, 0n);
     }
