@@ -124,14 +124,18 @@ async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: 
   assert.equal((await runToEnd(["--check-storage", card.database])).code, 0);
 }
 
-/** Cuts the power while QoS 0 rows wait, and no acknowledgement asks for a flush. */
+/** Cuts the power while QoS 0 rows and a retained value wait, and no acknowledgement asks for a flush. */
 async function cutWaitingRows(acknowledge: "committed" | "synced", folder: string, loadMs: number) {
   const ingest = "routes: [{filter: plain/#, table: readings, columns: {n: INTEGER}, " +
     "qos0_commit_interval: 2s, rollups: [{table: hourly, values: [n]}]}]";
   const mayLoseMs = 3_000 + MAY_LOSE_MS;
   const start = (database: string) =>
     BrokerProcess.start((place) =>
-      configurationText({ ...place, database }, { acknowledge, ingest })
+      configurationText({ ...place, database }, {
+        acknowledge,
+        ingest,
+        broker: "retained: {qos0_commit_interval: 2s}",
+      })
     );
   const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
   run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
@@ -141,7 +145,12 @@ async function cutWaitingRows(acknowledge: "committed" | "synced", folder: strin
     await using broker = await start(card.database);
     using client = await WireClient.connected(broker.port);
     for (const end = performance.now() + mayLoseMs + loadMs; performance.now() < end;) {
-      await client.publish({ topic: TOPICS[1], payload: `{"n":${times.length}}`, qos: 0 });
+      await client.publish({
+        topic: TOPICS[1],
+        payload: `{"n":${times.length}}`,
+        qos: 0,
+        retain: times.length % 2 === 0,
+      });
       times.push(performance.now());
       await sleep(5);
     }
@@ -158,6 +167,10 @@ async function cutWaitingRows(acknowledge: "committed" | "synced", folder: strin
     assert.deepEqual(numbers, numbers.map((_, number) => number), "the rows have a gap");
     const lostMs = times.at(-1)! - (times[numbers.length] ?? times.at(-1));
     assert.ok(lostMs < mayLoseMs, `the last ${lostMs} ms are lost`);
+    using reader = await WireClient.connected(broker.port);
+    await reader.subscribe({ subscriptions: [{ filter: TOPICS[1], qos: 0 }] });
+    await reader.expectSuback(1, [0]);
+    await reader.expectPublish(TOPICS[1], `{"n":${numbers.findLastIndex((_, n) => n % 2 === 0)}}`);
     const counted = database.prepare("SELECT sum(n_count) AS rows FROM hourly");
     await until("the rollup", () => counted.get()!.rows === numbers.length);
   }
