@@ -14,6 +14,7 @@ interface Suggestion {
   readonly topics: number;
   readonly row_days: number;
   readonly wait_seconds: number;
+  readonly retained_key: { readonly in_yaml: boolean } | null;
   readonly rollup_days: number;
   readonly messages_per_day: number;
   readonly table_bytes: number;
@@ -28,7 +29,9 @@ function linesOf({ yaml, existing_routes: routes }: Suggestion): string {
   return yaml.replace(/^[^]*? routes:\n/, "").replace(/^ {4}/gm, " ".repeat(routes.indent));
 }
 
-function howToApply({ existing_routes: routes, database }: Suggestion): Content {
+function howToApply(
+  { existing_routes: routes, database, retained_key, wait_seconds }: Suggestion,
+): Content {
   const { config_file: hasFile, files } = state.me;
   const file = files
     ? code(files.configuration)
@@ -49,6 +52,10 @@ function howToApply({ existing_routes: routes, database }: Suggestion): Content 
       : hasFile
       ? ["Add the lines at the end of ", file, "."]
       : ["Save the lines as ", file, ". If that file exists, add them to it."],
+    retained_key?.in_yaml === false && [
+      ["This topic is retained. Under ", code("broker"), ", add "],
+      [code(`retained: {qos0_commit_interval: ${wait_seconds}s}`), "."],
+    ],
     database?.is_new && [
       ["A table needs a database. Under ", code("broker.storage"), ", add "],
       [code(`${database.name}: {type: sqlite}`), " to the ", code("providers"), ", and let "],
@@ -84,6 +91,7 @@ function promises(suggestion: Suggestion): Content {
       "To spare an SD card, ",
       code("qos0_commit_interval"),
       ` writes QoS 0 readings in batches. A crash or power cut loses up to ${suggestion.wait_seconds} seconds of them.`,
+      suggestion.retained_key && " The same then holds for all retained QoS 0 messages.",
     ),
     topics > 0 && h(
       "p",

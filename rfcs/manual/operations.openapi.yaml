@@ -556,6 +556,7 @@ paths:
                   topics: {type: integer, description: The number of known topics that the filter matches.}
                   row_days: {type: integer}
                   wait_seconds: {type: integer, description: How long QoS 0 rows wait for a commit.}
+                  retained_key: {type: [object, "null"], description: Set if the topic needs broker.retained.qos0_commit_interval., properties: {in_yaml: {type: boolean}}}
                   rollup_days: {type: integer, description: It is 0 if there is no number to roll up.}
                   messages_per_day: {type: number}
                   table_bytes: {type: number, description: The estimated size once retention deletes rows.}

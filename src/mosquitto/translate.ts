@@ -82,6 +82,7 @@ export function translate(
         sys_interval: seconds(sysInterval),
       },
       limits: limits(broker, listeners, carried),
+      retained: { qos0_commit_interval: "30s" },
       storage: {
         default: "disk",
         default_retention_period: "7d",
@@ -97,6 +98,7 @@ export function translate(
       `Made from ${visible(move.source)}.`,
       "Messages, topics, client ids and sessions have limits here, also where mosquitto had none.",
       "The retention is that of channels, when you add some; retained messages stay.",
+      "qos0_commit_interval spares an SD card; a crash loses up to 30 s of retained QoS 0 messages.",
       ...move.notes,
     ]).replace(/^ {2}limits:$/m, `${COMMENTED_PAGE}$&`),
   );

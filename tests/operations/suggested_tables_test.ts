@@ -188,6 +188,31 @@ Deno.test("a broker without a file keeps its data and its tables with the sugges
   assert.match(later.yaml, /table: home2\n/);
 });
 
+Deno.test("the suggestion for a retained topic adds its key, which a reload applies", async () => {
+  await using hour = new FirstHour();
+  const login = { userName: "ada", password: "secret" };
+  const variables = { SAGUIN_USER: "ada", SAGUIN_PASSWORD: "secret" };
+  const suggest = () => read(hour, login, "messages/suggestion", { topic: "home/hall" });
+  await hour.start("", variables);
+  {
+    using client = await WireClient.connected(hour.port, login);
+    await client.publish({ topic: "home/hall", payload: "20", qos: 0, retain: true });
+    await client.publish({ topic: "done", payload: "1", qos: 1, packetId: 1, retain: true });
+    await client.expectPuback(1);
+  }
+  const { yaml } = await suggest();
+  assert.deepEqual(parse(yaml).broker, { retained: { qos0_commit_interval: "30s" } });
+  hour.write("saguin.yaml", "broker: {log_level: info}\n");
+  await hour.start("-c saguin.yaml", variables);
+  const beside = await suggest();
+  assert.deepEqual([parse(beside.yaml).broker, beside.retained_key], [undefined, {
+    in_yaml: false,
+  }]);
+  hour.edit(() => yaml);
+  assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);
+  assert.equal((await suggest()).retained_key, null);
+});
+
 Deno.test("a broker that stores only in memory is told to add a database", async () => {
   await using hour = new FirstHour();
   const login = { userName: "ada", password: "secret" };

@@ -345,7 +345,8 @@ export class TopicRequest {
     const traffic = covered.map((seen) => (
       { topic: seen.topic, bytes: seen.bytes, perSecond: seen.perSecond(now) }
     ));
-    return suggestRoute(siblings, [...own, ...samples], traffic, this.settings, stored);
+    const isRetained = (await this.broker.retained.get(topic))?.message.qos === 0;
+    return suggestRoute(siblings, [...own, ...samples], traffic, this.settings, stored, isRetained);
   }
 
   /** Messages are read from storage only as fast as the client downloads them. */

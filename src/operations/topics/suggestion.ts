@@ -2,6 +2,7 @@
 import { Document, isCollection, isScalar, visit } from "yaml";
 import { tableFault } from "../../config/checks/ingest.ts";
 import { columnName } from "../../config/ingest/names.ts";
+import { NO_FILE } from "../../config/defaults/overrides.ts";
 import type { Settings } from "../../config/settings.ts";
 import { ingestRoutesOf } from "../tables/list.ts";
 import type { Siblings } from "./siblings.ts";
@@ -115,6 +116,7 @@ function yamlOf(configuration: object): string {
 /**
  * @param samples payloads of the siblings, beginning with the newest of the topic itself
  * @param stored the names in the database, which keeps a table that has left the configuration
+ * @param isRetained true if the topic has a retained QoS 0 message
  */
 export function suggestRoute(
   siblings: Siblings,
@@ -122,6 +124,7 @@ export function suggestRoute(
   traffic: readonly TopicTraffic[],
   settings: Settings,
   stored: readonly string[],
+  isRetained = false,
 ) {
   const { filter } = siblings;
   const levels = filter.split("/");
@@ -156,8 +159,16 @@ export function suggestRoute(
     .map(({ filter, table }) => ({ filter, table }));
   const database = databaseOf(settings);
   const [listed] = repeated.length > 0 ? [] : existing;
+  const lacksKey = isRetained && !settings.at("broker.retained.qos0_commit_interval")?.written;
+  // The lines are appended to a file, which can have only one key `broker`.
+  const addsKey = lacksKey && listed === undefined &&
+    (settings.place.file === NO_FILE || !settings.block("broker").written);
   return {
-    yaml: yamlOf({ ingest: { storage: database?.name, routes: [route, ...repeated] } }),
+    yaml: yamlOf({
+      ...addsKey && { broker: { retained: { qos0_commit_interval: `${WAIT_SECONDS}s` } } },
+      ingest: { storage: database?.name, routes: [route, ...repeated] },
+    }),
+    retained_key: lacksKey ? { in_yaml: addsKey } : null,
     by: items,
     left_out: found.leftOut,
     filter,
