@@ -2,6 +2,8 @@
  * What a house writes to its SD card: 50 sensors send 5 readings a second at QoS 0 into the table of
  * the getting-started page. The floor is plain SQLite on a copy of the same aged file. It commits
  * the same readings and their hourly figures every 30 s, and deletes expired rows in one statement.
+ * The mixed house also retains 5 states a second, and a picture of 100 kB every 2 s. Its floor
+ * writes the newest value of each topic with the readings.
  *
  * Retention deletes a tenth of a table at a time, so one sweep is measured apart and divided by its
  * rows. Both parts end with a checkpoint, which a real house makes less often. Flushes are counted
@@ -9,6 +11,7 @@
  *
  *     deno run -A bench/card.ts --seconds 120
  */
+import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { parseArgs } from "node:util";
@@ -47,11 +50,18 @@ const readings = Array.from({ length: RATE * seconds }, () => ({
   },
 }));
 
-function configuration(keys: string) {
+/** What the mixed house retains beside each reading. */
+const retained = readings.map((_, i) => [
+  { topic: `esp/sensor/${random.below(100)}/state`, payload: randomBytes(4) },
+  ...i % (2 * RATE) === 0 ? [{ topic: "camera/snapshot", payload: randomBytes(100_000) }] : [],
+]);
+
+function configuration(keys: string, wait = "none") {
   return ({ port, database }: Place) =>
     `broker:
   mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
   operations: {listen: {tcp: {address: "127.0.0.1:${freePort()}"}}}
+  retained: {qos0_commit_interval: ${wait}}
   storage: {providers: {disk: {type: sqlite, file_path: "${database}", page_size: 512}}}
 ingest:
   routes:
@@ -102,12 +112,14 @@ function checkpointed(database: DatabaseSync, work = () => {}): number {
   return writtenBytes(Deno.pid) - before;
 }
 
-function plainSqlite(file: string) {
+function plainSqlite(file: string, mixed: boolean) {
   const place = copyOf(file);
   using cleanup = new DisposableStack();
   cleanup.defer(() => Deno.removeSync(place.directory, { recursive: true }));
   const database = cleanup.use(new DatabaseSync(place.database));
   database.exec("PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA wal_autocheckpoint=0");
+  database.exec("CREATE TABLE newest (topic TEXT PRIMARY KEY, payload BLOB)");
+  const retain = database.prepare("REPLACE INTO newest VALUES (?, ?)");
   const expire = database.prepare("DELETE FROM zigbee WHERE _received_at < ?");
   let expired = 0;
   const swept = checkpointed(database, () => {
@@ -129,6 +141,9 @@ function plainSqlite(file: string) {
         insert.run(`zigbee2mqtt/${device}`, Date.now(), JSON.stringify(doc));
         count.run(doc.temperature, doc.humidity, device);
       }
+      const batch = mixed ? retained.slice(at, at + RATE * waitSeconds).flat() : [];
+      const newest = new Map(batch.map(({ topic, payload }) => [topic, payload]));
+      for (const [topic, payload] of newest) retain.run(topic, payload);
       database.exec("COMMIT");
     }
   });
@@ -137,13 +152,13 @@ function plainSqlite(file: string) {
 
 const hasStrace = Deno.env.get("PATH")!.split(":").some((folder) => existsSync(`${folder}/strace`));
 
-async function saguin(file: string, wait: string) {
+async function saguin(file: string, wait: string, mixed: boolean) {
   const place = copyOf(file);
   const trace = `${place.directory}/flushes`;
   const strace = ["strace", "-Dfqq", "--seccomp-bpf", "-e", "trace=fsync,fdatasync", "-o", trace];
   const flushes = () => hasStrace ? Deno.readTextFileSync(trace).split("sync(").length : NaN;
   await using broker = await BrokerProcess.start(
-    configuration(`retention_period: ${RETENTION_SECONDS}s, qos0_commit_interval: ${wait}`),
+    configuration(`retention_period: ${RETENTION_SECONDS}s, qos0_commit_interval: ${wait}`, wait),
     place,
     () => [...hasStrace ? strace : [], executable()],
   );
@@ -157,6 +172,9 @@ async function saguin(file: string, wait: string) {
   for (const [i, { device, doc }] of readings.entries()) {
     await sleep(Math.max(0, before.at + i * 1_000 / RATE - performance.now()));
     await client.publish({ topic: `zigbee2mqtt/${device}`, payload: JSON.stringify(doc), qos: 0 });
+    for (const each of mixed ? retained[i] : []) {
+      await client.publish({ ...each, qos: 0, retain: true });
+    }
   }
   const counted = database.prepare("SELECT up_to FROM saguin_rollups");
   await until("the rows", () => counted.get()!.up_to === AGED_ROWS + readings.length, SLOW_MS, 100);
@@ -169,22 +187,34 @@ async function saguin(file: string, wait: string) {
   };
 }
 
+async function house(file: string, mixed: boolean): Promise<string> {
+  const floor = plainSqlite(file, mixed);
+  const [waiting, prompt] = await Promise.all(
+    [`${waitSeconds}s`, "none"].map((wait) => saguin(file, wait, mixed)),
+  );
+  return table(
+    [
+      `${mixed ? "mixed house" : "table alone"}, bytes a reading`,
+      "to store",
+      "to delete",
+      "in all",
+      "times SQLite",
+      "flushes a minute",
+    ],
+    Object.entries({
+      "plain SQLite": floor,
+      [`saguin, qos0_commit_interval: ${waitSeconds}s`]: waiting,
+      "saguin without the key": prompt,
+    }).map(([name, { stored, swept, flushes }]) => [
+      name,
+      ...[stored, swept, stored + swept].map(whole),
+      ((stored + swept) / (floor.stored + floor.swept)).toFixed(2),
+      Number.isNaN(flushes) ? "-" : flushes.toFixed(1),
+    ]),
+  );
+}
+
 await using site = await agedSite();
-const floor = plainSqlite(site.database);
-const [waiting, prompt] = await Promise.all(
-  [`${waitSeconds}s`, "none"].map((wait) => saguin(site.database, wait)),
-);
 console.log(`${whole(readings.length)} readings into a table of ${whole(AGED_ROWS)} rows`);
-console.log(table(
-  ["bytes a reading", "to store", "to delete", "in all", "times SQLite", "flushes a minute"],
-  Object.entries({
-    "plain SQLite": floor,
-    [`saguin, qos0_commit_interval: ${waitSeconds}s`]: waiting,
-    "saguin without the key": prompt,
-  }).map(([name, { stored, swept, flushes }]) => [
-    name,
-    ...[stored, swept, stored + swept].map(whole),
-    ((stored + swept) / (floor.stored + floor.swept)).toFixed(2),
-    Number.isNaN(flushes) ? "-" : flushes.toFixed(1),
-  ]),
-));
+const houses = values.smoke ? [true] : [false, true];
+console.log((await Promise.all(houses.map((mixed) => house(site.database, mixed)))).join("\n\n"));
