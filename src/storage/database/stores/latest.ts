@@ -8,7 +8,7 @@ import type { DueAnswer, TopicsAnswer, ValuesAnswer, ValueSetsAnswer } from "../
 import type { RecordPack } from "../packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { ValueWalk } from "./value_walk.ts";
-import { WaitingValues } from "./waiting_values.ts";
+import { DatabaseDeferredValues } from "./deferred_values.ts";
 
 const LITERAL_AFTER_WILDCARD = /\+\/(?![+#])/;
 
@@ -25,7 +25,7 @@ const LISTING = { afterLookups: 64, mostTopics: 100_000, pageTopics: 500 };
  */
 export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
   readonly kind = "latest";
-  readonly deferred: WaitingValues = new WaitingValues(
+  readonly deferred: DatabaseDeferredValues = new DatabaseDeferredValues(
     this,
     this.deps.writes,
     (topics) => this.#areStored(topics),

@@ -15,7 +15,7 @@ import type { WriteQueue } from "../writes/queue.ts";
 const OVERHEAD_BYTES = 1024;
 const TOPICS_PER_LOOKUP = 256;
 
-interface WaitingValue {
+interface DeferredValue {
   readonly record: StoredRecord;
   readonly entry: PublishEntry;
   /** The provisional offset, and after the commit the real one too. */
@@ -26,8 +26,8 @@ interface WaitingValue {
  * Shows readers the retained messages that wait in the write queue. Any other write takes them
  * along first, so they never overwrite a later value or deletion.
  */
-export class WaitingValues implements DeferredValues {
-  readonly #values = new Map<string, WaitingValue>();
+export class DatabaseDeferredValues implements DeferredValues {
+  readonly #values = new Map<string, DeferredValue>();
   /** The waiting topics that the database lacks, and those that are still to be looked up. */
   readonly #added = new Set<string>();
   readonly #unknown = new Set<string>();
