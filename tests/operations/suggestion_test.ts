@@ -99,6 +99,7 @@ Deno.test("the rollup keeps the devices of one topic apart, and averages no iden
     ["id", "a", ...ids(17, 203, 17)],
     ["", "a", ...ids(1, 2, 2, 3)],
     ["", "a", ...ids("msg-17")],
+    ["", "a", { sensor: "open" }, { sensor: "closed" }, { sensor: "open" }],
     ["", "a", ...ids(...Array.from({ length: 20 }, (_, i) => `job-${i}`))],
     ["", "a", { id: uuid, model: "T1", msgid: 4, sequence_num: 2 }],
   ];
@@ -111,6 +112,14 @@ Deno.test("the rollup keeps the devices of one topic apart, and averages no iden
   assert.deepEqual(routeFor("a", ...[5, 6, 5].map((n) => `{"sensor":${n}}`)).rollups[0].values, [
     "sensor",
   ]);
+});
+
+Deno.test("a measurement with the name of an identifier is averaged", () => {
+  for (const name of ["station", "location", "node"]) {
+    const payloads = [41.5, 42, 41.5].map((value) => JSON.stringify({ [name]: value, humid: 40 }));
+    const [{ by, values }] = routeFor("a", ...payloads).rollups;
+    assert.deepEqual([by.slice(1), values.sort()], [[], ["humid", name]]);
+  }
 });
 
 Deno.test("a recent time of something else does not become the time of the rows", () => {

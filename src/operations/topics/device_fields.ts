@@ -12,10 +12,19 @@ const DOUBTFUL = /^(id|name|sensor|probe|station|addr|address|sender|room|locati
 const NAME = /^(?!msg|message|evt|event|req)\p{L}[\p{L} _-]+\d{0,3}([ _-]\w{1,6})?$/iu;
 const ADDRESS = /^([\da-f]{2}[:-]){5,7}[\da-f]{2}$|^28-[\da-f]{12}$/i;
 
+/** Matches what a sensor says about its state. */
+const STATE =
+  /^(on|off|open|closed?|ok|error|fault|failed|true|false|nan|(on|off)line|unknown|unavailable)$/i;
+
 /** A doubtful field that differs in so many messages, and never repeats, names the message. */
 const MESSAGES_WITHOUT_REPEAT = 20;
 
 const plain = (text: PayloadValue) => String(text).replace(/[:-]/g, "").toLowerCase();
+
+/** Returns true for a number that names nothing, whatever its field is called. */
+export function isFraction(value: PayloadValue): boolean {
+  return typeof value === "number" && !Number.isInteger(value);
+}
 
 /** Returns true if a value comes back after another one. A message that is sent twice does not. */
 function recurs(values: readonly PayloadValue[]): boolean {
@@ -30,14 +39,17 @@ export function deviceFields(
   topic: string,
   messages: readonly ReadonlyMap<string, PayloadValue>[],
 ): string[] {
-  const names = [...new Set(messages.flatMap((fields) => [...fields.keys()]))];
   const valuesOf = (name: string) => messages.flatMap((fields) => fields.get(name) ?? []);
+  const names = [...new Set(messages.flatMap((fields) => [...fields.keys()]))]
+    .filter((name) => !valuesOf(name).some(isFraction));
   const distinct = (name: string) => new Set(valuesOf(name)).size;
   const namesDevice = (name: string) => {
     const values = valuesOf(name);
     if (distinct(name) === values.length && values.length >= MESSAGES_WITHOUT_REPEAT) return false;
+    if (values.every((value) => STATE.test(String(value)))) return false;
     // Readings recur too, and a number called `sensor` may be one.
-    const mayBeReading = /^(sensor|probe|room)$/i.test(name) && !isNaN(Number(values[0]));
+    const mayBeReading = /^(sensor|probe|room)$/i.test(name) &&
+      values.some((value) => !isNaN(Number(value)));
     return !mayBeReading && recurs(values) ||
       values.every((value) =>
         typeof value === "string" && (NAME.test(value) || ADDRESS.test(value))

@@ -7,9 +7,9 @@ import { Declarations } from "../../ingest/payloads/sparkplug_declarations.ts";
 import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
 import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
-import { deviceFields } from "./device_fields.ts";
+import { deviceFields, isFraction } from "./device_fields.ts";
 import { influxLines, MOST_FIELDS, parsedPayload } from "./fields.ts";
-import { isLabel, measuredFirst } from "./measurements.ts";
+import { isIdentifier, isLabel, measuredFirst } from "./measurements.ts";
 import type { TopicPayload } from "./siblings.ts";
 import { DEEPEST, numberOf, type PayloadValue } from "./values.ts";
 
@@ -266,8 +266,10 @@ export function suggestColumns(
   const listed = fields.map(({ from }) => from).filter((from) => hasItems && ITEM_NAME.test(from));
   const items = [...listed.sort(measuredFirst), ...deviceFields(topic, own)];
   const isItem = ({ from }: SampledField) => items.includes(from);
+  const isMeasured = ({ from, values }: SampledField) =>
+    isIdentifier(from) ? values.some(isFraction) : !isLabel(from);
   const isValue = (field: SampledField) =>
-    typeOf(field) === "REAL" && !isLabel(field.from) && !isItem(field) && !isUnixTime(field);
+    typeOf(field) === "REAL" && isMeasured(field) && !isItem(field) && !isUnixTime(field);
   // If there are too many fields, those at the end of this order are left out.
   const order = (field: SampledField) =>
     field === time
