@@ -10,9 +10,11 @@ export const RELEASE_169433F4: Release = {
     {
       file: "operations/counters.ts",
       reason: "a corrected wrong result",
-      detail: "A reading on a boundary closes the bucket before it, and zeros may be a dropout.",
+      detail:
+        "A reading on a boundary closes the bucket before it, and two zeros may be a dropout.",
       replace: [
-        ['event === "failed read" ? 0 : value', 'event === "failed read" ? 1 : value'],
+        ["amount }): Reading", "amount }, i): Reading"],
+        ["? 0 : value", "? Number(steps[i - 1]?.event === event) : value"],
         ["[start, 1_000]", "[start + 1, 1_000]"],
         ["[2, 4, 6]", "[4, 4, 4]"],
         ["[2, 2]);", "[4, 0]);"],

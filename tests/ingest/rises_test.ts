@@ -27,6 +27,13 @@ Deno.test("05 17.60 a fall that may be a restart counts as one", () => {
   assert.deepEqual(usesOf([1, 400, 1, 300, 1]), [0, 399, 1, 299, 1], "two readings a day");
   assert.deepEqual(usesOf([168, 173, 178, 173, 178]), [0, 5, 5, 0, 5], "a power cut");
   assert.deepEqual(usesOf([39, 40, 0, 0, 5, 41, 41]), [0, 1, 0, 0, 5, 36, 0], "a fast charge");
+  assert.deepEqual(usesOf([0, 90, 92, 0, 0, 95, 97]), [0, 90, 2, 0, 0, 95, 2], "a daily watering");
+});
+
+Deno.test("05 17.60 zeros at the start are a dropout only if the next zeros are one", () => {
+  assert.deepEqual(usesOf([0, 0, 816, 820, 0, 0, 821]), [0, 0, 0, 4, 0, 0, 1]);
+  assert.deepEqual(usesOf([0, 0, 816, 820, 0, 0, 3]), [0, 0, 816, 4, 0, 0, 3]);
+  assert.deepEqual(usesOf([0, 0, 816, 820]), [0, 0, 816, 4]);
 });
 
 Deno.test("05 17.60 the manual's readings give the manual's increases", () => {

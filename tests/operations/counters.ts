@@ -57,11 +57,13 @@ const METER = fc.array(STEP, { minLength: 70, maxLength: 90 });
 
 function readingsOf(start: number, steps: { minutes: number; event: string; amount: number }[]) {
   let [at, value] = [start + 1, 1_000];
-  return steps.map(({ minutes, event, amount }): Reading => {
+  return steps.map(({ minutes, event, amount }, i): Reading => {
     if (event === "rise") value += amount;
     if (event === "power cut") value = Math.ceil(0.97 * value);
     if (event === "restart") value = amount;
-    return [at += minutes * MINUTE, event === "failed read" ? 1 : value];
+    // Two zeros in a row could be a dropout, which the simulated meters cover.
+    const failed = steps[i - 1]?.event === event ? 1 : 0;
+    return [at += minutes * MINUTE, event === "failed read" ? failed : value];
   });
 }
 
@@ -188,6 +190,14 @@ export async function assertCounters(
     await send("rolled/dusk/a", [800, 804, 0, 0, 804, 805]);
     await counted("dusk", 6);
     assert.deepEqual((await increases("rolled", "site=dusk&every=1h")).uses, [4, 1]);
+  });
+
+  await t.step("a bucket between zeros counts its maximum, unless that is wild", async () => {
+    const peaks = [816, 820, 825, 831, 65_535, 840, 842];
+    await send("rolled/days/a", [...peaks.flatMap((peak) => [0, peak, 0]), 0, 843]);
+    await counted("days", 23);
+    const { uses } = await increases("rolled", "site=days&every=1h");
+    assert.deepEqual(uses, [0, 4, 5, 6, 0, 9, 2, 1]);
   });
 
   await t.step("only an answer that lacks a reading of 1970 has a note", async () => {

@@ -29,6 +29,9 @@ const MOST_COUNTERS = 100_000;
  */
 const [FEW_READINGS, SEVERAL_VALUES, MOST_READINGS] = [4, 6, 10_000];
 
+/** These ids order the figures of a rollup's row, and put them before uncounted rows. */
+const [FIRST_ID, MAX_ID, PEAK_ID, LAST_ID] = [-4, -3, -2, -1];
+
 /** One column of one device. */
 interface Counter {
   /** The cells of the device's columns, and then the position of the value in the query. */
@@ -116,18 +119,18 @@ export class Increases {
     }
   }
 
-  /** Takes the first and last values of a rollup's row. Their ids put them before uncounted rows. */
+  /** Takes the readings that a rollup's row has kept. */
   addFigures(row: ScannedRow, figures: readonly (Figures | undefined)[]): void {
     const device = row.slice(2, 2 + this.columns.length);
     figures.forEach((each, i) => {
       if (each === undefined) return;
       const { first, last, max } = each;
-      this.#add([...device, i], each.first_at, -3, first);
+      this.#add([...device, i], each.first_at, FIRST_ID, first);
       // The maximum shows how far the counter had come before it dropped out.
-      if (last === 0 && max > first && !hasFallen(max, first)) {
-        this.#add([...device, i], each.last_at, -2, max);
+      if (last === 0 && max > first && (first === 0 || !hasFallen(max, first))) {
+        this.#add([...device, i], each.last_at, first === 0 ? PEAK_ID : MAX_ID, max);
       }
-      if (each.count > 1) this.#add([...device, i], each.last_at, -1, last);
+      if (each.count > 1) this.#add([...device, i], each.last_at, LAST_ID, last);
     });
   }
 
@@ -166,7 +169,9 @@ export class Increases {
       })
     );
     for await (const entries of await this.memory.finish()) {
-      for (const [key, at, , [value]] of entries) all.of(key).add(at, Number(value));
+      for (const [key, at, id, [value]] of entries) {
+        all.of(key).add(at, Number(value), id === PEAK_ID);
+      }
       await makeRoom();
     }
     for (const { key } of counters) all.of(key).end();

@@ -146,7 +146,10 @@ class Inquiry {
 
   async lacksUndatedRows(): Promise<boolean> {
     const scan = { ...this.#scan, aggregated: undefined };
-    const read = (each: IngestScan) => scanPlaced(this.#source, this.#table, each);
+    const read = (each: IngestScan) =>
+      this.mayHaveEarlyTimes
+        ? scanPlaced(this.#source, this.#table, each)
+        : this.#source.scan(each);
     const lacks = await lacksUndatedRows(this.query, scan, read);
     this.#prolong();
     return lacks;

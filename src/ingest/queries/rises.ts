@@ -6,6 +6,9 @@ const RESTART_SHARE = 0.9;
 /** A counter is not expected to move by this many of its steps at once. */
 const MOST_STEPS = 10;
 
+/** A counter that lately jumped by this share of its value may do so from zero, up to more steps. */
+const [JUMP_SHARE, MOST_JUMPED_STEPS] = [0.25, 100];
+
 /** After a dropout, a counter is between these shares of its former value. */
 const [LEAST_RESUMED, MOST_RESUMED] = [0.99, 1.25];
 
@@ -13,11 +16,16 @@ interface CounterReading {
   readonly at: number;
   readonly value: number;
   /** The number of zeros between a positive reading and this one. */
-  readonly zeros: number;
+  zeros: number;
+  readonly isPeak: boolean;
 }
 
 export function hasFallen(from: number, to: number): boolean {
   return to < from && to <= RESTART_SHARE * from;
+}
+
+function continues(from: number, to: number): boolean {
+  return to >= LEAST_RESUMED * from && to <= MOST_RESUMED * from;
 }
 
 /**
@@ -26,10 +34,12 @@ export function hasFallen(from: number, to: number): boolean {
  */
 export class Rises {
   #base: number | undefined;
-  /** The last use above zero, apart from that during a dropout. */
-  #step = 0;
+  /** The last uses above zero, newest first, apart from those during dropouts. */
+  #steps = [0, 0, 0, 0, 0];
   #recentUses = [0, 0];
   #zeros = 0;
+  /** The readings may begin in a dropout. Their first rise from zero waits for the next zeros. */
+  #opening: CounterReading | undefined;
   /** A reading waits here until the two after it are known. */
   readonly #waiting: CounterReading[] = [];
 
@@ -39,28 +49,32 @@ export class Rises {
    */
   constructor(private readonly count: (at: number, use: number) => void) {}
 
-  add(at: number, value: number): void {
+  /** @param isPeak true for the maximum of a rollup's bucket that begins and ends with zero */
+  add(at: number, value: number, isPeak = false): void {
     if (value === 0 && (this.#waiting.at(-1)?.value ?? 0) > 0) {
       this.#zeros++;
       return;
     }
-    this.#waiting.push({ at, value, zeros: this.#zeros });
+    this.#waiting.push({ at, value, zeros: this.#zeros, isPeak });
     this.#zeros = 0;
     if (this.#waiting.length > 2) this.#countOldest();
   }
 
   end(): void {
     while (this.#waiting.length > 0) this.#countOldest();
+    this.#settleOpening(false);
   }
 
   #countOldest(): void {
     const reading = this.#waiting.shift()!;
     const { at, value, zeros } = reading;
     let base = this.#base ?? value;
+    if (reading.isPeak) return this.#countPeak(base, reading);
     if (this.#isOutlier(base, reading)) return;
     const isDropout = zeros === 1
       ? !hasFallen(base, value)
       : zeros > 1 && this.#resumes(base, value);
+    if (zeros > 1) this.#settleOpening(isDropout);
     if (zeros > 0 && !isDropout) base = this.#base = 0;
     const next = this.#waiting.at(0);
     const isBack = next !== undefined && !hasFallen(base, next.zeros > 0 ? 0 : next.value);
@@ -69,8 +83,34 @@ export class Rises {
     this.#base = value;
     this.#recentUses = [this.#recentUses[1], use];
     if (use <= 0) return;
-    if (!isDropout) this.#step = use;
-    this.count(at - 1, use);
+    if (base === 0 && zeros === 0 && this.#step === 0) this.#opening = reading;
+    else this.count(at - 1, use);
+    if (!isDropout) this.#steps = [use, ...this.#steps.slice(0, -1)];
+  }
+
+  get #step(): number {
+    return this.#steps[0];
+  }
+
+  /** Counts the first rise, unless it was most of the total of a meter that has now dropped out. */
+  #settleOpening(isDropout: boolean): void {
+    if (this.#opening === undefined) return;
+    const { at, value } = this.#opening;
+    const wasTotal = isDropout && continues(value, this.#base!) &&
+      value >= MOST_JUMPED_STEPS * this.#step;
+    if (!wasTotal) this.count(at - 1, value);
+    this.#opening = undefined;
+  }
+
+  /** A peak may be a wild value, so it counts only as one of a slowly rising series. */
+  #countPeak(base: number, { at, value, zeros }: CounterReading): void {
+    const [next = value, later = next] = this.#waiting.map((each) => each.value);
+    if (value <= next && continues(base, value)) {
+      if (value > base) this.count(at - 1, value - base);
+      this.#base = value;
+    } else if (value <= next && next < later && continues(value, later)) this.#base = value;
+    else if (value < base && next < base) this.#base = 0;
+    if (this.#waiting.length > 0) this.#waiting[0].zeros += zeros;
   }
 
   /** Returns true if the reading is far off, and the two after it go on from `base`. */
@@ -90,7 +130,7 @@ export class Rises {
   #resumes(base: number, value: number): boolean {
     const [next = value, later = next] = this.#waiting.map((each) => each.value);
     const step = Math.max(this.#step, Math.min(next, later) - value);
-    return value >= LEAST_RESUMED * base && value <= MOST_RESUMED * base &&
-      value >= MOST_STEPS * step;
+    const mayJump = Math.max(...this.#steps) > JUMP_SHARE * value && value !== base;
+    return continues(base, value) && value >= (mayJump ? MOST_JUMPED_STEPS : MOST_STEPS) * step;
   }
 }
