@@ -910,10 +910,11 @@ paths:
       summary: Delete one row of an ingest table, or the ids FIRST-LAST.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
-        - {name: id, in: path, required: true, schema: {oneOf: [{type: integer}, {type: string}]}}
+        - {name: id, in: path, required: true, schema: {anyOf: [{type: integer}, {type: string}]}}
+        - {name: _message_id, in: query, description: "With import, only imported rows are deleted.", schema: {type: string}}
       responses:
         "200":
-          description: The deletion is done.
+          description: The deletion is done. kept lists the buckets that an undo had to leave.
           content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
         "202":
           description: The deletion goes on.

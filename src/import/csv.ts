@@ -7,7 +7,7 @@ import { cited, type ImportFlags, ImportStopped, type LineFormat } from "./readi
 import type { FileHeading, FileReading, ImportRemark } from "./reading.ts";
 import { CellSurvey } from "./survey.ts";
 import { TimeReader } from "./times.ts";
-import { tagName } from "./topics.ts";
+import { tagName, type Topics } from "./topics.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 
@@ -40,7 +40,7 @@ export class CsvLines implements LineFormat {
   #clockKey: string | undefined;
   #header: CsvHeader | undefined;
   #first!: CsvHeader;
-  readonly #survey = new CellSurvey();
+  readonly #survey: CellSurvey;
   #times!: TimeReader;
   readonly #otherTimes = new Map<string, TimeReader>();
   #numbers!: NumberReader;
@@ -52,6 +52,7 @@ export class CsvLines implements LineFormat {
     readonly topicNames: string[],
     private readonly remark: ImportRemark,
   ) {
+    this.#survey = new CellSurvey(remark);
     const own = documents.timeColumns.map(({ name }) => name);
     const names = flags.timeColumn ? [flags.timeColumn] : [...TIME_NAMES, ...own, "_received_at"];
     this.#timeNames = names.map(keyOf);
@@ -100,7 +101,7 @@ export class CsvLines implements LineFormat {
   }
 
   /** Reads the whole file once, so that a stop comes before any row is stored. */
-  async survey(batches: AsyncIterable<string[]>): Promise<FileHeading[]> {
+  async survey(batches: AsyncIterable<string[]>, topics: Topics): Promise<FileHeading[]> {
     let header = this.#first;
     const found = new Map<string, FileHeading>();
     for await (const lines of batches) {
@@ -110,7 +111,7 @@ export class CsvLines implements LineFormat {
           header = next;
           for (const heading of headingsOf(next)) found.set(heading.name, heading);
         } else if (found.size > 0 && /\d/.test(cells[header.time[0]] ?? "")) {
-          this.#surveyLine(header, cells);
+          this.#surveyLine(header, cells, topics);
           const name = cells[header.keys.indexOf("_field")];
           if (name) found.set(name, { name });
         }
@@ -121,19 +122,22 @@ export class CsvLines implements LineFormat {
     return [...found.values()];
   }
 
-  #surveyLine({ names, keys, time, tags, fields }: CsvHeader, cells: readonly string[]): void {
+  #surveyLine(header: CsvHeader, cells: readonly string[], topics: Topics): void {
+    const { names, keys, time, tags, fields } = header;
     this.#survey.line(cells.length);
     this.#times.learn(time.map((i) => cells[i]).join(" "));
     if (cells.findLastIndex(Boolean) >= names.length) return;
     for (const i of tags) {
       if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
     }
+    const isTaken = topics.takes(topics.of(tagsOf(header, cells)));
     for (const i of fields) {
       const column = cells[i] ? this.documents.columnOf(names[i]) : undefined;
       if (column === undefined || isNumeric(column) && NO_NUMBER.test(cells[i])) continue;
+      if (column.type === "TIMESTAMP") this.#timesOf(names[i]).learn(cells[i]);
+      if (!isTaken) continue;
       this.#survey.fills(column.name, names[i], cells[i]);
       if (isNumeric(column)) this.#survey.number(names[i], cells[i]);
-      if (column.type === "TIMESTAMP") this.#timesOf(names[i]).learn(cells[i]);
     }
   }
 
@@ -214,15 +218,7 @@ export class CsvLines implements LineFormat {
     if (isShort && !mayBeShort || cells.findLastIndex(Boolean) >= names.length) {
       return `the header has ${names.length} cells, and this line has ${cells.length}`;
     }
-    const tags = new Map<string, string>();
-    for (const i of header.tags.filter((i) => cells[i])) {
-      const [tag, text] = [tagName(keys[i]), unguarded(cells[i])];
-      if ((tags.get(tag) ?? text) !== text) {
-        this.remark("Tags that a later one replaces, not stored", tag);
-      }
-      if (keys[i] === "tags" && cells[i].includes("=")) addTags(tags, cells[i]);
-      else tags.set(tag, text);
-    }
+    const tags = tagsOf(header, cells, this.remark);
     const time = header.time.map((i) => cells[i]).join(" ");
     const at = this.#times.read(time, tags) ??
       (header.time.length > 1 ? this.#times.read(cells[header.time[1]], tags) : null);
@@ -272,6 +268,19 @@ export class CsvLines implements LineFormat {
     }
     return number ?? JSON.stringify(text);
   }
+}
+
+function tagsOf(header: CsvHeader, cells: readonly string[], remark?: ImportRemark) {
+  const tags = new Map<string, string>();
+  for (const i of header.tags.filter((i) => cells[i])) {
+    const [tag, text] = [tagName(header.keys[i]), unguarded(cells[i])];
+    if ((tags.get(tag) ?? text) !== text) {
+      remark?.("Tags that a later one replaces, not stored", tag);
+    }
+    if (header.keys[i] === "tags" && text.includes("=")) addTags(tags, cells[i]);
+    else tags.set(tag, text);
+  }
+  return tags;
 }
 
 function headingsOf({ names, keys, time, tags, fields }: CsvHeader): FileHeading[] {

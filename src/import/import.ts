@@ -1,12 +1,18 @@
 /** Stores the lines of a file as rows of a table, once. */
 import type { IngestRoute, IngestTableConfiguration } from "../config/configuration.ts";
 import { pruneExpired } from "../ingest/maintenance/expired_imports.ts";
-import { importNotes, type ImportPass, oldestImported } from "../ingest/maintenance/imported.ts";
+import {
+  importNotes,
+  type ImportPass,
+  notedFromKey,
+  oldestImported,
+  passesIn,
+} from "../ingest/maintenance/imported.ts";
 import { KeptRollup } from "../ingest/rollups/rollup.ts";
 import { fromMilliseconds } from "../platform/time/clock.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";
 import { IMPORTED_ID } from "../storage/ingest.ts";
-import { noted, noteRow, retainedText, storeRows } from "../storage/notes.ts";
+import { noteRow, retainedText, storeRows } from "../storage/notes.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import { topicFault } from "../topics/filter.ts";
 import { withColumns } from "./columns.ts";
@@ -64,7 +70,7 @@ export class TableImport {
     const csv = new CsvLines({ ...flags, timeColumn }, this.#documents, namesIn(templates), remark);
     if (csv.prepare(sample)) {
       this.#format = csv;
-      this.#headings = await csv.survey(file.lines());
+      this.#headings = await csv.survey(file.lines(), new Topics({ templates, filters }));
     } else if (isLineProtocol(sample)) {
       // Tags fill the table's levels only where --column asks for it.
       if (templates[1] === written[1]) templates.length = 1;
@@ -161,8 +167,9 @@ export class TableImport {
     let oldest = await oldestImported(provider, table.name);
     const tableKey = table.name.toLowerCase();
     const key = `${tableKey}/${this.#hash}`;
-    const note = await notes.get(key);
-    const passes = note === undefined ? [] : noted(note.message) as ImportPass[];
+    const isFirstImport = oldest === Infinity;
+    const files = await Array.fromAsync(passesIn(provider, table.name));
+    const passes = files.find(({ topic }) => topic === key)?.items ?? [];
     if (this.#format instanceof CsvLines) {
       this.#format.topicNames.push(...namesIn(passes.flatMap(({ templates }) => templates)));
     }
@@ -171,6 +178,7 @@ export class TableImport {
     const passRow = () => noteRow(notes, key, [...passes, this.#pass]);
     const earlier = new EarlierPasses(
       passes,
+      files.flatMap(({ topic, items }) => topic === key ? [] : items),
       this.#flags,
       table.name,
       this.#topics,
@@ -208,7 +216,9 @@ export class TableImport {
         if (last === ids?.[1]) return;
         const first = ids && report.stored > rows.length ? ids[0] : last - rows.length + 1;
         this.#pass = { ...this.#pass, ids: [first, last] };
-        await storeRows(provider, [passRow()]);
+        const mark = noteRow(notes, notedFromKey(table.name), isFirstImport ? 0 : first);
+        const hasMark = await notes.get(mark.message.topic) !== undefined;
+        await storeRows(provider, hasMark ? [passRow()] : [passRow(), mark]);
       },
     };
   }

@@ -15,7 +15,8 @@ export class EarlierPasses {
   #otherTopic: string | undefined;
 
   constructor(
-    readonly all: readonly ImportPass[],
+    private readonly all: readonly ImportPass[],
+    private readonly ofOtherFiles: readonly ImportPass[],
     { timeColumn, timeZone, dateOrder, decimal, columns = [] }: ImportFlags,
     private readonly table: string,
     private readonly topics: Topics,
@@ -66,7 +67,8 @@ export class EarlierPasses {
       throw new ImportStopped(
         `an earlier import has stored ${lines} of its lines, and read them otherwise, with ` +
           `${flags || "no flags"}. To keep them, use the same flags. To correct them, ` +
-          `${this.#undo(this.all)}, and import the file again`,
+          `${this.#undo(this.all)}, and import the file again. ` +
+          "To store its lines a second time, add an empty line to it",
       );
     }
   }
@@ -86,8 +88,18 @@ export class EarlierPasses {
   #undo(passes: readonly ImportPass[]): string {
     const request = (ids: string) =>
       `DELETE /v1/operations/ingest/${this.table}${ids}?_message_id=${IMPORTED_ID}`;
-    return passes.every(({ ids }) => ids)
-      ? `send the broker ${passes.map(({ ids }) => request(`/${ids!.join("-")}`)).join(" and ")}`
-      : `undo all imports into the table with ${request("")}`;
+    if (passes.some(({ ids }) => !ids)) {
+      return `undo all imports into the table with ${request("")}`;
+    }
+    const ranges = passes.map(({ ids }) => ids!);
+    const [first, last] = [ranges[0][0], ranges.at(-1)![1]];
+    // Only a single request can empty a bucket in which the rows of two runs have expired.
+    const isOtherBetween = this.ofOtherFiles.some(({ ids, read }) =>
+      ids ? ids[0] <= last && ids[1] >= first : read !== undefined
+    );
+    const joined = isOtherBetween || ranges.some(([from, to]) => to < from)
+      ? ranges
+      : [[first, last]];
+    return `send the broker ${joined.map((ids) => request(`/${ids.join("-")}`)).join(" and ")}`;
   }
 }

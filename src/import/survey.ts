@@ -1,7 +1,7 @@
 /** Learns from all lines of a CSV file what a single line does not show. */
 import { keyOf } from "./documents.ts";
 import { splitUnit } from "./numbers.ts";
-import { cited, ImportStopped } from "./reading.ts";
+import { cited, type ImportRemark, ImportStopped } from "./reading.ts";
 
 /** A number of cells is usual if it recurs within this many lines. A lone short line may be torn. */
 const NEARBY_LINES = 10;
@@ -13,6 +13,9 @@ export class CellSurvey {
   readonly #lineOfWidth = new Map<number, number>();
   readonly #lastCells = new Map<string, { heading: string; cell: string; line: number }>();
   readonly #units = new Map<string, Set<string>>();
+  readonly #brackets = new Map<string, { heading: string; text: string }>();
+
+  constructor(private readonly remark: ImportRemark) {}
 
   line(width: number): void {
     this.#line++;
@@ -27,13 +30,15 @@ export class CellSurvey {
     const last = this.#lastCells.get(column);
     if (last?.line === this.#line && last.cell === cell) return;
     this.#lastCells.set(column, { heading, cell, line: this.#line });
-    if (last === undefined || last.heading === heading) return;
-    const brackets = (name: string) => name.slice(keyOf(name).length).trim();
-    if (last.line < this.#line && brackets(last.heading) === brackets(heading)) return;
-    throw new ImportStopped(
-      `${cited(last.heading)} and ${cited(heading)} would both fill ${column}; ` +
-        `choose one, as in --column '${column}=${last.heading}'`,
-    );
+    if (last?.heading === heading) return;
+    if (last?.line === this.#line) throw conflict(column, last.heading, heading);
+    const text = heading.slice(keyOf(heading).length).trim().slice(1, -1);
+    const other = this.#brackets.get(column);
+    if (text && other && other.text !== text) throw conflict(column, other.heading, heading);
+    if (text) this.#brackets.set(column, { heading, text });
+    if (last === undefined) return;
+    const example = `from ${cited(last.heading)} to ${cited(heading)}`;
+    this.remark(`Changes between headings that share ${column}`, example);
   }
 
   number(heading: string, cell: string): void {
@@ -60,4 +65,11 @@ export class CellSurvey {
     const [number, unit = ""] = splitUnit(cell);
     return units.has(unit) ? number : cell;
   }
+}
+
+function conflict(column: string, first: string, second: string): ImportStopped {
+  return new ImportStopped(
+    `${cited(first)} and ${cited(second)} would both fill ${column}; ` +
+      `choose one, as in --column '${column}=${first}'`,
+  );
 }

@@ -90,6 +90,21 @@ Deno.test("headings share a column only as spellings that take turns", async () 
   assert.match((await read(["m Temp=1,temp=2 1751371200"])).said, /one is not stored: 1/);
 });
 
+Deno.test("a heading that gains a unit or other brackets keeps its column, with a remark", async () => {
+  for (const first of ["temp", "Temp [C]"]) {
+    const { docs, said } = await read([`time,${first}`, `${NOON},1`, "time,temp (C)", `${NOON},2`]);
+    assert.deepEqual(docs, [{ temp: 1 }, { temp: 2 }]);
+    assert.match(said, /headings that share temp/);
+  }
+  const three = ["time,temp (C),temp,temp (F)", `${NOON},1,,`, `${NOON},,2,`, `${NOON},,,3`];
+  await assert.rejects(read(three), /both fill temp/);
+});
+
+Deno.test("the cells of other tables' topics do not stop an import", async () => {
+  const lines = ["time,topic,Temp,temp", `${NOON},home/a,,1`, `${NOON},car,2 C,3`];
+  assert.deepEqual((await read([...lines, `${NOON},car,4 F,`], [])).docs, [{ temp: 1 }]);
+});
+
 Deno.test("short lines are read, unless they look torn", async () => {
   assert.equal((await read(["entity_id,temp,last_changed,mode", `a,1,${NOON}`])).rows.length, 1);
   assert.equal((await read(["time,temp,note", `${NOON},1`, `${NOON},2`])).rows.length, 2);

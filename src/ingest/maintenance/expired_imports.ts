@@ -5,7 +5,7 @@ import { noted, noteRow, storeRows } from "../../storage/notes.ts";
 import { Groups } from "../queries/tally.ts";
 import type { KeptRollup } from "../rollups/rollup.ts";
 import { isCounted } from "../rollups/source.ts";
-import { importNotes, listsIn } from "./imported.ts";
+import { importNotes, listsIn, notedFromKey } from "./imported.ts";
 import { EVERY_ROW, removeAll } from "./removal.ts";
 
 const ROWS_A_NOTE = 5_000;
@@ -81,9 +81,15 @@ async function expire(
     if (all.length > 0) writes.push(noteRow(notes, topic, all));
   }
   const isNoted = await storeRows(provider, writes).then(() => true, unlessFull);
+  // A full storage can still delete the mark. It returns with the notes, if the rows make room.
+  const mark = isNoted ? undefined : await notes.get(notedFromKey(table));
+  if (mark !== undefined) {
+    await notes.removeMany([{ topic: mark.message.topic, offset: mark.offset }]);
+    writes.push(noteRow(notes, mark.message.topic, noted(mark.message)));
+  }
   const removed = await removeAll(store, table, ids);
   const rest = noteRow(notes, key, [...pending.difference(new Set(ids))]);
-  await storeRows(provider, isNoted ? [rest] : [rest, ...writes.slice(1)]);
+  await storeRows(provider, isNoted ? [rest] : [rest, ...writes.slice(1)]).catch(unlessFull);
   return removed;
 }
 

@@ -5,6 +5,11 @@ import { noted, noteRow, storeRows } from "../../storage/notes.ts";
 /** Has the oldest imported time under `table`, and the progress in a file under `table/hash`. */
 const IMPORTS = "$saguin/imports";
 
+/** Reads and writes nothing. No import can run while the broker has the storage open. */
+export function hadImportsAtStart({ unopened = [] }: Provider): boolean {
+  return unopened.includes(IMPORTS);
+}
+
 export async function importNotes(provider: Provider): Promise<LatestStore> {
   await provider.addStores([{ channel: IMPORTS, kind: "latest" }]);
   return provider.latest(IMPORTS);
@@ -30,11 +35,20 @@ export interface ImportPass {
   readonly ids?: readonly [first: number, last: number];
 }
 
+export function passesIn(provider: Provider, table: string) {
+  return listsIn<ImportPass>(provider, `${table.toLowerCase()}/+`);
+}
+
+/** Names the note with the id from which no imported row has expired unnoted. It may be absent. */
+export function notedFromKey(table: string): string {
+  return `${table.toLowerCase()}/expiring/from`;
+}
+
 /** Yields the notes that match a filter. Each is a list. */
 export async function* listsIn<T>(
   provider: Provider,
   filter: string,
-): AsyncIterable<{ items: T[]; keep(items: T[]): Promise<void> }> {
+): AsyncIterable<{ topic: string; items: T[]; keep(items: T[]): Promise<void> }> {
   const notes = await importNotes(provider);
   const scan = notes.scan(filter, 0, false);
   for (let page = await scan.next(1); page.length > 0; page = await scan.next(1)) {
@@ -44,6 +58,6 @@ export async function* listsIn<T>(
       if (some.length === 0) await notes.removeMany([{ topic, offset }]);
       else if (some.length < items.length) await storeRows(provider, [noteRow(notes, topic, some)]);
     };
-    yield { items, keep };
+    yield { topic, items, keep };
   }
 }

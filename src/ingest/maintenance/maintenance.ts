@@ -12,6 +12,7 @@ import type { Timer } from "../../platform/time/timers.ts";
 import { type Provider, StorageFailure } from "../../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../../storage/ingest.ts";
 import { expireImported, pruneExpired, unlessFull } from "./expired_imports.ts";
+import { hadImportsAtStart, oldestImported } from "./imported.ts";
 import { expiredOf, forgetPasses, isUndo, type KeptSpan, spansOf } from "./undo.ts";
 import { removeChosen } from "./removal.ts";
 import { IdleTables } from "../rollups/idle_tables.ts";
@@ -171,17 +172,20 @@ export class IngestMaintenance {
       const { changed, settled, mixed } = await rollup.forget(choice, expired);
       figures += changed;
       if (expired) kept = kept.concat(spansOf(rollup, mixed));
-      await pruneExpired(provider, rollup, settled).catch(unlessFull);
+      if (hadImportsAtStart(provider)) {
+        await pruneExpired(provider, rollup, settled).catch(unlessFull);
+      }
     }
     const rows = await removeChosen(this.store, { ...choice, table: name, time: "_received_at" });
-    if (isUndo(choice)) await forgetPasses(provider, name, choice, kept.length > 0);
+    if (isUndo(choice)) await forgetPasses(provider, name, choice);
     return { rows, figures, kept };
   }
 
   /** Returns the number of deleted rows. Retention deletes the others, and those that this leaves. */
   async expireImported(table: number, before: number): Promise<number> {
     const rollups = this.rollups[table];
-    if (rollups.length === 0) return 0;
+    if (rollups.length === 0 || !hadImportsAtStart(this.provider)) return 0;
+    if (await oldestImported(this.provider, rollups[0].table.name) >= before) return 0;
     const expire = () => expireImported(this.provider, rollups, before).catch(unlessFull);
     return await this.#deleting[table].run(expire) ?? 0;
   }

@@ -7,10 +7,11 @@ import {
   type IngestCondition,
   type RowChoice,
 } from "../../storage/ingest.ts";
+import { noted } from "../../storage/notes.ts";
 import { Groups } from "../queries/tally.ts";
 import type { BucketCounts, KeptRollup } from "../rollups/rollup.ts";
 import { expiredIn } from "./expired_imports.ts";
-import { type ImportPass, listsIn, oldestImported } from "./imported.ts";
+import { importNotes, notedFromKey, oldestImported, passesIn } from "./imported.ts";
 import { EVERY_ROW } from "./removal.ts";
 
 /** Adjacent buckets of one group that may still count imported rows. `to` is excluded. */
@@ -44,8 +45,12 @@ export async function expiredOf(
   const stored = await kept.storedBuckets(own ?? EVERY_ROW);
   const inTime = (bucket: number) => endsMeeting(ofTime, [bucket, buckets.end(bucket) - 1]);
   const found: BucketCounts = new Groups(() => new Map());
-  const oldest = ofId.length > 0 ? Infinity : await oldestUnnoted(provider, table.name);
-  for (const [group, starts] of oldest === Infinity ? [] : stored.sorted()) {
+  // An older broker or a full storage lets rows expire without a note.
+  const mark = await (await importNotes(provider)).get(notedFromKey(table.name));
+  const notedFrom = mark === undefined ? Infinity : Number(noted(mark.message));
+  const mayBeUnnoted = notedFrom > 0 && endsMeeting(ofId, [0, notedFrom - 1]) > 0;
+  const oldest = await oldestImported(provider, table.name);
+  for (const [group, starts] of mayBeUnnoted ? stored.sorted() : []) {
     for (const bucket of starts) {
       if (buckets.end(bucket) > oldest && inTime(bucket) > 0) found.of(group).set(bucket, []);
     }
@@ -62,14 +67,6 @@ export async function expiredOf(
   return found;
 }
 
-/** Rows that an older broker imported may have expired without a note, from this time on. */
-async function oldestUnnoted(provider: Provider, table: string): Promise<number> {
-  for await (const { items } of listsIn<ImportPass>(provider, `${table.toLowerCase()}/+`)) {
-    if (items.some(({ read }) => read === undefined)) return oldestImported(provider, table);
-  }
-  return Infinity;
-}
-
 /** Returns 2 if a whole range meets the comparisons, 1 if a part of it may, and otherwise 0. */
 function endsMeeting(conditions: readonly IngestCondition[], ends: readonly number[]): number {
   const meets = (end: number, { is, value }: IngestCondition) =>
@@ -82,16 +79,12 @@ export async function forgetPasses(
   provider: Provider,
   table: string,
   { filter, among, conditions }: RowChoice,
-  hasKept: boolean,
 ): Promise<void> {
   if (filter || among.size > 1 || conditions.some(({ column }) => column !== "_id")) return;
-  for await (const { items, keep } of listsIn<ImportPass>(provider, `${table.toLowerCase()}/+`)) {
-    await keep(
-      items.filter(({ read, ids = [0, Infinity] }) =>
-        !conditions.every((it) => endsMeeting([it], [ids[it.is === ">=" ? 0 : 1]])) ||
-        (read === undefined && hasKept)
-      ),
-    );
+  const isDeleted = ([first, last]: readonly number[]) =>
+    conditions.every((it) => endsMeeting([it], [it.is === ">=" ? first : last]) > 0);
+  for await (const { items, keep } of passesIn(provider, table)) {
+    await keep(items.filter(({ ids = [0, Infinity] }) => !isDeleted(ids)));
   }
 }
 

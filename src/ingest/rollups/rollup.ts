@@ -59,7 +59,7 @@ export class KeptRollup {
     public table: IngestTable,
     public filters: readonly string[],
     private readonly store: IngestStore,
-    private readonly temporaryFolder?: string,
+    temporaryFolder?: string,
   ) {
     this.buckets = new Buckets(rollup.every, new Zone(rollup.timeZone));
     this.#source = new RollupSource(rollup, this.buckets, table, store, temporaryFolder);
@@ -71,13 +71,8 @@ export class KeptRollup {
       await Promise.all(this.#readers);
       this.rollup = rollup;
       this.table = table;
-      this.#source = new RollupSource(
-        rollup,
-        this.buckets,
-        table,
-        this.store,
-        this.temporaryFolder,
-      );
+      const { buckets, store, temporaryFolder } = this.#source;
+      this.#source = new RollupSource(rollup, buckets, table, store, temporaryFolder);
       this.#state = this.#trimmedTo = undefined;
     });
   }
