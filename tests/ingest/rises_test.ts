@@ -12,13 +12,13 @@ function usesOf(values: readonly (number | null)[]): number[] {
   return uses;
 }
 
-Deno.test("05 17.60 rises are the true use of meters with restarts, dropouts and spikes", () => {
+Deno.test("05 17.60 rises are the true use of meters with restarts, dropouts and spikes", async () => {
   const isTrue = fc.property(
     SIMULATED_METER,
     (reports) =>
       assert.deepEqual(usesOf(reports.map(({ value }) => value)), reports.map(({ use }) => use)),
   );
-  fc.assert(isTrue, { seed: Number(Deno.env.get("SAGUIN_SEED") ?? 57), numRuns: 500 });
+  await fc.assert(isTrue, { seed: Number(Deno.env.get("SAGUIN_SEED") ?? 57), numRuns: 500 });
 });
 
 Deno.test("05 17.60 a fall that may be a restart counts as one", () => {
