@@ -8,8 +8,8 @@ import { Topics } from "./topics.ts";
 export class EarlierPasses {
   /** The flags of this run, but for `--topic`, which may differ. */
   readonly flags: string;
-  /** FNV-1a over the readings so far. Other flags do no harm if they lead to the same readings. */
-  checksum = 0x811c9dc5;
+  /** Covers the readings so far. Other flags do no harm if they lead to the same readings. */
+  checksum = 0;
   readonly #rules: { pass: ImportPass; topics: Topics }[];
   readonly #unchecked: Set<ImportPass>;
   #otherTopic: string | undefined;
@@ -40,9 +40,9 @@ export class EarlierPasses {
 
   /** Must be given every reading in order. Returns true if an earlier run has dealt with it. */
   advance(line: number, { at, tags, fields, isShort }: FileReading): boolean {
-    this.#sum(`${line} ${at}`);
-    for (const [tag, text] of tags) this.#sum(`${this.documents.columnOfTag(tag)?.name}=${text}`);
-    for (const [name, json] of fields) this.#sum(`${this.documents.columnOf(name)?.name}=${json}`);
+    this.#add(line, "", `${at}`);
+    for (const [tag, text] of tags) this.#add(line, this.documents.columnOfTag(tag)?.name, text);
+    for (const [name, json] of fields) this.#add(line, this.documents.columnOf(name)?.name, json);
     this.check(line);
     const topic = this.#rules.find(({ pass, topics }) =>
       line <= pass.line && (pass.read || !isShort) && topics.takes(topics.of(tags))
@@ -51,10 +51,12 @@ export class EarlierPasses {
     return topic !== undefined;
   }
 
-  #sum(text: string): void {
-    for (let i = 0; i < text.length; i++) {
-      this.checksum = Math.imul(this.checksum ^ text.charCodeAt(i), 0x01000193);
-    }
+  /** Ignores order and quotes, since `--topic` turns a field into a tag. The hash is FNV-1a. */
+  #add(line: number, column: string | undefined, cell: string): void {
+    const text = `${cell.replaceAll('"', "")} in ${column} of ${line}`;
+    let hash = 0x811c9dc5;
+    for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
+    this.checksum = (this.checksum + hash) | 0;
   }
 
   /** @throws ImportStopped if a run that ended by `line` has read the file otherwise */

@@ -36,10 +36,10 @@ async function openSite() {
     table,
     fileOf,
     counts: () => house.rows("SELECT state_count AS n FROM days").map(({ n }) => n),
-    async imports(text: string) {
+    async imports(text: string, flags: object = { topic: TOPIC }) {
       const report = new ImportReport(table, ["ha/+"], Date.now(), () => {}, () => {});
       const work = new TableImport(fileOf(text), table, ingest.routes, report);
-      await work.examine({ topic: TOPIC });
+      await work.examine(flags);
       await work.run(provider);
       // A broker finds the notes when it opens the storage.
       provider.unopened = ["$saguin/imports"];
@@ -83,6 +83,13 @@ for (const isOtherBetween of [false, true]) {
     assert.match(await site.imports(csvOf(2001)), /Imported 2001 rows/);
   });
 }
+
+Deno.test("N40 another --topic adds the lines that were left out, also beside a needless flag", async () => {
+  await using site = await openSite();
+  const text = `time,state,entity_id,topic\n${NOON},1,a,ha/a\n${NOON},2,b,\n`;
+  assert.match(await site.imports(text, {}), /Imported 1 row/);
+  assert.match(await site.imports(text, { topic: TOPIC, timeZone: "UTC" }), /Imported 1 row/);
+});
 
 Deno.test("N40 rows that expire in a full storage are taken back, or their buckets listed", async () => {
   for (const [fullAt, counts] of [[1, []], [0, [3]]] as const) {
