@@ -51,6 +51,9 @@ async function earlierStates(broker: Listeners): Promise<void> {
 
 async function states(broker: Listeners, timed: Timed): Promise<number> {
   await using device = await Device.connect(broker, "states");
+  // This commits, so each state is its topic's first since a commit, as that of a slow sensor is.
+  await device.publish("done", READING, 1, true);
+  await sleep(200); // The flush of that commit is not counted.
   return await timed(40, async (i) => {
     await device.publish(`house/sensor/${i}/state`, Buffer.from(Math.random().toFixed(3)), 0, true);
     await sleep(50);

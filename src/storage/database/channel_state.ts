@@ -26,6 +26,8 @@ export class ChannelState {
   evicted: ((offsets: readonly Offset[]) => void) | undefined;
   /** Only the retained store has it. A topic is added before its row waits or is written. */
   readonly prefixes: TopicPrefixes | undefined;
+  /** Some topics that were found to have a retained message. Its removal takes a topic out. */
+  readonly foundTopics = new Set<string>();
 
   constructor(readonly index: number, readonly channel: string, readonly kind: StoreKind) {
     this.prefixes = channel === RETAINED ? new TopicPrefixes() : undefined;

@@ -1,4 +1,4 @@
-/** A SUBSCRIBE skips the database only if no retained message can match. */
+/** What the retained store knows of its topics without a read. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { TopicPrefixes } from "../../../src/storage/index/topic_prefixes.ts";
@@ -52,5 +52,31 @@ Deno.test("retained messages of this run and of the last are found once topics a
       await subscribed(client, `${root}/${rest}`, 0);
       assert.equal((await client.expectPublish()).topic, `${root}/state`);
     }
+  }
+});
+
+Deno.test("a waiting value counts again after its topic's stored value was removed", async () => {
+  await using house = await House.open({
+    provider: "sqlite",
+    broker: "retained: {qos0_commit_interval: 30s}",
+  });
+  const store = house.broker.publisher.destinations.retained;
+  using client = await house.client({ clientId: "counted" });
+  const removals = [
+    () => published(client, "state", "", { retain: true }),
+    async () => store.removeMany([{ topic: "state", offset: (await store.get("state"))!.offset }]),
+  ];
+  await published(client, "other", "x", { retain: true });
+  for (const remove of removals) {
+    await published(client, "state", "stored", { retain: true });
+    await client.publish({ topic: "state", payload: "waiting", retain: true });
+    await until("the lookup", () => store.state.foundTopics.has("state"));
+    await store.deferred!.commit();
+    await remove();
+    assert.equal(store.size(), 1);
+    const next = store.next();
+    await client.publish({ topic: "state", payload: "back", retain: true });
+    await until("the value to count", () => store.size() === 2);
+    assert.equal(store.next(), next, "it counted only after its commit");
   }
 });

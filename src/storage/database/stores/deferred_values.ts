@@ -14,6 +14,8 @@ import type { WriteQueue } from "../writes/queue.ts";
 /** The estimated memory of a waiting value, besides its message. */
 const OVERHEAD_BYTES = 1024;
 const TOPICS_PER_LOOKUP = 256;
+/** Bounds the topics that need no lookup after each commit. */
+const REMEMBERED = { topics: 4_096, topicLength: 256 };
 
 interface DeferredValue {
   readonly record: StoredRecord;
@@ -67,18 +69,21 @@ export class DatabaseDeferredValues implements DeferredValues {
   }
 
   async #countAdded(): Promise<void> {
+    const { foundTopics } = this.store.state;
     this.#counting = true;
     try {
       while (this.#unknown.size > 0) {
         // A write that is under way may add or delete one of the topics.
         await this.writes.lull();
         const { commits } = this.writes;
+        for (const topic of this.#unknown) if (foundTopics.has(topic)) this.#unknown.delete(topic);
         const topics = [...this.#unknown.values().take(TOPICS_PER_LOOKUP)];
         const found = topics.length === 0 ? [] : await this.areStored(topics);
         if (commits !== this.writes.commits) continue;
         for (const [i, isStored] of found.entries()) {
           if (!isStored && this.#unknown.has(topics[i])) this.#added.add(topics[i]);
           this.#unknown.delete(topics[i]);
+          if (isStored) this.#remember(topics[i]);
         }
       }
     } catch (error) {
@@ -88,6 +93,12 @@ export class DatabaseDeferredValues implements DeferredValues {
     } finally {
       this.#counting = false;
     }
+  }
+
+  #remember(topic: string): void {
+    const { foundTopics } = this.store.state;
+    if (foundTopics.size >= REMEMBERED.topics) foundTopics.clear();
+    if (topic.length <= REMEMBERED.topicLength) foundTopics.add(topic);
   }
 
   sizeWith(stored: number): number {

@@ -222,6 +222,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
         store: this.state.index,
         values: values.slice(at, at + VALUES_PER_REMOVAL),
       });
+      this.state.foundTopics.clear();
       removed += went.removed;
       freed += went.freed;
     }

@@ -169,6 +169,9 @@ export class PublishGroup implements PendingOutcome {
         for (const published of entry.rows) {
           if (offsets !== undefined) published.offset = offsets[this.#row];
           this.#row++;
+          if (published.kind === "retain" && published.message.payload.length === 0) {
+            stateOf(published).foundTopics.delete(published.message.topic);
+          }
         }
       }
       this.#told++;
