@@ -53,6 +53,8 @@ const ALL_ARE_LARGE_AT = 0.9;
 const LEAST_CAUSE = 0.01;
 
 const MEASURE_EVERY_BYTES = 512 * 1024;
+/** While memory is not short, this fraction of it may pass between measurements, if that is more. */
+const MEASURE_EVERY_SHARE = 1 / 1024;
 
 /** An idle broker does not run this timer. */
 const MEASURE_EVERY_MS = 250;
@@ -289,6 +291,9 @@ export class MemoryAccount {
     const before = gauge.reading.resident;
     gauge.measure();
     this.#judge();
+    if (gauge.fillWith(0, 0) < BEGINS_AT[SHORT]) {
+      this.#untilMeasure = Math.max(MEASURE_EVERY_BYTES, gauge.capacity * MEASURE_EVERY_SHARE);
+    }
     // A small request can start work that grows later, so growth is followed until it ends.
     if (gauge.reading.resident > before + MEASURE_EVERY_BYTES) this.#measureLater();
   }
