@@ -82,12 +82,12 @@ export class ClientRequests {
   }
 
   /** Calls `answer` once, at the moment when the SUBACK must be sent. */
-  async subscribe(
+  subscribe(
     session: Session,
     request: SubscribeRequest,
     answer: SubscribeAnswer,
   ): Promise<void> {
-    await this.#changing(
+    return this.#changing(
       session,
       () => this.parts.subscriptions.subscribe(session, request, answer),
     );

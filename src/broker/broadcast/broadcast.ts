@@ -82,8 +82,9 @@ export class Broadcast {
   }
 
   forget(): void {
-    this.#subscribers.clear();
-    this.#audiences.clear();
+    // Clearing allocates, even if the map is empty.
+    if (this.#subscribers.size > 0) this.#subscribers.clear();
+    if (this.#audiences.size > 0) this.#audiences.clear();
     this.#remembered = 0;
   }
 

@@ -110,14 +110,16 @@ export class Subscriptions {
     const positions = await this.#positions(session, granted);
     const shared = granted.map(({ request }) => request).filter(({ filter }) => isShared(filter));
     const names = shared.map(({ filter }) => filter);
-    const unlock = await this.shares.lock(names);
+    const unlock = names.length > 0 ? await this.shares.lock(names) : undefined;
     // The first stored session that joins a shared group creates the group's cursor in the
     // broadcast log.
     const founded = session.lifetime.stored ? this.shares.missing(names) : [];
     try {
-      const refused = await this.#storeStarts(session, positions) ??
-        await this.#openGroups(shared) ??
-        await this.#save(session, granted, founded);
+      const stores = session.lifetime.stored || shared.length > 0;
+      const refused = stores
+        ? await this.#storeStarts(session, positions) ?? await this.#openGroups(shared) ??
+          await this.#save(session, granted, founded)
+        : undefined;
       if (refused === undefined) {
         this.shares.founded(founded);
         if (granted.some(({ fresh }) => fresh)) this.#full.delete(session);
@@ -133,7 +135,7 @@ export class Subscriptions {
       }
     } finally {
       this.groups.opened(names);
-      unlock();
+      unlock?.();
     }
   }
 

@@ -1,17 +1,29 @@
-import { Serial } from "./serial.ts";
+import { Fifo } from "../collections/fifo.ts";
 
 /** One FIFO lock for each key. A key uses no memory while its lock is free. */
 export class KeyedLocks {
-  readonly #locks = new Map<string, Serial>();
+  /** The locks that are held, with their waiters if there were any. */
+  readonly #locks = new Map<string, Fifo<() => void> | undefined>();
 
-  /** Resolves to the function that releases the lock. */
+  /** Resolves to the function that releases the lock. Only its first call has an effect. */
   acquire(key: string): Promise<() => void> {
-    const lock = this.#locks.get(key) ?? new Serial();
-    this.#locks.set(key, lock);
-    return new Promise((acquired) => {
-      void lock.run(() => new Promise<void>((release) => acquired(release))).then(() => {
-        if (lock.idle && this.#locks.get(key) === lock) this.#locks.delete(key);
-      });
-    });
+    let held = true;
+    const release = () => {
+      if (held) this.#passOn(key);
+      held = false;
+    };
+    if (!this.#locks.has(key)) {
+      this.#locks.set(key, undefined);
+      return Promise.resolve(release);
+    }
+    const waiters = this.#locks.get(key) ?? new Fifo();
+    this.#locks.set(key, waiters);
+    return new Promise((acquired) => waiters.push(() => acquired(release)));
+  }
+
+  #passOn(key: string): void {
+    const next = this.#locks.get(key)?.shift();
+    if (next === undefined) this.#locks.delete(key);
+    else next();
   }
 }
