@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import type { Login } from "../storage/contract.ts";
 import type { ListenerAccess } from "./identity.ts";
+import type { Credential } from "./password_file.ts";
 
 export interface Lapse {
   readonly why: string;
@@ -42,8 +43,14 @@ export const LOGIN_EXPIRED: Lapse = {
  * help an attacker to guess the password.
  */
 export function passwordMark({ passwords }: ListenerAccess, user: string): string | undefined {
-  const hash = passwords?.credentials.get(user)?.hash;
-  return hash && createHash("sha256").update(hash).digest("base64").slice(0, 16);
+  const credential = passwords?.credentials.get(user);
+  return credential && marks.getOrInsertComputed(credential, markOf);
+}
+
+const marks = new WeakMap<Credential, string>();
+
+function markOf({ hash }: Credential): string {
+  return createHash("sha256").update(hash).digest("base64").slice(0, 16);
 }
 
 /** Returns the reason why the login would be refused now, or undefined if it is still valid. */

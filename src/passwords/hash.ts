@@ -92,7 +92,7 @@ function build(
 /** Returns undefined unless encoding the result again gives exactly the same text. */
 function base64(text: string): Uint8Array<ArrayBuffer> | undefined {
   const bytes = Buffer.from(text, "base64");
-  return bytes.toString("base64") === text ? Uint8Array.from(bytes) : undefined;
+  return bytes.toString("base64") === text ? new Uint8Array(bytes) : undefined;
 }
 
 export function writeHash({ form, iterations, salt, digest }: PasswordHash): string {
@@ -146,7 +146,7 @@ function stretch(
 ): Promise<Uint8Array<ArrayBuffer>> {
   return new Promise((resolve, reject) => {
     pbkdf2(password, salt, iterations, DIGEST_BYTES, "sha512", (error, digest) => {
-      if (error === null) resolve(Uint8Array.from(digest));
+      if (error === null) resolve(new Uint8Array(digest));
       else reject(error);
     });
   });
