@@ -184,5 +184,9 @@ export async function importScenario(
   await t.step("an answer says that imported rows have expired", async () => {
     const { notes } = await site.ask("climate/series?values=humidity&every=1d&from=-200d");
     assert.match(`${notes}`, /Retention deletes the rows/);
+    const from = (days: number) =>
+      site.ask(`climate/series?values=temp&every=1d&from=${daysAgo(days) + 1}`);
+    assert.match(`${(await from(100)).notes}`, /Retention deletes the rows/);
+    assert.equal((await from(110)).notes, undefined);
   });
 }

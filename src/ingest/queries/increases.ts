@@ -53,7 +53,8 @@ export function narrowed(
 
 export function noteOnIncrease({ name, every }: Rollup): string {
   return `The increase comes from the first and last values that the rollup ${name} has for ` +
-    `each ${every}, so a restart between two of them may be missed.`;
+    `each ${every}, so a restart between two of them may be missed. ` +
+    "A dropout may be taken for a restart.";
 }
 
 /** Returns the columns that tell one device's rows from another's. They begin with the query's `by`. */

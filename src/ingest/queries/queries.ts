@@ -74,8 +74,18 @@ export class TableQueries {
     const { store } = this;
     const { kind, every, table, time, zone, from = EARLIEST } = query;
     const early = this.counts[table]?.earlyTimes.mayHave(store, store.tables[table], time) ?? true;
-    const inquiry = new Inquiry(query, store, early, this.clock, this.#held, this.folder, progress);
     const now = toMilliseconds(this.clock.wall());
+    const cutoff = Math.max(EARLIEST, now - (this.retentionPeriodsMs[table] ?? Infinity));
+    const inquiry = new Inquiry(
+      query,
+      store,
+      early,
+      cutoff,
+      this.clock,
+      this.#held,
+      this.folder,
+      progress,
+    );
     try {
       const mayLack = now >= FIRST_VALID_TIME &&
         this.counts[table]?.undatedRows.mayHave(store, store.tables[table], time);
@@ -86,7 +96,6 @@ export class TableQueries {
         : every === undefined
         ? await inquiry.readings()
         : await inquiry.figures(new Buckets(every, zone), this.rollups[table]);
-      const cutoff = Math.max(EARLIEST, now - (this.retentionPeriodsMs[table] ?? Infinity));
       const { name } = this.store.tables[table];
       const onRetention = await notesOnRetention(
         this.store,
@@ -121,6 +130,8 @@ class Inquiry {
     private readonly query: TableQuery,
     store: IngestStore,
     private readonly mayHaveEarlyTimes: boolean,
+    /** Retention deletes the rows from before this time. */
+    private readonly cutoff: number,
     private readonly clock: Pick<Clock, "monotonic" | "wall">,
     private readonly held: HeldPoints,
     private readonly folder: string | undefined,
@@ -395,8 +406,16 @@ class Inquiry {
     if (rest.wanted.includes(true)) {
       await this.#fromRows({ ...own, from, to }, (row) => row[0] > upTo || rest.addRow(row));
     }
-    if (first < from) await this.#fromRows({ ...own, to: from }, sink.addRow);
-    if (to < end) await this.#fromRows({ ...own, from: to }, sink.addRow);
+    for (const edge of [{ from: first, to: from }, { from: to, to: end }]) {
+      if (edge.from >= edge.to) continue;
+      await this.#read({ ...own, ...edge }, sink.addRow);
+      if (edge.from >= this.cutoff) continue;
+      // No row is missing from a part of a bucket that never had any.
+      let hadRows = edge.from < since;
+      const bucket = { ...scan, from: stored.start(edge.from), to: edge.to };
+      if (!hadRows) await this.#read(bucket, () => hadRows = true);
+      if (hadRows) this.rowsFrom = Math.min(this.rowsFrom, edge.from);
+    }
     // A counter's neighbouring readings come from the rows as far as the intervals that the range
     // touches, and from the rollup beyond them.
     const lowest = first <= since ? EARLIEST : stored.start(first);
