@@ -60,7 +60,7 @@ function played(terms: object, all: readonly string[]): boolean[] {
   });
 }
 
-Deno.test("K3 for and keep_firing_for run out without a message, and count on after a start", () => {
+Deno.test("K3 for and keep_firing_for run out without a message, and count on after a start", async () => {
   const property = fc.property(fc.nat(4), fc.nat(4), events, (pending, keep, all) => {
     let [holds, since, firing] = [false, 0, false];
     const expected = all.map((event, second) => {
@@ -72,10 +72,10 @@ Deno.test("K3 for and keep_firing_for run out without a message, and count on af
     const terms = { forMs: pending * 1_000, keepFiringForMs: keep * 1_000 };
     assert.deepEqual(played(terms, all), expected);
   });
-  fc.assert(property, { seed: seeded("periods").below(2 ** 31), numRuns: 300 });
+  await fc.assert(property, { seed: seeded("periods").below(2 ** 31), numRuns: 300 });
 });
 
-Deno.test("K3 silence counts from the last message, without the downtime, and a firing alert stays", () => {
+Deno.test("K3 silence counts from the last message, without the downtime, and a firing alert stays", async () => {
   const property = fc.property(fc.integer({ min: 1, max: 5 }), events, (period, all) => {
     let [since, firing] = [0, false];
     const expected = all.map((event, second) => {
@@ -84,7 +84,7 @@ Deno.test("K3 silence counts from the last message, without the downtime, and a 
     });
     assert.deepEqual(played({ silentForMs: period * 1_000 }, all), expected);
   });
-  fc.assert(property, { seed: seeded("silence").below(2 ** 31), numRuns: 300 });
+  await fc.assert(property, { seed: seeded("silence").below(2 ** 31), numRuns: 300 });
 });
 
 Deno.test("K13 checkpoints note a device once while it reports, and once when it has stopped", () => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { Fifo } from "../../src/platform/collections/fifo.ts";
 
-Deno.test("a Fifo agrees with an array while it is filled, emptied, compacted and refilled", () => {
+Deno.test("a Fifo agrees with an array while it is filled, emptied, compacted and refilled", async () => {
   const step = fc.tuple(
     fc.constantFrom("push", "shift", "unshift"),
     fc.constantFrom(1, 3, 16, 17, 700, 1_500),
@@ -26,5 +26,5 @@ Deno.test("a Fifo agrees with an array while it is filled, emptied, compacted an
       );
     }
   });
-  fc.assert(agrees, { seed: 42, numRuns: 100 });
+  await fc.assert(agrees, { seed: 42, numRuns: 100 });
 });

@@ -120,7 +120,7 @@ Deno.test("lines may end in LF alone, and an ambiguous length stays an error", a
   await assert.rejects(ask(chunked.replace("\n", "\nContent-Length: 1\n")), /not valid HTTP/);
 });
 
-Deno.test("completing line ends changes no body, wherever the answer is cut", () => {
+Deno.test("completing line ends changes no body, wherever the answer is cut", async () => {
   const text = fc.string({ unit: fc.constantFrom("\r", "\n", "0", "a"), minLength: 1 });
   const answer = (chunks, isChunked, end) =>
     `HTTP/1.1 100 Continue${end}${end}HTTP/1.1 200 OK${end}` +
@@ -130,7 +130,7 @@ Deno.test("completing line ends changes no body, wherever the answer is cut", ()
         `0${end}a: b${end}${end}`
       : end + chunks.join(""));
   const drawn = [fc.array(text), fc.boolean(), fc.constantFrom("\n", "\r\n"), fc.nat(40)];
-  fc.assert(
+  await fc.assert(
     fc.property(...drawn, (chunks, isChunked, end, size) => {
       const lineEnds = new LineEnds();
       const pieces = answer(chunks, isChunked, end).match(new RegExp(`.{1,${size + 1}}`, "gs"));

@@ -22,7 +22,7 @@ const rule = (permission: string, topic: string, more = {}) => ({
   ...more,
 });
 
-Deno.test("G1.2 the first matching rule decides, and a granted filter matches no denied topic", () => {
+Deno.test("G1.2 the first matching rule decides, and a granted filter matches no denied topic", async () => {
   const path = (...levels: string[]) =>
     fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((all) =>
       all.join("/")
@@ -31,7 +31,7 @@ Deno.test("G1.2 the first matching rule decides, and a granted filter matches no
     parts.join("")
   );
   const rules = fc.array(fc.tuple(fc.constantFrom("allow", "deny"), filter), { maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(rules, filter, path("a", "b"), (list, wanted, topic) => {
       const may = rulesOf(list.map(([permission, each]) => rule(permission, each)));
       const allowed = list.find(([, each]) => matches(each, topic))?.[0] === "allow";

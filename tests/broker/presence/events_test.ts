@@ -153,7 +153,7 @@ operations:
     const { assignedClientId } = (await nameless.expectConnack()).properties;
     await watcher.first(`${EVENTS}${assignedClientId}/connected`);
     const ids = fc.string({ unit: fc.constantFrom(..."/+#%25F_dlqü") });
-    fc.assert(
+    await fc.assert(
       fc.property(ids, (id) => {
         assert.doesNotMatch(topicLevelOf(id), /[/+#]/);
         assert.equal(decodeURIComponent(topicLevelOf(id)), id);

@@ -41,7 +41,7 @@ function fill(path: string, pageSize: number, vacuum: string, random: Random): v
   database.exec("DELETE FROM a WHERE id % 3 = 0; DELETE FROM b WHERE length(v) % 3 = 0; COMMIT");
 }
 
-Deno.test("S270 the check of pages agrees with SQLite on sound files and on broken pages", () => {
+Deno.test("S270 the check of pages agrees with SQLite on sound files and on broken pages", async () => {
   const folder = Deno.makeTempDirSync();
   const path = `${folder}/file.db`;
   const holds = (pageSize, vacuum, seed) => {
@@ -71,7 +71,10 @@ Deno.test("S270 the check of pages agrees with SQLite on sound files and on brok
     holds,
   );
   try {
-    fc.assert(property, { seed: seeded("file pages").below(2 ** 30), numRuns: 12 * CAMPAIGN });
+    await fc.assert(property, {
+      seed: seeded("file pages").below(2 ** 30),
+      numRuns: 12 * CAMPAIGN,
+    });
   } finally {
     Deno.removeSync(folder, { recursive: true });
   }
