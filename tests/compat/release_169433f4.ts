@@ -26,6 +26,12 @@ export const RELEASE_169433F4: Release = {
       detail: "The note below a plot has the class outlier.",
       replace: [[`".absurd"`, `".outlier"`]],
     },
+    {
+      file: "operations/suggested_tables_test.ts",
+      reason: "a test that depends on the machine",
+      detail: "It waited 30 s for rows that may themselves wait 30 s.",
+      replace: [['FROM home_hourly") === rows)', 'FROM home_hourly") === rows, 90_000)']],
+    },
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     {
