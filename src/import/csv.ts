@@ -84,6 +84,13 @@ export class CsvLines implements LineFormat {
           `add --column NAME=HEADING for one of ${fields.map((i) => cited(names[i])).join(", ")}`,
       );
     }
+    if (keys.includes("_field") && flags.columns?.some(([heading]) => heading === "_value")) {
+      throw new ImportStopped('"_value" holds every field; give --column a name from "_field"');
+    }
+    const utc = time.map((i) => names[i]).find((name) => /\b(UTC|GMT)\b(?! ?[-+])/i.test(name));
+    if (utc && !/(UTC|GMT)$/i.test(flags.timeZone ?? "UTC")) {
+      this.remark(`Headings that say UTC, although --time-zone is ${flags.timeZone}`, cited(utc));
+    }
     const dated = rows.filter((cells) => /^\d/.test(cells[time[0]] ?? ""));
     const next = time[0] + 1;
     const hasClock = dated.every((cells) => !cells[time[0]].includes(":")) &&
@@ -113,11 +120,11 @@ export class CsvLines implements LineFormat {
         } else if (found.size > 0 && /\d/.test(cells[header.time[0]] ?? "")) {
           this.#surveyLine(header, cells, topics);
           const name = cells[header.keys.indexOf("_field")];
-          if (name) found.set(name, { name });
+          if (name && cells[0] !== "#datatype") found.set(name, { name });
         }
       }
     }
-    for (const times of [this.#times, ...this.#otherTimes.values()]) times.checkOrder();
+    for (const times of [this.#times, ...this.#otherTimes.values()]) times.endLearning();
     this.#survey.checkUnits();
     return [...found.values()];
   }
@@ -125,16 +132,17 @@ export class CsvLines implements LineFormat {
   #surveyLine(header: CsvHeader, cells: readonly string[], topics: Topics): void {
     const { names, keys, time, tags, fields } = header;
     this.#survey.line(cells.length);
-    this.#times.learn(time.map((i) => cells[i]).join(" "));
+    const series = tagsOf(header, cells);
+    this.#times.learn(time.map((i) => cells[i]).join(" "), series);
     if (cells.findLastIndex(Boolean) >= names.length) return;
     for (const i of tags) {
       if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
     }
-    const isTaken = topics.takes(topics.of(tagsOf(header, cells)));
+    const isTaken = topics.takes(topics.of(series));
     for (const i of fields) {
       const column = cells[i] ? this.documents.columnOf(names[i]) : undefined;
       if (column === undefined || isNumeric(column) && NO_NUMBER.test(cells[i])) continue;
-      if (column.type === "TIMESTAMP") this.#timesOf(names[i]).learn(cells[i]);
+      if (column.type === "TIMESTAMP") this.#timesOf(names[i]).learn(cells[i], series);
       if (!isTaken) continue;
       this.#survey.fills(column.name, names[i], cells[i]);
       if (isNumeric(column)) this.#survey.number(names[i], cells[i]);
@@ -226,6 +234,9 @@ export class CsvLines implements LineFormat {
       return `${cited(time)} looks like a spreadsheet's day number; format the column as a date`;
     }
     if (at === null) return `${cited(time)} is no time such as 2026-07-01T12:00:00Z`;
+    if (/^[AP]\.?M\.?$/i.test(cells[header.time.at(-1)! + 1] ?? "")) {
+      this.remark("Times read without their AM or PM, which must be in the same cell", cited(time));
+    }
     const fields = new Map<string, string>();
     const add = (name: string, text: string | undefined) => {
       const json = text && this.#json(name, unguarded(text), tags);

@@ -98,6 +98,14 @@ export class Documents {
     return isNumeric(column) && numberIn(JSON.parse(json), column!.source) === null;
   }
 
+  /** Returns the names of the fields, and the values in columns that may tell devices apart. */
+  seriesOf({ tags, fields }: FileReading): string {
+    const mayName = (column?: PayloadColumn) =>
+      column?.type === "TEXT" || this.#deviceColumns.includes(column!);
+    const cells = [...fields].map((cell) => mayName(this.columnOf(cell[0])) ? cell : cell[0]);
+    return `${[...tags].filter(([tag]) => this.columnOfTag(tag))} ${cells}`;
+  }
+
   /** Every field is stored, and a tag only if a column has its name. */
   of({ at, tags, fields }: FileReading): string {
     const tree: JsonTree = new Map();

@@ -27,6 +27,7 @@ import type { FileHeading, FileReading, LineFormat } from "./reading.ts";
 import { type ImportedRow, Repeats } from "./repeats.ts";
 import type { ImportReport } from "./report.ts";
 import { reachBack } from "./rollups.ts";
+import { COMPACT_HOUR } from "./times.ts";
 import { namesIn, templatesOfLevels, Topics } from "./topics.ts";
 
 /** With more, the rows outlive the young heap, which costs memory and time. */
@@ -234,8 +235,12 @@ export class TableImport {
     else if (!this.#topics.takes(topic)) report.otherTopic(line, topic);
     else if (fields.size === 0) report.bad(line, "it has no value");
     else if (at < FIRST_VALID_TIME) report.bad(line, "its time lies before 1975");
-    else if (at > report.now + MOST_AHEAD_MS) report.bad(line, "its time lies in the future");
-    else {
+    else if (at > report.now + MOST_AHEAD_MS) {
+      const hint = COMPACT_HOUR.test(`${at / 1000}`)
+        ? "; for YYYYMMDDHH, add --date-order ymd"
+        : "";
+      report.bad(line, `its time lies in the future${hint}`);
+    } else {
       for (const [name, json] of fields) {
         if (this.#documents.columnOf(name) === undefined) report.withoutColumn(name);
         else if (this.#documents.isMisfit(name, json)) report.misfit(line, name, json);
@@ -244,6 +249,7 @@ export class TableImport {
         const isUsed = tag === "field" || this.#topics.names.includes(tag);
         if (!isUsed && !this.#documents.columnOfTag(tag)) report.unusedTag(tag);
       }
+      report.row(line, `${at} ${topic} ${this.#documents.seriesOf(reading)}`);
       return { topic, at, doc: this.#documents.of(reading), fields };
     }
   }

@@ -5,11 +5,7 @@ import { MONTHS, timeOfNumber, timeOfText } from "../storage/tables/times.ts";
 import { Steadiness } from "./date_order.ts";
 import { cited, DATE_ORDERS, ImportStopped } from "./reading.ts";
 import type { DateOrder, ImportFlags, ImportRemark } from "./reading.ts";
-
-const DAY_MS = 24 * 3_600_000;
-
-/** Limits the memory of the series that are followed through a repeated hour. */
-const MOST_SERIES = 10_000;
+import { DAY_MS, RepeatedHour } from "./repeated_hour.ts";
 
 const DATE = /^(\d{1,4}|[A-Z]{3,9})([-/. ]) ?(\d\d?|[A-Z]{3,9})[-/., ] ?(\d{1,4})(?![\d:])/;
 const CLOCK = /^(?:[T, ]+(\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)? ?(?:([AP])M)?)? *(.*)$/;
@@ -17,20 +13,12 @@ const CLOCK = /^(?:[T, ]+(\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)? ?(?:([AP])M)?)? *(
 /** As a Unix time, 202603011400 would be one of 1976. */
 const COMPACT = /^(20\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?$/;
 
+/** 2020010100 is also a Unix time of 2034, so it needs `--date-order ymd`. */
+export const COMPACT_HOUR = /^(19\d\d|20\d\d)(0\d|1[0-2])([0-3]\d)([0-2]\d)$/;
+
 /** Reads a Unix time in any unit. Nanoseconds are cut and not rounded, so they stay in their day. */
 export function timeOfDigits(digits: string): number | null {
   return timeOfNumber(Number(/^\d{19}$/.test(digits) ? digits.slice(0, -6) : digits), undefined);
-}
-
-/** Where a series stands around the hour that occurs twice. */
-interface SeriesClock {
-  /** The last local time, and how many lines had it. */
-  local: number;
-  lines: number;
-  /** How many lines share one moment. Further ones with that local time are of the other hour. */
-  together: number;
-  phase: "outside" | "entered" | "turned";
-  falling: boolean;
 }
 
 export class TimeReader {
@@ -38,7 +26,8 @@ export class TimeReader {
   #order: ImportFlags["dateOrder"];
   #last = NaN;
   #falling = false;
-  readonly #series = new Map<string, SeriesClock>();
+  #isLearning = true;
+  readonly #repeated = new RepeatedHour();
   readonly #orders = DATE_ORDERS.map((order) => new Steadiness(order));
   /** The last date that `learn` has seen, and its midnight under each order. */
   #date: RegExpExecArray | undefined;
@@ -55,8 +44,14 @@ export class TimeReader {
     this.#order = flags.dateOrder;
   }
 
-  /** Takes each time of the file in turn, to find the order of its dates. */
-  learn(text: string): void {
+  /** Takes each time of the file in turn, to find the order of its dates and of its lines. */
+  learn(text: string, tags: ReadonlyMap<string, string>): void {
+    try {
+      if (this.#zone && this.#zone.name !== "UTC") this.read(text, tags);
+    } catch (error) {
+      // A later line may show the order of the dates. If none does, the next pass stops here.
+      if (!(error instanceof ImportStopped)) throw error;
+    }
     if (this.flags.dateOrder || /^\d{4}/.test(text) || this.#formatted(text, "UTC") !== null) {
       return;
     }
@@ -75,7 +70,9 @@ export class TimeReader {
   }
 
   /** @throws ImportStopped if what `learn` has seen speaks against the guessed order */
-  checkOrder(): void {
+  endLearning(): void {
+    [this.#isLearning, this.#last, this.#falling] = [false, NaN, false];
+    this.#repeated.rewind();
     const date = this.#date;
     const guess = date && this.#orders.find(({ order }) => order === this.#orderOf(date));
     if (!date || !guess) return;
@@ -97,7 +94,8 @@ export class TimeReader {
     if (zoned !== null) return zoned;
     const formatted = this.#formatted(text, "UTC");
     if (formatted !== null && this.#zone) return this.#moment(this.#zone, formatted, text, tags);
-    const compact = unit === undefined && COMPACT.exec(text);
+    const hourly = this.flags.dateOrder === "ymd" && COMPACT_HOUR.exec(text);
+    const compact = unit === undefined && (hourly || COMPACT.exec(text));
     if (compact) {
       const [, year, month, day, hour = "00", minute = "00", second = "00"] = compact;
       text = `${year}-${month}-${day} ${hour}:${minute}:${second}`;
@@ -150,49 +148,25 @@ export class TimeReader {
     return dateOrder ?? (mark === "." ? "dmy" : this.#order);
   }
 
-  /** A local time that occurs twice is the one that continues its series in the file's direction. */
   #moment(zone: Zone, local: number, text: string, tags: ReadonlyMap<string, string>): number {
     const offsets = [zone.offsetAt(local - DAY_MS).ms, zone.offsetAt(local + DAY_MS).ms];
     const moments = [...new Set(offsets)].map((ms) => local - ms)
       .filter((at) => at + zone.offsetAt(at).ms === local);
-    if (moments.length === 2) {
-      this.remark(
-        "Times that occur twice in autumn, placed by the order of the lines",
-        cited(text),
-      );
-    } else {
+    if (moments.length < 2) {
       if (local !== this.#last) this.#falling = local < this.#last;
       this.#last = local;
     }
-    if (moments.length === 0) {
+    if (moments.length === 0 && !this.#isLearning) {
       this.remark(`Times that ${zone.name} skips in spring, read as winter time`, cited(text));
     }
-    const isLater = offsets[0] > offsets[1] && this.#follow(tags, local, moments.length === 2);
-    return moments[isLater ? 1 : 0] ?? local - offsets[0];
-  }
-
-  /** Moves a series on to `local`, and returns true if that is the later of two moments. */
-  #follow(tags: ReadonlyMap<string, string>, local: number, isTwice: boolean): boolean {
-    const key = JSON.stringify([...tags.values()]);
-    let series = this.#series.get(key);
-    if (series === undefined || Math.abs(local - series.local) > DAY_MS) {
-      if (this.#series.size === MOST_SERIES) this.#series.clear();
-      series = { local: NaN, lines: 1, together: 1, phase: "outside", falling: this.#falling };
-      this.#series.set(key, series);
+    if (offsets[0] <= offsets[1]) return moments[0] ?? local - offsets[0];
+    const series = JSON.stringify([...tags.values()]);
+    const { at, isGuess } = this.#repeated.place(series, local, moments, this.#falling);
+    if (moments.length === 2 && !this.#isLearning) {
+      const how = isGuess ? "which may be an hour off" : "placed by the order of the lines";
+      this.remark(`Times that occur twice in autumn, ${how}`, cited(text));
     }
-    const step = local - series.local;
-    if (!isTwice) series.phase = "outside";
-    else if (series.phase === "outside") {
-      series.phase = "entered";
-      series.together = series.lines;
-      if (!Number.isNaN(step)) series.falling = step < 0;
-    } else if (series.falling ? step > 0 : step < 0) series.phase = "turned";
-    // A file that is sorted by local time has each time doubled, and any other turns back.
-    else if (step !== 0 && series.lines <= series.together) series.together = Infinity;
-    series.lines = step === 0 ? series.lines + 1 : 1;
-    series.local = local;
-    const isSecond = series.phase === "turned" || series.lines > series.together;
-    return isTwice && isSecond !== series.falling;
+    return at;
   }
 }
 

@@ -158,6 +158,9 @@ Deno.test("autumn's repeated hour is placed in each layout", async () => {
     [-0.5, 0, 1, 0.5, 1.5, 2],
     [-1, -1, 0, 0, 1, 1, 2, 2],
     [-0.5, 0, 0.25, 0.25, 0.5, 1, 1.5, 2],
+    [-0.25, 0, 0, 0.25, 0.75, 1, 1.25, 2],
+    [-2, -1, 0, 0.5, 1.5, 2, 3],
+    [-2, -1, 0, 1, 1.5, 2, 3],
     [-1, 0, 1, 2, -1, 0, 1, 2],
   ];
   const formatted = 'temp: REAL, time: {type: TIMESTAMP, format: "%Y-%m-%d %H:%M:%S"}';
@@ -173,6 +176,50 @@ Deno.test("autumn's repeated hour is placed in each layout", async () => {
     }
   }
   assert.match((await read(timed(["2025-03-30 02:30"]), BERLIN)).said, /skips in spring/);
+});
+
+Deno.test("times that the order cannot place in the repeated hour are named", async () => {
+  for (const clocks of ["03:00 02:00 01:00", "01:00 02:00 02:00:02 03:00"]) {
+    const lines = timed(clocks.split(" ").map((it) => `2025-10-26 ${it}`));
+    const { times, said } = await read(lines, BERLIN);
+    assert.equal(times[1], Date.UTC(2025, 9, 26));
+    assert.match(said, /may be an hour off: \d, such as "2025-10-26 02:00"/);
+  }
+});
+
+Deno.test("rows that share a topic, a device and a time get a warning", async () => {
+  const warning = /time of an earlier one: 1 or more, such as line 3/;
+  assert.match((await read(["Date,Hour,temp", "2025-06-01,1,1", "2025-06-01,2,2"])).said, warning);
+  const series = ["Series,Time,temp", `a,${NOON},1`, `b,${NOON},2`];
+  assert.match((await read(series)).said, warning);
+  const apart = [
+    await read(series, ["--topic=home/{series}"]),
+    await read(series, HALL, "series: TEXT, temp: REAL"),
+    await read(["m temp=1 1751371200", "m hum=1 1751371200"]),
+  ];
+  for (const { said } of apart) assert.doesNotMatch(said, warning);
+});
+
+Deno.test("a column of AM and PM, and UTC in a heading, are not ignored in silence", async () => {
+  assert.match((await read(["Date,Time,x,temp", "2025-06-01,1:00,PM,1"])).said, /AM or PM.*: 1/);
+  const lines = ["Time (UTC),temp", "2025-06-01 10:00,1"];
+  assert.match((await read(lines, BERLIN)).said, /say UTC/);
+  assert.doesNotMatch((await read(lines)).said, /say UTC/);
+});
+
+Deno.test("--date-order ymd reads a date and an hour in ten digits", async () => {
+  const lines = timed(["2020010113", "1751371200"]);
+  assert.match((await read(lines)).said, /line 2 is left out.*--date-order ymd/);
+  const { times } = await read(lines, [...HALL, "--date-order=ymd"]);
+  assert.deepEqual(times, [Date.UTC(2020, 0, 1, 13), Date.parse(NOON)]);
+});
+
+Deno.test("--column takes the names in InfluxDB's _field", async () => {
+  const part = ["#datatype,dateTime:RFC3339,double,string", ",_time,_value,_field", `,${NOON},1,a`];
+  const of = (name: string) => read([...part, ...part], [...HALL, `--column=temp=${name}`]);
+  await assert.rejects(of("_value"), /a name from "_field"/);
+  await assert.rejects(of("x"), /it has "_time", "a"$/);
+  assert.deepEqual((await of("a")).docs[0], { temp: 1 });
 });
 
 Deno.test("values without the field that names their device get a warning", async () => {
