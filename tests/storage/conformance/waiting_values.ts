@@ -91,4 +91,22 @@ export function waitingValuesScript(subject: Subject): void {
     assert.equal(await values(store, "#"), "a=old@1");
     assert.equal(opened.provider.statistics().waitingBytes, 0);
   });
+
+  Deno.test(`${name}: a waiting value that has no room does not fail the write that takes it along`, async () => {
+    await using opened = await subject.open(subject.bound);
+    const store = opened.provider.latest(RETAINED);
+    const lost: string[] = [];
+    await submit(opened.provider, [retained(store, message("a", "old"))]);
+    for (const payload of ["", "new"]) {
+      store.deferred!.set(message("a", "x".repeat(4_000_000)), ({ kind }) => lost.push(kind));
+      await submit(opened.provider, [retained(store, message("b", "other"))]);
+      store.deferred!.set(message("b", "x".repeat(4_000_000)), ({ kind }) => lost.push(kind));
+      await submit(opened.provider, [retained(store, message("a", payload))]);
+      const stored = await store.get("a");
+      assert.equal(stored ? text(stored.message) : "", payload);
+      assert.equal(text((await store.get("b"))!.message), "other");
+    }
+    assert.deepEqual(lost, ["full", "full", "full", "full"]);
+    assert.equal(opened.provider.statistics().waitingBytes, 0);
+  });
 }

@@ -460,6 +460,11 @@ export class WriteQueue {
           publishes - group.refused - (answer.failures?.size ?? 0),
         );
       } else this.options.failed(failure);
+      const isMixed = awaited > 0 && awaited < publishes;
+      // A retry must not come after a later batch that is under way.
+      if (failure?.kind === "full" && isMixed && this.#running === 0) {
+        return this.#retryWithoutDeferred(group.entries, errorOf(failure));
+      }
       const refusal = failure === undefined ? this.#refusing : errorOf(failure);
       const { answerable } = this.options;
       if (refusal !== undefined || answerable === undefined || awaited + uncounted === 0) {
@@ -477,6 +482,16 @@ export class WriteQueue {
       });
       this.#pump();
     });
+  }
+
+  /** What was only taken along must not fail a publish that fits, or a deletion that makes room. */
+  #retryWithoutDeferred(entries: readonly PublishEntry[], failure: StorageFailure): void {
+    this.#putBack(entries.filter(({ deferred }) => !deferred));
+    for (const entry of entries.filter(({ deferred }) => deferred)) {
+      this.#heard(entry);
+      this.#hear(() => entry.settled(failure));
+    }
+    this.hurry();
   }
 
   #settleGroup(
