@@ -50,7 +50,9 @@ function configurationOf(storage: StorageKind): Configuration {
   let configuration = configurations.get(storage);
   if (configuration === undefined) {
     const place = { directory: "/", port: 1, database: "/model.db" };
-    configuration = loadOptions({ provider: storage, ...CONFIGURATION }, place);
+    // The spawned broker runs without this key, so the model sees both.
+    const broker = "retained: {qos0_commit_interval: 30s}";
+    configuration = loadOptions({ provider: storage, broker, ...CONFIGURATION }, place);
     configurations.set(storage, configuration);
   }
   return configuration;
