@@ -54,7 +54,8 @@ function howToApply(
       : ["Save the lines as ", file, ". If that file exists, add them to it."],
     retained_key?.in_yaml === false && [
       ["This topic is retained. Under ", code("broker"), ", add "],
-      [code(`retained: {qos0_commit_interval: ${wait_seconds}s}`), "."],
+      [code(`retained: {qos0_commit_interval: ${wait_seconds}s}`), ". "],
+      ["If it has ", code("retained"), " already, add the key there."],
     ],
     database?.is_new && [
       ["A table needs a database. Under ", code("broker.storage"), ", add "],
@@ -91,7 +92,8 @@ function promises(suggestion: Suggestion): Content {
       "To spare an SD card, ",
       code("qos0_commit_interval"),
       ` writes QoS 0 readings in batches. A crash or power cut loses up to ${suggestion.wait_seconds} seconds of them.`,
-      suggestion.retained_key && " The same then holds for all retained QoS 0 messages.",
+      suggestion.retained_key &&
+        " The same then holds for all retained QoS 0 messages, which need no table for that.",
     ),
     topics > 0 && h(
       "p",

@@ -28,6 +28,8 @@ const QUEUED_MESSAGE_BYTES = 16 * KIB;
 const TOPIC_BYTES = KIB;
 const CLIENT_ID_BYTES = 256;
 
+const RETAINED_WAIT_SECONDS = 30;
+
 const UNIT_SECONDS = { s: 1, h: 3_600, d: 86_400, w: 604_800, m: 2_592_000, y: 31_536_000 };
 
 /** mosquitto had no page, so the import opens none. */
@@ -68,6 +70,9 @@ export function translate(
   const bridges = translateBridges(installation.bridges, broker, move);
   const auth = loginSources(listeners);
   const byKind = Map.groupBy(listeners, ({ kind }) => kind);
+  // A crash must not lose more than it did with mosquitto.
+  const mayWait = !broker.flag("autosave_on_changes") &&
+    (broker.bound("autosave_interval") ?? Infinity) >= RETAINED_WAIT_SECONDS;
   const document = {
     broker: {
       id: "saguin",
@@ -82,7 +87,7 @@ export function translate(
         sys_interval: seconds(sysInterval),
       },
       limits: limits(broker, listeners, carried),
-      retained: { qos0_commit_interval: "30s" },
+      retained: mayWait ? { qos0_commit_interval: `${RETAINED_WAIT_SECONDS}s` } : undefined,
       storage: {
         default: "disk",
         default_retention_period: "7d",
@@ -98,7 +103,11 @@ export function translate(
       `Made from ${visible(move.source)}.`,
       "Messages, topics, client ids and sessions have limits here, also where mosquitto had none.",
       "The retention is that of channels, when you add some; retained messages stay.",
-      "qos0_commit_interval spares an SD card; a crash loses up to 30 s of retained QoS 0 messages.",
+      ...mayWait
+        ? [
+          `qos0_commit_interval spares an SD card; a crash loses up to ${RETAINED_WAIT_SECONDS} s of retained QoS 0 messages.`,
+        ]
+        : [],
       ...move.notes,
     ]).replace(/^ {2}limits:$/m, `${COMMENTED_PAGE}$&`),
   );
