@@ -119,7 +119,7 @@ function showCurrentTab(): void {
 }
 
 function draw(): void {
-  const { body: me, error: gone, heardAt } = feed<Me>("me", "me", { patienceMs: GONE_AFTER_MS });
+  const { body: me, error: gone, heardAt } = feed<Me>("me", "me", { timeoutMs: GONE_AFTER_MS });
   if (state.gone && !gone) readAllAgain();
   Object.assign(state, { me, gone });
   const status = statusFeed().body;

@@ -4,7 +4,7 @@ import type { Content } from "./dom.ts";
 import { restAfter } from "./figures.ts";
 
 const EVERY_MS = 2_000;
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** The answer of the route `me`: who the operator is, and what the broker offers. */
 export interface Me {
@@ -186,7 +186,7 @@ export async function ask<T>(route: string, options?: RequestInit, reviver?: Rev
 }
 
 export function askInTime<T>(route: string): Promise<T> {
-  return ask(route, { signal: AbortSignal.timeout(PATIENCE_MS) });
+  return ask(route, { signal: AbortSignal.timeout(TIMEOUT_MS) });
 }
 
 /** The latest answer of a route that the page polls. */
@@ -209,7 +209,7 @@ interface Polling extends Feed<Polled> {
   reviver?: Reviver;
   route: string;
   everyMs: number;
-  patienceMs: number;
+  timeoutMs: number;
   drawn: boolean;
   asked?: string;
   busy?: boolean;
@@ -225,12 +225,12 @@ const feeds = new Map<string, Polling>();
 export function feed<T>(
   key: string,
   route: string,
-  { everyMs = EVERY_MS, patienceMs = PATIENCE_MS, reviver = undefined as Reviver | undefined } = {},
+  { everyMs = EVERY_MS, timeoutMs = TIMEOUT_MS, reviver = undefined as Reviver | undefined } = {},
 ): Feed<T> {
   const polling = Object.assign(feeds.get(key) ?? {}, {
     route,
     everyMs,
-    patienceMs,
+    timeoutMs,
     reviver,
     drawn: true,
   });
@@ -275,7 +275,7 @@ async function read(each: Polling): Promise<void> {
   const before = each.asked === each.route && !each.error ? each.body : undefined;
   Object.assign(each, { busy: true, asked: each.route });
   try {
-    const signal = AbortSignal.timeout(each.patienceMs);
+    const signal = AbortSignal.timeout(each.timeoutMs);
     const body = await (each.load?.(before) ?? ask<Polled>(each.route, { signal }, each.reviver));
     Object.assign(each, { before: each.body, body, error: undefined, heardAt: Date.now() });
     each.dueAt = performance.now() +

@@ -26,7 +26,7 @@ function showRow({ source, trace, data }: DrawnLine, { point, value }: Outlier):
 export function outlierNote(line: DrawnLine, outlier: Outlier, when: string): Content {
   const [{ trace, label }, { value, isHigh }] = [line, outlier];
   return h(
-    "p.outlier",
+    "p.absurd",
     null,
     `${isHigh ? "▲" : "▼"} ${measured(value)} is off the scale: ${label}, ${when}. `,
     trace.rows &&

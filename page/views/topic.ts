@@ -124,7 +124,8 @@ function ownPlot(topic: Topic, chosen: PlotSource, footer?: Content, buttons?: C
   const source = topic.channel_type === "append" ? "channel" : "live";
   // A message without the field does not take the plot away.
   if (opened?.topic !== topic.topic) opened = { topic: topic.topic };
-  const field = chosen.field || (opened.field ??= fields.at(0));
+  opened.field ??= fields.at(0);
+  const field = chosen.field || opened.field;
   if (field === undefined && source === "live") return footer;
   return plotSectionOf(
     { topic: topic.topic, field: field ?? "", kind: chosen.kind, source },

@@ -21,12 +21,6 @@ export const RELEASE_169433F4: Release = {
       ],
     },
     {
-      file: "interop/page_week_test.ts",
-      reason: "the page's wording or layout",
-      detail: "The note below a plot has the class outlier.",
-      replace: [[`".absurd"`, `".outlier"`]],
-    },
-    {
       file: "operations/suggested_tables_test.ts",
       reason: "a test that depends on the machine",
       detail: "It waited 30 s for rows that may themselves wait 30 s.",

@@ -170,7 +170,7 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
     await press("Delete this row");
     await browser.click("#confirm");
     await browser.until("#plot .figures", "max 23\\.\\dvalues");
-    assert.deepEqual(await browser.texts(".outlier"), []);
+    assert.deepEqual(await browser.texts(".absurd"), []);
   });
 
   await t.step(
@@ -236,7 +236,7 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
     async () => {
       await go("#tables?table=boilers&field=total&from=-30d&kind=counter");
       for (const days of [20, 3]) {
-        await browser.until(".outlier", "99,999,999 is off the scale: boiler/gas");
+        await browser.until(".absurd", "99,999,999 is off the scale: boiler/gas");
         if (days === 20) await shot("boiler");
         await press("Show the reading");
         const day = new Date(now - days * DAY).toLocaleString("en", {
