@@ -34,9 +34,10 @@ function widened({ min, max }: Extent): Extent {
 
 /** Parts a point's highest or lowest reading from its others. */
 function parted(point: TracePoint, isHigh: boolean): Outlier {
-  const { at, count, sum, min, max } = point;
+  const { at, count, sum, min, max, others } = point;
   const [value, opposite] = isHigh ? [max, min] : [min, max];
   if (count === 1) return { point, value, isHigh, rest: [], bounds: extentOf([]) };
+  if (others?.count === count - 1) return { point, value, isHigh, rest: [others], bounds: others };
   // A second reading lies furthest out if all others are at the opposite end. The sum is rounded.
   const furthest = sum - value - (count - 2) * opposite + (value - opposite) * count * 1e-15;
   const mean = (sum - value) / (count - 1);
@@ -44,8 +45,8 @@ function parted(point: TracePoint, isHigh: boolean): Outlier {
   return { point, value, isHigh, rest, bounds: bucketPoint(at, [opposite, furthest]) };
 }
 
-/** Returns the unusual readings among usual ones. The first and last may be part of more. */
-function loneReadings(points: readonly TracePoint[]): Outlier[] {
+/** Returns the unusual points among usual ones. The first and last may be part of more. */
+function peaksOf(points: readonly TracePoint[]): (Outlier & { isLone: boolean })[] {
   if (points.length < FEWEST_POINTS) return [];
   const quarter = Math.floor(points.length / 4);
   const usual = widened({
@@ -55,7 +56,13 @@ function loneReadings(points: readonly TracePoint[]): Outlier[] {
   const isUsual = points.map((point) => isWithin(point, usual));
   return points.filter((_, i) => isUsual[i - 1] && !isUsual[i] && isUsual[i + 1])
     .map((point) => parted(point, point.max > usual.max))
-    .filter(({ bounds }) => isWithin(bounds, usual));
+    .map((peak) => ({ ...peak, isLone: isWithin(peak.bounds, usual) }));
+}
+
+/** Returns the peaks whose figures fit a lone reading as well as a short excursion. */
+export function doubtfulPeaks(points: readonly TracePoint[]): Outlier[] {
+  const doubtful = peaksOf(points).filter(({ isLone }) => !isLone);
+  return doubtful.length > MOST_OUTLIERS ? [] : doubtful;
 }
 
 /** Returns each line's outliers, and the extent of all other readings. */
@@ -64,7 +71,9 @@ export function scaleOf(lines: readonly { points: readonly TracePoint[]; showsAl
     const bounds = new Map(outliers.flat().map(({ point, bounds }) => [point, bounds]));
     return extentOf(lines.flatMap(({ points }) => points.map((each) => bounds.get(each) ?? each)));
   };
-  const lone = lines.map(({ points, showsAll }) => showsAll ? [] : loneReadings(points));
+  const lone = lines.map(({ points, showsAll }) =>
+    showsAll ? [] : peaksOf(points).filter(({ isLone }) => isLone)
+  );
   const near = widened(without(lone));
   const outliers = lone.map((own) => own.filter(({ point }) => !isWithin(point, near)))
     .map((own) => own.length > MOST_OUTLIERS || near.min === near.max ? [] : own);

@@ -13,7 +13,8 @@ import {
   tablesQuery,
   timeOf,
 } from "../open_table.ts";
-import { askInTime, type Query, state, withQuery } from "../state.ts";
+import { askInTime, type Query, RouteError, state, withQuery } from "../state.ts";
+import { doubtfulPeaks } from "./outliers.ts";
 import {
   DAY_MS,
   hasBars,
@@ -35,7 +36,14 @@ import {
   timeColumnOf,
 } from "./series_plan.ts";
 import { noteOnChanges } from "./topic_source.ts";
-import { guessKind, knownKind, type SourceData, type Trace, withoutRepeats } from "./traces.ts";
+import {
+  guessKind,
+  knownKind,
+  type SourceData,
+  type Trace,
+  type TracePoint,
+  withoutRepeats,
+} from "./traces.ts";
 
 const MOST_IN_LEGEND = 48;
 
@@ -103,6 +111,8 @@ function firstTimeOf(rows: readonly Cells[]): number {
 class ColumnReader {
   readonly #began = state.me.now_ms;
   readonly #stopwatch = performance.now();
+  /** The answers about peaks, so that an update does not ask again. */
+  readonly #peaks = new Map<string, QueryAnswer>();
 
   constructor(
     private readonly source: PlotSource,
@@ -209,10 +219,43 @@ class ColumnReader {
     })).filter(({ points, changes }) => points.length + changes.length > 0);
   }
 
-  #dataOf(done: Answered, askedAt: number, first: number): TableData {
+  /** Reads each doubtful bucket again without its peak, which shows whether that is one reading. */
+  async #withPeaksChecked(done: Answered, trace: Trace): Promise<Trace> {
+    const checked = new Map<TracePoint, TracePoint>();
+    for (const { point, value, isHigh } of doubtfulPeaks(trace.points)) {
+      const { route, ms } = done.plan;
+      const answer = await this.#askAboutPeak(withQuery(route, {
+        ...done.query,
+        ...trace.rows,
+        from: point.start,
+        // A long bucket gains an hour when the clocks go back.
+        to: point.start! + ms + (ms > HOUR_MS ? HOUR_MS : 0),
+        [`${this.source.field}.${isHigh ? "lt" : "gt"}`]: value,
+      }));
+      const others = this.#traces({ ...done, answer }).find(({ name }) => name === trace.name)
+        ?.points.find(({ start }) => start === point.start);
+      checked.set(point, { ...point, others });
+    }
+    return { ...trace, points: trace.points.map((point) => checked.get(point) ?? point) };
+  }
+
+  async #askAboutPeak(route: string): Promise<QueryAnswer> {
+    const answer = this.#peaks.get(route) ?? await askInTime<QueryAnswer>(route).catch((error) => {
+      if (!(error instanceof RouteError)) throw error;
+      // Without an answer the peak stays on the scale, and the plot lacks nothing.
+      return { source: "", rows: [] };
+    });
+    this.#peaks.set(route, answer);
+    return answer;
+  }
+
+  async #dataOf(done: Answered, askedAt: number, first: number): Promise<TableData> {
     const { kind, plan, answer } = done;
     const { source: { field }, table, devices: { known, total, isMany }, isText } = this;
-    const traces = this.#traces(done);
+    const traces: Trace[] = [];
+    for (const trace of this.#traces(done)) {
+      traces.push(kind === "measurement" ? await this.#withPeaksChecked(done, trace) : trace);
+    }
     const names = isMany && kind !== "state" && known.length > 0
       ? [...new Set(known.map(namer(plan.by, known)))]
       : traces.map(({ name }) => name).slice(0, MOST_IN_LEGEND);

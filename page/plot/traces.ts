@@ -19,6 +19,8 @@ export interface TracePoint {
   readonly sum: number;
   /** The bucket's true start, which is not `at` for a day of another time zone. */
   readonly start?: number;
+  /** The figures of all readings but the one that stands out, if the rows were asked for them. */
+  readonly others?: TracePoint;
 }
 
 export type StateChange = readonly [at: number, state: string];
