@@ -1,5 +1,6 @@
 // Saves what a plot shows as a file for a spreadsheet, with a row for each time.
 import { csvHeader, csvLine, csvTime } from "../../src/operations/tables/csv.ts";
+import { isLabel } from "../../src/operations/topics/measurements.ts";
 import { saveCsv, SPREADSHEET } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import { localTime } from "../figures.ts";
@@ -9,6 +10,7 @@ import type { SourceData } from "./traces.ts";
 type ExportColumn = readonly [
   name: string,
   cells: readonly (readonly [at: number, cell: string | number])[],
+  mayBeNumber?: boolean,
 ];
 
 function columnsOf(
@@ -24,7 +26,7 @@ function columnsOf(
       Number(point[figure].toPrecision(figure === "value" && (bucketMs || per) ? 12 : 15)),
     ]),
   ];
-  if (kind === "state") return [[`${name} ${field}`, trace.changes]];
+  if (kind === "state") return [[`${name} ${field}`, trace.changes, !isLabel(field)]];
   if (per) return [column(` per ${per}`, "value")];
   return bucketMs
     ? [column(" mean", "value"), column(" min", "min"), column(" max", "max")]
@@ -42,7 +44,11 @@ function csvOf(lines: readonly DrawnLine[]): string {
   });
   const texts = [...rows].sort(([a], [b]) => a - b)
     .map(([at, cells]) =>
-      csvLine([csvTime(localTime(at), SPREADSHEET), ...cells], SPREADSHEET, () => true)
+      csvLine(
+        [csvTime(localTime(at), SPREADSHEET), ...cells],
+        SPREADSHEET,
+        (i) => !!columns[i - 1]?.[2],
+      )
     );
   return csvHeader(["time", ...columns.map(([name]) => name)], SPREADSHEET) + texts.join("");
 }

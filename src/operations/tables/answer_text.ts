@@ -8,6 +8,7 @@ import type { Cell } from "../../storage/ingest.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";
 import type { Spool } from "../../listeners/http/spool.ts";
 import { type CsvFormat, csvHeader, csvLine, csvTime } from "./csv.ts";
+import { isLabel } from "../topics/measurements.ts";
 
 /** The number of characters that are formatted before yielding to the event loop. */
 const CHARACTERS_A_TURN = 64 * 1024;
@@ -66,6 +67,7 @@ async function* textOf(
     isTime[i] && typeof cell === "number" && cell >= EARLIEST && cell < LATEST
       ? timeText(cell)
       : cell;
+  const mayBeNumber = columns.map((name) => !types.has(name) && !isLabel(name));
   const noted = { notes, notes_on: answer.notesOn };
   const head = { table, source: answer.source, ...notes.length > 0 && noted, ...more };
   let text = csv ? csvHeader(columns, csv) : `${JSON.stringify(head).slice(0, -1)},"rows":[`;
@@ -73,7 +75,7 @@ async function* textOf(
   for await (const rows of answer.batches) {
     for (const row of rows) {
       const cells = row.map(shown);
-      if (csv) text += csvLine(cells, csv, (i) => !types.has(columns[i]));
+      if (csv) text += csvLine(cells, csv, (i) => mayBeNumber[i]);
       else {
         const fields = cells.map((cell, i) => keys[i] + JSON.stringify(cell));
         text += `${returned > 0 ? "," : ""}{${fields}}`;

@@ -23,7 +23,7 @@ export function csvLine(
   const [point, separator] = format === "spreadsheet" ? ".," : ",;";
   const texts = cells.map((cell, i) =>
     typeof cell === "number" ||
-      isUntyped?.(i) && /^(-?\d+|[-+]?\d*\.\d+)(e[-+]?\d+)?$/i.test(cell ?? "")
+      isUntyped?.(i) && /^(-?\d{1,15}|[-+]?\d*\.\d+)(e[-+]?\d+)?$/i.test(cell ?? "")
       ? String(cell).replace(".", point)
       : csvCell(cell)
   );

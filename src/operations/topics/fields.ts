@@ -62,6 +62,14 @@ export function visitFields(
   }
 }
 
+export function valuesIn(payload: Uint8Array): Map<string, PayloadValue> {
+  const values = new Map<string, PayloadValue>();
+  visitFields(payload, (name, value) => {
+    if (values.size < MOST_FIELDS) values.set(name, value);
+  });
+  return values;
+}
+
 export function numbersIn(payload: Uint8Array): Map<string, number> {
   const numbers = new Map<string, number>();
   visitFields(payload, (name, value) => {

@@ -25,6 +25,7 @@ import {
   MOST_FIELDS,
   numbersIn,
   statesIn,
+  valuesIn,
   visitFields,
 } from "./fields.ts";
 import {
@@ -383,10 +384,16 @@ async function* csvPieces(
   for await (const page of stored.pages()) {
     const lines = page.map((record) => {
       const numbers = numbersIn(record.message.payload);
+      const values = format === "csv" ? undefined : valuesIn(record.message.payload);
+      // Quoted digits may be an identifier, which must keep its zeros and its length.
+      const cellOf = (name: string) => {
+        const value = values?.get(name);
+        return typeof value === "string" && /^\d+(e\d+)?$/i.test(value) ? value : numbers.get(name);
+      };
       const { at, qos, retain, publisher, ...body } = messageFields(shown(record));
       return csvLine([
         csvTime(zone.text(at.getTime()), format),
-        ...columns.map((name) => numbers.get(name)),
+        ...columns.map(cellOf),
         ...[record.offset, qos, Number(retain), publisher, body.payload_encoding, body.payload],
       ], format);
     });
