@@ -71,13 +71,14 @@ export function linesPicture(
   };
   const all = lines.flatMap(({ trace }) => trace.points);
   const decimals = decimalsOf(all.flatMap(({ min, max, last }) => [min, max, last]));
-  const totals = {
-    count: all.reduce((sum, { count }) => sum + count, 0),
-    ...extentOf(all),
-    ...lines.length === 1 && lines[0].data.totals,
-  };
-  const mean = totals.avg ??
-    all.reduce((sum, { value, count }) => sum + value * count, 0) / totals.count;
+  // Thinned points have every peak, but not the count and the mean.
+  const parts = lines.flatMap((
+    { trace: { points, totals } },
+  ): readonly Pick<TracePoint, "count" | "value">[] =>
+    totals?.avg === undefined ? points : [{ count: totals.count, value: totals.avg }]
+  );
+  const totals = { count: parts.reduce((sum, { count }) => sum + count, 0), ...extentOf(all) };
+  const mean = parts.reduce((sum, { value, count }) => sum + value * count, 0) / totals.count;
   const pointTimes = [...new Set(kept.flat().map(({ at }) => at))];
   return {
     curve,

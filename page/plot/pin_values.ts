@@ -24,7 +24,9 @@ export function briefFormat({ trace, data }: DrawnLine, unit = ""): typeof measu
 }
 
 /** Returns the time of the last value, if the next one is overdue. */
-function staleSince({ name, trace: { points }, data }: DrawnLine): number | undefined {
+function staleSince({ name, trace: { points, lastTimes }, data }: DrawnLine): number | undefined {
+  const last = lastTimes?.at(-1);
+  if (last !== undefined) return isSilence(state.me.now_ms - last, lastTimes!) ? last : undefined;
   const { devices, per, bucketMs = per ? PERIODS[per] : 0 } = data;
   const answer = devices && feed<DeviceAnswer>(devices.route, devices.route, { everyMs: 30_000 });
   const own = answer?.body?.rows.filter((row) => devices!.nameOf(row) === name) ?? [];

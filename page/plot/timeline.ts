@@ -71,7 +71,7 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
     .sort((a, b) => b.shownMs - a.shownMs);
   const unusual = [...rows.values()].flatMap(unusualOf).sort((a, b) => b.from - a.from);
   const [named] = byState(unusual);
-  const count = lines.length === 1 ? lines[0].data.totals?.count : undefined;
+  const count = lines.length === 1 ? lines[0].trace.totals?.count : undefined;
   return {
     curve: {
       ...span,

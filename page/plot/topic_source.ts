@@ -1,6 +1,12 @@
 // Reads a field of one topic that is no column: from its channel, from a table's payloads, or live.
 import { Rises } from "../../src/ingest/queries/rises.ts";
 import {
+  deviceFields,
+  lineName,
+  MOST_DEVICES,
+  POINTS_PER_DEVICE,
+} from "../../src/operations/topics/device_fields.ts";
+import {
   isStateValue,
   numberOf,
   type PayloadValue,
@@ -11,12 +17,14 @@ import { routeOf, type StoredRows } from "../open_table.ts";
 import { askInTime, state, withQuery } from "../state.ts";
 import {
   hasBars,
+  type Period,
   periodFor,
   type PlotRange,
   type PlotSource,
   rangeQuery,
   startOf,
   timesOf,
+  type ValueKind,
   wholePeriods,
 } from "./plot.ts";
 import {
@@ -25,6 +33,7 @@ import {
   knownKind,
   type SourceData,
   type StateChange,
+  type Trace,
   type TracePoint,
   withoutRepeats,
 } from "./traces.ts";
@@ -37,44 +46,80 @@ const [MOST_ROWS, MOST_CHANGES] = [1_000, 2_000];
 /** The page keeps this many messages of a topic without history, and this many such topics. */
 const [MOST_LIVE_POINTS, MOST_LIVE_TOPICS] = [3_600, 32];
 
-/** Makes the one trace of a topic from its readings, which are in the order of their times. */
-function dataOf(source: PlotSource, range: PlotRange, readings: readonly FieldReading[]) {
-  let points: TracePoint[] = [];
+/** One device's readings, in the order of their times. */
+interface DeviceReadings {
+  readonly name: string;
+  readonly readings: readonly FieldReading[];
+  readonly lastTimes: readonly number[];
+  readonly totals?: Trace["totals"];
+}
+
+interface MessageValues {
+  readonly at: number;
+  readonly values: ReadonlyMap<string, PayloadValue>;
+  /** All values of the plotted field, since a list may name it more than once. */
+  readonly repeats?: readonly PayloadValue[];
+}
+
+function devicesIn({ topic = "", field }: PlotSource, messages: readonly MessageValues[]) {
+  const having = messages.filter(({ values }) => values.has(field));
+  const by = deviceFields(topic, having.map(({ values }) => values));
+  const groups = Map.groupBy(having, ({ values }) => lineName(by, field, values));
+  return [...groups].map(([name, own]): DeviceReadings => ({
+    name: groups.size > 1 ? name : topic,
+    readings: own.flatMap(({ at, values, repeats = [values.get(field)!] }) =>
+      repeats.map((value): FieldReading => [at, value])
+    ),
+    lastTimes: own.map(({ at }) => at),
+    totals: { count: own.reduce((sum, { repeats }) => sum + (repeats?.length ?? 1), 0) },
+  }));
+}
+
+function pointsOf({ readings }: DeviceReadings): TracePoint[] {
+  const points: TracePoint[] = [];
   for (const [at, value] of readings) {
     const number = numberOf(value);
     const time = Math.max(at, (points.at(-1)?.at ?? 0) + 1);
     if (number !== undefined) points.push(bucketPoint(time, [number]));
   }
-  const isText = readings.length > 0 && points.length === 0;
-  const isState = readings.length > 0 && readings.every(([, value]) => isStateValue(value));
+  return points;
+}
+
+function barsOf(points: readonly TracePoint[], kind: ValueKind, per: Period): TracePoint[] {
+  const uses = new Map<number, number>();
+  const count = (at: number, use: number) =>
+    uses.set(startOf(per, at), use + (uses.get(startOf(per, at)) ?? 0));
+  const rises = new Rises(count);
+  for (const { at, value } of points) rises.add(at, value);
+  rises.end();
+  // A counter's reading on a boundary closes the bar before it, as in `Rises`.
+  const lead = kind === "counter" ? 1 : 0;
+  return [...Map.groupBy(points, ({ at }, i) => startOf(per, i === 0 ? at : at - lead))]
+    .map(([at, own]) => bucketPoint(at, own.map(({ value }) => value)))
+    .map((bar) => ({ ...bar, value: kind === "sum" ? bar.sum : uses.get(bar.at) ?? 0 }));
+}
+
+function dataOf(source: PlotSource, range: PlotRange, devices: readonly DeviceReadings[]) {
+  const [all, points] = [devices.flatMap(({ readings }) => readings), devices.map(pointsOf)];
+  const isText = all.length > 0 && points.flat().length === 0;
+  const isState = all.length > 0 && all.every(([, value]) => isStateValue(value));
   const kind = isText
     ? "state"
-    : knownKind(source) ?? (isState ? "state" : guessKind(source, [points]));
-  const spanMs = timesOf(range)[1] - (points[0]?.at ?? state.me.now_ms);
-  const per = hasBars(kind) ? periodFor(spanMs, range.per) : undefined;
-  if (per) {
-    const uses = new Map<number, number>();
-    const count = (at: number, use: number) =>
-      uses.set(startOf(per, at), use + (uses.get(startOf(per, at)) ?? 0));
-    const rises = new Rises(count);
-    for (const { at, value } of points) rises.add(at, value);
-    rises.end();
-    // A counter's reading on a boundary closes the bar before it, as in `Rises`.
-    const lead = kind === "counter" ? 1 : 0;
-    points = [...Map.groupBy(points, ({ at }, i) => startOf(per, i === 0 ? at : at - lead))]
-      .map(([at, own]) => bucketPoint(at, own.map(({ value }) => value)))
-      .map((bar) => ({ ...bar, value: kind === "sum" ? bar.sum : uses.get(bar.at) ?? 0 }));
-  }
-  const changes = kind === "state"
-    ? readings.map(([at, value]): StateChange => [at, `${value}`])
-    : [];
-  const trace = { name: source.topic ?? "", points, changes: withoutRepeats(changes) };
-  const traces = readings.length === 0 ? [] : [trace];
-  const totals = { count: readings.length };
+    : knownKind(source) ?? (isState ? "state" : guessKind(source, points));
+  const first = Math.min(state.me.now_ms, ...points.flatMap((own) => own[0]?.at ?? []));
+  const per = hasBars(kind) ? periodFor(timesOf(range)[1] - first, range.per) : undefined;
+  const traces = devices.map(({ name, readings, lastTimes, totals }, i) => ({
+    name,
+    lastTimes,
+    totals,
+    points: per ? barsOf(points[i], kind, per) : points[i],
+    changes: kind === "state"
+      ? withoutRepeats(readings.map(([at, value]) => [at, `${value}`]))
+      : [],
+  })).filter(({ points, changes }) => points.length + changes.length > 0)
+    .sort((a, b) => a.name.localeCompare(b.name));
   const names = traces.map(({ name }) => name);
-  return { kind, field: source.field, traces, names, isText, per, totals } satisfies Partial<
-    SourceData
-  >;
+  return { kind, field: source.field, traces, names, isText, per } satisfies Partial<SourceData>;
 }
 
 /** The first bar must not lack the start of its period. */
@@ -84,56 +129,75 @@ function askedRange(source: PlotSource, range: PlotRange) {
   return rangeQuery(hasBars(knownKind(source)) ? whole : range);
 }
 
-interface ChannelSeries {
-  readonly field: string | null;
-  readonly fields: readonly string[];
-  readonly records: number;
+interface DeviceSeries {
+  readonly name?: string;
   readonly count: number;
-  readonly min?: number;
-  readonly max?: number;
   readonly avg?: number;
   readonly thinned: boolean;
-  readonly complete: boolean;
   readonly times: readonly number[];
   readonly values: readonly number[];
   readonly changes: readonly StateChange[];
+  readonly last_times: readonly number[];
+}
+
+interface ChannelSeries extends DeviceSeries {
+  readonly field: string | null;
+  readonly fields: readonly string[];
+  readonly records: number;
+  readonly complete: boolean;
+  readonly devices?: readonly DeviceSeries[];
+  readonly more_devices?: boolean;
   readonly took_ms: number;
 }
 
 async function fromChannel(source: PlotSource, range: PlotRange): Promise<SourceData> {
-  const { topic, field } = source;
+  const { topic = "", field } = source;
   const body = await askInTime<ChannelSeries>(
     withQuery("messages/series", {
       topic,
       field: field || undefined,
       ...askedRange(source, range),
       changes: 1,
+      devices: 1,
     }),
   );
-  const { times, values, changes, count, min, max, avg } = body;
+  const { changes, count, devices = [body] } = body;
+  const isThinned = devices.some(({ thinned }) => thinned);
   const named = { ...source, field: body.field ?? field };
   const isState = changes.length > 0 && changes.every(([, state]) => isStateValue(state));
-  const numbers = dataOf(named, range, times.map((at, i) => [at, values[i]]));
+  const numbers = dataOf(
+    named,
+    range,
+    devices.map(({ name = topic, times, values, last_times, count, avg }) => ({
+      name,
+      readings: times.map((at, i) => [at, values[i]]),
+      lastTimes: last_times,
+      totals: { count, avg },
+    })),
+  );
   const hasStates = count === 0 || numbers.kind === "state" || isState && !source.kind;
-  const shown = changes.slice(-MOST_CHANGES);
+  const most = body.devices ? POINTS_PER_DEVICE : MOST_CHANGES;
+  const states = devices.map(({ name = topic, changes, last_times }) => (
+    { name, readings: changes.slice(-most), lastTimes: last_times }
+  ));
   return {
-    ...hasStates
-      ? { ...dataOf({ ...named, kind: "state" }, range, shown), totals: undefined }
-      : { ...numbers, isThinned: body.thinned, totals: { count, min, max, avg } },
+    ...hasStates ? dataOf({ ...named, kind: "state" }, range, states) : { ...numbers, isThinned },
     fields: body.fields,
     empty: body.records === 0
       ? "The channel has no record of this topic in this range."
       : "The records in this range have no number to plot.",
-    about: body.thinned && !hasStates
+    about: isThinned && !hasStates
       ? "The plot has fewer points than there are, but every peak."
       : "",
     notes: [
       !body.complete &&
       "Reading took too long, so the end of this range is missing. Choose a shorter range.",
-      hasStates && shown.length < changes.length && noteOnChanges(MOST_CHANGES),
+      hasStates && devices.some(({ changes }) => changes.length >= most) && noteOnChanges(most),
+      !!body.more_devices &&
+      `Only the first ${MOST_DEVICES} devices are shown. Choose a shorter range, or keep them in a table.`,
     ].filter((note) => note !== false),
     restMs: Math.max(2_000, restAfter(body.took_ms)),
-    ...body.thinned && numbers.kind === "sum" && {
+    ...isThinned && numbers.kind === "sum" && {
       names: [],
       empty: "These are too many records to sum. Choose a shorter range, or keep them in a table.",
     },
@@ -149,14 +213,20 @@ async function fromRows(source: PlotSource, range: PlotRange): Promise<SourceDat
   const { rows, next } = await askInTime<StoredRows>(
     withQuery(routeOf(table), { topic, ...askedRange(source, range), limit: MOST_ROWS }),
   );
-  const readings: FieldReading[] = [];
-  for (const { received_at: at, doc } of rows.toReversed()) {
-    visitValues(doc, (name, value) => name === field && readings.push([Date.parse(at), value]));
-  }
+  const messages = rows.toReversed().map(({ received_at, doc }) => {
+    const values = new Map<string, PayloadValue>();
+    const repeats: PayloadValue[] = [];
+    visitValues(doc, (name, value) => {
+      values.set(name, value);
+      if (name === field) repeats.push(value);
+    });
+    return { at: Date.parse(received_at), values, repeats };
+  });
+  const devices = devicesIn(source, messages);
   // A table that decodes or splits the payloads names their fields in another way.
-  if (readings.length === 0 && range.from === "-7d") return await fromLive(source, range);
+  if (devices.length === 0 && range.from === "-7d") return await fromLive(source, range);
   return {
-    ...dataOf(source, range, readings),
+    ...dataOf(source, range, devices),
     empty: `The table has no value of ${field} in this range.`,
     about: `The table has no figures of ${field}, so no rollup keeps it. The plot reads the rows.`,
     notes: next === null
@@ -173,7 +243,7 @@ export interface TopicFields {
   readonly states: readonly [name: string, value: string][];
 }
 
-const seen = new Map<string, { count: number; at: number; values: Map<string, PayloadValue> }[]>();
+const seen = new Map<string, (MessageValues & { count: number })[]>();
 
 async function fromLive(source: PlotSource, range: PlotRange): Promise<SourceData> {
   const { topic = "", field } = source;
@@ -185,10 +255,9 @@ async function fromLive(source: PlotSource, range: PlotRange): Promise<SourceDat
   }
   seen.delete(topic);
   if (seen.set(topic, messages).size > MOST_LIVE_TOPICS) seen.delete(seen.keys().next().value!);
-  const readings = messages.filter(({ values }) => values.has(field))
-    .map(({ at, values }): FieldReading => [at, values.get(field)!]);
+  const devices = devicesIn(source, messages);
   return {
-    ...dataOf(source, range, readings),
+    ...dataOf(source, range, devices),
     fields: [...new Set(messages.flatMap(({ values }) => [...values.keys()]))],
     empty: `No message with ${field} has arrived yet.`,
     about: "Live, since you opened this topic.",

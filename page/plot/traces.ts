@@ -30,6 +30,10 @@ export interface Trace {
   readonly name: string;
   readonly points: readonly TracePoint[];
   readonly changes: readonly StateChange[];
+  /** The times of the newest readings, unless the values are a table's column. */
+  readonly lastTimes?: readonly number[];
+  /** The figures of all readings, if the points do not show them. */
+  readonly totals?: { count: number; avg?: number };
   /** The conditions that select the device's rows, if the values are a table's column. */
   readonly rows?: Query;
 }
@@ -52,8 +56,6 @@ export interface SourceData {
   readonly isThinned?: boolean;
   /** The column that has the times of the points, unless they are times of receipt. */
   readonly timeColumn?: string;
-  /** The figures of all readings, if the traces do not show them. */
-  readonly totals?: { count: number; min?: number; max?: number; avg?: number };
   /** The other fields of a channel's records. */
   readonly fields?: readonly string[];
   /** The sentence for a source without values. */

@@ -128,7 +128,7 @@ function ownPlot(topic: Topic, chosen: PlotSource, footer?: Content, buttons?: C
   const field = chosen.field || opened.field;
   if (field === undefined && source === "live") return footer;
   return plotSectionOf(
-    { topic: topic.topic, field: field ?? "", kind: chosen.kind, source },
+    { topic: topic.topic, field: field ?? "", kind: chosen.kind, line: chosen.line, source },
     (data) => {
       const all = new Set([
         ...fields,
@@ -163,10 +163,10 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
   const found = plottable(open);
   if (!found) return h("div.panel.large.unknown", null, waiting({}));
   // A table with a row for each item of a message names its numbers in another way.
+  const hasRowPerMessage = open.items.length === 0 ||
+    fieldsOf(topic).flat().some((field) => open.items.includes(field));
   const [own, ownTexts] = fieldsOf(topic).map((fields) =>
-    fields.filter((field) =>
-      open.items.length === 0 && !isLabel(field) && !columnOf(open, topic, field)
-    )
+    fields.filter((field) => hasRowPerMessage && !isLabel(field) && !columnOf(open, topic, field))
   );
   // A topic without rows is new in the table, or so long silent that only a rollup has it.
   const hasRows = open.last.body!.rows.length > 0;

@@ -71,3 +71,16 @@ export function deviceFields(
   return found.filter((name) => !isInTopic || distinct(name) > 1 || /^(sensor|probe)/i.test(name))
     .sort((a, b) => distinct(b) - distinct(a));
 }
+
+/** A channel's plot tells so many devices apart, and has so many points for each. */
+export const [MOST_DEVICES, POINTS_PER_DEVICE] = [24, 500];
+
+/** Names the line of a message's field. A plot of one of the fields `by` has only one line. */
+export function lineName(
+  by: readonly string[],
+  field: string,
+  values: ReadonlyMap<string, PayloadValue>,
+): string {
+  const parts = by.includes(field) ? [] : by.toSorted().flatMap((name) => values.get(name) ?? []);
+  return parts.join("/") || "–";
+}

@@ -19,15 +19,9 @@ import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
 import { CSV_FORMATS, type CsvFormat, csvHeader, csvLine, csvTime } from "../tables/csv.ts";
 import { BadParameter, boundOf, readZone } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
-import {
-  firstToPlot,
-  LONGEST_STATE,
-  MOST_FIELDS,
-  numbersIn,
-  statesIn,
-  valuesIn,
-  visitFields,
-} from "./fields.ts";
+import { deviceFields, lineName, MOST_DEVICES, POINTS_PER_DEVICE } from "./device_fields.ts";
+import { FieldSeries } from "./field_series.ts";
+import { firstToPlot, MOST_FIELDS, numbersIn, statesIn, valuesIn, visitFields } from "./fields.ts";
 import {
   receivedMs,
   type TimeRange,
@@ -38,8 +32,7 @@ import type { MessageRoute } from "./route.ts";
 import { isNeighbour, siblingsOf } from "./siblings.ts";
 import { suggestRoute, tableProviderOf } from "./suggestion.ts";
 import { newestRow, type TableMessage } from "./table_messages.ts";
-import { Thinning } from "./thinning.ts";
-import { numberOf } from "./values.ts";
+import { numberOf, type PayloadValue } from "./values.ts";
 import type { OperationsCore } from "../core.ts";
 
 const UTC = new Zone("UTC");
@@ -260,46 +253,51 @@ export class TopicRequest {
     const began = this.broker.context.clock.monotonic();
     const { from = null, to = this.#now } = this.#range;
     const most = Math.max(2, wholeNumber(this.request.query, "points", MOST_POINTS) ?? MOST_POINTS);
-    const thinning = new Thinning(most, Math.min(to, this.#now));
+    const { query } = this.request;
+    const newSeries = (points: number) =>
+      new FieldSeries(points, Math.min(to, this.#now), query.has("changes"));
+    const sample = query.has("devices") ? await this.#sample() : [];
+    const by = deviceFields(this.#topic, sample.map(({ payload }) => valuesIn(payload)));
+    const [all, devices] = [newSeries(most), new Map<string, FieldSeries>()];
     const fields = new Set<string>();
-    let field = this.request.query.get("field") ?? undefined;
-    const changes = this.request.query.has("changes") ? [] as [number, string][] : undefined;
-    let [records, complete, min, max, sum] = [0, true, Infinity, -Infinity, 0];
+    let field = query.get("field") ?? undefined;
+    let [records, complete, hasMoreDevices] = [0, true, false];
     for await (const page of (await this.#stored()).pages()) {
       for (const { message } of page) {
         field ??= firstToPlot([...numbersIn(message.payload).keys()]);
+        const [values, labels] = [[] as PayloadValue[], new Map<string, PayloadValue>()];
         visitFields(message.payload, (name, value) => {
-          if (changes !== undefined && name === field) {
-            const state = String(value).slice(0, LONGEST_STATE);
-            if (state !== changes.at(-1)?.[1]) changes.push([receivedMs(message), state]);
-            if (changes.length > 2 * most) changes.splice(0, most);
-          }
-          const number = numberOf(value);
-          if (number === undefined) return;
-          if (fields.size < MOST_FIELDS) fields.add(name);
-          if (name !== field) return;
-          thinning.add([receivedMs(message), number]);
-          [min, max, sum] = [Math.min(min, number), Math.max(max, number), sum + number];
+          if (name === field) values.push(value);
+          if (by.includes(name)) labels.set(name, value);
+          if (fields.size < MOST_FIELDS && numberOf(value) !== undefined) fields.add(name);
         });
+        for (const value of values) {
+          all.add(receivedMs(message), value);
+          if (by.length === 0) continue;
+          const name = lineName(by, field!, labels);
+          if (!devices.has(name)) {
+            if (devices.size < MOST_DEVICES) devices.set(name, newSeries(POINTS_PER_DEVICE));
+            else hasMoreDevices = true;
+          }
+          devices.get(name)?.add(receivedMs(message), value);
+        }
       }
       records += page.length;
-      if (!(complete = this.#since(began) < PLOT_MS)) break;
+      complete = this.#since(began) < PLOT_MS;
+      if (!complete) break;
     }
-    const { count, thinned } = thinning;
-    const points = thinning.points();
     return {
       field: field ?? null,
       fields: [...fields],
       from,
       to,
       records,
-      count,
-      ...count > 0 && { min, max, avg: sum / count },
-      thinned,
       complete,
-      times: points.map(([time]) => time),
-      values: points.map(([, value]) => value),
-      changes: changes?.slice(-most),
+      ...all.answer(),
+      ...devices.size > 1 && {
+        devices: [...devices].map(([name, series]) => ({ name, ...series.answer() })),
+        more_devices: hasMoreDevices,
+      },
       took_ms: this.#since(began),
     };
   }
