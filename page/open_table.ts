@@ -49,7 +49,7 @@ export interface QueryAnswer {
   readonly source: string;
   readonly rows: readonly Cells[];
   readonly notes?: readonly string[];
-  readonly notes_on?: Readonly<Record<"increase" | "retention", readonly string[]>>;
+  readonly notes_on?: Partial<Record<"increase" | "retention" | "untimed", readonly string[]>>;
 }
 
 export interface DeviceAnswer extends QueryAnswer {
@@ -92,10 +92,17 @@ export function timeOf(row: Cells): number {
   return new Date(Object.values(row)[0] ?? NaN).getTime();
 }
 
-export function notes(answer: Pick<QueryAnswer, "notes"> | undefined): Content {
-  return answer?.notes?.map((note) =>
-    h("p.about.warn", null, note.replace("Write time=received_at", `Choose “${BY_RECEIPT}”`))
-  );
+type Noted = Pick<QueryAnswer, "notes" | "notes_on">;
+
+/** Returns an answer's notes, with the page's own advice in place of a query parameter. */
+export function noteTexts({ notes = [], notes_on }: Noted): string[] {
+  const untimed =
+    `Rows without a time in their payload are left out. Choose “${BY_RECEIPT}” to include them.`;
+  return notes.map((note) => notes_on?.untimed?.includes(note) ? untimed : note);
+}
+
+export function notes(answer: Noted | undefined): Content {
+  return answer && noteTexts(answer).map((note) => h("p.about.warn", null, note));
 }
 
 /** Draws the menu that chooses between the time in the payload and the time of receipt. */

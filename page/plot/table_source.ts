@@ -6,6 +6,7 @@ import {
   type DeviceAnswer,
   devicesQuery,
   isNumeric,
+  noteTexts,
   type QueryAnswer,
   selected,
   type SelectedTable,
@@ -263,7 +264,7 @@ class ColumnReader {
     const cutoff = Math.min(cutoffOf(table), cutoffOf(rollup ?? table));
     const { increase = [], retention = [] } = answer.notes_on ?? {};
     const harmless = [...increase, ...this.#isComplete(done, cutoff) ? retention : []];
-    const notes = answer.notes?.filter((note) => !harmless.includes(note)) ?? [];
+    const notes = noteTexts(answer).filter((note) => !harmless.includes(note));
     if (traces.some(({ changes }) => changes.length >= MOST_CHANGES)) {
       notes.push(noteOnChanges(MOST_CHANGES));
     }

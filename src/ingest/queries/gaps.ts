@@ -21,10 +21,12 @@ export async function notesOnTimes(
   store: IngestStore,
   counts: TableCounts | undefined,
   { table, time, from, to }: TableQuery,
-): Promise<string[]> {
-  const notes: string[] = [];
+): Promise<Record<"range" | "untimed", string[]>> {
+  const notes = { range: [] as string[], untimed: [] as string[] };
   if ([from, to].some((ms) => ms !== undefined && ms >= 1e9 && ms < PROBABLY_SECONDS)) {
-    notes.push("The range begins or ends before 1974. A number in from or to means milliseconds.");
+    notes.range.push(
+      "The range begins or ends before 1974. A number in from or to means milliseconds.",
+    );
   }
   if (time === "_received_at" || counts === undefined) return notes;
   const { lastWithoutTime, examinedTimes } = counts;
@@ -34,7 +36,7 @@ export async function notesOnTimes(
     examinedTimes.add(time);
   }
   if (lastWithoutTime.get(time)! > (from ?? -Infinity)) {
-    notes.push(
+    notes.untimed.push(
       `The table has rows without a time in the column ${time}, and this answer leaves them out. ` +
         "Write time=received_at to include them.",
     );

@@ -24,6 +24,8 @@ interface Presentation {
   readonly more?: object;
   /** Warnings about data that may be missing from the result. */
   readonly notes: readonly string[];
+  /** Some of the notes again, by their subject. */
+  readonly notesOn?: Readonly<Record<string, readonly string[]>>;
 }
 
 /**
@@ -51,7 +53,7 @@ export async function answerResponse(
 
 async function* textOf(
   answer: QueryResult,
-  { table, types, zone, csv, notes, more }: Presentation,
+  { table, types, zone, csv, notes, notesOn, more }: Presentation,
 ): AsyncGenerator<Uint8Array> {
   const columns = [answer.columns.includes("time") ? "_time" : "time", ...answer.columns];
   const isTime = columns.map((column, i) => i === 0 || types.get(column) === "TIMESTAMP");
@@ -68,7 +70,7 @@ async function* textOf(
       ? timeText(cell)
       : cell;
   const mayBeNumber = columns.map((name) => !types.has(name) && !isLabel(name));
-  const noted = { notes, notes_on: answer.notesOn };
+  const noted = { notes, notes_on: notesOn };
   const head = { table, source: answer.source, ...notes.length > 0 && noted, ...more };
   let text = csv ? csvHeader(columns, csv) : `${JSON.stringify(head).slice(0, -1)},"rows":[`;
   let returned = 0;

@@ -127,7 +127,7 @@ export class TableRoutes {
     };
     const csv = readCsvFormat(query);
     const devices = kind === "devices" ? new DeviceList(store, tableQuery, query, now) : undefined;
-    const onTimes = await notesOnTimes(store, ingest.tables[place], tableQuery);
+    const { range, untimed } = await notesOnTimes(store, ingest.tables[place], tableQuery);
     const found = await ingest.queries.ask(tableQuery, () => request.progress());
     const answer = await devices?.of(found) ?? found;
     const presentation = {
@@ -135,7 +135,8 @@ export class TableRoutes {
       types: typesOf(table),
       zone: tableQuery.zone,
       csv,
-      notes: [...keyed.notes, ...onTimes, ...answer.notes ?? []],
+      notes: [...keyed.notes, ...range, ...untimed, ...answer.notes ?? []],
+      notesOn: { ...answer.notesOn, untimed },
       more: devices?.summary(),
     };
     return await answerResponse(answer, presentation, this.#spool);

@@ -27,6 +27,7 @@ import {
   type TimeRange,
   TopicRecords,
 } from "../../broker/channels/append/topic_records.ts";
+import { isLabel } from "./measurements.ts";
 import type { SeenTopic, SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
 import { isNeighbour, siblingsOf } from "./siblings.ts";
@@ -386,7 +387,9 @@ async function* csvPieces(
       // Quoted digits may be an identifier, which must keep its zeros and its length.
       const cellOf = (name: string) => {
         const value = values?.get(name);
-        return typeof value === "string" && /^\d+(e\d+)?$/i.test(value) ? value : numbers.get(name);
+        const staysText = typeof value === "string" &&
+          (isLabel(name) || /^\d+(e\d+)?$/i.test(value));
+        return staysText ? value : numbers.get(name);
       };
       const { at, qos, retain, publisher, ...body } = messageFields(shown(record));
       return csvLine([

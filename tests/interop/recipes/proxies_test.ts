@@ -113,6 +113,12 @@ Deno.test("the page and event streams work below a path of nginx", async () => {
   }
   await browser.go(`${origin}/alone`);
   await browser.until("main", "hall/lux");
+  // Earlier releases stored pins without the path.
+  await browser.evaluate(
+    `localStorage.pins = "#topics?topic=hall%2Flux&field=payload&source=channel"`,
+  );
+  await browser.go(`${origin}/bare`);
+  await browser.until(".pin .reading", "215");
 
   using client = Deno.createHttpClient({
     caCerts: [Deno.readTextFileSync(`${hour.directory}/clients-ca.pem`)],
