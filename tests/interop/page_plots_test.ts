@@ -17,8 +17,8 @@ Deno.test("plots neither hide nor mix readings", async (t) => {
     `channels: {radio: {type: append, filter: channel/#}}
 ingest:
   routes:
-    - {filter: typed/#, table: typed, columns: {celsius: REAL}}
-    - {filter: untyped/#, table: untyped}
+    - {filter: typed/#, table: typed, retention_period: 40d, columns: {celsius: REAL}}
+    - {filter: untyped/#, table: untyped, retention_period: 40d}
     - {filter: rows/#, table: radios, columns: {id: TEXT, rain: REAL}}`,
   );
   const now = Math.floor(Date.now() / HOUR) * HOUR;
