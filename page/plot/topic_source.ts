@@ -241,6 +241,8 @@ export interface TopicFields {
   readonly message: { readonly at: string } | null;
   readonly numbers: readonly [name: string, value: number][];
   readonly states: readonly [name: string, value: string][];
+  /** The numbers that were sent as text, which may be identifiers such as `007`. */
+  readonly quoted: readonly [name: string, value: string][];
 }
 
 const seen = new Map<string, (MessageValues & { count: number })[]>();
@@ -250,7 +252,7 @@ async function fromLive(source: PlotSource, range: PlotRange): Promise<SourceDat
   const last = await askInTime<TopicFields>(withQuery("messages/last", { topic }));
   const messages = seen.get(topic)?.slice(-MOST_LIVE_POINTS) ?? [];
   if (last.message && messages.at(-1)?.count !== last.messages) {
-    const values = new Map<string, PayloadValue>([...last.numbers, ...last.states]);
+    const values = new Map<string, PayloadValue>([...last.numbers, ...last.states, ...last.quoted]);
     messages.push({ count: last.messages, at: Date.parse(last.message.at), values });
   }
   seen.delete(topic);

@@ -96,6 +96,10 @@ ingest:
         .text();
       assert.match(csv, /;007;1e5;89490200001234567891;-21,5;1\.10/);
     }
+    await published(device, "live/ids", '{"id":"007"}');
+    await go("topics?topic=live/ids");
+    await browser.until("#plot .timeline", "007");
+    assert.match(await browser.download("button:text-is('Export as CSV')"), /,007\r/);
   });
   assert.deepEqual((await browser.heard()).complaints, []);
 });

@@ -21,7 +21,15 @@ import { BadParameter, boundOf, readZone } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
 import { deviceFields, lineName, MOST_DEVICES, POINTS_PER_DEVICE } from "./device_fields.ts";
 import { FieldSeries } from "./field_series.ts";
-import { firstToPlot, MOST_FIELDS, numbersIn, statesIn, valuesIn, visitFields } from "./fields.ts";
+import {
+  firstToPlot,
+  LONGEST_STATE,
+  MOST_FIELDS,
+  numbersIn,
+  statesIn,
+  valuesIn,
+  visitFields,
+} from "./fields.ts";
 import {
   receivedMs,
   type TimeRange,
@@ -200,6 +208,9 @@ export class TopicRequest {
       message,
       numbers: [...numbers],
       states: [...statesIn(whole)],
+      quoted: [...valuesIn(whole)].filter(([name, value]) =>
+        typeof value === "string" && numbers.has(name)
+      ),
       first_to_plot: firstToPlot([...numbers.keys()]) ?? null,
       took_ms: this.#since(began),
     }));
@@ -269,7 +280,7 @@ export class TopicRequest {
         const [values, labels] = [[] as PayloadValue[], new Map<string, PayloadValue>()];
         visitFields(message.payload, (name, value) => {
           if (name === field) values.push(value);
-          if (by.includes(name)) labels.set(name, value);
+          if (by.includes(name)) labels.set(name, String(value).slice(0, LONGEST_STATE));
           if (fields.size < MOST_FIELDS && numberOf(value) !== undefined) fields.add(name);
         });
         for (const value of values) {
