@@ -69,7 +69,7 @@ export class WebSocketLink implements ByteLink {
   async read(buffer: Uint8Array): Promise<number | null> {
     for (;;) {
       if (this.#closing) return null;
-      const count = this.#rest ? this.#takeRest(this.#rest, buffer) : await this.link.read(buffer);
+      const count = await this.#fill(buffer);
       if (count === null) return null;
       const payload = this.#unframe(buffer, count);
       if (payload > 0) return payload;
@@ -80,7 +80,9 @@ export class WebSocketLink implements ByteLink {
     return this.link.arriving;
   }
 
-  #takeRest(rest: Uint8Array, buffer: Uint8Array): number {
+  async #fill(buffer: Uint8Array): Promise<number | null> {
+    const rest = this.#rest;
+    if (rest === undefined) return await this.link.read(buffer);
     const count = Math.min(rest.length, buffer.length);
     buffer.set(rest.subarray(0, count));
     this.#rest = count < rest.length ? rest.subarray(count) : undefined;
@@ -130,8 +132,7 @@ export class WebSocketLink implements ByteLink {
    * them.
    */
   #begin(): void {
-    const first = this.#header[0];
-    const second = this.#header[1];
+    const [first, second] = this.#header;
     const length = second & 0x7f;
     this.#opcode = first & 0x0f;
     const final = (first & FIN) !== 0;
@@ -155,14 +156,15 @@ export class WebSocketLink implements ByteLink {
 
   #headerRead(): void {
     const header = this.#header;
+    const view = new DataView(header.buffer);
     const length = header[1] & 0x7f;
     this.#maskAt = 0;
     if (length < 126) this.#remaining = length;
     else if (length === 126) {
-      this.#remaining = header[2] << 8 | header[3];
+      this.#remaining = view.getUint16(2);
       if (this.#remaining < 126) return this.#refuse(PROTOCOL_ERROR);
     } else {
-      const long = new DataView(header.buffer).getBigUint64(2);
+      const long = view.getBigUint64(2);
       if (long < 0x1_0000n || long >= 1n << 53n) return this.#refuse(PROTOCOL_ERROR);
       this.#remaining = Number(long);
     }
@@ -193,33 +195,33 @@ export class WebSocketLink implements ByteLink {
     else this.#send(pong).catch(() => {});
   }
 
-  write(bytes: Uint8Array): Promise<void> {
-    if (this.#writing !== undefined) return this.#writing.then(() => this.write(bytes));
-    if (this.#closing) return Promise.reject(new Error("the connection is closed"));
+  async write(bytes: Uint8Array): Promise<void> {
+    while (this.#writing !== undefined) await this.#writing;
+    if (this.#closing) throw new Error("the connection is closed");
     // A new buffer for each piece of a large message would leave the whole message as garbage.
     const page = sharedPages.take(LONGEST_HEADER_BYTES + bytes.length);
-    return this.#send(frame(this.side, OPCODE_BINARY, bytes, page), page);
+    await this.#send(frame(this.side, OPCODE_BINARY, bytes, page));
+    sharedPages.giveBack(page);
   }
 
   /**
    * Writes a frame, and then any pong that was queued meanwhile. No other write may be in progress.
-   * After a failure `#writing` stays rejected, so later writes fail too.
    */
-  #send(bytes: Uint8Array, page?: Uint8Array): Promise<void> {
-    this.#writing = this.link.write(bytes).then(() => {
-      if (page !== undefined) sharedPages.giveBack(page);
-      if (this.#pong !== undefined) return this.#sendPongs();
-      this.#writing = undefined;
+  #send(bytes: Uint8Array): Promise<void> {
+    const writing = this.#sendAll(bytes).finally(() => {
+      if (this.#writing === settled) this.#writing = undefined;
     });
-    return this.#writing;
+    const settled = writing.catch(() => {});
+    this.#writing = settled;
+    return writing;
   }
 
-  async #sendPongs(): Promise<void> {
+  async #sendAll(bytes: Uint8Array): Promise<void> {
+    await this.link.write(bytes);
     for (let pong = this.#pong; pong !== undefined; pong = this.#pong) {
       this.#pong = undefined;
       await this.link.write(pong);
     }
-    this.#writing = undefined;
   }
 
   close(): void {
