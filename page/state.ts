@@ -109,7 +109,8 @@ let token = storage()?.getItem(TOKEN_KEY) ?? undefined;
 export function takeToken(): void {
   const given = /^#token=([\w-]+)$/.exec(location.hash)?.[1];
   if (given === undefined) return;
-  storage()?.setItem(TOKEN_KEY, token = given);
+  token = given;
+  storage()?.setItem(TOKEN_KEY, token);
   history.replaceState(null, "", location.pathname);
   readAllAgain();
 }

@@ -64,7 +64,8 @@ export class CsvLines implements LineFormat {
    */
   prepare(sample: readonly string[]): boolean {
     for (const [at, line] of sample.entries()) {
-      for (this.#delimiter of DELIMITERS) {
+      for (const delimiter of DELIMITERS) {
+        this.#delimiter = delimiter;
         const header = this.#headerOf(this.#cells(line) ?? []);
         if (header === undefined) continue;
         this.#first = header;

@@ -37,7 +37,8 @@ export class ImportFile {
     const hash = createHash("sha256");
     for await (const chunk of this.#chunks()) {
       hash.update(chunk);
-      progress(this.#size = this.#read);
+      this.#size = this.#read;
+      progress(this.#size);
     }
     return hash.digest("hex");
   }
