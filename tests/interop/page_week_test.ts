@@ -226,6 +226,7 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
       await press("Pin");
       await press("Month");
       await browser.until("#plot", "use of one month");
+      await browser.until("#plot [aria-pressed=true]", "^Month$");
       await choose("#plot [aria-label='Kind of energy']", "Measurement");
       await browser.until("#plot [data-kind=measurement]", "max 4,\\d+");
     },
