@@ -31,7 +31,7 @@ ingest:
   }
   const marked = JSON.stringify({ [MARKUP]: 7, celsius: MARKUP, note: MARKUP });
   await published(device, `iot/${MARKUP}`, marked);
-  await published(device, "home/lamp", "21.5", { retain: true });
+  await device.publish({ topic: "home/lamp", payload: "21.5", retain: true });
   using pool = await AmqpClient.connected(amqpPort);
   await pool.declare(MARKUP, { durable: true });
   Deno.mkdirSync(SHOTS, { recursive: true });
@@ -74,6 +74,7 @@ ingest:
   await t.step("a topic without a channel is plotted live, published to and deleted", async () => {
     await go("topics", { topic: "home/lamp" });
     await browser.until("#keep-history", "filter: home/[+]");
+    await browser.until("#keep-history", "power cut loses[^]*all retained QoS 0 messages");
     await act("Publish", "was published", { payload: "23" });
     await browser.until("#plot .reading", "^23");
     await act("Delete retained", "was deleted");
