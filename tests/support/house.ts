@@ -172,11 +172,11 @@ export class House implements AsyncDisposable {
     await this.settled();
   }
 
-  /** Waits until no storage write that a test can hold up is under way. */
+  /** Waits until no read or write of a store is under way. */
   async settled(): Promise<void> {
     await until("the writes to settle", () => {
       const providers = [...this.providers.values()];
-      return this.faults.underWay === 0 &&
+      return this.faults.underWay === 0 && this.#activity.idle &&
         providers.every((provider) => provider.statistics().waitingEntries === 0);
     });
     await new Promise((resolve) => setTimeout(resolve, 0));

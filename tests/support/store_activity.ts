@@ -25,6 +25,10 @@ export class StoreActivity {
     return pumpQueue.due || [...open].some((activity) => activity.#pending > 0);
   }
 
+  get idle(): boolean {
+    return this.#pending === 0;
+  }
+
   /** Grows with every store call. */
   static get calls(): number {
     return [...open].reduce((sum, activity) => sum + activity.#started, 0);
