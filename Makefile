@@ -181,7 +181,7 @@ test-executable: bin/saguin peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(DATABASE_TESTS) $(FIRST_HOUR) $(LONG_TESTS) $(TESTS)
 
 other-interop: bin/saguin peers
-	@$(SIDE_BY_SIDE) $(filter-out $(DATABASE_TESTS) $(FIRST_HOUR),$(INTEROP_TESTS))
+	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(DATABASE_TESTS) $(FIRST_HOUR),$(INTEROP_TESTS))
 
 # `compat` with that executable, without the files that today's tests still contain.
 compat-executable:
