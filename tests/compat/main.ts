@@ -17,6 +17,7 @@ import {
   type Release,
   unpack,
 } from "./release.ts";
+import { RELEASE_0AE012C6 } from "./release_0ae012c6.ts";
 import { RELEASE_169433F4 } from "./release_169433f4.ts";
 import { RELEASE_3D60CF96 } from "./release_3d60cf96.ts";
 import { RELEASE_6D4F713 } from "./release_6d4f713.ts";
@@ -29,6 +30,7 @@ const RELEASES: readonly Release[] = [
   RELEASE_F744DC1F,
   RELEASE_3D60CF96,
   RELEASE_169433F4,
+  RELEASE_0AE012C6,
 ];
 /** These files start first, so that no long file runs alone at the end. */
 const SLOW = /\/(interop|crash|bridge|model)\//;

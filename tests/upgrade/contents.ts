@@ -30,6 +30,7 @@ export const RELEASES = [
   { commit: "f744dc1f", schema: 22, folder: "schema-22" },
   { commit: "3d60cf96", schema: 22, folder: "schema-22-3d60cf96" },
   { commit: "169433f4", schema: 22, folder: "schema-22-169433f4" },
+  { commit: "0ae012c6", schema: 22, folder: "schema-22-0ae012c6" },
 ] as const;
 
 export interface ContentsOptions {
@@ -46,7 +47,7 @@ const ROLLED_UP_ROUTE = `  - filter: meter/#
     rollups: [{table: meters_daily, every: 1d, values: [n]}]`;
 
 /** Seconds: nothing in a fixture runs out while it lies in the repository. */
-const CENTURY = 3_153_600_000;
+export const CENTURY = 3_153_600_000;
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
@@ -215,7 +216,7 @@ export class Contents {
   }
 }
 
-async function session(
+export async function session(
   port: number,
   clientId: string,
   present: boolean,

@@ -12,8 +12,8 @@ export function storedIn(server: Server): ContentsOptions["postgresql"] {
 }
 
 /** Returns plain SQL, without comments and without the commands that only a recent psql knows. */
-export async function dump(server: Server): Promise<string> {
-  const sql = await server.run("pg_dump", asBrokerUser(server), "--schema=saguin", "--no-owner");
+export async function dump(server: Server, schema = "saguin"): Promise<string> {
+  const sql = await server.run("pg_dump", asBrokerUser(server), `--schema=${schema}`, "--no-owner");
   return sql.replaceAll(/^(--|\\(un)?restrict ).*\n/gm, "");
 }
 

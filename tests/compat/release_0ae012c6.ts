@@ -1,0 +1,13 @@
+/** What differs between the tests of release 0ae012c6 and today's executable. */
+import { LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX, withHistory } from "./later_releases.ts";
+import type { Release } from "./release.ts";
+
+export const RELEASE_0AE012C6: Release = {
+  commit: "0ae012c6",
+  notBlackBox: LATER_NOT_BLACK_BOX,
+  exceptions: [
+    ...LATER_EXCEPTIONS,
+    withHistory("ingest/changes_test.ts", "../compat/release.ts"),
+    withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
+  ],
+};
