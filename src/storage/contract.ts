@@ -329,7 +329,8 @@ export interface LatestStore extends RecordStore {
   get(topic: string): Promise<StoredRecord | undefined>;
   /**
    * Replaces only the payload of an existing value, in the batch of the positions that are saved at
-   * the priority `answering`. Only databases have this method.
+   * the priority `answering`. The value must have no id and no headers, like a note. Only databases
+   * have this method.
    */
   rewrite?(topic: string, payload: Uint8Array): Promise<void>;
   /** False if no value matches, as far as a database can tell without a read. */

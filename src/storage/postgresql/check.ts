@@ -5,6 +5,7 @@
 import { VHOST_PREFIX } from "../amqp.ts";
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest/names.ts";
+import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
@@ -243,6 +244,11 @@ async function checkRollups(runner: Runner, schema: string, report: CheckReport)
   }
 }
 
+/** Version 0.4.0 changed these notes and kept their first size. It counts against no limit. */
+function mayHaveStaleSize(channel: string, topic: string): boolean {
+  return channel === BRIDGE_NOTES && topic.endsWith("/sent");
+}
+
 async function checkChannel(
   runner: Runner,
   [name, kind, next, floor, storedBytes, storedEntries]: ResultRow,
@@ -272,7 +278,7 @@ async function checkChannel(
           headers: parseHeaders(headers ?? ""),
           payload: { byteLength },
         });
-        if (counted !== size) {
+        if (counted !== size && !mayHaveStaleSize(name, topic)) {
           findings.add("has entries of another size than they state", `offset ${offset}`);
         }
       });

@@ -1,5 +1,6 @@
 import type { ChannelState } from "../../database/channel_state.ts";
 import type { Write } from "../../database/messages.ts";
+import { NO_HEADERS, recordSize } from "../../record.ts";
 import type { Statement } from "../statement.ts";
 import { planAmqp } from "./amqp.ts";
 import { type Plan, plan } from "./plan.ts";
@@ -12,7 +13,8 @@ import type { Removed } from "../../contract.ts";
 
 const DROP_HOLD = "DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3";
 
-const REWRITE = "UPDATE latest_values SET payload = $3 WHERE channel = $1 AND topic = $2";
+const REWRITE =
+  "UPDATE latest_values SET payload = $3, size = $4 WHERE channel = $1 AND topic = $2";
 
 const ATTEMPT = `UPDATE queue_items SET attempts = $3, last_delivered = $4,
   first_delivered = coalesce(nullif(first_delivered, 0), $4) WHERE channel = $1 AND "offset" = $2`;
@@ -30,8 +32,11 @@ export function planWrite(
       return whetherFound(dropPosition(states[write.store].channel, write.reader));
     case "dropPositions":
       return howMany(write.rows.map(({ channel, reader }) => dropPosition(channel, reader)));
-    case "rewriteValue":
-      return plan([REWRITE, states[write.store].channel, write.topic, write.payload]);
+    case "rewriteValue": {
+      const { topic, payload } = write;
+      const size = recordSize({ topic, payload, messageId: "", headers: NO_HEADERS });
+      return plan([REWRITE, states[write.store].channel, topic, payload, size]);
+    }
     case "abandonHold":
       return whetherFound([DROP_HOLD, states[write.store].channel, write.clientId, write.packetId]);
     case "dropHolds":
