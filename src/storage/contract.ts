@@ -49,6 +49,13 @@ export class DiskFull extends StorageFailure {
   }
 }
 
+/** One channel is at its own `max_bytes`. Its provider may still have room for other writes. */
+export class ChannelFull extends StorageFailure {
+  constructor(message: string) {
+    super("full", message);
+  }
+}
+
 /**
  * Returns true if a write failed at the configured `max_bytes`. This is the only storage error that
  * allows the broker to drop a message.

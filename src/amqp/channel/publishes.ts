@@ -1,5 +1,6 @@
-import { Reason } from "../../broker/refusals/reason.ts";
-import { StorageFailure } from "../../storage/contract.ts";
+import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
+import { ChannelFull, StorageFailure } from "../../storage/contract.ts";
+import { CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { Publication, PublishOutcome } from "../publishing/publication.ts";
 import type { AmqpPublisher } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
@@ -118,7 +119,7 @@ export class Publishes implements AmqpPublisher {
   /** Publishes finish in the order of arrival. A basic.return goes out before the confirm. */
   finish(publication: Publication, mandatory: boolean): void {
     const { channel } = this;
-    const { outcome, full, notes } = publication;
+    const { outcome } = publication;
     this.#carryOut(publication, mandatory);
     const refusal = outcome === "stored" ? routingRefusal(publication) : this.#failure(outcome!);
     if (refusal !== undefined) this.#trace(publication, refusal);
@@ -130,15 +131,27 @@ export class Publishes implements AmqpPublisher {
       if (refusal !== undefined) return confirms.refuse(confirms.next());
       counters.confirmed++;
       confirms.acknowledge(confirms.next());
-    } else if (refusal === NO_AMQP_MEMORY) channel.fail(refusal, "basic.publish");
-    else if (outcome !== "stored" && !(outcome instanceof StorageFailure)) {
-      counters.skippedToMqtt.add("refused");
-    } else if (refusal !== undefined) {
-      // Without confirms, only an exception can say that a durable message was not stored.
-      const wasToBeKept = outcome !== "stored" ||
-        full !== undefined && full.bound !== "x-max-length" && full.queue.stores(notes.persistent);
-      if (wasToBeKept) channel.fail(refusal, "basic.publish");
+    } else {
+      const exception = this.#exceptionOf(publication, refusal);
+      if (exception !== undefined) channel.fail(exception, "basic.publish");
     }
+  }
+
+  /** Without confirms, only an exception can say that a message which was to be stored is lost. */
+  #exceptionOf(publication: Publication, refusal: AmqpRefusal | undefined) {
+    const { full, notes, lostToSession } = publication;
+    const outcome = publication.outcome!;
+    if (refusal === NO_AMQP_MEMORY || outcome instanceof StorageFailure) return refusal;
+    if (outcome !== "stored") {
+      this.channel.link.host.counters.skippedToMqtt.add("refused");
+      const failure = lossInCrossing(outcome, publication);
+      // A full channel is like a full queue, and is no reason to block other publishers.
+      return failure instanceof ChannelFull ? refusal : failure && this.#failure(failure);
+    }
+    if (lostToSession) return this.#failure(NO_ROOM_FOR_SESSIONS);
+    const wasToBeKept = full !== undefined && full.bound !== "x-max-length" &&
+      full.queue.stores(notes.persistent);
+    return wasToBeKept ? refusal : undefined;
   }
 
   /** A publish that was refused on its way to MQTT is already in the list of refusals. */
@@ -226,6 +239,24 @@ export class Publishes implements AmqpPublisher {
 }
 
 const LEASE_ENDED = new StorageFailure("failed", "the lease on the storage of AMQP has run out");
+
+const NO_ROOM_FOR_SESSIONS = new StorageFailure(
+  "full",
+  "the session store is full, so a durable MQTT session or group has lost the message",
+);
+
+/**
+ * Returns the failure of storage by which a message for MQTT was lost. A transient message goes on
+ * to subscribers and alerts while storage is away, so its publisher is not stopped then.
+ */
+function lossInCrossing(
+  { failure, passedOn }: Refusal,
+  { notes, message }: Publication,
+): StorageFailure | undefined {
+  if (failure === undefined || passedOn) return undefined;
+  const isTransient = !notes.persistent && message.exchange === CROSSING_EXCHANGE;
+  return isTransient && failure.kind !== "full" ? undefined : failure;
+}
 
 const ONLY_SUSPENDED = refuse(
   Reply.PreconditionFailed,

@@ -65,6 +65,8 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   user = "";
   /** Only suspended bindings match the message, so the publish is refused. */
   onlySuspended = false;
+  /** An MQTT session or group lost the message at `max_bytes`, though the publish may succeed. */
+  lostToSession = false;
   /** Set if the ACL blocked the message from all its destinations. */
   denied: AmqpRefusal | undefined;
   /** The name of a destination queue that is among the largest users of memory, if any. */
@@ -230,8 +232,14 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     this.#written = written;
   }
 
+  unlogged(): void {
+    this.lostToSession = true;
+  }
+
   answered(_token: number, refusal: MqttRefusal | undefined): void {
-    this.#refusal ??= refusal;
+    // Of several topics, the one that storage lost counts most, because the publisher must be told.
+    if (refusal?.failure !== undefined && !refusal.passedOn) this.#refusal = refusal;
+    else this.#refusal ??= refusal;
     if (--this.unanswered === 0) this.#decide(this.#refusal ?? "stored");
   }
 

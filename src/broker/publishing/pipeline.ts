@@ -65,6 +65,11 @@ export interface PublishCallback {
    */
   readonly taken?: (message: BorrowedMessage, offset: Offset) => void;
   /**
+   * Called before `answered` if a persistent session or a shared subscription loses the message,
+   * because `max_bytes` leaves no room for it. That alone does not refuse the publish.
+   */
+  unlogged?(): void;
+  /**
    * Called once for each publish, when it is stored or refused. The call may happen synchronously.
    * @param token the number that the caller passed with the publish to identify it
    */

@@ -390,6 +390,7 @@ export function storageRefusal(failure: StorageFailure): Refusal {
   return {
     code: failure.kind === "full" ? Reason.QuotaExceeded : Reason.ImplementationSpecificError,
     reason: failure.message,
+    failure,
     ...isOutage(failure) && { storageAway: true },
   };
 }

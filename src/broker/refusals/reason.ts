@@ -1,3 +1,5 @@
+import type { StorageFailure } from "../../storage/contract.ts";
+
 /**
  * The MQTT 5 reason codes (MQTT 5 2.4). The broker core reports every refusal with one of them, and
  * the listeners translate them for MQTT 3.1.1 and other protocols.
@@ -58,6 +60,8 @@ export interface Refusal {
    * publish may succeed later.
    */
   readonly storageAway?: true;
+  /** Set if the publish was refused because storage did not take it. */
+  readonly failure?: StorageFailure;
   /**
    * True if a QoS 0 message could not be stored, but was still delivered to the connected
    * subscribers.

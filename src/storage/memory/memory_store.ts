@@ -1,4 +1,10 @@
-import { type Hold, type Priority, type RecordStore, StorageFailure } from "../contract.ts";
+import {
+  ChannelFull,
+  type Hold,
+  type Priority,
+  type RecordStore,
+  StorageFailure,
+} from "../contract.ts";
 import {
   type BorrowedMessage,
   type Message,
@@ -98,5 +104,5 @@ function holdKey(clientId: string, packetId: number): string {
 }
 
 export function overBound(channel: string, bound: number): StorageFailure {
-  return new StorageFailure("full", `channel ${channel} is at its max_bytes of ${bound}`);
+  return new ChannelFull(`channel ${channel} is at its max_bytes of ${bound}`);
 }

@@ -1,4 +1,5 @@
 import {
+  ChannelFull,
   type PublishEntry,
   type PublishRow,
   type RecordRow,
@@ -228,5 +229,5 @@ function bounded(row: RecordRow, state: ChannelState): boolean {
 }
 
 function atBound({ channel }: ChannelState): StorageFailure {
-  return new StorageFailure("full", `channel "${channel}" is at its max_bytes`);
+  return new ChannelFull(`channel "${channel}" is at its max_bytes`);
 }
