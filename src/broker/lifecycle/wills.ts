@@ -1,7 +1,7 @@
 import type { AccessControl } from "../../auth/acl/access.ts";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
-import type { Login, StoredWill } from "../../storage/contract.ts";
+import { ChannelFull, isAtBound, type Login, type StoredWill } from "../../storage/contract.ts";
 import { willCharge } from "../../storage/memory/session_charge.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../diagnostics/counters.ts";
@@ -127,7 +127,7 @@ export class Wills {
 
   /**
    * The client's session does not have to exist any more. Resolves after the first attempt. If
-   * storage is unavailable, the Will is retried until it is stored or its client reconnects.
+   * storage is unavailable or full, the Will is retried until it is stored or its client reconnects.
    */
   async fire(
     clientId: string,
@@ -151,7 +151,8 @@ export class Wills {
       if (wasCut && !this.cut.has(will)) return CLIENT_IS_BACK;
       const refusal = await this.#attempt(clientId, will, cause, login, passedOn, dup);
       dup = true;
-      passedOn ||= refusal?.passedOn === true;
+      // At `max_bytes`, a Will at QoS 0 may have gone ahead of the write that failed.
+      passedOn ||= refusal?.passedOn === true || isAtBound(refusal?.failure);
       if (refusal?.code !== Reason.NotAuthorized || login?.statusFrom === undefined) return refusal;
       return await correct() ?? refusal;
     };
@@ -160,7 +161,7 @@ export class Wills {
     waits = true;
     const route = this.publisher.destinations.routes.route(will.topic);
     const place = route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`;
-    const queued = refusal.storageAway === true && this.retries.add({
+    const queued = maySucceedLater(refusal) && this.retries.add({
       clientId,
       destination: refusal === UNDECIDED ? "$back end" : place,
       failsAlone: refusal === UNDECIDED || login?.statusFrom !== undefined,
@@ -169,7 +170,7 @@ export class Wills {
         // A late "offline" would overwrite the "online" that the client has published since.
         const link = this.linkOf(clientId);
         const again = link !== undefined && link !== ownLink ? CLIENT_IS_BACK : await attempt();
-        if (again?.storageAway === true) return false;
+        if (again !== undefined && maySucceedLater(again)) return false;
         if (again !== undefined) this.#logDropped(clientId, will, again);
         return true;
       },
@@ -247,6 +248,11 @@ export class Wills {
     session.will.armed = undefined;
     session.will.due = 0n;
   }
+}
+
+/** Nobody can tell a Will's client of a refusal, so the Will also waits for room in its provider. */
+function maySucceedLater({ storageAway, failure }: Refusal): boolean {
+  return storageAway === true || isAtBound(failure) && !(failure instanceof ChannelFull);
 }
 
 function request(will: StoredWill) {
