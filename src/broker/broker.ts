@@ -419,7 +419,7 @@ export class Broker {
     this.#sweeps.stop();
     for (const each of this.waiting.values()) each.stop();
     await step("jobs", () => this.#stopQueues());
-    await step("sessions", () => this.sessions.disconnects.stop());
+    await step("sessions", () => this.sessions.stop());
     // Store the jobs that the closed connections returned to their queues, before the providers
     // close.
     await step("jobs", () => this.#stopQueues());

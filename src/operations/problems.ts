@@ -44,6 +44,7 @@ export class ProblemList {
       ...ofMemory(),
       ...this.ofServices(),
       ...ofReaders(this.broker),
+      ...ofUnstoredSessions(this.broker),
       ...now - this.#startedAt < UNTRIED_MS ? ofUntried(this.broker) : [],
     ];
   }
@@ -108,6 +109,13 @@ function* ofReaders({ channels }: OperationsCore): Iterable<Problem> {
     const text = `Retention of ${channel.name} is deleting records that a reader has not read`;
     yield critical("reader_passed", channel.name, text);
   }
+}
+
+function* ofUnstoredSessions({ sessions: { unstored: { size } } }: OperationsCore) {
+  if (size === 0) return;
+  const sessions = size === 1 ? "A durable session is" : `${size} durable sessions are`;
+  const text = `${sessions} not stored because storage is full, and would be lost in a crash`;
+  yield warning("unstored_sessions", "", text);
 }
 
 function ofUntried({ providers }: OperationsCore): Doubt[] {

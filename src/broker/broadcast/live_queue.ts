@@ -7,7 +7,7 @@ import { SessionSlot } from "../session/slot.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { type Borrower, Loan } from "../bursts.ts";
-import { logReaders } from "./log_reader.ts";
+import { logReaders, memoryFallbacks } from "./log_reader.ts";
 import { Outgoing } from "../session/outgoing.ts";
 import {
   admit,
@@ -54,6 +54,20 @@ export function openLiveQueue(session: Session, context: Context): LiveQueue {
     liveQueues.set(session, new LiveQueue(session, context));
   }
   return liveQueues.of(session)!;
+}
+
+/** Until its connection ends, the session gets from memory what the broadcast log has no room for. */
+export function fallBackOnMemory(session: Session): void {
+  memoryFallbacks.set(session, {
+    offer: (message) => {
+      const grant = session.grant(message);
+      if (grant === undefined) return;
+      if (session.link === undefined) return logReaders.of(session)!.lost();
+      const outgoing = new Outgoing(message);
+      outgoing.atOnce = true;
+      liveQueues.of(session)!.offer(outgoing, grant);
+    },
+  });
 }
 
 /**
@@ -106,6 +120,10 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     return { queued: this.#taken + this.length, logEnd: this.#logEnd };
   }
 
+  get #standsInForLog(): boolean {
+    return memoryFallbacks.of(this.session) !== undefined;
+  }
+
   get #logEnd(): Offset {
     return logReaders.of(this.session)?.end ?? 0;
   }
@@ -143,7 +161,8 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
   /** Returns true if the order allows the message at the head of the queue to go. */
   #isDue(message: BorrowedMessage, logEnd: Offset): boolean {
     if (this.#held !== undefined && this.#taken >= this.#held.queued) return false;
-    return !message.retain || this.#logHasSent(logEnd);
+    const followsLog = message.retain || message.qos > 0 && this.#standsInForLog;
+    return !followsLog || this.#logHasSent(logEnd);
   }
 
   offer(outgoing: Outgoing<BorrowedMessage>, grant: SubscriptionGrant): void {
@@ -222,8 +241,13 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     return grant !== undefined && grant.qos > qos ? { ...grant, qos } : grant;
   }
 
+  /** Called when the connection ends. */
   clear(): void {
-    while (this.length > 0) this.#take();
+    const owedBy = this.#standsInForLog && this.session.durable
+      ? logReaders.of(this.session)
+      : undefined;
+    while (this.length > 0) if (this.#take().qos > 0) owedBy?.lost();
+    memoryFallbacks.set(this.session, undefined);
     this.#loan = undefined;
   }
 

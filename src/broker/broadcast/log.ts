@@ -42,6 +42,12 @@ export interface Recipient {
   owe(owed: Owed, onlyForNow?: Message): void;
   /** Called when a message for the recipient is lost because storage is full. */
   lost(): void;
+  /** Set while the recipient gets a message from memory if the log has no room for it. */
+  readonly fromMemory?: MemoryRecipient | undefined;
+}
+
+export interface MemoryRecipient {
+  offer(message: Message, ofChannel: boolean): void;
 }
 
 /**
@@ -114,10 +120,20 @@ export class BroadcastLog implements Flushable {
     this.#reported.report(offset);
   }
 
-  /** Called when a message could not be stored because the log is full and has nothing to evict. */
-  noRoom(recipients: readonly Recipient[]): void {
-    for (const recipient of recipients) recipient.lost();
-    this.#warnOfNoRoom(1, recipients.length);
+  /**
+   * Called when a message could not be stored because the log is full and has nothing to evict.
+   * Returns those to whom the caller must offer it from memory. The others lose it.
+   */
+  noRoom(recipients: readonly Recipient[]): readonly MemoryRecipient[] {
+    const served: MemoryRecipient[] = [];
+    for (const recipient of recipients) {
+      const { fromMemory } = recipient;
+      if (fromMemory === undefined) recipient.lost();
+      else served.push(fromMemory);
+    }
+    const losses = recipients.length - served.length;
+    if (losses > 0) this.#warnOfNoRoom(1, losses);
+    return served;
   }
 
   /**

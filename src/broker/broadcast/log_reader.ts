@@ -1,6 +1,6 @@
 import type { Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { BroadcastLog, Recipient } from "./log.ts";
+import type { BroadcastLog, MemoryRecipient, Recipient } from "./log.ts";
 import { LogPages } from "./log_pages.ts";
 import { charged, type Owed, OWED_BYTES, OwedList } from "./owed.ts";
 import type { Session } from "../session/session.ts";
@@ -16,6 +16,12 @@ import { admit, arrivesAtOnce, type MessageSource, send } from "../session/sendi
 
 /** A persistent session gets its reader before its first subscription. */
 export const logReaders = new SessionSlot<LogReader>();
+
+/**
+ * A connection whose session found no room in storage has one. It could otherwise be sent no
+ * broadcast at QoS 1 or 2 for as long as storage is full.
+ */
+export const memoryFallbacks = new SessionSlot<MemoryRecipient>();
 
 /** Queues and sends the stored MQTT messages that wait for one persistent session, in order. */
 export class LogReader implements DeliverySource, MessageSource, StoredQueue, Recipient, Borrower {
@@ -134,6 +140,10 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
 
   lost(): void {
     this.context.counters.sessionDeliveriesDropped.add("storage_full");
+  }
+
+  get fromMemory(): MemoryRecipient | undefined {
+    return this.session.link === undefined ? undefined : memoryFallbacks.of(this.session);
   }
 
   get #due(): OwedList {

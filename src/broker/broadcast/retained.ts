@@ -352,7 +352,8 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     for (const copy of copies) {
       if (copy.shared !== undefined) broadcastLog.payloads.unclaim(copy.shared);
       if (failure === undefined) continue;
-      if (isAtBound(failure)) broadcastLog.noRoom(recipients);
+      const isLost = isAtBound(failure) && logReaders.of(this.session)!.fromMemory === undefined;
+      if (isLost) broadcastLog.noRoom(recipients);
       else {
         this.#withoutLog = true;
         this.#unlogged.push(copy);

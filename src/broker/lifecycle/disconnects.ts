@@ -213,6 +213,8 @@ export class Disconnects {
   }
 
   async #write(session: Session): Promise<void> {
+    // `UnstoredSessions` stores it whole, as it is by then.
+    if (session.awaitsRoom) return;
     const writes: Promise<void>[] = [];
     if (session.rows !== undefined) writes.push(session.rows.flush("departed"));
     for (const channel of this.deps.appendChannels) {

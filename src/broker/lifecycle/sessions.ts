@@ -1,4 +1,5 @@
 import { giveSameRules } from "../../auth/rights.ts";
+import { Serial } from "../../platform/async/serial.ts";
 import {
   DiskFull,
   sessionReader,
@@ -15,12 +16,13 @@ import type { Context } from "../context.ts";
 import { type DisconnectCause, Disconnects } from "./disconnects.ts";
 import { SessionTeardown } from "./teardown.ts";
 import type { ClientLink } from "../session/link.ts";
-import { openLiveQueue } from "../broadcast/live_queue.ts";
+import { fallBackOnMemory, openLiveQueue } from "../broadcast/live_queue.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LateWrites } from "./late_writes.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
 import { SessionRegistry } from "./registry.ts";
+import { UnstoredSessions } from "./unstored_sessions.ts";
 import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";
 import { sessionRecord, storedWindow } from "../session/session_record.ts";
@@ -63,7 +65,8 @@ import { resume } from "../session/sending.ts";
  * 5. Delete the replaced session, if any. Only then process the new connection's packets.
  *
  * If the disk is full in step 2, a session is still resumed, and is saved later. Delivering its
- * messages frees disk space.
+ * messages frees disk space. A new session of MQTT 3.1 or 3.1.1 that finds storage at `max_bytes` is
+ * saved later too, by `UnstoredSessions`.
  *
  * CONNECTs with the same client id are served one at a time, in order of arrival. There is one
  * shortcut. Suppose that CONNECT A asks to resume a session, and a newer CONNECT B is already
@@ -74,6 +77,7 @@ export class Sessions {
   readonly registry: SessionRegistry;
   readonly teardown: SessionTeardown;
   readonly disconnects: Disconnects;
+  readonly unstored: UnstoredSessions;
   readonly #lateWrites: LateWrites;
   readonly #order = new ConnectOrder();
 
@@ -84,6 +88,7 @@ export class Sessions {
   ) {
     this.registry = new SessionRegistry(context);
     this.#lateWrites = new LateWrites(context, store, this.registry);
+    this.unstored = new UnstoredSessions(context, store, this.registry, deps);
     this.teardown = new SessionTeardown(context, store, this.registry, deps);
     this.disconnects = new Disconnects(
       context,
@@ -113,6 +118,12 @@ export class Sessions {
 
   disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
     return this.disconnects.disconnected(session, link, how);
+  }
+
+  /** Disconnects every client, and stores what the next start needs. */
+  async stop(): Promise<void> {
+    await this.disconnects.stop();
+    await this.unstored.stop();
   }
 
   /**
@@ -260,6 +271,11 @@ export class Sessions {
     expiry: number,
     settle: Settle,
   ): Promise<SessionClaim | Refusal> {
+    if (session.awaitsRoom && expiry > 0) {
+      const failure = await this.unstored.store(session);
+      if (failure !== undefined) expiry = this.#expiryWithoutRoom(failure, request, expiry);
+    }
+    const isUnstored = session.awaitsRoom;
     // Flush the in-flight messages now, because they are no longer stored once the expiry is 0.
     if (expiry === 0) await session.rows?.flush("answering");
     const before = sessionRecord(session);
@@ -277,10 +293,10 @@ export class Sessions {
     const { shares } = this.deps;
     const groups = sharedFilters(session);
     const unlock = await shares.lock(groups);
-    const found = shares.missing(groups);
+    const found = isUnstored ? [] : shares.missing(groups);
     let stored = true;
     try {
-      await this.store.save(record, "answering", { found, end: [] });
+      if (!isUnstored) await this.store.save(record, "answering", { found, end: [] });
     } catch (error) {
       stored = false;
       if (!(error instanceof DiskFull) || found.length > 0) {
@@ -313,6 +329,7 @@ export class Sessions {
         logIn(session, request);
         noteConnection(session, request, link);
         openLiveQueue(session, this.context);
+        if (isUnstored) fallBackOnMemory(session);
         this.#rejoin(session);
         resume(session, link);
         if (!stored) this.#lateWrites.storeLater(session, link);
@@ -323,7 +340,8 @@ export class Sessions {
         this.#lateWrites.undoConnect(
           session.clientId,
           async () => {
-            if (stored) await this.store.save(before, "answering", { found: [], end });
+            if (!stored || isUnstored) return;
+            await this.store.save(before, "answering", { found: [], end });
           },
         ).then(() => {
           unlock();
@@ -365,7 +383,7 @@ export class Sessions {
       : await Replacing.begin(old, this.store, this.deps);
     try {
       const ends = old !== undefined && hasRecord(old) ? replacing!.ends : undefined;
-      await this.#store(session, request.level, ends);
+      await this.#store(session, request, ends);
     } catch (error) {
       await replacing?.undo();
       throw error;
@@ -381,11 +399,17 @@ export class Sessions {
           session.lifetime.ready = this.#retire(session, old, passed, replacing!);
         }
         this.registry.add(session);
-        if (session.lifetime.stored) {
+        if (session.durable) {
           logReaders.set(
             session,
             new LogReader(session, this.deps.broadcastLog, this.deps.broadcastLog.end),
           );
+        }
+        if (session.awaitsRoom) {
+          this.unstored.add(session);
+          fallBackOnMemory(session);
+        } else if (request.will !== undefined && !hasRecord(session)) {
+          this.unstored.addWill(session);
         }
         noteConnection(session, request, link);
         session.outbox.attach(link);
@@ -413,7 +437,7 @@ export class Sessions {
     }
     // A non-durable session keeps its inherited positions in memory only, so that nothing stored
     // outlives it.
-    const channels = passed === undefined || !session.lifetime.stored
+    const channels = passed === undefined || !session.durable
       ? appendChannels
       : appendChannels.filter((channel) => passed.has(channel));
     const ended = old.ended
@@ -445,20 +469,21 @@ export class Sessions {
    * `ends` are the shared subscriptions to delete with it, or undefined if no old session is
    * stored.
    */
-  async #store(session: Session, level: 4 | 5, ends: readonly string[] | undefined): Promise<void> {
+  async #store(
+    session: Session,
+    request: ConnectRequest,
+    ends: readonly string[] | undefined,
+  ): Promise<void> {
     if (session.durable) {
       try {
         await this.store.begin(sessionRecord(session), this.deps.broadcastLog.end, "answering");
         session.lifetime.stored = true;
         return;
       } catch (error) {
-        const full = error instanceof StorageFailure && error.kind === "full";
-        if (!full || session.will.armed !== undefined) throw error;
-        // MQTT 3.1.1 has no way to tell the client that its session will not be kept.
-        if (level === 4 && error instanceof DiskFull) throw error;
-        // There is no space for the record, so the session lasts only as long as the connection.
-        session.lifetime.expiry = 0;
-        this.context.counters.sessionsDropped.add("storage_full");
+        // A full disk may not drop what a session is owed, and MQTT 3.1.1 cannot be told of less.
+        if (request.level === 4 && error instanceof DiskFull) throw error;
+        session.lifetime.expiry = this.#expiryWithoutRoom(error, request, session.lifetime.expiry);
+        if (session.durable) session.lifetime.unstored = new Serial();
       }
     }
     if (session.will.armed !== undefined && await this.#storeWill(session)) return;
@@ -467,8 +492,21 @@ export class Sessions {
   }
 
   /**
+   * Returns the expiry to grant a session that could not be stored. MQTT 5 is told that the session
+   * ends with its connection. MQTT 3.1.1 cannot be told, so its session is kept until there is room.
+   * @throws `error`, which refuses the CONNECT, if storage has failed or has no room for a Will
+   */
+  #expiryWithoutRoom(error: unknown, { level, will }: ConnectRequest, expiry: number): number {
+    const full = error instanceof StorageFailure && error.kind === "full";
+    if (!full || will !== undefined) throw error;
+    if (level === 4) return expiry;
+    this.context.counters.sessionsDropped.add("storage_full");
+    return 0;
+  }
+
+  /**
    * Returns false if the write fails. The client is still accepted, because it did not ask for
-   * anything to be stored.
+   * anything to be stored, and its Will is stored later.
    */
   async #storeWill(session: Session): Promise<boolean> {
     try {

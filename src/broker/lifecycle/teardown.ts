@@ -50,7 +50,7 @@ export class SessionTeardown {
    */
   end(session: Session, cause: WillCause = "session_ended"): Promise<boolean> {
     if (session.ended) return Promise.resolve(true);
-    const channels = session.lifetime.stored ? this.deps.appendChannels : [];
+    const channels = session.lifetime.hasPositions ? this.deps.appendChannels : [];
     const retired = this.#retire(session, cause);
     const writes = this.#cleanupOf(session, channels);
     if (session.lifetime.stored) writes.push(() => this.#endRecord(retired));
@@ -77,7 +77,7 @@ export class SessionTeardown {
     rows: readonly Returning[],
   ): Promise<boolean> {
     const retired = this.#retire(session, "session_ended");
-    const writes = this.#cleanupOf(session, session.lifetime.stored ? channels : []);
+    const writes = this.#cleanupOf(session, session.lifetime.hasPositions ? channels : []);
     // The session's record is already deleted, together with the groups whose last member it was.
     const ended = this.deps.shares.lastOf(session, retired.groups);
     this.#finishGroups(retired, ended, rows);

@@ -16,6 +16,7 @@ import {
   recordSize,
 } from "../../storage/record.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
+import type { MemoryRecipient } from "../broadcast/log.ts";
 import { type Destination, SENT_AT_ONCE } from "../destination.ts";
 import { type Backpressure, type Pipeline, type PublishCallback, submitTo } from "./pipeline.ts";
 
@@ -75,6 +76,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   readonly #place: OrderPlace<string | symbol>;
   /** The message to deliver. It is set once the publish is accepted. */
   #accepted: Message | undefined;
+  #fromMemory: readonly MemoryRecipient[] | undefined;
 
   constructor(
     private readonly publisher: Pipeline,
@@ -105,7 +107,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   settled(failure: StorageFailure | undefined): void {
     const { publisher, message, callback, token } = this;
     const { broadcast, broadcastLog } = publisher.destinations;
-    if (isAtBound(failure)) broadcastLog.noRoom(this.audience.recipients);
+    if (isAtBound(failure)) this.#fromMemory = broadcastLog.noRoom(this.audience.recipients);
     if (failure === undefined || isAtBound(failure)) {
       callback.taken?.(message, 0);
       publisher.stored(undefined, message, callback, token);
@@ -127,6 +129,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
     const { offset } = this.rows[0];
     if (offset > 0) broadcastLog.recorded(offset, message, audience.recipients, bytes);
     broadcast.deliver(message, audience.live, bytes);
+    this.#fromMemory?.forEach((each) => each.offer(message, false));
   }
 }
 

@@ -18,7 +18,7 @@ import {
 import { isAlert, isSystem } from "../../topics/filter.ts";
 import type { Audience } from "../broadcast/broadcast.ts";
 import type { Release } from "./copies.ts";
-import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
+import type { BroadcastLog, MemoryRecipient, Recipient } from "../broadcast/log.ts";
 import {
   type Accepted,
   type Backpressure,
@@ -78,6 +78,8 @@ abstract class GeneralPublication implements Backpressure {
   protected readonly bytes: number;
   /** True if a retained message is handed to storage before any later SUBSCRIBE is handled. */
   protected retainsAtOnce = false;
+  /** The recipients that get the message from memory, because `logRow` found no room. */
+  protected fromMemory: readonly MemoryRecipient[] | undefined;
   #pending = 0;
   #failure: StorageFailure | undefined;
   readonly #written: Provider[] = [];
@@ -107,6 +109,8 @@ abstract class GeneralPublication implements Backpressure {
   protected abstract readonly required: ChannelRow | undefined;
   /** Undefined if no persistent session or shared subscription needs the message. */
   protected abstract readonly logRow: LogRow | undefined;
+  /** Those for whom `logRow` is stored. */
+  protected abstract readonly recipients: readonly Recipient[];
   protected abstract readonly reach: number;
   /** True if no subscription matches an ordinary topic. */
   protected get unmatched(): boolean {
@@ -117,8 +121,6 @@ abstract class GeneralPublication implements Backpressure {
   protected requiredStored(): void {}
   /** Delivers the message after the acknowledgement. `logged` is true if `logRow` was stored. */
   protected abstract answered(logged: boolean): void;
-  /** Called when `max_bytes` leaves no space for `logRow`. Its subscribers lose the message. */
-  protected abstract lost(): void;
   /** If `passedOn` is true, the message is still sent to the connected subscribers. */
   protected abstract refused(passedOn: boolean): void;
   protected abstract passesOn(failure: StorageFailure): boolean;
@@ -215,7 +217,7 @@ abstract class GeneralPublication implements Backpressure {
     const write = followed ? values.begin(topic) : undefined;
     if (logRow !== undefined) {
       if (write?.awaited !== true) return this.#together(part, logRow, write);
-      this.lost();
+      this.#noRoomInLog();
     }
     this.#alone(part, write);
   }
@@ -225,10 +227,16 @@ abstract class GeneralPublication implements Backpressure {
     this.#enter(home, [...rows, logRow], bytes + this.bytes, (failure) => {
       if (!isAtBound(failure)) return this.#settled(part, write, failure);
       // The provider is at `max_bytes`, so retry without the log row.
-      this.lost();
+      this.#noRoomInLog();
       if (write === undefined) this.#retry(part, write, "again");
       else this.publisher.values.noRoom(write, (verdict) => this.#retry(part, write, verdict));
     });
+  }
+
+  /** Called when `max_bytes` leaves no space for `logRow`. */
+  #noRoomInLog(): void {
+    this.fromMemory = this.publisher.destinations.broadcastLog.noRoom(this.recipients);
+    if (this.fromMemory.length < this.recipients.length) this.callback.unlogged?.();
   }
 
   #retry(part: ProviderRows, write: ValueWrite | undefined, verdict: ValueWriteResult): void {
@@ -262,7 +270,7 @@ abstract class GeneralPublication implements Backpressure {
   #logAlone(home: Provider, logRow: LogRow): void {
     this.#enter(home, [logRow], this.bytes, (failure) => {
       if (!isAtBound(failure)) return this.#done(failure);
-      this.lost();
+      this.#noRoomInLog();
       this.#done(undefined);
     });
   }
@@ -330,7 +338,7 @@ export class BroadcastPublication extends GeneralPublication {
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
   readonly #audience: Audience;
-  readonly #recipients: readonly Recipient[];
+  protected readonly recipients: readonly Recipient[];
   readonly #liveGroups: readonly ShareGroup[];
   /**
    * Keeps the message from overtaking an earlier publish. Undefined if it does not have to wait.
@@ -353,12 +361,12 @@ export class BroadcastPublication extends GeneralPublication {
     const { recipients, live } = this.#audience;
     this.reach = recipients.length + SENT_AT_ONCE * live.length;
     const keeping = groups.filter((group) => group.keeps(message));
-    this.#recipients = keeping.length === 0 ? recipients : [...recipients, ...keeping];
+    this.recipients = keeping.length === 0 ? recipients : [...recipients, ...keeping];
     this.#liveGroups = keeping.length === groups.length
       ? []
       : groups.filter((group) => !keeping.includes(group));
     this.required = message.retain ? retainRow(retained, message) : undefined;
-    this.logRow = this.#recipients.length === 0
+    this.logRow = this.recipients.length === 0
       ? undefined
       : { kind: "append", store: broadcastLog.store, message, offset: 0 };
   }
@@ -391,10 +399,6 @@ export class BroadcastPublication extends GeneralPublication {
     return this;
   }
 
-  protected lost(): void {
-    this.publisher.destinations.broadcastLog.noRoom(this.#recipients);
-  }
-
   protected answered(logged: boolean): void {
     if (this.unmatched && !isSystem(this.message.topic)) this.publisher.countUnmatched();
     if (this.#ahead) return this.#valueWritten?.(this.required!.offset);
@@ -420,7 +424,7 @@ export class BroadcastPublication extends GeneralPublication {
 
   #deliver(message: Message, logged: boolean): void {
     const { broadcast, broadcastLog } = this.publisher.destinations;
-    if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.#recipients, this.bytes);
+    if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.recipients, this.bytes);
     // An alert that `max_bytes` keeps out of the log still reaches all who are connected.
     const all = !logged && isAlert(message.topic) ? this.accepted : undefined;
     broadcast.deliver(message, all?.subscribers ?? this.#audience.live, this.bytes);
@@ -432,6 +436,7 @@ export class BroadcastPublication extends GeneralPublication {
       );
     }
     for (const group of all?.groups ?? this.#liveGroups) group.offer(message, false);
+    if (all === undefined) this.fromMemory?.forEach((each) => each.offer(message, false));
   }
 }
 
@@ -449,7 +454,7 @@ export class ChannelPublication extends GeneralPublication {
   protected readonly required: ChannelRow;
   protected readonly logRow: LogRow | undefined;
   protected readonly reach: number;
-  readonly #keeping: readonly ShareGroup[];
+  protected readonly recipients: readonly ShareGroup[];
   #recorded = false;
 
   constructor(
@@ -463,8 +468,8 @@ export class ChannelPublication extends GeneralPublication {
     const channel = this.destination = accepted.channel!;
     this.required = channelRow(channel, message);
     this.reach = deliveryCostIn(channel, message);
-    this.#keeping = groups.filter((group) => group.keeps(message));
-    this.logRow = this.#keeping.length === 0
+    this.recipients = groups.filter((group) => group.keeps(message));
+    this.logRow = this.recipients.length === 0
       ? undefined
       : copyRow(publisher.destinations.broadcastLog, message);
   }
@@ -483,20 +488,17 @@ export class ChannelPublication extends GeneralPublication {
     if (passedOn) passOn(this.destination, this.message);
   }
 
-  protected lost(): void {
-    this.publisher.destinations.broadcastLog.noRoom(this.#keeping);
-  }
-
   protected answered(logged: boolean): void {
     const { broadcastLog } = this.publisher.destinations;
     const row = this.logRow!;
     if (logged) {
-      broadcastLog.recorded(row.offset, ownedMessage(row.message), this.#keeping, this.bytes);
+      broadcastLog.recorded(row.offset, ownedMessage(row.message), this.recipients, this.bytes);
     }
-    if (this.accepted.groups.length === this.#keeping.length) return;
+    this.fromMemory?.forEach((each) => each.offer(ownedMessage(this.message), true));
+    if (this.accepted.groups.length === this.recipients.length) return;
     const owned = ownedMessage(this.message);
     for (const group of this.accepted.groups) {
-      if (!this.#keeping.includes(group)) group.offer(owned, true);
+      if (!this.recipients.includes(group)) group.offer(owned, true);
     }
   }
 }

@@ -3,7 +3,7 @@ import type { InFlight, Priority } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 import type { Outbox } from "./outbox.ts";
-import { newEntry, type WindowEntry, type WindowSource } from "./window.ts";
+import { isReceived, newEntry, type WindowEntry, type WindowSource } from "./window.ts";
 import type { RowWriter } from "./row_writer.ts";
 import type { Outgoing } from "./outgoing.ts";
 
@@ -146,7 +146,6 @@ export class ChannelRows {
 }
 
 function inFlight({ entry, origin: { channel, group }, offset }: InFlightRow): InFlight {
-  const { packetId, qos, state } = entry;
-  const answered = state === "received" || state === "released";
-  return { packetId, offset, qos, state: answered ? "received" : "sent", group, channel };
+  const { packetId, qos } = entry;
+  return { packetId, offset, qos, state: isReceived(entry) ? "received" : "sent", group, channel };
 }

@@ -1,3 +1,4 @@
+import type { Serial } from "../../platform/async/serial.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Offset } from "../../storage/record.ts";
@@ -44,6 +45,11 @@ export class Lifetime {
   willStored = false;
   stored = false;
   /**
+   * Set while a session that was promised to its client waits for room in storage. It keeps changes
+   * of the subscriptions apart from the attempts to store them.
+   */
+  unstored: Serial | undefined;
+  /**
    * True while this session is being replaced by a new session with the same client id. That lasts
    * until the new client's CONNACK. Nothing is stored for this session meanwhile, because the write
    * could overwrite the new session.
@@ -69,6 +75,11 @@ export class Lifetime {
    * the new session continues at the old position in B.
    */
   inherited: ReadonlyMap<string, Offset> | undefined;
+
+  /** True if storage may have read positions of the session, which are written before its record. */
+  get hasPositions(): boolean {
+    return this.stored || this.unstored !== undefined;
+  }
 }
 
 /**

@@ -7,7 +7,7 @@ import type { Delivery } from "./link.ts";
 import type { RowChanges } from "./row_changes.ts";
 import type { RowWriter } from "./row_writer.ts";
 import type { Session } from "./session.ts";
-import { newEntry, type WindowEntry, type WindowSource } from "./window.ts";
+import { isReceived, newEntry, type WindowEntry, type WindowSource } from "./window.ts";
 import type { Outgoing } from "./outgoing.ts";
 
 /** The estimated extra memory, in bytes, of an in-flight message from the broadcast log. */
@@ -265,7 +265,7 @@ export class LogRows implements WindowSource {
 
   image(): InFlight[] {
     return [...this.#out.values()].map(({ entry, group }) =>
-      row(entry, group, entry.state === "received" ? "received" : "sent")
+      row(entry, group, isReceived(entry) ? "received" : "sent")
     );
   }
 

@@ -56,6 +56,11 @@ export class Session {
     return this.lifetime.ended;
   }
 
+  /** True if the session was promised to outlive its connection, and storage had no room for it. */
+  get awaitsRoom(): boolean {
+    return this.lifetime.unstored !== undefined && this.durable && !this.ended;
+  }
+
   detach(lost = false): void {
     this.#filters.forget();
     this.outbox.detach(lost);

@@ -288,3 +288,8 @@ export class Window {
     return entries.sort((a, b) => a.order - b.order);
   }
 }
+
+/** Returns true if the client has sent PUBREC, so that a resend is a PUBREL. */
+export function isReceived({ state }: WindowEntry): boolean {
+  return state === "received" || state === "released";
+}

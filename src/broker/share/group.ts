@@ -1,7 +1,8 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
 import type { BorrowedMessage, Message, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import type { BroadcastLog, Recipient } from "../broadcast/log.ts";
+import type { BroadcastLog, MemoryRecipient, Recipient } from "../broadcast/log.ts";
+import { logReaders } from "../broadcast/log_reader.ts";
 import type { Owed } from "../broadcast/owed.ts";
 import type { Session } from "../session/session.ts";
 import type { WindowEntry } from "../session/window.ts";
@@ -162,12 +163,22 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     if (member === undefined) return;
     this.members.remove(member);
     session.outbox.removeSource(member);
+    if (session.lifetime.unstored !== undefined && !this.#hasBacklog) this.backlog.clear();
     this.pumpSoon();
     this.membersChanged?.();
   }
 
   get someKept(): boolean {
     return this.members.all.some((member) => member.kept);
+  }
+
+  /** True if the group will be stored with a member's session, once storage has room for that. */
+  get awaitsRoom(): boolean {
+    return !this.kept && this.members.all.some(({ session }) => session.awaitsRoom);
+  }
+
+  get #hasBacklog(): boolean {
+    return this.kept || this.awaitsRoom;
   }
 
   otherKept(session: Session): boolean {
@@ -182,7 +193,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
   }
 
   keeps(message: BorrowedMessage): boolean {
-    return this.kept && message.qos > 0 && this.members.all.some(({ qos }) => qos > 0);
+    return message.qos > 0 && this.#hasBacklog && this.members.all.some(({ qos }) => qos > 0);
   }
 
   owe(owed: Owed, onlyForNow?: Message): void {
@@ -191,7 +202,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.pump();
     // The last durable member left while the message was being stored, so drop it if no member took
     // it now.
-    if (!this.kept) this.backlog.clear();
+    if (!this.#hasBacklog) this.backlog.clear();
   }
 
   offer(message: Message, ofChannel: boolean): void {
@@ -392,6 +403,11 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     this.context.counters.shareDropped("storage_full");
   }
 
+  get fromMemory(): MemoryRecipient | undefined {
+    const served = this.members.all.some(({ session }) => logReaders.of(session)?.fromMemory);
+    return served ? this : undefined;
+  }
+
   finishedInMemory(offset: Offset): void {
     if (offset > 0) this.backlog.finished(offset);
   }
@@ -421,7 +437,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
       } else if (offset === 0) {
         // Only the message of a channel has labels.
         returned.push(fromMemory(message, labels.length > 0));
-      } else if (this.kept) this.backlog.lentReturns(offset);
+      } else if (this.#hasBacklog) this.backlog.lentReturns(offset);
       else {
         this.context.counters.shareDropped("no_member_left");
         this.finishedInMemory(offset);

@@ -73,12 +73,15 @@ export class Shares {
 
   /**
    * Finds the shared groups in `names` that are not in storage yet, and returns an initial state
-   * for each. A new group receives only messages that are published from now on. The caller must
-   * store the result together with the subscribing session.
+   * for each. A new group receives only messages that are published from now on, unless it has
+   * been waiting for room. The caller must store the result together with the subscribing session.
    */
   missing(names: readonly string[]): GroupImage[] {
-    return names.filter((name) => !this.#groups.get(name)?.kept)
-      .map((name) => ({ name, cursor: this.broadcastLog.end, returned: [] }));
+    return names.filter((name) => !this.#groups.get(name)?.kept).map((name) =>
+      this.#groups.get(name)?.awaitsRoom
+        ? this.image(name)
+        : { name, cursor: this.broadcastLog.end, returned: [] }
+    );
   }
 
   /**

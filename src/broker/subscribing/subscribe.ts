@@ -99,7 +99,11 @@ export class Subscriptions {
    * activates the granted subscriptions, both in one event-loop turn.
    * @throws SubscribeProtocolError if the connection must be closed
    */
-  async subscribe(
+  subscribe(session: Session, request: SubscribeRequest, answer: SubscribeAnswer): Promise<void> {
+    return betweenAttemptsToStore(session, () => this.#subscribe(session, request, answer));
+  }
+
+  async #subscribe(
     session: Session,
     request: SubscribeRequest,
     answer: SubscribeAnswer,
@@ -283,7 +287,7 @@ export class Subscriptions {
 
   async #position(session: Session, channel: AppendChannel): Promise<Offset | undefined> {
     // A stored session that was resumed with an expiry of 0 still has its stored positions.
-    if (!session.lifetime.stored) return undefined;
+    if (!session.lifetime.hasPositions) return undefined;
     const stored = await channel.store.position(sessionReader(session.clientId));
     return stored?.offset;
   }
@@ -362,7 +366,11 @@ export class Subscriptions {
   // ---------------------------------------------------------------------------------- unsubscribe
 
   /** If the removal cannot be stored, the client stays subscribed. */
-  async unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
+  unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
+    return betweenAttemptsToStore(session, () => this.#unsubscribe(session, filters));
+  }
+
+  async #unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
     const held = filters.filter((filter) => session.subscriptions.has(filter));
     const shared = session.lifetime.stored ? held.filter(isShared) : [];
     const unlock = await this.shares.lock(shared);
@@ -410,6 +418,11 @@ export class Subscriptions {
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
   }
+}
+
+/** A session that waits for room is stored whole, so its subscriptions must not change meanwhile. */
+function betweenAttemptsToStore<T>({ lifetime }: Session, change: () => Promise<T>): Promise<T> {
+  return lifetime.unstored === undefined ? change() : lifetime.unstored.run(change);
 }
 
 function isSameSubscription(

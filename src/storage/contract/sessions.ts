@@ -207,12 +207,14 @@ export interface SessionStore {
    * Stores a new session and creates `groups`. The same transaction deletes any previous session
    * with this client id, with its deliveries and position, and the groups that lose their last
    * member in this way.
+   * @param usesReserve true to use the space that `max_bytes` reserves for writes that free storage
    */
   begin(
     record: SessionRecord,
     cursor: Offset,
     priority: Priority,
     groups?: readonly GroupImage[],
+    usesReserve?: boolean,
   ): Promise<void>;
   /**
    * Replaces the stored settings and subscriptions of an existing session. The session's

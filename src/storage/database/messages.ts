@@ -111,6 +111,7 @@ export type Write =
   }
   | {
     readonly op: "beginSession";
+    readonly usesReserve?: boolean;
     readonly record: SessionRecord;
     readonly cursor: Offset;
     readonly groups: readonly GroupImage[];

@@ -40,6 +40,8 @@ export function mayUseReserve(write: Write): boolean {
     case "restampRecords":
     case "restampIngested":
       return true;
+    case "beginSession":
+      return write.usesReserve === true;
     case "amqp":
       return amqpWriteRelieves(write.write);
     default:

@@ -48,6 +48,13 @@ export class ByteCount {
     return true;
   }
 
+  /** Like `charge`, but it may use `reserveBytes`, and it makes no room. */
+  chargeReserve(bytes: number): boolean {
+    if (this.#used + bytes > (this.maxBytes ?? Infinity)) return false;
+    this.#used += bytes;
+    return true;
+  }
+
   /** Adds `bytes`, which may be negative, without checking the limit. */
   adjust(bytes: number): void {
     this.#used += bytes;

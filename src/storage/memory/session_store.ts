@@ -90,11 +90,12 @@ export class MemorySessionStore implements SessionStore {
     cursor: Offset,
     _priority: Priority,
     groups: readonly GroupImage[] = [],
+    usesReserve = false,
   ): Promise<void> {
     if (cursor > this.logNext()) return aheadOfLog(record.clientId, cursor);
     const bytes = sessionCharge(record);
     const old = this.#sessions.get(record.clientId);
-    const refusal = this.#charge(bytes - (old?.bytes ?? 0));
+    const refusal = this.#charge(bytes - (old?.bytes ?? 0), usesReserve);
     if (refusal !== undefined) return refusal;
     if (old !== undefined) {
       this.#forget(old);
@@ -262,7 +263,8 @@ export class MemorySessionStore implements SessionStore {
     for (const group of groups) this.#found(group);
   }
 
-  #charge(bytes: number): Promise<void> | undefined {
+  #charge(bytes: number, usesReserve = false): Promise<void> | undefined {
+    if (usesReserve && this.count.chargeReserve(bytes)) return undefined;
     if (this.count.charge(bytes)) return undefined;
     return Promise.reject(new StorageFailure("full", "the session provider is full"));
   }

@@ -153,7 +153,8 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   }
 
   touch(): void {
-    if (this.session.durable) this.#position.touch();
+    // The positions of any number of unstored sessions must not use up the reserve of full storage.
+    if (this.session.durable && !this.session.awaitsRoom) this.#position.touch();
   }
 
   // ----------------------------------------------------------------------------------- delivering
@@ -476,6 +477,20 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   /** The stored position is never past an unacknowledged record. */
   flush(priority: Priority): Promise<void> {
     return this.#position.flush(priority);
+  }
+
+  /**
+   * Stores the position of a session that had no room in storage, even if it has not moved.
+   * @throws StorageFailure
+   */
+  storeFirstPosition(priority: Priority): Promise<void> {
+    return this.#position.flushOnce(priority);
+  }
+
+  /** Schedules the writes that were left out while the session had no room in storage. */
+  sessionStored(): void {
+    this.#position.seen();
+    this.#open.sessionStored();
   }
 
   #standing(): Standing {

@@ -83,6 +83,13 @@ export class OpenDeliveries implements RowOrigin {
     this.#append(entry);
   }
 
+  /** Gives rows to the deliveries that were sent before the session was stored, if any needs one. */
+  sessionStored(): void {
+    for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) {
+      if (entry.qos === 2) return this.#giveRowsToOlder(this.#useRows());
+    }
+  }
+
   #giveRowsToOlder(rows: ChannelRows): void {
     for (let entry = this.#newest; entry && !rows.has(entry.packetId); entry = entry.older) {
       rows.add(entry, this);

@@ -44,6 +44,7 @@ export class StoredPosition implements Flushable {
   #unwritten = 0;
   #forced = false;
   #writing = false;
+  #written = false;
   #closed = false;
 
   constructor(private readonly options: PositionOptions, private readonly drain: AckDrain) {
@@ -98,6 +99,16 @@ export class StoredPosition implements Flushable {
     return this.#writes.run(() => this.#write(priority));
   }
 
+  /**
+   * Writes the position unless this object has written it before.
+   * @throws StorageFailure
+   */
+  async flushOnce(priority: Priority): Promise<void> {
+    if (this.#written) return;
+    this.#forced = true;
+    await this.flush(priority);
+  }
+
   async #write(priority: Priority): Promise<void> {
     const { options } = this;
     if (this.#closed) this.#unwritten = 0;
@@ -110,6 +121,7 @@ export class StoredPosition implements Flushable {
     try {
       await options.save(standing, priority);
       this.#stored = standing;
+      this.#written = true;
     } catch (error) {
       this.#forced ||= forced;
       this.touch();

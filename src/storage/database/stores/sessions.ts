@@ -48,11 +48,12 @@ export class DatabaseSessions implements SessionStore {
     cursor: Offset,
     priority: Priority,
     groups: readonly GroupImage[] = [],
+    usesReserve = false,
   ): Promise<void> {
     const { clientId } = record;
     await this.writes.write(
       priority,
-      { op: "beginSession", record, cursor, groups, now: this.clock.wall() },
+      { op: "beginSession", record, cursor, groups, usesReserve, now: this.clock.wall() },
       clientId,
     );
     this.broadcastLog?.positions.set(sessionReader(clientId), cursor);
