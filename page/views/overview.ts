@@ -17,6 +17,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
   const remedies: Record<string, readonly [string, Query?]> = {
     misfit: ["tables", { table: name }],
     bridge: ["bridges"],
+    falling_behind: ["bridges"],
     reader_passed: ["readers", { "readers.filter": name }],
     records_lost: ["readers", { "lost.filter": name }],
     group: ["readers", { "groups.filter": name }],

@@ -52,6 +52,10 @@ export abstract class BridgeBase {
     return false;
   }
 
+  get isFallingBehind(): boolean {
+    return false;
+  }
+
   protected abstract get awaitsAnswer(): boolean;
 
   protected abstract begin(): void;

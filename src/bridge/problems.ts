@@ -15,6 +15,16 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
   const says = (text: string) => `Bridge ${name} ${text}`;
   for (const stream of bridge.rules.flatMap(({ streams }) => streams)) yield* stream.problems();
   if (advice) yield warning("bridge", name, says(`is slow: ${advice}`));
+  if (bridge.isFallingBehind) {
+    // This is no alert, because an alert's messages could add to the backlog that they report.
+    const cause = bridge.isRateLimited
+      ? "Its receiver limits the rate, so send it fewer messages"
+      : "Check the receiver's speed, max_publish_rate and the size of batches";
+    const waiting = `${some(lag, "record")} to send, the oldest ${
+      Math.round(more.lag_seconds)
+    } s old`;
+    yield warning("falling_behind", name, says(`has fallen behind, with ${waiting}. ${cause}`));
+  }
   if (connected && more.parked_topics > 0) {
     const topics = some(more.parked_topics, "topic");
     yield critical("bridge", name, says(`has parked ${topics}: ${reason}`));

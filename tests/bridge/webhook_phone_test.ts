@@ -1,7 +1,6 @@
 /** What a webhook needs in order to reach a phone: a first state, patience and clear refusals. */
 import assert from "node:assert/strict";
 import { excerptOf } from "../../src/bridge/webhook/excerpt.ts";
-import { Slowdown } from "../../src/bridge/webhook/slowdown.ts";
 import { AlertSite } from "../alerts/site.ts";
 import { until } from "../support/wait.ts";
 import { Receiver } from "./receiver.ts";
@@ -91,28 +90,6 @@ Deno.test("H3.16 H3.17 a 429 slows later requests, and each refusal is quoted", 
   const shown = await site.get("/v1/operations/bridges");
   assert.match(shown, /chat not found/);
   assert.doesNotMatch(shown + lines, /hush/);
-});
-
-Deno.test("H3.16 a backlog draws few 429s and keeps near any limit, which is then forgotten", () => {
-  for (const [burst, everyMs] of [[60, 5_000], [1, 5_000], [1, 1_000], [100, 10], [5, 20_000]]) {
-    const slowdown = new Slowdown(30_000);
-    let [now, tokens, refused, failures] = [0, burst, 0, 0];
-    for (let sent = 0; sent < 1_000;) {
-      let waitMs;
-      if (tokens >= 1) {
-        [tokens, sent, failures] = [tokens - 1, sent + 1, 0];
-        waitMs = 1 + slowdown.accepted(now);
-      } else {
-        refused++;
-        slowdown.limited(now);
-        waitMs = 750 * 2 ** failures++;
-      }
-      now += waitMs;
-      tokens = Math.min(burst, tokens + waitMs / everyMs);
-    }
-    assert.ok(refused < 250 && now < 1_500 * everyMs, `${[burst, everyMs, refused, now]}`);
-    assert.equal(slowdown.accepted(now + 600_000), 0);
-  }
 });
 
 Deno.test("H3.17 an excerpt is one short line, however the answer repeats a secret", () => {

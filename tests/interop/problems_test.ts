@@ -195,6 +195,39 @@ Deno.test("K11 every critical kind of problem is caused above", () => {
   assert.deepEqual(CRITICAL_KINDS.filter((kind) => !caused.has(kind)), []);
 });
 
+Deno.test("H3.18 a webhook that falls behind is a problem but no alert, until it has caught up", async () => {
+  using phone = new Receiver(), slow = new Receiver();
+  const answers: (() => void)[] = [];
+  slow.answer = (_post, response) => void answers.push(() => response.end());
+  await using site = await AlertSite.start({ broker: true }, {
+    command: FAST,
+    edit(document) {
+      document.broker.limits = { connect_timeout: "10m" };
+      document.bridges = {
+        phone: phone.webhook(["a/#"], { publish_timeout: "1h" }),
+        slow: slow.webhook(["a/#"], { format: "raw", publish_timeout: "1h" }),
+      };
+    },
+  });
+  const behind = async () => {
+    const { problems } = await site.get("overview/status");
+    return problems.filter(({ kind }) => kind === "falling_behind");
+  };
+  const feed = async () => {
+    await site.publish(["a/b", 1], ["a/b", 2]);
+    answers.shift()?.();
+    return await behind();
+  };
+  await until("the problem", async () => (await feed()).length > 0, 60_000, 2_000 / SPEED);
+  const [problem, ...others] = await behind();
+  assert.deepEqual([problem.subject, problem.severity, others], ["slow", "warning", []]);
+  assert.match(problem.text, /^Bridge slow has fallen behind, with \d+ records to send/);
+  slow.answer = () => 204;
+  for (const answer of answers) answer();
+  await until("its end", async () => (await behind()).length === 0);
+  assert.deepEqual((await site.told()).filter(({ text }) => text.includes("behind")), []);
+});
+
 Deno.test("K11 the alert about a rate-limited webhook does not keep itself alive", async () => {
   using phone = new Receiver();
   let allowed = 0;

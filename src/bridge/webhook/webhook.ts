@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { BRIDGE_NOTES, type BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { WebhookConfiguration } from "../../config/resolve/webhooks.ts";
+import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { BridgeBase } from "../base.ts";
 import { Note } from "../notes.ts";
@@ -10,6 +11,7 @@ import { PublishRate } from "../outbound/publish_rate.ts";
 import type { OutboundRule } from "../outbound/rule.ts";
 import type { AddedAt } from "../outbound/sources.ts";
 import { Retry } from "../retry.ts";
+import { BacklogTrend } from "./backlog.ts";
 import { WebhookBatches } from "./batches.ts";
 import { ExistingValues } from "./existing_values.ts";
 import { explanationOf, type WebhookOutcome } from "./outcome.ts";
@@ -43,6 +45,7 @@ export class Webhook extends BridgeBase {
   readonly #receiver: WebhookReceiver;
   readonly #rate: PublishRate;
   readonly #slowdown = new Slowdown(this.deps.settings.retryMaxMs);
+  readonly #backlog = new BacklogTrend();
   /** The reasons of failures that have been logged since `#saidAt`. */
   readonly #said = new Set<string>();
   #saidAt = -Infinity;
@@ -118,6 +121,10 @@ export class Webhook extends BridgeBase {
     return this.#slowdown.lasts(this.deps.context.clock.monotonic());
   }
 
+  override get isFallingBehind(): boolean {
+    return this.#backlog.isBehind;
+  }
+
   override reloaded(): void {
     this.#receiver.forgetSecrets();
     if (!this.deps.gone) return;
@@ -132,9 +139,24 @@ export class Webhook extends BridgeBase {
 
   protected override tick(): void {
     super.tick();
+    this.#followBacklog();
     if (this.#acl === this.broker.access.acl) return;
     this.#acl = this.broker.access.acl;
     this.outbox.retryUnreadable();
+  }
+
+  #followBacklog(): void {
+    const { unsent, context: { clock } } = this.deps;
+    const sources = this.rules.flatMap(({ sources }) => sources)
+      .map((source) => source.unheld ?? source);
+    const wall = clock.wall();
+    const ages = sources.map(({ since }) => toMilliseconds(ageOf(since || wall, wall)));
+    this.#backlog.take({
+      records: sources.reduce((sum, { lag }) => sum + lag, 0),
+      oldestMs: Math.max(0, ...ages),
+      dropped: unsent.keep_full + unsent.live_queue_full + unsent.retention + unsent.expired,
+      stalledMs: this.stall.ms,
+    }, clock.monotonic());
   }
 
   protected override get awaitsAnswer(): boolean {
@@ -201,7 +223,10 @@ export class Webhook extends BridgeBase {
     const { kind, pauseMs } = outcome;
     if (kind === "accepted") this.outbox.accepted(tookMs);
     if (this.deps.stopped) return;
-    if (outcome.isRateLimited) this.#slowdown.limited(began);
+    if (outcome.isRateLimited) {
+      const gapMs = this.#slowdown.limited(began);
+      if (pauseMs === 0) this.#rate.pause(gapMs);
+    }
     if (kind === "accepted") this.#rate.pause(this.#slowdown.accepted(began));
     if (signal.aborted && kind === "failed") {
       this.outbox.refused({ kind: "timed out", reason: INTERRUPTED, pauseMs });
