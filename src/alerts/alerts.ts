@@ -212,6 +212,7 @@ export class Alerts {
 
   #endPeriods(): void {
     this.time.tick(this.#hearing.isOutage(this.journal.failing));
+    for (const rule of this.tables.all) rule.tick();
     for (const watch of this.watches) watch.tick();
   }
 

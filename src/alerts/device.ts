@@ -1,14 +1,15 @@
 /** What a rule knows of one device, in memory and in storage. */
 import type { ReadingValue } from "./conditions.ts";
 import type { AlertMessage } from "./messages.ts";
-import type { LateReading } from "./order.ts";
+import type { ArrivedReading, ReadingOrder } from "./order.ts";
 import type { DeviceName } from "./readings.ts";
 
 interface DeviceState extends DeviceName {
-  /** The `value`, `time` and `dated` of the current reading, and the `origin` of its message. */
+  /** The value and the times of the current reading, and the `origin` of its message. */
   value?: ReadingValue;
   time: number;
   dated?: number;
+  measuredAt?: number;
   origin?: number;
   /** The `_received_at` of the last row, even if that was a repeat. */
   receivedAt?: number;
@@ -49,7 +50,10 @@ export interface DeviceNote extends DeviceState {
 export interface WatchedDevice extends DeviceState, DevicePeriods {
   /** True once the device has reported to this watch. */
   heard: boolean;
-  late?: LateReading;
+  /** Under a rule on a value, what is known of its older readings. */
+  order?: ReadingOrder;
+  /** Under a rule on silence, the first of the older readings that may have come before. */
+  resent?: ArrivedReading;
   /** How often it has fired in quick succession. */
   flaps: number;
   /** The state of its note. An "open" one has no `heardAt`, so reports do not outdate it. */
@@ -65,12 +69,12 @@ export function noteOf(
   rule: string,
   subjects: readonly string[],
 ): DeviceNote {
-  const { heard: _heard, late: _late, flaps: _flaps, stored, ...rest } = device;
+  const { heard: _heard, order: _order, resent: _resent, flaps: _flaps, stored, ...rest } = device;
   const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
   const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };
   return { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };
 }
 
 export function deviceBytes({ topic, by = "" }: DeviceName): number {
-  return 380 + topic.length + 2 * by.length;
+  return 500 + topic.length + 2 * by.length;
 }

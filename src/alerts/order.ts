@@ -1,57 +1,272 @@
-/** Tells a late or resent reading from one of a clock that has fallen back. */
+/**
+ * Decides which of a device's readings count for an alert on a value. One that is not older than the
+ * last counted one always does. An older one is a stored reading, unless the clock has fallen back.
+ *
+ * ```
+ * current --older--> late --keeps pace--> awaiting --no current one in time--> fallen
+ *                     |                    ^    |
+ *                   faster   keeps pace thrice  faster
+ *                     +-------> upload ----+ <--+
+ * ```
+ *
+ * A current reading leads back to `current` from every state, and an upload that goes on after it
+ * is in `upload` at once. In `fallen`, the device's new clock is the current one. A reading that is
+ * marked as historical is known to be stored, and changes no state.
+ */
 import type { DeviceReading } from "./readings.ts";
 
 /** A clock that falls back by less soon catches up by itself, unless it stands still. */
-const SMALL_FALL_MS = 60_000;
+export const SMALL_FALL_MS = 60_000;
 
-/** No reading is this late, so its clock has been reset. */
-const RESET_MS = 365 * 86_400_000;
+/** A clock that is this far behind has been reset, and may begin anew whenever its device wakes. */
+export const RESET_MS = 365 * 86_400_000;
 
-/** Readings that arrive within this time may be one upload of old ones. */
-const BURST_MS = 1_000;
+/** Readings that arrive closer together are one delivery, whose spacing says nothing of a clock. */
+const DELIVERY_MS = { pause: 500, longest: 3_000 };
 
-/** A reading that is older than its device's current one. */
-export interface LateReading extends Pick<DeviceReading, "time" | "value"> {
-  /** The running time of its arrival. */
+/** A network may delay one reading more than another by so much, and by this share of their gap. */
+const JITTER = { ms: 250, share: 0.1 };
+
+/** The end of one batch and the start of the next can keep pace by chance, but not this often. */
+const STEPS_AFTER_UPLOAD = 3;
+
+/** How many of its usual gaps a current reading is awaited, and how long at most. */
+const WAIT = { gaps: 1.5, longestMs: 60_000 };
+
+/** The same for a device that has sent stored readings between current ones within `longestMs`. */
+const WAIT_IF_MIXED = { gaps: 2, longestMs: 600_000 };
+
+interface ReadingArrival {
+  /** The running time. */
   readonly at: number;
-  /** When a gateway received it, if it is no record that was sent before. */
+  /** When a gateway received the reading, if it is no record that was sent before. */
   readonly origin?: number;
 }
 
-/**
- * Returns true if a late reading shows, with those just before it, that the clock has fallen back.
- * It keeps the first of such a series in `device.late`.
- */
-export function clockHasFallen(
-  device: { readonly time: number; late?: LateReading },
-  reading: LateReading,
-  mayBeResent: boolean,
-): boolean {
-  const first = device.late;
-  device.late = reading;
-  if (first === undefined) return false;
-  if (device.time - Math.max(first.time, reading.time) > RESET_MS) return true;
-  const measuredMs = reading.time - first.time;
-  const passedMs = reading.origin && first.origin
-    ? reading.origin - first.origin
-    : reading.at - first.at;
-  const isInStep = Math.abs(measuredMs - passedMs) < passedMs / 4 + BURST_MS;
-  if (measuredMs <= -SMALL_FALL_MS || mayBeResent && measuredMs > 0 && !isInStep) return false;
-  device.late = first;
-  const isSame = measuredMs === 0 && reading.value === first.value;
-  if (isSame && mayBeResent) return false;
-  if (isSame || device.time - reading.time < SMALL_FALL_MS) return passedMs >= SMALL_FALL_MS;
-  return passedMs >= BURST_MS || !mayBeResent && measuredMs > 0 && isInStep;
+/** What is kept of the last reading that has counted. */
+export type CountedReading = Pick<DeviceReading, "time" | "measuredAt">;
+
+export interface ArrivedReading
+  extends ReadingArrival, CountedReading, Pick<DeviceReading, "value" | "isHistorical"> {
+  /** True if a bridge or a redelivery may have brought it before. */
+  readonly mayBeResent?: boolean;
 }
 
-/** Returns the current one of a device's stored readings, which are given last arrival first. */
-export function currentOf<R extends DeviceReading>(readings: readonly R[]): R {
-  let device = { time: -Infinity, current: readings[0] };
-  for (const reading of readings.toReversed()) {
-    const { time, value, receivedAt: at } = reading;
-    if (time >= device.time || clockHasFallen(device, { time, value, at }, false)) {
-      device = { time, current: reading };
+/** The older readings that have come since the last counted one. */
+interface LateSeries {
+  readonly first: ArrivedReading;
+  readonly last: ArrivedReading;
+  /** The reading from which the pace is measured. No later one is known to have come too fast. */
+  readonly anchor: ArrivedReading;
+  /** The first reading of the last delivery. */
+  readonly delivery: ArrivedReading;
+  /** True if the last delivery had readings that were measured apart. */
+  readonly isBatch: boolean;
+  /** The number of deliveries since the anchor that have kept pace. */
+  readonly steps: number;
+}
+
+/** How a device's current readings come. */
+interface ReportingHabit {
+  /** The last delivery of current readings. */
+  readonly heard?: ReadingArrival;
+  readonly gapMs: number;
+  /** When a current reading last followed several older ones. */
+  readonly mixedAt?: number;
+  /** The last time of the upload that it interrupted, and how much time that upload covered. */
+  readonly uploaded?: { readonly time: number; readonly spanMs: number };
+  /** When the broker was started, if no current reading has come since. */
+  readonly startedAt?: number;
+}
+
+export type ReadingOrder =
+  & ReportingHabit
+  & (
+    | { readonly state: "current" }
+    | { readonly state: "late" | "upload"; readonly series: LateSeries }
+    | { readonly state: "awaiting"; readonly series: LateSeries; readonly dueAt: number }
+    | {
+      readonly state: "fallen";
+      readonly former: { readonly time: number; readonly heard?: ReadingArrival };
     }
+  );
+
+export interface OrderStep {
+  readonly order: ReadingOrder;
+  /** The reading that now counts, if there is one. */
+  readonly counted?: ArrivedReading;
+  /** True if it counts only by the guess that the clock has fallen back. */
+  readonly fell?: boolean;
+}
+
+export const UNHEARD: ReadingOrder = { state: "current", gapMs: 0 };
+
+export function isOlder(
+  reading: Pick<DeviceReading, "time" | "measuredAt" | "isHistorical">,
+  last: CountedReading,
+): boolean {
+  // The table may have no time column, or may not trust the sender's clock.
+  return reading.time < last.time ||
+    reading.isHistorical === true &&
+      (reading.measuredAt ?? Infinity) < (last.measuredAt ?? last.time);
+}
+
+export function afterReading(
+  order: ReadingOrder,
+  last: CountedReading,
+  reading: ArrivedReading,
+): OrderStep {
+  if (!isOlder(reading, last)) {
+    return { order: afterCurrent(order, last, reading), counted: reading };
   }
-  return device.current;
+  if (reading.isHistorical) return { order };
+  const { heard, gapMs, mixedAt, uploaded, startedAt } = order;
+  const habit = { heard, gapMs, mixedAt, uploaded, startedAt };
+  const ends = { last: reading, delivery: reading, isBatch: false };
+  if (!("series" in order)) {
+    const series = { ...ends, first: reading, anchor: reading, steps: 0 };
+    const resumes = uploaded !== undefined && isMixed(habit, series) &&
+      Math.abs(reading.time - uploaded.time) <= uploaded.spanMs;
+    return { order: { ...habit, state: resumes ? "upload" : "late", series } };
+  }
+  const before = order.series;
+  const upload = (series: LateSeries): OrderStep => (
+    { order: { ...habit, state: "upload", series } }
+  );
+  const isFast = isTooFast(before.delivery, reading);
+  const sinceMs = passedMs(before.delivery, reading);
+  const goesOn = passedMs(before.last, reading) < DELIVERY_MS.pause &&
+    sinceMs < DELIVERY_MS.longest;
+  if (isFast && goesOn) return upload({ ...before, last: reading, isBatch: true });
+  if (isFast) return upload({ ...before, ...ends, anchor: reading, steps: 0 });
+  if (sinceMs < DELIVERY_MS.pause) {
+    return { order: { ...order, series: { ...before, last: reading } } };
+  }
+
+  const pace = paceOf(before, reading, last.time - reading.time);
+  if (pace === "faster") return upload({ ...before, ...ends, anchor: reading, steps: 0 });
+  const series = { ...before, ...ends, steps: before.steps + Number(pace === "kept") };
+  if (pace === "broken") {
+    const state = order.state === "upload" ? "upload" : "late";
+    return { order: { ...habit, state, series: { ...series, anchor: reading, steps: 0 } } };
+  }
+  if (pace === "unclear" || order.state === "upload" && series.steps < STEPS_AFTER_UPLOAD) {
+    return { order: { ...order, series } };
+  }
+  const leftMs = waitLeftMs(habit, series);
+  if (leftMs <= 0) return fallen(habit, last, reading);
+  // Where stored readings are known to come, only a further reading shows that these are none.
+  const dueAt = isMixed(habit, series) ? Infinity : reading.at + leftMs;
+  return { order: { ...habit, state: "awaiting", series, dueAt } };
+}
+
+function isMixed({ mixedAt = -Infinity }: ReportingHabit, { first }: LateSeries): boolean {
+  return first.at - mixedAt < WAIT_IF_MIXED.longestMs;
+}
+
+/** Returns how long after the last reading of a series a current one may still come. */
+function waitLeftMs(habit: ReportingHabit, series: LateSeries): number {
+  const { first, last } = series;
+  const { heard = first, gapMs, startedAt = -Infinity } = habit;
+  const [{ gaps, longestMs }, from] = isMixed(habit, series)
+    ? [WAIT_IF_MIXED, first]
+    : [WAIT, heard];
+  return Math.min(gaps * gapMs, longestMs) - Math.min(passedMs(from, last), last.at - startedAt);
+}
+
+/** Lets the wait for a current reading begin anew, because none could come while we were down. */
+export function afterStart(before: ReadingOrder, now: number): ReadingOrder {
+  const order = { ...before, startedAt: now };
+  if (order.state !== "awaiting") return order;
+  const { series } = order;
+  return { ...order, dueAt: Math.max(order.dueAt, series.last.at + waitLeftMs(order, series)) };
+}
+
+/** Ends the wait for a current reading once its time is over. `now` is a running time. */
+export function afterTime(order: ReadingOrder, last: CountedReading, now: number): OrderStep {
+  const isOver = order.state === "awaiting" && now >= order.dueAt;
+  return isOver ? fallen(order, last, order.series.last) : { order };
+}
+
+function fallen(
+  { heard, gapMs, mixedAt }: ReportingHabit,
+  { time }: CountedReading,
+  counted: ArrivedReading,
+): OrderStep {
+  const habit = { heard: arrivalOf(counted), gapMs, mixedAt };
+  return { order: { ...habit, state: "fallen", former: { time, heard } }, counted, fell: true };
+}
+
+function afterCurrent(
+  order: ReadingOrder,
+  last: CountedReading,
+  reading: ArrivedReading,
+): ReadingOrder {
+  let { heard, gapMs, mixedAt, uploaded } = order;
+  if (order.state === "upload") {
+    const { first, last: { time } } = order.series;
+    uploaded = { time, spanMs: Math.abs(time - first.time) || (uploaded?.spanMs ?? 0) };
+  }
+  if ("series" in order && order.series.first !== order.series.last) mixedAt = reading.at;
+  const former = order.state === "fallen" ? order.former : undefined;
+  const isBack = former !== undefined && reading.time >= former.time;
+  if (isBack && isTooFast({ ...heard!, time: last.time }, reading)) {
+    // The former clock runs on, so what was taken for a fall may have been stored readings.
+    [heard, mixedAt] = [former.heard, reading.at];
+  }
+  const sinceMs = heard && passedMs(heard, reading);
+  if (sinceMs === undefined || sinceMs >= DELIVERY_MS.pause) {
+    heard = arrivalOf(reading);
+    gapMs = Math.max(sinceMs ?? 0, gapMs / 2);
+  }
+  return former === undefined || isBack
+    ? { state: "current", heard, gapMs, mixedAt, uploaded }
+    : { state: "fallen", heard, gapMs, mixedAt, uploaded, former };
+}
+
+/**
+ * Judges the first reading of a delivery. The pace is `kept` if the series fits a clock that has
+ * fallen back, and `broken` if it does not, although it is not too fast.
+ */
+function paceOf(
+  { anchor, delivery, last, isBatch }: LateSeries,
+  reading: ArrivedReading,
+  behindMs: number,
+): "faster" | "broken" | "unclear" | "kept" {
+  if (isTooFast(anchor, reading)) return "faster";
+  const [measuredMs, sinceMs] = [reading.time - anchor.time, passedMs(anchor, reading)];
+  const isAhead = (from: ArrivedReading) =>
+    Math.abs(reading.time - from.time) > (1 + JITTER.share) * passedMs(from, reading);
+  if (isAhead(anchor) || isAhead(delivery)) return "unclear";
+  if (measuredMs < -JITTER.share * sinceMs) return "broken";
+  const hasLasted = sinceMs >= SMALL_FALL_MS;
+  const afterMinute = hasLasted ? "kept" : "unclear";
+  // A device that sleeps between its readings takes a little longer than its clock says.
+  const runs = measuredMs >= Math.max(sinceMs / 2, 0.75 * sinceMs - 1_000);
+  if (runs) return behindMs < SMALL_FALL_MS ? afterMinute : "kept";
+  const stands = measuredMs <= JITTER.share * sinceMs;
+  const beginsAnew = Math.abs(reading.time - delivery.time) < Math.abs(last.time - delivery.time);
+  if (isBatch && !beginsAnew) return "broken";
+  if (stands && behindMs > RESET_MS && !reading.mayBeResent) return "kept";
+  const isRepeat = measuredMs === 0 && reading.value === anchor.value;
+  if (reading.mayBeResent && behindMs <= RESET_MS && (isRepeat || measuredMs !== 0)) {
+    return "broken";
+  }
+  if (isBatch) return "broken";
+  return measuredMs === 0 && !isRepeat && behindMs >= SMALL_FALL_MS ? "kept" : afterMinute;
+}
+
+/** Returns true if two readings were measured further apart than they came, in either order. */
+export function isTooFast(one: ArrivedReading, other: ArrivedReading): boolean {
+  const countsSeconds = one.time % 1_000 === 0 && other.time % 1_000 === 0;
+  const mostMs = (1 + JITTER.share) * passedMs(one, other) + (countsSeconds ? 1_000 : JITTER.ms);
+  return Math.abs(other.time - one.time) > mostMs;
+}
+
+function passedMs(from: ReadingArrival, to: ReadingArrival): number {
+  return Math.abs(from.origin && to.origin ? to.origin - from.origin : to.at - from.at);
+}
+
+function arrivalOf({ at, origin }: ReadingArrival): ReadingArrival {
+  return { at, origin };
 }

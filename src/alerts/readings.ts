@@ -2,6 +2,7 @@
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
+import { marksOf, type MetricMarks } from "../ingest/payloads/sparkplug_marks.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
 import { RowValues } from "../storage/tables/column_values.ts";
@@ -15,7 +16,7 @@ export interface DeviceName {
   readonly by?: string;
 }
 
-export interface DeviceReading extends DeviceName {
+export interface DeviceReading extends DeviceName, MetricMarks {
   /** Undefined if the rule names no value. */
   readonly value?: ReadingValue;
   /** In Unix milliseconds, and never later than the receipt. */
@@ -54,7 +55,15 @@ export class WatchedRow {
     const time = Math.min(dated ?? receivedAt, receivedAt);
     // A query shows true and false as 1 and 0 in a column of numbers.
     const name = typeof by === "boolean" && rule.by!.type !== undefined ? Number(by) : by;
-    return { topic, by: name?.toString().toWellFormed(), value, time, dated, receivedAt };
+    const marks = rule.hasSparkplug && rule.value ? this.#marksOf(rule.value) : undefined;
+    return { topic, by: name?.toString().toWellFormed(), value, time, dated, receivedAt, ...marks };
+  }
+
+  /** Call it after `#cell` has read the column. */
+  #marksOf(column: RuleColumn): MetricMarks | undefined {
+    const source = column.type === undefined ? this.#sourceOfKey(column) : column.source;
+    if (source === undefined || "level" in source) return undefined;
+    return marksOf(this.#parsed, this.#values!.pathOf(source));
   }
 
   #cell(column: RuleColumn): ReadingValue | null {

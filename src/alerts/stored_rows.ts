@@ -10,14 +10,15 @@ import {
 } from "../storage/ingest.ts";
 import { crc32c } from "../storage/snapshot/crc32c.ts";
 import { matches } from "../topics/filter.ts";
-import { currentOf } from "./order.ts";
 import { deviceKey, type DeviceReading, WatchedRow } from "./readings.ts";
+import { looksStored } from "./replay.ts";
 
 /**
  * A last reading is looked for among this many of a topic's newest rows, so that a value that a
  * device never sends does not cost a scan of the table. With `by`, the topics share `inAll` rows.
+ * They share `ofUploads` further rows for getting past uploads of stored readings.
  */
-const ROWS_SEARCHED = { ofATopic: 100, inAll: 100_000 };
+const ROWS_SEARCHED = { ofATopic: 100, inAll: 100_000, ofUploads: 100_000 };
 
 const LARGEST_PAGE = 500;
 
@@ -26,11 +27,11 @@ const IMPORTED: RowChoice = { ...EVERY_ROW, among: new Map([["_message_id", [IMP
 export interface StoredReading extends DeviceReading {
   /** The checksum of the row's document, which for JSON is that of the payload. */
   readonly checksum?: number;
-  /** An older reading that has arrived after this one. */
-  readonly late?: DeviceReading;
+  /** For a rule on a value, all that the search has found of the device, last arrival first. */
+  readonly rows?: readonly DeviceReading[];
 }
 
-/** The current reading of each device, by `deviceKey`. */
+/** The last reading of each device, by `deviceKey`. */
 export type LastReadings = Map<string, StoredReading>;
 
 const encoder = new TextEncoder();
@@ -80,6 +81,8 @@ export async function lastReadings(
   const topics = await storedDevices(store, { ...rules[0], by: undefined }, EVERY_ROW);
   const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
   const isSilence = (i: number) => rules[i].condition.kind === "silence";
+  const usualRows = (i: number) => rules[i].by ? share : ROWS_SEARCHED.ofATopic;
+  let spare = ROWS_SEARCHED.ofUploads;
   for (const { topic, time } of topics.values()) {
     let open = [...rules.keys()].filter((i) =>
       wanted[i]?.has(topic) ?? matches(rules[i].topic ?? topic, topic)
@@ -100,19 +103,19 @@ export async function lastReadings(
       }
       before = page.next;
       if (before === undefined) break;
+      if (open.every((i) => read >= usualRows(i))) spare -= limit;
       read += limit;
       // No reading is dated after its receipt, so older rows cannot have a later one.
       const isFound = (i: number) =>
-        seen[i].some(({ time }) => isSilence(i) || time >= before!.receivedAt);
-      open = open.filter((i) =>
-        rules[i].by ? read < share : read < ROWS_SEARCHED.ofATopic && !isFound(i)
-      );
+        seen[i].some(({ time, isHistorical }) =>
+          isSilence(i) || !isHistorical && time >= before!.receivedAt
+        );
+      const isInUpload = (i: number) => spare > 0 && !isFound(i) && looksStored(seen[i]);
+      open = open.filter((i) => read < usualRows(i) ? rules[i].by || !isFound(i) : isInUpload(i));
     }
     for (const [i, all] of seen.entries()) {
       for (const [key, readings] of Map.groupBy(all.sort((a, b) => b.id - a.id), deviceKey)) {
-        const [last] = readings;
-        const current = isSilence(i) ? last : currentOf(readings);
-        found[i].set(key, current === last ? last : { ...current, late: last });
+        found[i].set(key, isSilence(i) ? readings[0] : { ...readings[0], rows: readings });
       }
     }
   }

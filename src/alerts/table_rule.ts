@@ -4,9 +4,11 @@ import { isAlert, matches } from "../topics/filter.ts";
 import { meets, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { deviceText } from "./messages.ts";
-import { clockHasFallen } from "./order.ts";
+import { afterReading, afterStart, afterTime, isOlder, type OrderStep, UNHEARD } from "./order.ts";
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings.ts";
+import { looksStored, replayed } from "./replay.ts";
+import { showsLife } from "./resent.ts";
 import type { Provenance } from "./senders.ts";
 import type { LastReadings, StoredReading } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
@@ -27,6 +29,8 @@ export class TableRule {
   hasRows = false;
   /** The running time at which it last had no room for a device. */
   crowdedAt = -Infinity;
+  /** The devices whose older readings count unless a current one comes soon. */
+  readonly #awaiting = new Set<WatchedDevice>();
 
   constructor(public rule: AlertRule, private readonly deps: WatchDependencies) {
     this.watch = new RuleWatch(rule.name, termsOf(rule), deps);
@@ -43,9 +47,9 @@ export class TableRule {
 
   /** False if the notes have all that the rule needs after a start. */
   get needsRows(): boolean {
-    const { time, byOrigin, repeatIntervalMs } = this.rule;
+    const { time, byOrigin, hasSparkplug, repeatIntervalMs } = this.rule;
     return this.judging || !this.matched || this.isSilence || time.source !== undefined ||
-      byOrigin || Boolean(repeatIntervalMs) && this.watch.active > 0;
+      byOrigin || hasSparkplug || Boolean(repeatIntervalMs) && this.watch.active > 0;
   }
 
   take(row: WatchedRow, from: Provenance): void {
@@ -59,40 +63,101 @@ export class TableRule {
     this.matched = true;
     if (device === undefined) return;
     device.receivedAt = reading.receivedAt;
-    const repeats = rule.condition.kind === "silence" &&
-      isRepeat(device, reading, from, rule.condition.ms);
-    if (repeats) {
-      device.late = undefined;
-      device.dated ??= reading.dated;
-    }
-    if (repeats || this.#isLate(device, reading, from)) {
-      // After a kill, the row alone would not show that a bridge has repeated it.
-      const isShownByRow = repeats && reading.dated !== undefined;
-      if (this.isSilence && !isShownByRow) watch.note(device);
-      return;
-    }
-    device.time = reading.time;
-    device.dated = reading.dated;
-    device.late = undefined;
-    device.origin = from.origin;
-    device.checksum = from.checksum ?? device.checksum;
-    const origin = rule.byOrigin && (from.origin ?? 0) >= FIRST_VALID_TIME
-      ? from.origin
-      : undefined;
-    watch.report(device, reading.value, meets(rule, reading.value), origin);
+    if (rule.condition.kind !== "silence") return this.#takeValue(device, reading, from);
+    this.#takeSignOfLife(device, reading, from, rule.condition.ms);
     // A start may not find a rare value among the rows.
-    if (known === undefined && this.isSilence && rule.value) watch.note(device, undefined, "open");
+    if (known === undefined && device.heard && rule.value) watch.note(device, undefined, "open");
   }
 
-  #isLate(device: WatchedDevice, reading: DeviceReading, { relayed, origin }: Provenance): boolean {
+  #takeValue(device: WatchedDevice, reading: DeviceReading, from: Provenance): void {
     const { time } = this.deps;
-    // A last reading in the future means that our clock was set back, and so it bars nothing.
+    const isNew = hasNewOrigin(device, from);
+    const step = afterReading(
+      device.order ?? UNHEARD,
+      // A last reading in the future means that our clock was set back, and so it bars nothing.
+      device.time > time.wall() ? { time: 0, measuredAt: device.measuredAt } : device,
+      {
+        ...reading,
+        at: time.running(),
+        origin: isNew ? from.origin : undefined,
+        mayBeResent: from.relayed && !isNew,
+      },
+    );
+    this.#follow(device, step, from.origin);
+  }
+
+  /** Counts the older readings of devices from which no current one has come. Call it every second. */
+  tick(): void {
+    if (this.watch.paused) return;
+    for (const device of this.#awaiting) {
+      if (this.watch.find(device) !== device || device.dismissed) this.#awaiting.delete(device);
+      else {
+        const step = afterTime(device.order!, device, this.deps.time.running());
+        this.#follow(device, step, step.counted?.origin);
+      }
+    }
+  }
+
+  #follow(device: WatchedDevice, { order, counted, fell }: OrderStep, origin?: number): void {
+    device.order = order;
+    if (order.state === "awaiting" && order.dueAt < Infinity) this.#awaiting.add(device);
+    else this.#awaiting.delete(device);
+    if (counted === undefined) return;
+    if (fell) {
+      this.deps.log.info(
+        "a device's clock seems to have fallen back, so its readings count again",
+        {
+          rule: this.rule.name,
+          topic: device.topic,
+          by: device.by,
+          behind_ms: device.time - counted.time,
+        },
+      );
+    }
+    device.measuredAt = counted.measuredAt;
+    this.#count(device, counted, origin);
+  }
+
+  #takeSignOfLife(
+    device: WatchedDevice,
+    reading: DeviceReading,
+    from: Provenance,
+    silentForMs: number,
+  ): void {
+    const repeats = isRepeat(device, reading, from, silentForMs);
+    if (repeats) {
+      device.resent = undefined;
+      device.dated ??= reading.dated;
+    }
+    if (repeats || this.#isResent(device, reading, from)) {
+      // After a kill, the row alone would not show that a bridge has repeated it.
+      const isShownByRow = repeats && reading.dated !== undefined;
+      if (!isShownByRow) this.watch.note(device);
+      return;
+    }
+    device.dated = reading.dated;
+    device.resent = undefined;
+    device.checksum = from.checksum ?? device.checksum;
+    this.#count(device, reading, from.origin);
+  }
+
+  #isResent(device: WatchedDevice, reading: DeviceReading, from: Provenance): boolean {
+    const { time } = this.deps;
     if (reading.time >= device.time || device.time > time.wall()) return false;
-    const isNew = (origin ?? 0) > (device.origin ?? device.time);
-    const mayBeResent = relayed && !isNew;
-    if (this.isSilence && !mayBeResent) return false;
-    const late = { ...reading, at: time.running(), origin: isNew ? origin : undefined };
-    return !clockHasFallen(device, late, mayBeResent);
+    if (!from.relayed || hasNewOrigin(device, from)) return false;
+    return !showsLife(device, { ...reading, at: time.running() });
+  }
+
+  #count(
+    device: WatchedDevice,
+    { time, value }: Pick<DeviceReading, "time" | "value">,
+    origin: number | undefined,
+  ): void {
+    const { rule, watch } = this;
+    device.time = time;
+    device.origin = origin;
+    const isValid = rule.byOrigin && (origin ?? 0) >= FIRST_VALID_TIME;
+    watch.report(device, value, meets(rule, value), isValid ? origin : undefined);
   }
 
   /** Returns the topics on which a device has a later row than the rule knows of. */
@@ -136,21 +201,23 @@ export class TableRule {
 
   #recallValue(device: WatchedDevice, reading: StoredReading): void {
     const { rule, deps: { time } } = this;
+    const arrivalOf = (receivedAt: number) =>
+      time.running() - Math.max(0, time.wall() - receivedAt);
+    const rows = reading.rows ?? [reading];
+    const { current, order } = replayed(rows, rule.byOrigin, arrivalOf);
     if (device.heard) {
       // What has arrived during the search is newer, unless the table shows that it was late.
       const canBeLate = rule.time.source !== undefined || rule.byOrigin;
-      if (!canBeLate || reading.time <= device.time || reading.time > time.wall()) return;
-      if (!device.dismissed) this.watch.report(device, reading.value, meets(rule, reading.value));
-    } else if (
-      reading.time < device.time && reading.receivedAt <= (device.receivedAt ?? Infinity)
-    ) {
-      return;
+      if (!canBeLate || current.time <= device.time || current.time > time.wall()) return;
+      if (!device.dismissed) this.watch.report(device, current.value, meets(rule, current.value));
+    } else if (isOlder(current, device)) {
+      // The search may have ended within an upload, and then the note knows better.
+      if (current.receivedAt <= (device.receivedAt ?? Infinity) || looksStored(rows)) return;
     }
-    device.value = reading.value;
-    device.time = reading.time;
-    const { late } = reading;
-    device.late = late &&
-      { ...late, at: time.running() - Math.max(0, time.wall() - late.receivedAt) };
+    device.value = current.value;
+    device.time = current.time;
+    device.measuredAt = current.measuredAt;
+    this.#follow(device, { order: afterStart(order, time.running()) });
   }
 
   #admit(reading: DeviceReading): WatchedDevice | undefined {
@@ -163,6 +230,10 @@ export class TableRule {
     this.crowdedAt = time.running();
     log.warn("an alert rule has no room for more devices; narrow its topic", { rule: rule.name });
   }
+}
+
+function hasNewOrigin(device: WatchedDevice, { origin = 0 }: Provenance): boolean {
+  return origin > (device.origin ?? device.time);
 }
 
 function isRepeat(

@@ -8,6 +8,7 @@ import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { AlertSite } from "./site.ts";
+import { assertStoredReadings } from "./stored_readings.ts";
 
 const HOT = { table: "zigbee", value: "temp", above: 8 };
 
@@ -147,6 +148,8 @@ Deno.test("K1 a changed rule does not take an upload of old readings for a falle
   await site.publish(ago(0, 3));
   await site.expect("hot/plant/a resolved 3");
 });
+
+Deno.test("K1 stored readings change no alert, also after a kill", () => assertStoredReadings({}));
 
 Deno.test("K4 old records that a bridge sends at each connection end no silence", async () => {
   const rules = { silent: { table: "plant", silent_for: "2s" } };

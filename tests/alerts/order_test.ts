@@ -1,37 +1,279 @@
+/** Which readings count, for simulated devices on a clock that the test moves. */
 import assert from "node:assert/strict";
-import { clockHasFallen } from "../../src/alerts/order.ts";
+import * as fc from "fast-check";
+import { afterReading, UNHEARD } from "../../src/alerts/order.ts";
+import { WatchedRow } from "../../src/alerts/readings.ts";
+import { showsLife } from "../../src/alerts/resent.ts";
+import { RunningTime } from "../../src/alerts/running_time.ts";
+import { TableRule } from "../../src/alerts/table_rule.ts";
+import { accepted, LEAST, load } from "../config/support.ts";
+import { CAMPAIGN } from "../support/campaign.ts";
+import { seeded } from "../support/random.ts";
 
-Deno.test("K1 a fallen clock is told from late readings and from a replay", () => {
-  // Each row has the seconds of the fall, between two times and between two arrivals.
+const NOW = 1_800_000_000_123;
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+
+const [HOT, SILENT] = accepted(load(`${LEAST}ingest:
+  routes: [{filter: "#", table: t, payload: sparkplug, columns: {timestamp: TIMESTAMP, metrics.T: REAL}}]
+alerts:
+  rules:
+    hot: {table: t, value: metrics.T, above: 80}
+    silent: {table: t, value: metrics.T, silent_for: 1h}`)).alerts!.rules;
+
+interface Sent {
+  /** The time of arrival, and that of the device's clock, both from `NOW`. */
+  readonly at: number;
+  readonly time: number;
+  readonly value: number;
+  readonly historical?: boolean;
+}
+
+/** Returns each change of the alert with its time. The broker starts anew before reading `restart`. */
+function played(all: readonly Sent[], restart = -1, rule = HOT, afterMs = 0) {
+  let [now, note] = [0, undefined];
+  const [changes, rows] = [[], []];
+  const time = new RunningTime({
+    monotonic: () => now,
+    wall: () => BigInt(NOW + now) * 1_000_000n,
+  });
+  time.listen();
+  const journal = {
+    hasRoom: true,
+    note(_key, content, message) {
+      note = structuredClone(content);
+      if (message !== undefined) changes.push({ state: message.state, at: now });
+    },
+  };
+  const deps = { journal, time, log: { info() {} }, brokerId: "edge" };
+  let watched = new TableRule(rule, deps);
+  const moveTo = (at: number) => {
+    now = at;
+    watched.tick();
+    watched.watch.tick();
+  };
+  for (const [n, sent] of all.toSorted((a, b) => a.at - b.at).entries()) {
+    moveTo(sent.at);
+    if (n === restart && n > 0) {
+      watched = new TableRule(rule, deps);
+      if (note !== undefined) watched.watch.restore(note);
+      watched.recall(new Map([["a", { ...rows.at(-1), rows: rows.toReversed() }]]), () => false);
+    }
+    const { value, historical } = sent;
+    const details = [{ name: "T", historical }];
+    const doc = JSON.stringify({ timestamp: NOW + sent.time, metrics: { T: value }, details });
+    const row = new WatchedRow("a", NOW + now, null, () => ({ doc }));
+    rows.push(row.readingFor(rule));
+    watched.take(row, { relayed: false });
+  }
+  moveTo(now + afterMs);
+  return changes;
+}
+
+const statesOf = (...args: Parameters<typeof played>) => played(...args).map(({ state }) => state);
+const times = <T>(length: number, each: (n: number) => T) =>
+  Array.from({ length }, (_, n) => each(n));
+const live = (at: number, value: number): Sent => ({ at, time: at, value });
+
+function check(name: string, property: fc.IProperty<unknown>) {
+  return fc.assert(property, { seed: seeded(name).below(2 ** 31), numRuns: 200 * CAMPAIGN });
+}
+
+const periods = fc.constantFrom(100, 700, 1_000, 5_000, 30_000, 300_000, HOUR);
+const restarts = fc.integer({ min: -1, max: 60 });
+
+/** A cache that comes at least twice as fast as it was measured, within each of its batches. */
+const caches = fc.record({
+  stepMs: fc.constantFrom(100, 1_000, 2_000, 60_000),
+  speed: fc.constantFrom(2, 5, 20, 1e6),
+  batch: fc.constantFrom(8, 15, 60),
+  pausesMs: fc.array(fc.constantFrom(0, 700, 2_000, 61_000, 600_000), {
+    minLength: 8,
+    maxLength: 8,
+  }),
+  direction: fc.constantFrom(1, -1),
+  ageMs: fc.constantFrom(3 * HOUR, 20 * 365 * DAY),
+}).filter(({ stepMs, speed }) => stepMs > 100 || speed > 2)
+  .map(({ stepMs, speed, batch, pausesMs, direction, ageMs }) => {
+    let at = 10;
+    return times(60, (n) => {
+      // Batches that keep the pace of their measurement are what a live device sends, too.
+      const pauseMs = n > 0 && n % batch === 0 ? pausesMs[n / batch] : 0;
+      const keepsPace = Math.abs(Math.log2(pauseMs / (batch * stepMs))) < 1.5;
+      at += Math.floor(stepMs / speed) + (keepsPace ? 0 : pauseMs);
+      return { at, time: direction * n * stepMs - ageMs };
+    });
+  });
+
+Deno.test("K1 a cache that comes faster than it was measured neither ends nor raises an alert", () => {
+  const withLive = fc.option(periods);
+  return check(
+    "caches",
+    fc.property(caches, withLive, fc.boolean(), restarts, (cache, period, isHot, restart) => {
+      // Current readings go on to the end, and leave room for several cached ones.
+      const gapMs = Math.max(period, Math.ceil(cache.at(-1)!.at / 19));
+      const [current, stored] = isHot ? [96, 20] : [20, 96];
+      const all = [
+        ...times(period === null ? 1 : 20, (n) => live(n * gapMs, current)),
+        ...cache.map((each) => ({ ...each, value: stored })),
+      ];
+      assert.deepEqual(statesOf(all, restart, HOT, DAY), isHot ? ["firing"] : []);
+    }),
+  );
+});
+
+Deno.test("K1 older readings between current ones change nothing, even at their own pace", () => {
+  const gaps = fc.constantFrom(1_000, 3_000, 10_000, 40_000);
+  const paces = fc.constantFrom(0, 0.2, 1, -1);
+  return check(
+    "mixed",
+    fc.property(
+      gaps,
+      fc.integer({ min: 1, max: 9 }),
+      paces,
+      restarts,
+      (gap, between, pace, restart) => {
+        const all = times(8, (n) => live(n * gap, 96));
+        for (let at = gap + 1; at < 7 * gap; at += Math.ceil(gap / between)) {
+          all.push({ at, time: Math.round(pace * at) - HOUR, value: 20 });
+        }
+        assert.deepEqual(statesOf(all, restart, HOT, DAY), ["firing"]);
+      },
+    ),
+  );
+});
+
+Deno.test("K1 a slow reporter's stored readings are taken for a fallen clock once at most", () => {
+  const stored = times(30, (n) => ({ at: n * 60_000 + 1, time: n * 60_000 - DAY, value: 20 }));
+  const all = [...times(7, (n) => live(n * 300_000, 96)), ...stored];
+  assert.deepEqual(statesOf(all), ["firing", "resolved", "firing"]);
+});
+
+Deno.test("K1 an upload that goes on after a current reading and a pause is still an upload", () => {
+  const cached = (at: number, n: number) => ({ at, time: n * 10_000 - DAY, value: 20 });
+  const all = [live(0, 96), ...times(5, (n) => cached(1, n)), live(1_000, 96)];
+  assert.deepEqual(statesOf([...all, cached(1_001, 5), cached(11_001, 6)]), ["firing"]);
+});
+
+Deno.test("K1 older history changes nothing at any pace, and hides no fallen clock", () => {
+  const ages = fc.constantFrom(30 * DAY, NOW - 5_000);
+  return check(
+    "history",
+    fc.property(periods, ages, restarts, (period, ageMs, restart) => {
+      const history = times(70, (n) => (
+        { at: n * period + 1, time: n * period - ageMs, value: 20, historical: true }
+      ));
+      assert.deepEqual(statesOf([live(0, 96), ...history], restart), ["firing"]);
+      const fallen = history.map(({ at }) => ({ at: at + 1, time: at - DAY, value: 96 }));
+      assert.deepEqual(statesOf([live(0, 20), ...history, ...fallen], restart), ["firing"]);
+    }),
+  );
+});
+
+Deno.test("K1 newer readings count however fast they come, also if they are historical", () => {
+  for (const historical of [false, true]) {
+    const all = times(6, (n) => ({ at: 0, time: n * HOUR - DAY, value: n % 2 * 96, historical }));
+    assert.deepEqual(statesOf(all), ["firing", "resolved", "firing", "resolved", "firing"]);
+  }
+});
+
+Deno.test("K1 a clock that has fallen back is watched from its second reading, or within a minute", () => {
+  const falls = fc.constantFrom(5_000, 50_000, 2 * HOUR, 25 * 365 * DAY, NOW - DAY);
+  const delays = fc.array(fc.nat(20), { minLength: 7, maxLength: 7 });
+  const resolutions = fc.constantFrom(1, 1_000);
+  return check(
+    "falls",
+    fc.property(
+      periods,
+      falls,
+      delays,
+      resolutions,
+      restarts,
+      (period, fallMs, delay, resolution, restart) => {
+        const all = times(period < 1_000 ? 120 : 70, (n) => {
+          const time = NOW + n * period - (n < 3 ? 0 : fallMs);
+          const at = n * period + delay[n % 7];
+          return { at, time: time - time % resolution - NOW, value: n < 3 ? 20 : 96 };
+        });
+        // A fast sensor needs a few seconds, and a small fall is waited out.
+        const mostMs = fallMs < 60_000 ? fallMs + period + 1_000 : period > 1_000 ? period : 4_000;
+        if (mostMs + 3 * period > all.at(-1)!.at) return;
+        const changes = played(all, restart);
+        assert.deepEqual(changes.map(({ state }) => state), ["firing"]);
+        // After a start, a current reading is awaited anew.
+        const startMs = restart >= 3 ? 2 * period + 1_500 : 0;
+        assert.ok(changes[0].at <= 3 * period + mostMs + startMs + 20, `${changes[0].at}`);
+      },
+    ),
+  );
+});
+
+Deno.test("K1 a fallen clock is watched after an upload, in batches, and if its device goes quiet", () => {
+  const fallen = (at: number, time = at) => ({ at, time: time - HOUR, value: 96 });
+  const upload = times(20, (n) => ({ at: 1, time: n * 60_000 - DAY, value: 20 }));
+  const kinds = {
+    "after an upload": [...upload, ...times(5, (n) => fallen(1_000 + n * 1_000))],
+    "in batches": times(40, (n) => fallen(10_000 * (1 + Math.floor(n / 10)), n * 1_000)),
+    "in long batches": times(
+      240,
+      (n) => fallen(60_000 * (1 + Math.floor(n / 60)) + n % 60 * 20, n * 1_000),
+    ),
+    "before a long pause": [live(DAY, 20), fallen(DAY + 1_000), fallen(DAY + 3_000)],
+  };
+  for (const [name, all] of Object.entries(kinds)) {
+    assert.deepEqual(statesOf([live(0, 20), ...all], -1, HOT, 60_000), ["firing"], name);
+  }
+});
+
+Deno.test("K4 every older reading of a device ends its silence, also a historical one", () => {
+  for (const historical of [false, true]) {
+    const all = [live(0, 1), { at: 2 * HOUR, time: -DAY, value: 2, historical }];
+    assert.deepEqual(statesOf(all, -1, SILENT), ["firing", "resolved"]);
+  }
+});
+
+Deno.test("K1 K4 a fallen clock is told from late readings and from a replay", () => {
+  // Each row has the seconds of the fall, between two times and between two arrivals. Then comes the
+  // first reading that counts for a value, and for silence if that is in doubt.
   const cases = [
     ["autumn's hour", undefined, 3_600, 300, 300, 1],
-    ["a fast sensor", undefined, 3_600, 0.1, 0.1, 1],
+    ["a fast sensor", undefined, 3_600, 0.1, 0.1, 5],
     ["a clock that begins anew at each reading", undefined, 8e8, 0, 600, 1],
+    ["a clock that stops while its device sleeps", undefined, 3_600, 5, 600, 1],
     ["a clock that stands just behind", undefined, 2, 0, 20, 3],
     ["a late reading that is sent again", undefined, 600, 0, 1.5, -1],
     ["late readings that go backwards", undefined, 600, -300, 2, -1],
     ["an upload of a fast sensor", undefined, 3_600, 10, 0.01, -1],
-    ["an old retained value at each reconnect", "doubtful", 900, 0, 600, -1],
-    ["a replay over a link that keeps breaking", "doubtful", 86_400, 60, 300, -1],
-    ["a reset within mosquitto's backlog", "doubtful", 8e8, 300, 0, 1],
+    ["an old retained value at each reconnect", "doubtful", 900, 0, 600, -1, -1],
+    ["a replay over a link that keeps breaking", "doubtful", 86_400, 60, 300, -1, -1],
+    ["a reset within mosquitto's backlog", "doubtful", 8e8, 300, 0, -1, 1],
     ["an upload of old readings", undefined, 86_400, 600, 0.01, -1],
-    ["a fall behind a bridge", "doubtful", 3_600, 300, 298, 1],
+    ["a fall behind a bridge", "doubtful", 3_600, 300, 298, 1, 1],
     ["a fall within a backlog", "new", 3_600, 300, 0, 1],
-    ["a replay over a slow link", "doubtful", 86_400, 60, 5, -1],
-    ["a replay of a fast sensor", "doubtful", 86_400, 0.5, 0.15, -1],
-    ["replays that begin further back", "doubtful", 86_400, -600, 30, -1],
+    ["a replay over a slow link", "doubtful", 86_400, 60, 5, -1, -1],
+    ["a replay of a fast sensor", "doubtful", 86_400, 0.5, 0.15, -1, -1],
+    ["replays that begin further back", "doubtful", 86_400, -600, 30, -1, -1],
   ] as const;
-  for (const [name, novelty, fall, step, pause, firstTaken] of cases) {
+  for (const [name, novelty, fall, step, pause, firstCounted, firstAlive] of cases) {
     const device = { time: 1.8e12 };
-    const taken = Array.from({ length: 10 }, (_, n) => {
+    const mayBeResent = novelty === "doubtful";
+    const readings = times(10, (n) => {
       const time = device.time + (n * step - fall) * 1_000;
-      const origin = novelty === "new" ? time : undefined;
-      return clockHasFallen(
-        device,
-        { time, at: n * pause * 1_000, origin },
-        novelty === "doubtful",
-      );
+      return {
+        time,
+        at: n * pause * 1_000,
+        origin: novelty === "new" ? time : undefined,
+        mayBeResent,
+      };
     });
-    assert.equal(taken.indexOf(true), firstTaken, name);
+    let order = UNHEARD;
+    const counts = (reading) => {
+      const step = afterReading(order, device, reading);
+      order = step.order;
+      return step.counted !== undefined;
+    };
+    assert.equal(readings.findIndex(counts), firstCounted, name);
+    if (mayBeResent) {
+      assert.equal(readings.findIndex((each) => showsLife(device, each)), firstAlive, name);
+    }
   }
 });

@@ -120,7 +120,8 @@ export class AlertSite implements AsyncDisposable {
   async offer(...all: (readonly [topic: string, payload: unknown])[]): Promise<number[]> {
     using client = await WireClient.connected(this.broker.port);
     for (const [i, [topic, value]] of all.entries()) {
-      const payload = typeof value === "string" ? value : JSON.stringify(value);
+      const isEncoded = typeof value === "string" || value instanceof Uint8Array;
+      const payload = isEncoded ? value : JSON.stringify(value);
       await client.publish({ topic, payload, qos: 1, packetId: i + 1 });
     }
     const codes = [];

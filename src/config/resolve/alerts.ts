@@ -34,6 +34,8 @@ export interface AlertRule
   readonly time: RuleColumn;
   /** True if a route of the table has `received_at: origin`. */
   readonly byOrigin: boolean;
+  /** True if a route of the table has `payload: sparkplug`. */
+  readonly hasSparkplug: boolean;
 }
 
 /** A column of the table, or a key of the payloads if `type` is undefined. */
@@ -81,6 +83,7 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
   const written = { value: rule.text("value"), by: rule.text("by") };
   const [value, by] = [written.value, written.by]
     .map((word) => word === undefined ? undefined : ruleColumn(table, word));
+  const routes = routesTo(settings, table.name);
   return {
     ...fields,
     name: rule.name,
@@ -90,7 +93,8 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
     value,
     by,
     time: ruleColumn(table, timeColumnOf(table))!,
-    byOrigin: routesTo(settings, table.name).some((each) => each.text("received_at") === "origin"),
+    byOrigin: routes.some((each) => each.text("received_at") === "origin"),
+    hasSparkplug: routes.some((each) => each.text("payload") === "sparkplug"),
   };
 }
 

@@ -69,6 +69,8 @@ interface MetricSample {
   readonly historical: boolean;
   /** If a metric has several values, this is set only on the first. */
   details?: SerialisedJson;
+  /** The first value of the same metric of the message, if this is a further member of it. */
+  first?: MetricSample;
 }
 
 type ValueKeys = readonly ("metrics" | "commands")[];
@@ -167,7 +169,9 @@ class MetricReader {
     });
     details.value = value;
     const text = serialised(details);
-    if (this.samples !== undefined) this.samples[first].details = text;
+    if (this.samples === undefined) return text;
+    this.samples[first].details = text;
+    for (const member of this.samples.slice(first + 1)) member.first = this.samples[first];
     return text;
   }
 
@@ -298,7 +302,25 @@ function membersAt(values: MetricValues, { name, parent }: MetricPath): MetricVa
 function contentOf({ timestamp, samples }: SampleRow): RowContent {
   const values: MetricValues = new Map();
   for (const sample of samples) setValue(values, sample);
-  return { timestamp, values, details: samples.flatMap(({ details }) => details ?? []) };
+  return { timestamp, values, details: [...detailsOf(samples)] };
+}
+
+/** A template's entry is in the row of its first member, so other rows get one for their marks. */
+function* detailsOf(samples: readonly MetricSample[]): Iterable<SerialisedJson> {
+  const inRow = new Set(samples);
+  for (const { details } of samples) if (details !== undefined) yield details;
+  const apart = samples.filter(({ first, historical }) => historical && first && !inRow.has(first));
+  yield* marksAt(apart.map(({ path }) => path.names())).map(serialised);
+}
+
+function marksAt(paths: readonly string[][]): object[] {
+  return Array.from(
+    Map.groupBy(paths, ([name]) => name),
+    ([name, below]) =>
+      below[0].length === 1
+        ? { name, historical: true }
+        : { name, template: { members: marksAt(below.map((path) => path.slice(1))) } },
+  );
 }
 
 function documentOf(

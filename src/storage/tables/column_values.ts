@@ -23,7 +23,7 @@ export class RowValues {
   /** Returns null if the message has no topic level or JSON field that `source` names. */
   found(source: ColumnSource): unknown {
     if ("level" in source) return this.topic.split("/", source.level)[source.level - 1] ?? null;
-    return valueAt(this.parsed, this.#pathOf(source));
+    return valueAt(this.parsed, this.pathOf(source));
   }
 
   /**
@@ -32,7 +32,7 @@ export class RowValues {
   text(source: ColumnSource): string | null {
     const found = this.found(source);
     if (found === null || typeof found === "string" || "level" in source) return found as string;
-    return (this.#spellings ??= new Spellings(this.doc)).at(this.#pathOf(source))!;
+    return (this.#spellings ??= new Spellings(this.doc)).at(this.pathOf(source))!;
   }
 
   /**
@@ -50,7 +50,7 @@ export class RowValues {
     return typeof found === "string" ? timeOfText(found, source) : null;
   }
 
-  #pathOf({ path, otherPath }: { path: DocumentPath; otherPath?: DocumentPath }): DocumentPath {
+  pathOf({ path, otherPath }: { path: DocumentPath; otherPath?: DocumentPath }): DocumentPath {
     if (otherPath !== undefined && valueAt(this.parsed, path) === null) path = otherPath;
     const other = repairedPath(path);
     return other !== undefined && valueAt(this.parsed, path) === null ? other : path;
@@ -65,7 +65,7 @@ export function repairedPath(path: DocumentPath): DocumentPath | undefined {
   return path[0] === "payload" && path.length > 1 ? path.with(0, REPAIRED_PAYLOAD) : undefined;
 }
 
-function valueAt(document: unknown, path: DocumentPath): unknown {
+export function valueAt(document: unknown, path: DocumentPath): unknown {
   let found = document;
   for (const step of path) {
     if (typeof found !== "object" || found === null) return null;

@@ -1,0 +1,60 @@
+/** Reads back from a row's document what its Sparkplug message said about one value. */
+import type { DocumentPath } from "../../config/ingest/table.ts";
+import { valueAt } from "../../storage/tables/column_values.ts";
+
+/** An entry of `details`, or of the members of a template there. */
+interface MetricDetails {
+  readonly name?: unknown;
+  readonly timestamp?: unknown;
+  readonly historical?: unknown;
+  readonly value?: unknown;
+  readonly template?: { readonly members?: unknown };
+}
+
+export interface MetricMarks {
+  /** The time by the sender's clock, however wrong that is. */
+  readonly measuredAt?: number;
+  readonly isHistorical?: boolean;
+}
+
+/** @param path where the value is in the document, such as `["metrics", "Freezer", "Temp"]` */
+export function marksOf(document: unknown, path: DocumentPath): MetricMarks {
+  const sentAt = timeOf(valueAt(document, ["timestamp"]));
+  const [key, name, ...members] = path;
+  if (key !== "metrics") return { measuredAt: sentAt };
+  const value = valueAt(document, path);
+  // The entry of a metric that was sent by its alias has no name, so its value has to identify it.
+  const entries = entriesNamed(
+    valueAt(document, ["details"]),
+    name,
+    (entry) => valueAt(entry.value, members) === value,
+  );
+  if (entries.length === 0 || !entries.every((entry) => isMarked(entry, members))) {
+    return { measuredAt: sentAt };
+  }
+  // A message with too many samples is one row, which has the message's time.
+  const ownTime = timeOf(entries.at(-1)!.timestamp) || Infinity;
+  return { isHistorical: true, measuredAt: Math.min(ownTime, sentAt ?? Infinity) };
+}
+
+function isMarked(entry: MetricDetails, [name, ...rest]: DocumentPath): boolean {
+  if (entry.historical === true) return true;
+  const members = entriesNamed(entry.template?.members, name, () => true);
+  return members.length > 0 && members.every((member) => isMarked(member, rest));
+}
+
+/** Returns the last entry with this name, or else those without a name that `mayBeIt`. */
+function entriesNamed(
+  list: unknown,
+  name: string | number | undefined,
+  mayBeIt: (entry: MetricDetails) => boolean,
+): MetricDetails[] {
+  if (!Array.isArray(list) || name === undefined) return [];
+  const named = list.findLast((entry) => entry?.name === name);
+  if (named !== undefined) return [named];
+  return list.filter((entry) => entry && entry.name === undefined && mayBeIt(entry));
+}
+
+function timeOf(found: unknown): number | undefined {
+  return typeof found === "number" ? found : undefined;
+}
