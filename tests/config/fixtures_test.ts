@@ -68,6 +68,19 @@ for (
   });
 }
 
+Deno.test("the annotated ACL file lets in what the annotated bridge fetches", () => {
+  const configuration = accepted(load(fixture("annotated.yaml")));
+  const read = (path: string) =>
+    new TextEncoder().encode(
+      path === configuration.mqtt.aclFile ? fixture("annotated.acl.yaml") : "",
+    );
+  const [{ localUser, name }] = configuration.bridges.filter(({ localUser }) => localUser);
+  const rules = loadCredentials(configuration, read, new Findings()).acl!.rules(localUser!, name);
+  assert.ok(rules.mayPublish("plant/7/reading/power", "log", false));
+  assert.ok(rules.mayPublish("alarms/fire", undefined, false));
+  assert.ok(!rules.mayPublish("plant/7/job", "work", false));
+});
+
 /** The keys of the annotated file. */
 function annotated(): readonly Setting[] {
   const loading = load(fixture("annotated.yaml"));

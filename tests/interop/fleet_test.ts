@@ -88,10 +88,10 @@ class Machine implements AsyncDisposable {
 
 Deno.test("a fleet is set up, commanded, repaired and restored as the manual says", async () => {
   await using centre = new Machine();
-  const [centreFile, acl, addOffice] = steps("The centre");
+  const [centreFile, acl, addOffice, watch] = steps("The centre");
   const heading = "Make a self-signed CA and a certificate";
   await centre.type(example("rfcs/manual/certificates.md", heading, "sh"), "", centre.etc);
-  centre.write("saguin.yaml", centreFile);
+  centre.write("saguin.yaml", centreFile.replace("for: 5m", "for: 1s"));
   centre.write("acl.yaml", acl);
   await centre.type(addOffice, `${PASSWORD}\n`);
 
@@ -143,6 +143,12 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   await assertRan(firstWorker, "open");
   await measure(first);
   await first.broker!.end("SIGKILL");
+  const firstAlert = (flags = "") =>
+    centre.type(`${watch.trim()} -C 1 -W 20 ${flags}`, "", centre.etc);
+  assert.match(
+    await firstAlert(),
+    /^\$SYS\/alerts\/gateway\/sites\/gw-north\/status \{"state":"firing"/,
+  );
 
   const [stale, waiting] = [command("stale", 1), command("waiting", 600)];
   await until("the stale command", isStored("stale"));
@@ -167,8 +173,9 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   await second.broker!.end();
   await centre.type(
     "mosquitto_pub -h localhost -p 8883 --cafile /etc/saguin/ca.pem -i gw-north -u gw-north " +
-      `-P $(cat ${second.root}/centre.secret) -q 1 -t sites/gw-north/replies/none -n`,
+      `-P $(cat ${second.root}/centre.secret) -q 1 -t sites/gw-north/alerts/leak -r -m wet`,
   );
+  assert.equal(await firstAlert("-T '$SYS/#'"), "sites/gw-north/alerts/leak wet\n");
   await using third = new Machine(image);
   await setUp(third);
   await measure(third);

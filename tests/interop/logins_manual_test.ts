@@ -48,6 +48,7 @@ class Folder implements Disposable {
 Deno.test("the password file and the ACL file of the manual confine a device", async () => {
   using folder = new Folder();
   await folder.type(`saguin --passwd add users.passwd press-7 ${PASSWORD}`);
+  await folder.type(`saguin --passwd add users.passwd grafana ${PASSWORD}`);
   const page = "rfcs/manual/security.md";
   const configuration = example(page, "Passwords", "yaml");
   const acl = example(page, "Permissions", "yaml");
@@ -64,6 +65,11 @@ Deno.test("the password file and the ACL file of the manual confine a device", a
   assert.equal(await folder.type(`${publish} plant/press-7/state`), "");
   assert.equal(await folder.type(`${publish} iot/press-7/devices/telemetry/heat`), "");
   assert.match(await folder.type(`${publish} plant/press-8/state`), /Not authorized/);
+  await folder.type(`${publish} plant/press-7/secrets/key -r; ${publish} plant/press-7/state -r`);
+  const read = (user: string, filter: string) =>
+    folder.type(`mosquitto_sub -i ${user} -u ${user} -P ${PASSWORD} -v -C 1 -W 20 -t '${filter}'`);
+  assert.equal(await read("grafana", "plant/#"), "plant/press-7/state on\n");
+  assert.equal(await read("press-7", "plant/press-7/secrets/#"), "plant/press-7/secrets/key on\n");
 });
 
 Deno.test("certificates are made, renewed and revoked as the manual says", async () => {
