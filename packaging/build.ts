@@ -20,6 +20,7 @@ import { filesBelow, filesBeside, put } from "./beside.ts";
 import { writeChecksums } from "./checksums.ts";
 import { output } from "./command.ts";
 import { compile, runFlags } from "./compile.ts";
+import { containerfileOn } from "./containerfile.ts";
 import { compileLauncher, shellLauncher } from "./launchers.ts";
 import { thirdPartyNotices } from "./notices.ts";
 import { bundle, type Program, removeTree } from "./program.ts";
@@ -143,7 +144,7 @@ function layOutImage(architecture: string, executable: string): void {
   removeTree(`${context}/${architecture}`);
   Deno.mkdirSync(`${context}/${architecture}`, { recursive: true });
   Deno.linkSync(executable, `${context}/${architecture}/saguin`);
-  Deno.copyFileSync(`${ROOT}/packaging/oci/Containerfile`, `${context}/Containerfile`);
+  Deno.writeTextFileSync(`${context}/Containerfile`, containerfileOn(Deno.build.arch));
   Deno.copyFileSync(`${ROOT}/packaging/cgroup.sh`, `${context}/cgroup.sh`);
   Deno.copyFileSync(`${ROOT}/packaging/oci/saguin.yaml`, `${context}/saguin.yaml`);
 }

@@ -32,17 +32,18 @@ Deno.test("01 7 the container image starts as uid 10001 and writes to its volume
     return found[0][1];
   };
   assert.match(one("FROM"), /^debian:/);
+  assert.ok(recipe.some(([, rest]) => rest === `ARCHITECTURE=\${TARGETARCH:-${ARCHITECTURE}}`));
   const variables: Record<string, string> = {};
   for (const [name, rest] of recipe) {
     if (name === "ENV") {
       Object.assign(variables, Object.fromEntries(rest.split(" ").map((it) => it.split("="))));
     } else if (name === "COPY") {
-      const [from, to] = rest.replace("${TARGETARCH}", ARCHITECTURE).split(" ");
+      const [from, to] = rest.replace("${ARCHITECTURE}", ARCHITECTURE).split(" ");
       Deno.mkdirSync(debian.path(to.slice(0, to.lastIndexOf("/"))), { recursive: true });
       Deno.copyFileSync(`${CONTEXT}/${from}`, debian.path(to));
     } else if (name === "RUN") {
       const set = Object.entries(variables).map((pair) => pair.join("="));
-      await debian.run("env", ...set, "sh", "-euc", rest);
+      await debian.run("env", `ARCHITECTURE=${ARCHITECTURE}`, ...set, "sh", "-euc", rest);
     }
   }
 
