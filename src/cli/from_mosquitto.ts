@@ -1,4 +1,5 @@
 /** Implements `--from-mosquitto`. The mosquitto files are not changed. */
+import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path/posix";
 import type { Credentials } from "../auth/credentials.ts";
@@ -14,9 +15,11 @@ import { linesOf, MosquittoImport, readText } from "../mosquitto/move.ts";
 import { storeCarried } from "../mosquitto/store_state.ts";
 import { DATABASE_NAME, translate } from "../mosquitto/translate.ts";
 import { systemClock } from "../platform/time/clock.ts";
-import { removeIfThere } from "../platform/files.ts";
+import { inheritOwner, makeOwnedFolder, ownerWarning } from "../platform/file_owner.ts";
+import { removeIfThere, syncDirectory } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
-import { withDatabaseImport } from "../storage/migrate/database_import.ts";
+import { DatabaseDraft } from "../storage/migrate/database_draft.ts";
+import { DatabaseImport } from "../storage/migrate/database_import.ts";
 import { BESIDE_DATABASE } from "../storage/migrate/places.ts";
 import { REVISION } from "../version.ts";
 
@@ -59,19 +62,20 @@ export async function fromMosquitto(
   const file = translate(installation, carried, move);
   const database = join(move.directory, DATABASE_NAME);
   const paths = [...move.files.keys(), database, ...BESIDE_DATABASE.map((end) => database + end)];
-  const taken = paths.find(existsSync);
+  const isRepeated = DatabaseDraft.isLeftFor(database) && isUnedited(file, move.files.get(file)!);
+  const taken = paths.find((path) => existsSync(path) && !(isRepeated && move.files.has(path)));
   if (taken !== undefined) {
     return refuse(`${taken} is there already; name another directory, or remove it`);
   }
   for (const note of move.notes) on.stdout(`${note}\n`);
+  let isWriting = false;
   try {
-    Deno.mkdirSync(move.directory, { recursive: true, mode: 0o750 });
-    for (const [path, text] of move.files) {
-      Deno.writeTextFileSync(path, text, {
-        createNew: true,
-        mode: path.endsWith(".yaml") ? 0o640 : 0o600,
-      });
-    }
+    if (!existsSync(move.directory)) makeOwnedFolder(move.directory, 0o750);
+    // Until the draft is gone, no broker starts on these files, and this command may replace them.
+    using draft = new DatabaseDraft(database);
+    isWriting = true;
+    for (const [path, text] of move.files) writeNew(path, text);
+    syncDirectory(move.directory);
     const checked = await on.check(file);
     if (checked === undefined) {
       const users = move.users.size > 0 ? "run-time users, " : "";
@@ -81,19 +85,18 @@ export async function fromMosquitto(
     }
     if (carried !== undefined || move.users.size > 0) {
       const { configuration, credentials } = checked;
-      await withDatabaseImport(database, { revision: REVISION, now }, async (target) => {
-        if (carried !== undefined) {
-          await storeCarried(carried, target, configuration, credentials, move.users, now);
-        }
-        if (move.users.size > 0) {
-          const channels = [usersImage([...move.users.values()], now)];
-          await target.write({ channels, sessions: [], groups: [] });
-        }
-        await target.finish();
-      });
-    }
+      const target = new DatabaseImport(draft, { revision: REVISION, now });
+      if (carried !== undefined) {
+        await storeCarried(carried, target, configuration, credentials, move.users, now);
+      }
+      if (move.users.size > 0) {
+        const channels = [usersImage([...move.users.values()], now)];
+        await target.write({ channels, sessions: [], groups: [] });
+      }
+      await target.finish();
+    } else draft.withdraw();
   } catch (error) {
-    for (const path of paths.filter(existsSync)) removeIfThere(path);
+    if (isWriting) paths.forEach(removeIfThere);
     return refuse(`nothing was written to ${move.directory}: ${errorText(error)}`);
   }
   for (const path of move.files.keys()) on.stdout(`wrote ${visible(path)}\n`);
@@ -109,6 +112,8 @@ export async function fromMosquitto(
   if (move.users.size > 0) {
     on.stdout(`wrote ${visible(database)} with run-time users: ${move.users.size}\n`);
   }
+  const warning = ownerWarning(file);
+  if (warning !== undefined) on.stderr(`saguin: ${visible(warning)}\n`);
   if (move.databaseIncomplete) {
     return refuse(
       "the files are written, but mosquitto's database could not be read in full; see the note about persistence above",
@@ -119,6 +124,22 @@ export async function fromMosquitto(
   );
   on.stdout(`start with: saguin --config ${visible(file)}\n`);
   return 0;
+}
+
+/** A run that was cut off may have written all of `text`, its beginning or nothing. */
+function isUnedited(path: string, text: string): boolean {
+  if (!existsSync(path)) return true;
+  const written = Deno.readFileSync(path);
+  return Buffer.from(text).subarray(0, written.length).equals(written);
+}
+
+function writeNew(path: string, text: string): void {
+  removeIfThere(path);
+  const mode = path.endsWith(".yaml") ? 0o640 : 0o600;
+  Deno.writeTextFileSync(path, text, { createNew: true, mode });
+  inheritOwner(path);
+  using written = Deno.openSync(path);
+  written.syncSync();
 }
 
 function sourceFault(path: string): string | undefined {

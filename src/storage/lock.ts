@@ -1,5 +1,6 @@
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
+import { inheritOwner } from "../platform/file_owner.ts";
 import { errorText } from "../platform/log/log.ts";
 import { StorageFailure, StorageHeld } from "./contract.ts";
 import { isLocked, markLocked } from "../platform/locked_files.ts";
@@ -65,8 +66,12 @@ export class ProviderLock {
     }
   }
 
-  /** `guarded` names the locked data in error messages. */
-  static takeFor(path: string, guarded: string): ProviderLock {
+  /**
+   * @param guarded names the locked data in error messages
+   * @param ownedLike the path whose owner a new lock file gets from root. A kill leaves that file
+   *   behind, and it would lock the broker's user out.
+   */
+  static takeFor(path: string, guarded: string, ownedLike?: string): ProviderLock {
     const refused = (why: string, cause?: unknown, Failure = StorageFailure) =>
       new Failure("failed", `${guarded}: lock ${path} ${why}`, { cause });
     let created = false;
@@ -75,6 +80,8 @@ export class ProviderLock {
       created = createPrivate(path);
       const inode = Deno.statSync(path).ino;
       database = new DatabaseSync(path);
+      // In a folder such as /tmp, even root may be unable to open it afterwards.
+      if (created && ownedLike !== undefined) inheritOwner(path, ownedLike);
       claim(database);
       // A lock on a file that was deleted or replaced protects nothing. This can happen because a
       // broker that fails to start removes the lock file that it created.
@@ -102,9 +109,9 @@ export class ProviderLock {
    * Returns undefined on a read-only file system, where no lock can be written.
    * @throws StorageFailure if a broker holds the lock, even if the caller's mount is read-only
    */
-  static takeToRead(path: string, guarded: string): ProviderLock | undefined {
+  static takeToRead(path: string, source: string): ProviderLock | undefined {
     try {
-      return ProviderLock.takeFor(path, guarded);
+      return ProviderLock.takeFor(path, source, source);
     } catch (error) {
       if (!isReadOnly((error as Error).cause)) throw error;
       return undefined;

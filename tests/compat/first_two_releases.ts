@@ -1,5 +1,5 @@
 /** The exceptions for tests that are the same in releases 9b16071 and 6d4f713. */
-import { type Exception, fewer } from "./exception.ts";
+import { type Exception, fewer, switchOff } from "./exception.ts";
 
 const STORED_FILES = import.meta.resolve("./stored_files.ts");
 
@@ -27,6 +27,13 @@ export const PASSED_READER: Exception = {
       "({ losing, published, bytes }) => losing && published >= 14 && bytes <= 2048",
     ],
   ],
+};
+
+export const KILLED_MIGRATION: Exception = {
+  file: "crash/migration_test.ts",
+  reason: "a corrected wrong result",
+  detail: "A killed migration leaves no database that passes for whole, and can be run again.",
+  replace: [switchOff("Z1 a migration killed half-way")],
 };
 
 export const SHARED_EXCEPTIONS: readonly Exception[] = [
@@ -92,7 +99,7 @@ async function releasedCheck(`,
   },
   fewer("crash/broadcast_test.ts", "KILLS", "8", "3"),
   fewer("crash/ingest_test.ts", "KILLS", "8", "3"),
-  fewer("crash/migration_test.ts", "RECORDS", "60_000", "30_000"),
+  KILLED_MIGRATION,
   fewer("crash/publishes_test.ts", "KILLS", "50", "5"),
   fewer("crash/snapshots_test.ts", "ROUNDS", "8", "3"),
   fewer("model/process_test.ts", "SEEDS", "2", "1"),

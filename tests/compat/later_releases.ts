@@ -1,6 +1,6 @@
 /** The exceptions for tests that are the same in several releases from f744dc1f on. */
 import { type Exception, fewer } from "./exception.ts";
-import { NOT_BLACK_BOX } from "./first_two_releases.ts";
+import { KILLED_MIGRATION, NOT_BLACK_BOX } from "./first_two_releases.ts";
 
 export const LATER_NOT_BLACK_BOX = {
   ...NOT_BLACK_BOX,
@@ -29,6 +29,7 @@ export function withHistory(file: string, specifier: string): Exception {
 }
 
 export const LATER_EXCEPTIONS: readonly Exception[] = [
+  KILLED_MIGRATION,
   withHistory("interop/postgresql/hand_over_test.ts", "../../compat/release.ts"),
   {
     file: "interop/ledger/ledger_test.ts",
@@ -60,7 +61,6 @@ export const LATER_EXCEPTIONS: readonly Exception[] = [
   fewer("crash/dead_letters_test.ts", "KILLS", "10", "3"),
   fewer("crash/groups_test.ts", "RECORDS", "100_000", "20_000"),
   fewer("crash/ingest_test.ts", "KILLS", "8", "3"),
-  fewer("crash/migration_test.ts", "RECORDS", "60_000", "30_000"),
   fewer("crash/publishes_test.ts", "KILLS", "30", "5"),
   fewer("crash/snapshots_test.ts", "ROUNDS", "8", "3"),
   fewer("interop/postgresql/takeover_test.ts", "KILLS", "5", "2"),

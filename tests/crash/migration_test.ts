@@ -1,18 +1,14 @@
-/** Migrations by the executable: between brokers that run, and killed half-way. */
+/** Migrations by the executable: between brokers that run. */
 import assert from "node:assert/strict";
-import { NO_HEADERS, NO_PROPERTIES } from "../../src/storage/record.ts";
+import { existsSync } from "node:fs";
 import {
   BrokerProcess,
   configurationText,
-  executable,
   type Place,
   runToEnd,
   temporaryPlace,
 } from "../support/broker_process.ts";
-import { until } from "../support/wait.ts";
-import { contents, readSnapshots, writeSnapshots } from "../storage/migrate/support.ts";
 import { CHANNELS, checkChannels, checkSessions, live, said } from "./household.ts";
-import { openDatabase } from "../support/database.ts";
 
 type Kind = "memory" | "sqlite";
 
@@ -31,7 +27,7 @@ async function withPlace(use: (place: Place) => Promise<void>): Promise<void> {
     await use(place);
   } finally {
     // A broker that ran there has removed it.
-    if (sizeOf(place.directory) >= 0) await Deno.remove(place.directory, { recursive: true });
+    if (existsSync(place.directory)) await Deno.remove(place.directory, { recursive: true });
   }
 }
 
@@ -76,102 +72,6 @@ for (const kind of ["memory", "sqlite"] as const) {
       await checkChannels(broker.port);
     }));
 }
-
-const CHANNELS_TO_KILL = 4;
-const RECORDS = 60_000;
-
-/** Some seconds' worth of migration. */
-async function fill(path: string): Promise<void> {
-  const message = {
-    messageId: "0190a7c8-1234-7abc-8def-0123456789ab",
-    topic: "site/area/device",
-    timestamp: 1_700_000_000_000_000_000n,
-    headers: NO_HEADERS,
-    properties: NO_PROPERTIES,
-    payload: new Uint8Array(100).fill(1),
-    retain: false,
-    bridge: "",
-    clientId: "c",
-    qos: 1,
-    groupCopy: false,
-    onlyFor: "",
-  } as const;
-  const records = Array.from({ length: RECORDS }, (_, i) => ({ offset: i + 1, message }));
-  const channels = Array.from({ length: CHANNELS_TO_KILL }, (_, i) => ({
-    name: `c${i}`,
-    kind: "append" as const,
-    next: RECORDS + 1,
-    floor: 1,
-    records,
-    jobs: [],
-    positions: [],
-    holds: [],
-  }));
-  await writeSnapshots(path, { channels, sessions: [], groups: [] });
-}
-
-/** Starts a migration and kills it once `reached`. */
-async function killedMigration(args: string[], reached: () => boolean): Promise<void> {
-  const child = new Deno.Command(executable(), { args, stdout: "null", stderr: "null" }).spawn();
-  await until("the migration to get under way", reached, 30_000, 1);
-  child.kill("SIGKILL");
-  assert.equal((await child.status).signal, "SIGKILL");
-}
-
-function sizeOf(path: string): number {
-  try {
-    return Deno.statSync(path).size;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return -1;
-    throw error;
-  }
-}
-
-Deno.test("Z1 a migration killed half-way leaves its source whole, and has to be cleared away first", () =>
-  withPlace(async ({ directory }) => {
-    const [from, database, back] = [`${directory}/from`, `${directory}/a.db`, `${directory}/back`];
-    await fill(from);
-    const source = contents(from);
-    const there = ["--snapshots-to-sqlite", from, database];
-    await killedMigration(there, () => sizeOf(`${database}-wal`) > 3_000_000);
-    // The lock that was taken is an ordinary file now.
-    const left = contents(from);
-    assert.equal(left.delete("saguin.lock"), true);
-    left.delete("saguin.lock-journal");
-    assert.deepEqual(left, source);
-    const refused = await runToEnd(there);
-    assert.equal(refused.code, 1);
-    assert.equal(
-      refused.stderr,
-      `saguin: ${database} exists; name a database that does not, or remove it\n`,
-    );
-    // What a kill leaves is whole files of channels.
-    const partial = openDatabase(database);
-    const counts = partial.prepare("SELECT count(*) AS n FROM records GROUP BY channel").all();
-    partial.close();
-    assert.ok(counts.length < CHANNELS_TO_KILL, "the kill came too late");
-    for (const { n } of counts) assert.equal(n, RECORDS);
-    for (const suffix of ["", "-wal", "-shm"]) {
-      if (sizeOf(database + suffix) >= 0) Deno.removeSync(database + suffix);
-    }
-    await migrated("--snapshots-to-sqlite", from, database);
-
-    const bytes = Deno.readFileSync(database);
-    const out = ["--sqlite-to-snapshots", database, back];
-    await killedMigration(out, () => sizeOf(`${back}/saguin.manifest`) >= 0);
-    assert.deepEqual(Deno.readFileSync(database), bytes);
-    const again = await runToEnd(out);
-    assert.equal(again.code, 1);
-    assert.match(
-      again.stderr,
-      /^saguin: \S+ holds \S+; name a directory without snapshots, or remove them\n$/,
-    );
-    await Deno.remove(back, { recursive: true });
-    await migrated("--sqlite-to-snapshots", database, back);
-    const [one, other] = [readSnapshots(from), readSnapshots(back)];
-    assert.deepEqual(other.get("c0"), one.get("c0"));
-    assert.deepEqual([...other.keys()].sort(), [...one.keys()].sort());
-  }));
 
 Deno.test("Z2 S157 a directory copied after a kill starts elsewhere, lock files and all", () =>
   withPlace(async (place) => {

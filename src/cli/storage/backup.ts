@@ -4,6 +4,7 @@ import type { CopyProgress, CopySummary } from "../../storage/backup/copy.ts";
 import { restore } from "../../storage/backup/restore.ts";
 import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import { StorageFailure } from "../../storage/contract.ts";
+import { ownerWarning } from "../../platform/file_owner.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { ProviderLock } from "../../storage/lock.ts";
 import { sourceDatabase } from "../../storage/migrate/places.ts";
@@ -66,6 +67,8 @@ export async function backupCommand(
       counted(summary.sessions!, "session", "sessions"),
     ];
     on.stdout(`${visible(to)}: ${says.join(", ")}\n`);
+    const warning = kind === "salvage" ? ownerWarning(to) : undefined;
+    if (warning !== undefined) on.stderr(`saguin: ${visible(warning)}\n`);
     if (summary.setAside !== undefined) {
       on.stdout(`the old files are in ${visible(summary.setAside)}\n`);
     }

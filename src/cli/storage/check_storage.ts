@@ -6,6 +6,7 @@ import type { CheckedCounts, CheckReport } from "../../storage/check/report.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Target } from "../../storage/postgresql/connection.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
+import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
@@ -61,6 +62,7 @@ async function check(path: string | Target, report: CheckReport): Promise<Checke
   if (typeof path !== "string") {
     return (await import("../../storage/postgresql/check.ts")).checkPostgresql(path, report);
   }
+  refuseUnfinishedDatabase(path);
   const { isDirectory, isFile } = await Deno.stat(path);
   if (!isDirectory && !isFile) {
     throw new Deno.errors.InvalidData("it is neither a database file nor a directory");

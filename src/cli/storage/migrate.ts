@@ -1,4 +1,6 @@
 /** Moves the data of a stopped broker between snapshot files and a SQLite database. */
+import { ownerWarning } from "../../platform/file_owner.ts";
+import { behindLinks } from "../../platform/files.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { systemClock } from "../../platform/time/clock.ts";
 import { StorageFailure } from "../../storage/contract.ts";
@@ -9,7 +11,7 @@ import {
 } from "../../storage/migrate/report.ts";
 import { snapshotsToSqlite } from "../../storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../storage/migrate/sqlite_to_snapshots.ts";
-import { SESSIONS_FILE } from "../../storage/snapshot/file_names.ts";
+import { MANIFEST_FILE, SESSIONS_FILE } from "../../storage/snapshot/file_names.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
@@ -77,8 +79,12 @@ export async function migrate(
     const outcome = await move(from, into, stamp, report);
     const { moved, failed } = outcome;
     line.clear();
-    if (anythingMoved(outcome)) on.stdout(`moved ${files(moved)} into ${visible(into)}\n`);
-    else if (failed === 0) say(`there is nothing to move in ${from}; nothing is created`);
+    if (anythingMoved(outcome)) {
+      on.stdout(`moved ${files(moved)} into ${visible(into)}\n`);
+      const made = move === snapshotsToSqlite ? behindLinks(into) : `${into}/${MANIFEST_FILE}`;
+      const warning = ownerWarning(made);
+      if (warning !== undefined) say(warning);
+    } else if (failed === 0) say(nothingToMove(from));
     if (failed > 0) say(`${files(failed)} not moved; ${from} is as it was`);
     return anythingMoved(outcome) && failed === 0 ? DONE : REFUSED;
   } catch (error) {
@@ -87,6 +93,10 @@ export async function migrate(
     say(error.message);
     return REFUSED;
   }
+}
+
+export function nothingToMove(source: string): string {
+  return `there is nothing to move in ${source}; nothing is created`;
 }
 
 function measure({ name, kind, entries, positions }: MovedChannel): string {

@@ -1,4 +1,6 @@
 /** Implements `--sqlite-to-postgresql` and `--postgresql-to-sqlite`. */
+import { ownerWarning } from "../../platform/file_owner.ts";
+import { behindLinks } from "../../platform/files.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { systemClock } from "../../platform/time/clock.ts";
 import { StorageFailure } from "../../storage/contract.ts";
@@ -8,13 +10,13 @@ import { placeOf } from "../../storage/postgresql/connection.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
-import type { MigrateStreams } from "./migrate.ts";
+import { type MigrateStreams, nothingToMove } from "./migrate.ts";
 import { ProgressLine } from "./progress_line.ts";
 import type { PostgresqlMigration } from "../arguments.ts";
 
 /**
- * Returns the exit code: 0 if all data was moved, or 1 if the migration failed and nothing was
- * moved.
+ * Returns the exit code: 0 if there was data and all of it was moved. Otherwise it is 1, and nothing
+ * was moved.
  */
 export async function migratePostgresql(
   { kind, file, target }: PostgresqlMigration,
@@ -25,12 +27,12 @@ export async function migratePostgresql(
     line.clear();
     on.stderr(`saguin: ${visible(text)}\n`);
   };
-  const [move, into] = kind === "sqlite-to-postgresql"
-    ? [sqliteToPostgresql, placeOf(target)]
-    : [postgresqlToSqlite, file];
+  const [move, from, into] = kind === "sqlite-to-postgresql"
+    ? [sqliteToPostgresql, file, placeOf(target)]
+    : [postgresqlToSqlite, placeOf(target), file];
   let total = 0;
   try {
-    await move(file, target, { revision: REVISION, now: systemClock.wall() }, {
+    const hadData = await move(file, target, { revision: REVISION, now: systemClock.wall() }, {
       note,
       progress: (text) => line.show(text),
       copied(table, rows) {
@@ -39,6 +41,12 @@ export async function migratePostgresql(
         if (rows > 0) on.stdout(`${visible(table)}: ${counted(rows, "row", "rows")}\n`);
       },
     });
+    if (!hadData) {
+      note(nothingToMove(from));
+      return 1;
+    }
+    const warning = into === file ? ownerWarning(behindLinks(file)) : undefined;
+    if (warning !== undefined) note(warning);
   } catch (error) {
     if (!(error instanceof StorageFailure) && !isFileError(error)) throw error;
     note(error.message);

@@ -10,6 +10,7 @@ import { withinReach } from "../../storage/postgresql/reach.ts";
 import { dryRunSnapshots } from "../../storage/snapshot/dry_run.ts";
 import { grantAccess } from "../../storage/sqlite/loop/provider.ts";
 import { Unreadable } from "../../storage/stored_data.ts";
+import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
 import { demandFolders } from "../folders.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
 import { openStored } from "../../storage/open_stored.ts";
@@ -87,6 +88,7 @@ async function dryRun(
   if (provider.type === "sqlite") {
     const path = behindLinks(provider.filePath);
     demandLockFile(`${path}.lock`, name);
+    refuseUnfinishedDatabase(path);
     grantAccess(path, provider, []);
   }
   await using data = await openStored(provider);

@@ -2,6 +2,7 @@
 import { statfsSync } from "node:fs";
 import { dirname } from "node:path/posix";
 import { DatabaseSync } from "node:sqlite";
+import { inheritOwner } from "../../platform/file_owner.ts";
 import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { checkDatabase } from "../check/check_database.ts";
 import { checkFilePages } from "../check/file_pages.ts";
@@ -16,13 +17,11 @@ import {
 import { freeSpaceOf } from "../sqlite/free_space.ts";
 import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema.ts";
+import { PARTIAL } from "../unfinished.ts";
 import { copyFiles } from "./files_copy.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 
 const MIB = 1024 * 1024;
-
-/** A backup loses this suffix when it is complete, checked and flushed to disk. */
-export const PARTIAL = ".partial";
 
 /** On NFS and SMB, a lock on the copy itself would exclude SQLite's own locks. */
 const LOCK = ".lock";
@@ -123,6 +122,8 @@ export function removePartial(partial: string): void {
 function lockPartial(partial: string): Deno.FsFile {
   const lock = Deno.openSync(partial + LOCK, { create: true, write: true, mode: 0o600 });
   try {
+    // After a kill, the folder's owner must be able to run the command again.
+    inheritOwner(partial + LOCK);
     // Earlier versions lock the copy itself.
     using left = lookAt(partial) && Deno.openSync(partial);
     if (!lock.tryLockSync(true) || left?.tryLockSync(false) === false) {

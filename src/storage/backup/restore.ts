@@ -1,5 +1,6 @@
 /** Replaces a SQLite database by a backup, and keeps the replaced files. */
 import { basename, dirname } from "node:path/posix";
+import { demandOwner, makeOwnedFolder } from "../../platform/file_owner.ts";
 import { behindLinks, syncDirectory } from "../../platform/files.ts";
 import { ProviderLock } from "../lock.ts";
 import { BESIDE_DATABASE, lookAt, refusal, sourceDatabase } from "../migrate/places.ts";
@@ -35,16 +36,13 @@ export async function restore(
   if (old !== undefined && isText(path)) {
     throw refusal(`${database} is a text file; name the database file, or move ${database} away`);
   }
-  Deno.mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  const owner = old ?? Deno.statSync(dirname(path));
-  const lock = ProviderLock.takeFor(`${path}.lock`, `${database} cannot be replaced`);
+  if (lookAt(dirname(path)) === undefined) makeOwnedFolder(dirname(path));
+  const ownedLike = old === undefined ? dirname(path) : path;
+  const lock = ProviderLock.takeFor(`${path}.lock`, `${database} cannot be replaced`, ownedLike);
   try {
     let setAside: string | undefined;
     const summary = await copyChecked(file, path, progress, (partial) => {
-      // The broker's user must be able to open the files that root has restored.
-      if (Deno.uid() === 0) {
-        for (const made of [partial, lock.path]) Deno.chownSync(made, owner.uid, owner.gid);
-      }
+      for (const made of [partial, lock.path]) demandOwner(made, ownedLike);
       if (old !== undefined) Deno.chmodSync(partial, old.mode! & 0o777 | 0o600);
       setAside = replace(path, partial);
     });
@@ -74,8 +72,9 @@ function isText(path: string): boolean {
  * back if a step fails.
  */
 function replace(path: string, partial: string): string | undefined {
-  // A write-ahead log that stayed in place would be applied to the restored database.
-  const files = [...BESIDE_DATABASE, ""].map((suffix) => path + suffix).filter(lookAt);
+  // A write-ahead log that stayed in place would be applied to the restored database. The database
+  // goes first, because after a kill it would pass for whole without its log.
+  const files = ["", ...BESIDE_DATABASE].map((suffix) => path + suffix).filter(lookAt);
   const folder = files.length === 0 ? undefined : makeFolder(`${path}.before-restore`);
   const moved: string[] = [];
   try {
@@ -85,7 +84,7 @@ function replace(path: string, partial: string): string | undefined {
     }
     Deno.renameSync(partial, path);
   } catch (error) {
-    for (const file of moved) Deno.renameSync(`${folder}/${basename(file)}`, file);
+    for (const file of moved.reverse()) Deno.renameSync(`${folder}/${basename(file)}`, file);
     if (folder !== undefined) Deno.removeSync(folder);
     throw error;
   }
@@ -97,6 +96,6 @@ function makeFolder(prefix: string): string {
   const name = `${prefix}-${fileTime(Date.now())}`;
   let folder = name;
   for (let n = 2; lookAt(folder) !== undefined; n++) folder = `${name}-${n}`;
-  Deno.mkdirSync(folder, { mode: 0o700 });
+  makeOwnedFolder(folder);
   return folder;
 }

@@ -7,12 +7,12 @@ import {
   type CopyCheck,
   type CopyProgress,
   type CopySummary,
-  PARTIAL,
   removePartial,
 } from "./copy.ts";
 import { backupName, backupsAmong } from "./names.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../sqlite/damage.ts";
 import { openInPlace, pragma } from "../sqlite/workers/connection.ts";
+import { PARTIAL } from "../unfinished.ts";
 
 interface ScheduledTarget {
   readonly provider: string;

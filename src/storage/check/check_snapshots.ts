@@ -16,6 +16,7 @@ import {
 } from "../snapshot/file_names.ts";
 import { FileKind, SnapshotFault } from "../snapshot/format.ts";
 import { contradictions, joinSessions } from "../snapshot/consistency.ts";
+import { unfinishedSnapshots } from "../unfinished.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";
 import { checkReference } from "./shared_payloads.ts";
@@ -48,6 +49,8 @@ class SnapshotCheck {
 
   async run(): Promise<CheckedCounts> {
     const names = [...await this.directory.list()].sort();
+    const unfinished = unfinishedSnapshots(this.directory.path, names);
+    if (unfinished !== undefined) this.report.finding(unfinished);
     for (const name of names.filter(isTemporaryFile)) {
       this.report.note(`${this.#path(name)} was never finished; the next start removes it`);
     }

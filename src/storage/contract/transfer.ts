@@ -37,7 +37,7 @@ export interface StorageImage {
   readonly groups: readonly GroupImage[];
 }
 
-/** Reads the stored data of a stopped broker without changing it. */
+/** Reads a stopped broker's data without changing it. Its lists can be iterated more than once. */
 export interface StorageExport {
   /** The names that `read` takes. Each is also that unit's file name in a snapshot directory. */
   readonly names: readonly string[];
@@ -45,13 +45,10 @@ export interface StorageExport {
   read(name: string): Promise<StorageImage>;
 }
 
-/** Imports data into new, empty storage. It creates no files before the first write. */
+/** Imports data into new, empty storage. */
 export interface StorageImport {
   /** Stores one image atomically. If this call throws, others can still be written. */
   write(image: StorageImage): Promise<void>;
-  /**
-   * Ends the import and makes the imported data durable. If nothing was imported successfully, it
-   * removes the files that the import created.
-   */
+  /** Ends the import, and makes the imported data durable. */
   finish(): Promise<void>;
 }

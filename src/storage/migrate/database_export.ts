@@ -37,6 +37,7 @@ import { storedSessions } from "../sqlite/workers/reads/sessions.ts";
 import { pageSizeNote } from "./page_size_note.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";
+import { tablesHaveUserData } from "./user_data.ts";
 import { readRanges } from "../acknowledged_ranges.ts";
 import { advisedText } from "../sqlite/damage.ts";
 
@@ -185,18 +186,24 @@ export class DatabaseExport implements StorageExport {
    * with one text per table, such as "3 rows of readings".
    */
   leftBehind(): string[] {
-    if (this.#count("sqlite_schema") === 0) return [];
     const left: string[] = [];
     const say = (count: number, one: string, several: string) => {
       if (count > 0) left.push(count === 1 ? `one ${one}` : `${count} ${several}`);
     };
-    const tables = this.database.prepare(
-      "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name",
-    ).all().map(({ name }) => name as string).filter((name) => !TABLE_NAMES.includes(name));
-    for (const name of tables) {
+    for (const name of this.#otherTables()) {
       say(this.#count(`"${name.replaceAll('"', '""')}"`), `row of ${name}`, `rows of ${name}`);
     }
     return left;
+  }
+
+  leavesUserData(): Promise<boolean> {
+    return tablesHaveUserData(this.#otherTables(), (sql) => this.database.prepare(sql).all());
+  }
+
+  #otherTables(): string[] {
+    return this.database.prepare(
+      "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name",
+    ).all().map(({ name }) => name as string).filter((name) => !TABLE_NAMES.includes(name));
   }
 
   /** The messages are read lazily, so iterating may also throw for inconsistent offsets. */

@@ -1,6 +1,4 @@
-import { dirname } from "node:path/posix";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { removeIfThere, syncDirectory } from "../../platform/files.ts";
 import type {
   ChannelImage,
   Position,
@@ -8,74 +6,40 @@ import type {
   StorageImport,
   StoreKind,
 } from "../contract.ts";
-import { createPrivate, ProviderLock } from "../lock.ts";
 import { type Message, type Offset, recordSize } from "../record.ts";
-import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
 import { headersText, propertiesText } from "../database/message_text.ts";
-import { createSchema, MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
+import { MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
 import { SessionWrites } from "../sqlite/workers/writes/sessions.ts";
 import { StoredChannels } from "../sqlite/workers/writes/stored_channels.ts";
 import { atomically } from "../sqlite/workers/upgrade.ts";
-import { BESIDE_DATABASE, freeForDatabase } from "./places.ts";
+import type { DatabaseDraft } from "./database_draft.ts";
 import type { MigrationStamp } from "./report.ts";
 import { rangesText } from "../acknowledged_ranges.ts";
 
-/** SQLite runs a checkpoint between transactions once the write-ahead log has this many pages. */
-const CHECKPOINT_PAGES = 16_384;
-
 type ImportValue = string | number | bigint | null | Uint8Array;
 
-/**
- * Locks `path` while `use` imports into a new database there. The database is removed unless the
- * import was finished. An undefined `pageSize` means the default. Throws a StorageFailure if `path`
- * exists already, or a broker holds the lock.
- */
-export async function withDatabaseImport<T>(
-  path: string,
-  stamp: MigrationStamp,
-  use: (target: StorageImport) => Promise<T>,
-  pageSize?: number,
-): Promise<T> {
-  const lock = ProviderLock.takeFor(`${path}.lock`, path);
-  const target = new DatabaseImport(path, stamp, pageSize);
-  try {
-    freeForDatabase(path);
-    return await use(target);
-  } finally {
-    target.discard();
-    lock.abandon();
-  }
-}
-
-class DatabaseImport implements StorageImport {
-  /** Undefined before the first write and after the import has finished. */
+export class DatabaseImport implements StorageImport {
+  /** Undefined before the first write. */
   #file: NewDatabase | undefined;
   #written = false;
 
+  /** An undefined `pageSize` means the default. */
   constructor(
-    private readonly path: string,
+    private readonly draft: DatabaseDraft,
     private readonly stamp: MigrationStamp,
-    private readonly pageSize: number | undefined,
+    private readonly pageSize?: number,
   ) {}
 
   // deno-lint-ignore require-await
   async write(image: StorageImage): Promise<void> {
-    this.#file ??= NewDatabase.create(this.path, this.stamp, this.pageSize);
+    this.#file ??= new NewDatabase(this.draft.open(this.stamp, this.pageSize));
     this.#file.put(image);
     this.#written = true;
   }
 
   // deno-lint-ignore require-await
   async finish(): Promise<void> {
-    if (!this.#written) return this.discard();
-    const file = this.#file;
-    this.#file = undefined;
-    file?.finish();
-  }
-
-  discard(): void {
-    this.#file?.discard();
-    this.#file = undefined;
+    if (this.#written) this.draft.install();
   }
 }
 
@@ -89,8 +53,7 @@ class NewDatabase {
   #insertJob: StatementSync;
   #insertPosition: StatementSync;
 
-  private constructor(private readonly path: string, private readonly database: DatabaseSync) {
-    pragma(database, `wal_autocheckpoint=${CHECKPOINT_PAGES}`);
+  constructor(private readonly database: DatabaseSync) {
     const insert = (table: string, columns: string, verb = "INSERT") => {
       const slots = columns.split(",").map(() => "?").join(", ");
       return database.prepare(`${verb} INTO ${table} (${columns}) VALUES (${slots})`);
@@ -124,21 +87,6 @@ class NewDatabase {
       // An import never deletes a session.
       dropPosition: () => false,
     });
-  }
-
-  /** Removes the file if creating its schema fails. */
-  static create(path: string, { revision, now }: MigrationStamp, pageSize?: number): NewDatabase {
-    if (!createPrivate(path)) throw new Error(`${path} was created by somebody else meanwhile`);
-    let database: DatabaseSync | undefined;
-    try {
-      database = openForWriting(path, pageSize);
-      createSchema(database, revision, now);
-      return new NewDatabase(path, database);
-    } catch (error) {
-      database?.close();
-      removeDatabase(path);
-      throw error;
-    }
   }
 
   put(image: StorageImage): void {
@@ -198,21 +146,6 @@ class NewDatabase {
       this.#insertRecord.run(channel, offset, topic, ...columns(message), ...owed);
     }
   }
-
-  finish(): void {
-    try {
-      pragma(this.database, "wal_checkpoint(TRUNCATE)");
-    } finally {
-      this.database.close();
-    }
-    syncDirectory(dirname(this.path));
-  }
-
-  /** Deletes the file, because even an empty one would block the next attempt. */
-  discard(): void {
-    this.database.close();
-    removeDatabase(this.path);
-  }
 }
 
 /** The order is that of `MESSAGE_COLUMNS`. */
@@ -228,8 +161,4 @@ export function columns(message: Message): ImportValue[] {
     message.clientId || null,
     message.qos,
   ];
-}
-
-function removeDatabase(path: string): void {
-  for (const suffix of ["", ...BESIDE_DATABASE]) removeIfThere(path + suffix);
 }

@@ -2,7 +2,7 @@ import { dirname } from "node:path/posix";
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
-import { isSnapshotFile, MANIFEST_FILE } from "../snapshot/file_names.ts";
+import { refuseUnfinishedDatabase } from "../unfinished.ts";
 
 /** The side files that a SQLite database has while it is in use, or after a crash. */
 export const BESIDE_DATABASE = ["-wal", "-shm", "-journal"];
@@ -21,7 +21,10 @@ export function sourceDirectory(path: string): FileDirectory {
 
 export function sourceDatabase(path: string): void {
   const found = lookAt(path);
-  if (found === undefined) throw refusal(`${path} is not there; name the database file`);
+  if (found === undefined) {
+    refuseUnfinishedDatabase(path);
+    throw refusal(`${path} is not there; name the database file`);
+  }
   if (!found.isFile) throw refusal(`${path} is no file; name the database file`);
 }
 
@@ -33,26 +36,6 @@ export function freeForDatabase(path: string): void {
   const parent = dirname(path);
   if (lookAt(parent)?.isDirectory === true) return;
   throw refusal(`${path} cannot be created: there is no directory ${parent}`);
-}
-
-/** Throws unless snapshots can be written there. Returns true if `path` must be created first. */
-export async function freeForSnapshots(path: string): Promise<boolean> {
-  const found = lookAt(path);
-  if (found === undefined) {
-    const parent = dirname(path);
-    if (lookAt(parent)?.isDirectory === true) return true;
-    throw refusal(`${path} cannot be created: there is no directory ${parent}`);
-  }
-  if (!found.isDirectory) throw refusal(`${path} exists and is no directory; name another one`);
-  let names: readonly string[];
-  try {
-    names = await new FileDirectory(path).list();
-  } catch (error) {
-    throw refusal(`${path} cannot be read: ${errorText(error)}`, error);
-  }
-  const taken = names.find((name) => name === MANIFEST_FILE || isSnapshotFile(name));
-  if (taken === undefined) return false;
-  throw refusal(`${path} holds ${taken}; name a directory without snapshots, or remove them`);
 }
 
 /** Returns undefined if the path does not exist. */

@@ -18,15 +18,20 @@ export interface TableReport extends Pick<MigrationReport, "note" | "progress"> 
  * Calls `prepare` to create or check the tables, and then runs `work` with the schema locked as a
  * broker would lock it.
  */
-export async function asOwner(
+export async function asOwner<T>(
   target: Target,
   prepare: (connection: PostgresqlConnection) => Promise<void>,
-  work: (connection: PostgresqlConnection) => Promise<void>,
-): Promise<void> {
+  work: (connection: PostgresqlConnection) => Promise<T>,
+): Promise<T> {
   const settings = {
     statement_timeout: 0,
     idle_in_transaction_session_timeout: 0,
     synchronous_commit: "on",
+    // A migration has no lease. Without these, the server would keep its lock for hours after this
+    // machine has lost its power or its network.
+    tcp_keepalives_idle: 10,
+    tcp_keepalives_interval: 10,
+    tcp_keepalives_count: 5,
   };
   let connection;
   try {
@@ -38,7 +43,7 @@ export async function asOwner(
       },
     });
     await takeNumber(connection, "a migration", ENDLESS_LEASE_MS);
-    await work(connection);
+    return await work(connection);
   } catch (error) {
     throw storageFailure(error, placeOf(target));
   } finally {

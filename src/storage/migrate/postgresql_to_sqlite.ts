@@ -1,74 +1,67 @@
-/**
- * Copies all data from a PostgreSQL schema into a new SQLite file. The file is written under a
- * temporary name and renamed when it is complete.
- */
-import { dirname } from "node:path/posix";
+/** Copies all data from a PostgreSQL schema into a new SQLite file. */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../config/ingest/names.ts";
-import { removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { createPrivate, ProviderLock, sqliteCode } from "../lock.ts";
+import { sqliteCode } from "../lock.ts";
 import type { Target } from "../postgresql/connection.ts";
 import { columnTypes, hasTables, TABLES } from "../postgresql/schema.ts";
 import { piecesOf, rowsOf, type Runner } from "../postgresql/statement.ts";
 import { ingestTablesIn } from "../postgresql/tables/schema.ts";
+import { REFUSE_UNFINISHED } from "../postgresql/unfinished.ts";
 import { createRollup } from "../sqlite/tables/rollup_rows.ts";
 import { createIngestTables } from "../sqlite/tables/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
-import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
-import { createSchema } from "../sqlite/workers/schema.ts";
 import { atomically, openPart } from "../sqlite/workers/upgrade.ts";
+import { DatabaseDraft } from "./database_draft.ts";
 import { notedPageSize } from "./page_size_note.ts";
-import { BESIDE_DATABASE, freeForDatabase, refusal } from "./places.ts";
+import { refusal } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
+import { tablesHaveUserData } from "./user_data.ts";
 
 const ROWS_A_PIECE = 4_000;
 const BYTES_A_PIECE = 64 * 1024 * 1024;
-const CHECKPOINT_PAGES = 16_384;
 
-/** Throws a StorageFailure if the migration fails. No file is left behind. */
+/**
+ * Returns false if there is nothing to move, and throws a StorageFailure if the migration fails. No
+ * file is left behind in either case.
+ */
 export async function postgresqlToSqlite(
   path: string,
   source: Target,
   stamp: MigrationStamp,
   report: TableReport,
-): Promise<void> {
-  freeForDatabase(path);
-  const lock = ProviderLock.takeFor(`${path}.lock`, path);
-  const draft = `${path}.moving`;
-  const removeDraft = () =>
-    ["", ...BESIDE_DATABASE].forEach((suffix) => removeIfThere(draft + suffix));
+): Promise<boolean> {
+  using draft = new DatabaseDraft(path);
   const prepare = async (server: Runner) => {
     if (!await hasTables(server)) {
       throw new Error("has no tables of a broker; name another with --schema");
     }
+    await server.run([REFUSE_UNFINISHED]);
   };
-  try {
-    await asOwner(source, prepare, async (server) => {
-      removeDraft();
-      createPrivate(draft);
-      const [[note]] = await rowsOf(server, "SELECT obj_description('channels'::regclass)");
-      const file = openForWriting(draft, notedPageSize(note as string | null));
-      try {
-        pragma(file, `wal_autocheckpoint=${CHECKPOINT_PAGES}`);
-        createSchema(file, stamp.revision, stamp.now);
-        await move(server, file, report);
-        pragma(file, "wal_checkpoint(TRUNCATE)");
-      } catch (error) {
-        throw sqliteCode(error) === undefined
-          ? error
-          : refusal(`${path}: ${errorText(error)}`, error);
-      } finally {
-        file.close();
-      }
-    });
-    Deno.renameSync(draft, path);
-    syncDirectory(dirname(path));
-  } finally {
-    removeDraft();
-    lock.abandon();
+  return await asOwner(source, prepare, async (server) => {
+    if (!await hasUserData(server)) return false;
+    const [[note]] = await rowsOf(server, "SELECT obj_description('channels'::regclass)");
+    try {
+      await move(server, draft.open(stamp, notedPageSize(note as string | null)), report);
+      draft.install();
+      return true;
+    } catch (error) {
+      throw sqliteCode(error) === undefined
+        ? error
+        : refusal(`${path}: ${errorText(error)}`, error);
+    }
+  });
+}
+
+async function hasUserData(server: Runner): Promise<boolean> {
+  const rollups = (await rowsOf(server, "SELECT name FROM saguin_rollups")).flat();
+  const tables: string[] = [];
+  for (const table of [...Object.keys(TABLES), ...await ingestTablesIn(server), ...rollups]) {
+    // A schema of an older version lacks the newer tables.
+    if ((await columnTypes(server, table)).size > 0) tables.push(table);
   }
+  return await tablesHaveUserData(tables, (sql) => rowsOf(server, sql));
 }
 
 async function move(server: Runner, file: DatabaseSync, report: TableReport): Promise<void> {

@@ -15,6 +15,7 @@ import {
 import { FileKind, SnapshotFault } from "../snapshot/format.ts";
 import { newestWrite } from "../snapshot/load.ts";
 import { checkChannel, joinSessions } from "../snapshot/consistency.ts";
+import { unfinishedSnapshots } from "../unfinished.ts";
 import { refusal } from "./places.ts";
 
 /** Exports the data that a stopped broker's memory provider would load at its next start. */
@@ -38,7 +39,10 @@ export class SnapshotExport implements StorageExport {
     directory: SnapshotDirectory,
     note: (sentence: string) => void,
   ): Promise<SnapshotExport> {
-    const present = (await directory.list()).filter(isSnapshotFile).sort();
+    const names = await directory.list();
+    const unfinished = unfinishedSnapshots(directory.path, names);
+    if (unfinished !== undefined) throw refusal(unfinished);
+    const present = names.filter(isSnapshotFile).sort();
     const opened = new SnapshotExport(directory, present, note);
     if (present.length > 0) await opened.#readManifest();
     return opened;

@@ -8,15 +8,11 @@ import {
   LOCK_FILE,
   LOG_FILE,
   LONGEST_FILE_NAME,
-  MANIFEST_FILE,
 } from "../snapshot/file_names.ts";
 import { SnapshotWriter, type Stamp } from "../snapshot/save.ts";
 import { refusal } from "./places.ts";
 
-/**
- * Imports into an empty snapshot directory. As at a shutdown, the manifest is written first, so
- * that the broker can warn about missing files if the import is killed.
- */
+/** Imports into an empty snapshot directory. As at a shutdown, the manifest is written first. */
 export class SnapshotImport implements StorageImport {
   readonly #writer: SnapshotWriter;
   #begun = false;
@@ -48,11 +44,8 @@ export class SnapshotImport implements StorageImport {
     this.#written.set(file.toLowerCase(), channels[0].name);
   }
 
-  /**
-   * Removes a manifest without snapshots, which would make the next migration refuse the directory.
-   */
+  /** Each file was flushed when it was written. */
   finish(): Promise<void> {
-    if (this.#written.size === 0) this.#remove(MANIFEST_FILE);
     return Promise.resolve();
   }
 

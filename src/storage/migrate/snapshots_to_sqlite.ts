@@ -1,6 +1,7 @@
 import { ProviderLock } from "../lock.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
-import { withDatabaseImport } from "./database_import.ts";
+import { DatabaseDraft } from "./database_draft.ts";
+import { DatabaseImport } from "./database_import.ts";
 import { NOTE_FILE, notedPageSize } from "./page_size_note.ts";
 import { freeForDatabase, lookAt, sourceDirectory } from "./places.ts";
 import type { MigrationOutcome, MigrationReport, MigrationStamp } from "./report.ts";
@@ -23,11 +24,11 @@ export async function snapshotsToSqlite(
   const pageSize = notedPageSize(lookAt(noteFile) && Deno.readTextFileSync(noteFile));
   const lock = ProviderLock.takeToRead(`${from}/${LOCK_FILE}`, from);
   try {
-    return await withDatabaseImport(into, stamp, async (target) => {
-      const source = await SnapshotExport.open(directory, (sentence) => report.note(sentence));
-      const failure = (file: string) => `${directory.path}/${file} is not moved`;
-      return await transfer(source, target, { into, report, failure });
-    }, pageSize);
+    using draft = new DatabaseDraft(into);
+    const source = await SnapshotExport.open(directory, (sentence) => report.note(sentence));
+    const failure = (file: string) => `${directory.path}/${file} is not moved`;
+    const target = new DatabaseImport(draft, stamp, pageSize);
+    return await transfer(source, target, { into, report, failure });
   } finally {
     lock?.abandon();
   }

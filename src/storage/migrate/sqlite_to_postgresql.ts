@@ -26,6 +26,7 @@ import {
   ingestTablesIn,
 } from "../postgresql/tables/schema.ts";
 import { tableOfRollup } from "../postgresql/tables/wide_rollup.ts";
+import { IS_MARKED, MARK_FINISHED, MARK_UNFINISHED } from "../postgresql/unfinished.ts";
 import { isMadeHere } from "../sqlite/tables/column_sql.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { openCopy, openForWriting, openToInspect } from "../sqlite/workers/connection.ts";
@@ -47,6 +48,7 @@ import { pageSizeNote } from "./page_size_note.ts";
 import { refusal, sourceDatabase } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
+import { tablesHaveUserData } from "./user_data.ts";
 import { advisedText } from "../sqlite/damage.ts";
 
 const ROWS_A_STATEMENT = 4_000;
@@ -67,29 +69,42 @@ const COUNT: Statement[] = [
   ["SELECT setval(pg_get_serial_sequence('saguin_subscriptions', 'place'), max(place) + 1) FROM saguin_subscriptions"],
 ];
 
-/** Throws a StorageFailure if the migration fails. No data is then stored in the schema. */
+/**
+ * Returns false if there is nothing to move, and throws a StorageFailure if the migration fails. No
+ * data is stored in the schema in either case.
+ */
 export async function sqliteToPostgresql(
   path: string,
   target: Target,
   stamp: MigrationStamp,
   report: TableReport,
-): Promise<void> {
+): Promise<boolean> {
   sourceDatabase(path);
   const lock = ProviderLock.takeToRead(`${behindLinks(path)}.lock`, path);
   let file: DatabaseSync | undefined;
   try {
     file = openNewest(path, report);
+    if (!await hasUserData(file, path)) return false;
+    let wasMarked = false;
     await asOwner(
       target,
       async (server) => {
-        await ensureTables(server, target.schema, stamp.revision, stamp.now);
+        [[wasMarked]] = await rowsOf(server, `SELECT ${IS_MARKED}`);
+        await ensureTables(server, target.schema, stamp.revision, stamp.now, [MARK_UNFINISHED]);
         await demandEmpty(server);
       },
       async (server) => {
-        await upgradeTables(server);
-        await new PostgresqlImport(file!, server, report).run();
+        await server.run([MARK_UNFINISHED]);
+        try {
+          await upgradeTables(server);
+          await new PostgresqlImport(file!, server, report).run();
+        } catch (error) {
+          if (!wasMarked) await unmark(server, report);
+          throw error;
+        }
       },
     );
+    return true;
   } catch (error) {
     // `asOwner` names the server in every error, also in one of the file.
     const { cause } = error as Error;
@@ -99,6 +114,27 @@ export async function sqliteToPostgresql(
   } finally {
     file?.close();
     lock?.abandon();
+  }
+}
+
+async function hasUserData(file: DatabaseSync, path: string): Promise<boolean> {
+  const select = (sql: string) => file.prepare(sql).all();
+  try {
+    // A user's virtual table may need an extension that only the user's program has.
+    const tables = select("SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0");
+    return await tablesHaveUserData(tables.map(({ name }) => name as string), select);
+  } catch (error) {
+    throw refusal(`${path}: ${advisedText(error)}`, error);
+  }
+}
+
+/** Leaves an empty schema that a broker accepts, unless the connection is lost. */
+async function unmark(server: Runner, report: TableReport): Promise<void> {
+  try {
+    await rowsOf(server, "ROLLBACK");
+    await server.run([MARK_FINISHED]);
+  } catch {
+    report.note("the migration may be unfinished; run it again");
   }
 }
 
@@ -189,6 +225,7 @@ class PostgresqlImport {
     await server.run(COUNT);
     const note = pageSizeNote(file);
     if (note !== undefined) await rowsOf(server, `COMMENT ON TABLE channels IS '${note}'`);
+    await server.run([MARK_FINISHED]);
     await rowsOf(server, "COMMIT");
   }
 

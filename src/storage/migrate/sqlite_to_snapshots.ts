@@ -1,11 +1,8 @@
-import { dirname } from "node:path/posix";
-import { behindLinks, syncDirectory } from "../../platform/files.ts";
+import { behindLinks } from "../../platform/files.ts";
 import { ProviderLock } from "../lock.ts";
-import { FileDirectory } from "../snapshot/directory.ts";
-import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { DatabaseExport } from "./database_export.ts";
 import { NOTE_FILE } from "./page_size_note.ts";
-import { freeForSnapshots, sourceDatabase } from "./places.ts";
+import { sourceDatabase } from "./places.ts";
 import {
   anythingMoved,
   type MigrationOutcome,
@@ -13,9 +10,8 @@ import {
   type MigrationStamp,
 } from "./report.ts";
 import { SnapshotImport } from "./snapshot_import.ts";
+import { SnapshotsDraft } from "./snapshots_draft.ts";
 import { transfer } from "./transfer.ts";
-
-const OWNER_ONLY = 0o700;
 
 /**
  * Copies a stopped broker's database, which is not changed, into snapshot files. Data that a memory
@@ -29,52 +25,32 @@ export async function sqliteToSnapshots(
   report: MigrationReport,
 ): Promise<MigrationOutcome> {
   sourceDatabase(from);
-  await freeForSnapshots(into);
+  const draft = new SnapshotsDraft(into);
+  await draft.demandFree();
   const lock = ProviderLock.takeToRead(`${behindLinks(from)}.lock`, from);
   let source: DatabaseExport | undefined;
   try {
     const opened = source = DatabaseExport.open(behindLinks(from));
-    return await inLockedDirectory(into, async () => {
+    return await draft.fill(stamp.now, async () => {
       const strays = opened.strays();
       for (const name of strays) {
         report.failed(`${from}: channel ${name} has rows and no counters; it is not moved`);
       }
       const left = opened.leftBehind();
-      const target = new SnapshotImport(new FileDirectory(into), opened.files, {
+      const target = new SnapshotImport(draft, opened.files, {
         writtenAt: stamp.now,
         revision: stamp.revision,
       });
       const failure = (file: string) => `${into}/${file} is not written`;
-      const outcome = await transfer(opened, target, { into, report, failure });
+      const leavesData = await opened.leavesUserData();
+      const outcome = await transfer(opened, target, { into, report, failure, leavesData });
       const note = opened.pageSizeNote;
-      if (note !== undefined && anythingMoved(outcome)) {
-        Deno.writeTextFileSync(`${into}/${NOTE_FILE}`, `${note}\n`, { mode: 0o600 });
-      }
+      if (note !== undefined && anythingMoved(outcome)) await draft.writeLine(NOTE_FILE, note);
       if (left.length > 0) report.note(`${from}: ${left.join(", ")} stay behind`);
       return { ...outcome, failed: outcome.failed + strays.length };
     });
   } finally {
     source?.close();
     lock?.abandon();
-  }
-}
-
-/** The directory is created if necessary, and is then removed again if nothing was migrated. */
-async function inLockedDirectory(
-  path: string,
-  move: () => Promise<MigrationOutcome>,
-): Promise<MigrationOutcome> {
-  const created = await freeForSnapshots(path);
-  if (created) Deno.mkdirSync(path, { mode: OWNER_ONLY });
-  let lock: ProviderLock | undefined;
-  let outcome: MigrationOutcome | undefined;
-  try {
-    lock = ProviderLock.takeFor(`${path}/${LOCK_FILE}`, path);
-    await freeForSnapshots(path);
-    return outcome = await move();
-  } finally {
-    lock?.abandon();
-    if (created && outcome !== undefined && anythingMoved(outcome)) syncDirectory(dirname(path));
-    else if (created) Deno.removeSync(path);
   }
 }

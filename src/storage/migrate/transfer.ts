@@ -10,10 +10,19 @@ import {
   type StorageImport,
 } from "../contract.ts";
 import { FIRST_OFFSET } from "../record.ts";
+import { refusal } from "./places.ts";
+import { imageHasUserData } from "./user_data.ts";
 import type { MigrationOutcome, MigrationReport } from "./report.ts";
 import { advisedText } from "../sqlite/damage.ts";
 
 const ENTRIES_PER_REPORT = 1000;
+
+interface ReadUnit {
+  readonly name: string;
+  /** The unit's name in the line of progress. */
+  readonly place: string;
+  readonly image: StorageImage;
+}
 
 interface TransferOptions {
   /** The path of the destination. */
@@ -24,51 +33,64 @@ interface TransferOptions {
    * a `StorageFailure`, whose message is already complete.
    */
   readonly failure: (name: string) => string;
+  /** True if the source has data besides what it exports. */
+  readonly leavesData?: boolean;
 }
 
 /**
  * The data is copied in units, such as one channel, and unused channels are skipped. If one unit
- * fails, the others are still copied.
+ * fails, the others are still copied. The broker's own notes are copied only if there is data too.
+ * @throws StorageFailure if the destination cannot be finished
  */
 export async function transfer(
   source: StorageExport,
   target: StorageImport,
-  { into, report, failure }: TransferOptions,
+  { into, report, failure, leavesData = false }: TransferOptions,
 ): Promise<MigrationOutcome> {
   let [moved, failed, sessions] = [0, 0, false];
-  for (const [i, name] of source.names.entries()) {
-    const place = `file ${i + 1} of ${source.names.length}, ${name}`;
+  const attempt = async (name: string, step: () => Promise<void>) => {
     try {
-      report.progress(`reading ${place}`);
-      const image = await source.read(name);
-      if (isUnused(image)) continue;
-      await target.write(
-        withProgress(image, (text) => report.progress(`writing ${place}: ${text}`)),
-      );
-      if (image.channels.some(({ name }) => name === BROADCAST_LOG)) {
-        sessions = true;
-        report.movedSessions({
-          sessions: image.sessions.length,
-          groups: image.groups.length,
-          messages: image.channels[0].records.length,
-        });
-      } else {
-        moved++;
-        report.moved(name, image.channels.map(measure));
-      }
+      await step();
     } catch (error) {
       failed++;
       report.failed(
         error instanceof StorageFailure ? error.message : `${failure(name)}: ${advisedText(error)}`,
       );
     }
+  };
+  const write = async ({ name, place, image }: ReadUnit) => {
+    await target.write(withProgress(image, (text) => report.progress(`writing ${place}: ${text}`)));
+    if (image.channels.some(({ name }) => name === BROADCAST_LOG)) {
+      sessions = true;
+      report.movedSessions({
+        sessions: image.sessions.length,
+        groups: image.groups.length,
+        messages: image.channels[0].records.length,
+      });
+    } else {
+      moved++;
+      report.moved(name, image.channels.map(measure));
+    }
+  };
+  let hasData = leavesData;
+  const waiting: ReadUnit[] = [];
+  for (const [i, name] of source.names.entries()) {
+    const place = `file ${i + 1} of ${source.names.length}, ${name}`;
+    await attempt(name, async () => {
+      report.progress(`reading ${place}`);
+      const image = await source.read(name);
+      if (isUnused(image)) return;
+      hasData ||= imageHasUserData(image);
+      waiting.push({ name, place, image });
+    });
+    if (!hasData) continue;
+    for (const unit of waiting.splice(0)) await attempt(unit.name, () => write(unit));
   }
   try {
     report.progress("forcing it to the disk");
     await target.finish();
   } catch (error) {
-    failed++;
-    report.failed(`${into} is not known to be on the disk: ${errorText(error)}`);
+    throw refusal(`${into} is not known to be on the disk: ${errorText(error)}`, error);
   }
   return { moved, sessions, failed };
 }

@@ -29,6 +29,7 @@ import { storageFailure } from "./failures.ts";
 import { hasTables, storedVersion, TABLE_OF_KIND } from "./schema.ts";
 import { piecesOf, type ResultRow, rowsOf, type Runner } from "./statement.ts";
 import { ingestTablesIn } from "./tables/schema.ts";
+import { REFUSE_UNFINISHED } from "./unfinished.ts";
 
 const PIECE = 5_000;
 
@@ -150,6 +151,7 @@ export async function checkPostgresql(target: Target, report: CheckReport): Prom
     if (!await hasTables(connection)) {
       throw new Error("has no tables of a broker; name another with --schema");
     }
+    await connection.run([REFUSE_UNFINISHED]);
     const checked = await check(connection, report);
     await checkRollups(connection, target.schema, report);
     return checked;

@@ -2,6 +2,7 @@ import type { StoreSpec } from "../contract.ts";
 import type { OpenedContents } from "../database/messages.ts";
 import { columnsOf, Raised, type Statement, unnest } from "./statement.ts";
 import type { PostgresqlTransactions } from "./transactions.ts";
+import { REFUSE_UNFINISHED } from "./unfinished.ts";
 import { COUNTERS_SQL } from "./writes/writer.ts";
 
 const GIVEN = `${unnest(1, ["text", "text"])} WITH ORDINALITY AS given (name, kind, place)`;
@@ -13,6 +14,7 @@ export async function openStores(
 ): Promise<OpenedContents & { readonly unsealed: number[] }> {
   const [names, kinds] = columnsOf(specs, "channel", "kind");
   const [counters, positions, unsealed, unclaimed] = await transactions.send([
+    REFUSE_UNFINISHED,
     [
       `INSERT INTO channels SELECT name, kind FROM ${GIVEN} WHERE name NOT IN (SELECT name FROM channels)`,
       names,

@@ -216,12 +216,14 @@ export async function storedVersion(runner: Runner): Promise<number> {
 /**
  * Creates the schema and its tables in one transaction if they are missing. Two brokers may call
  * this at the same time.
+ * @param further statements for the same transaction
  */
 export async function ensureTables(
   runner: Runner,
   schema: string,
   revision: string,
   now: Nanoseconds,
+  further: readonly Statement[] = [],
 ): Promise<void> {
   if (await hasTables(runner)) return;
   await rowsOf(runner, `SELECT pg_advisory_lock(${Lock.Creation}, 0)`);
@@ -240,6 +242,7 @@ export async function ensureTables(
       ...usable ? [] : [[`CREATE SCHEMA "${schema}"`] as Statement],
       ...stepsAfter(0),
       ["INSERT INTO meta VALUES ($1, $2, $3)", revision, now, SCHEMA_VERSION],
+      ...further,
     ]);
   }
   await rowsOf(runner, `SELECT pg_advisory_unlock(${Lock.Creation}, 0)`);

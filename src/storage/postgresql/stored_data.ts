@@ -29,6 +29,7 @@ import {
   ingestTablesIn,
 } from "./tables/schema.ts";
 import { NAMES_STANDBY, NO_STANDBY } from "./transactions.ts";
+import { REFUSE_UNFINISHED } from "./unfinished.ts";
 
 const TIMEOUT_MS = 5_000;
 const PIECE_ROWS = 5_000;
@@ -118,7 +119,7 @@ export class PostgresqlStoredData implements StoredData, Runner {
     if (this.settings.acknowledge === "replicated") {
       await this.#refuse([unless(NO_STANDBY, NAMES_STANDBY)]);
     }
-    if (version > 0) await this.run([CHECK_RIGHTS, checkKinds(stores)]);
+    if (version > 0) await this.run([CHECK_RIGHTS, REFUSE_UNFINISHED, checkKinds(stores)]);
     await this.#check(stepsAfter(version));
     for (const table of ingest) {
       await this.#check(await (version > 0 ? changesOf(this.#reads, table) : this.#create(table)));

@@ -1,6 +1,7 @@
 /** What the broker remembers of its salvages. It is a file, since the database cannot be trusted. */
 import { statfsSync } from "node:fs";
 import { basename, dirname } from "node:path/posix";
+import { inheritOwner } from "../../platform/file_owner.ts";
 import { replaceFile } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { inodeAt } from "../lock.ts";
@@ -63,7 +64,8 @@ export function readHistory(path: string): SalvageHistory {
 }
 
 export function writeHistory(path: string, history: SalvageHistory): void {
-  replaceFile(fileOf(path), new TextEncoder().encode(JSON.stringify(history) + "\n"), 0o640);
+  const bytes = new TextEncoder().encode(JSON.stringify(history) + "\n");
+  replaceFile(fileOf(path), bytes, 0o640, inheritOwner);
 }
 
 /** Returns the reason why a start would not try a salvage, if there is one. */

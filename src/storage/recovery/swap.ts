@@ -13,6 +13,7 @@
  * after it the swap is finished. Each step is on the disk before the next begins.
  */
 import { basename, dirname } from "node:path/posix";
+import { makeOwnedFolder } from "../../platform/file_owner.ts";
 import { syncDirectory } from "../../platform/files.ts";
 import { BESIDE_DATABASE, lookAt } from "../migrate/places.ts";
 import { KEPT_LOG } from "../salvage/damaged_file.ts";
@@ -33,7 +34,7 @@ export function nextKeptFolder(path: string): string {
 /** Returns the path that the salvage is to write. */
 export function prepareSwap(path: string): string {
   const { folder, salvaged } = placesOf(path);
-  Deno.mkdirSync(folder, { mode: 0o700 });
+  makeOwnedFolder(folder);
   syncDirectory(dirname(path));
   return salvaged;
 }

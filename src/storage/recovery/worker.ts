@@ -1,5 +1,6 @@
 /** Salvages on a thread, so that the process still takes signals and renews its leases. */
 import { dirname } from "node:path/posix";
+import { inheritOwner } from "../../platform/file_owner.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { describeLosses, type RightAtRisk } from "../salvage/report.ts";
 import { salvage } from "../salvage/salvage.ts";
@@ -32,7 +33,9 @@ export async function answerSalvage(
     const report = { ...found, rights: found.rights.filter((right) => rights.includes(right)) };
     const lines = describeLosses(report, MOST_RANGES);
     if (report.rights.length > 0) return tell({ error: lines[0] });
-    Deno.writeTextFileSync(`${dirname(target)}/lost.txt`, describeLosses(report).join("\n") + "\n");
+    const list = `${dirname(target)}/lost.txt`;
+    Deno.writeTextFileSync(list, describeLosses(report).join("\n") + "\n", { createNew: true });
+    inheritOwner(list);
     const lost = lines.join("; ");
     tell({ lost: lost.length > LONGEST_TEXT ? `${lost.slice(0, LONGEST_TEXT)}...` : lost });
   } catch (error) {

@@ -5,6 +5,7 @@
 import { Buffer } from "node:buffer";
 import { DatabaseSync } from "node:sqlite";
 import { dirname } from "node:path/posix";
+import { inheritOwner } from "../../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../../platform/files.ts";
 import type { Log } from "../../platform/log/log.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "../migrate/places.ts";
@@ -168,6 +169,7 @@ function linkOrCopy(from: string, to: string): void {
 function copyReadable(from: string, to: string): void {
   using source = Deno.openSync(from);
   using copy = Deno.openSync(to, { createNew: true, write: true, mode: 0o600 });
+  inheritOwner(to);
   const [bytes, { size }] = [new Uint8Array(COPIED_BYTES), source.statSync()];
   for (let at = 0; at < size; at += copy.writeSync(bytes.subarray(0, size - at))) {
     readAt(source, at, bytes);

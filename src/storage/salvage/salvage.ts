@@ -1,14 +1,16 @@
 /** Copies all that SQLite can still read of a damaged database into a sound one. */
 import { DatabaseSync } from "node:sqlite";
+import { inheritOwner } from "../../platform/file_owner.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
-import { backUp, type CopyProgress, PARTIAL } from "../backup/copy.ts";
+import { backUp, type CopyProgress } from "../backup/copy.ts";
 import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { pragma } from "../sqlite/workers/connection.ts";
 import { OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { atomically, hasTable, versionAfter } from "../sqlite/workers/upgrade.ts";
+import { PARTIAL } from "../unfinished.ts";
 import { repairChannels } from "./channels.ts";
 import { DamagedFile, nothingReadable } from "./damaged_file.ts";
 import { SalvagedSchema } from "./definitions.ts";
@@ -37,6 +39,7 @@ export async function salvage(
   const losses = new Losses();
   let rights: RightAtRisk[] = [];
   const summary = await backUp(damaged, target, progress, "full", (partial) => {
+    inheritOwner(partial);
     using file = new DamagedFile(behindLinks(damaged), partial + PARTIAL);
     try {
       file.open();

@@ -9,6 +9,7 @@ import {
 } from "../contract.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
 import { withoutSessionCursors } from "../readers.ts";
+import { unfinishedSnapshots } from "../unfinished.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "./decode.ts";
 import type { SnapshotDirectory } from "./directory.ts";
 import { moment, openFile } from "./file_header.ts";
@@ -68,7 +69,10 @@ export class SnapshotLoader {
   ): Promise<LoadedSnapshot> {
     const files = channelsFiles(stores);
     await this.#checkNames(files);
-    const present = new Set(await this.#attempt(this.directory.path, this.directory.list()));
+    const names = await this.#attempt(this.directory.path, this.directory.list());
+    const unfinished = unfinishedSnapshots(this.directory.path, names);
+    if (unfinished !== undefined) throw this.#failure(unfinished);
+    const present = new Set(names);
     for (const name of present) {
       if (isTemporaryFile(name)) await this.#attempt(name, this.directory.remove(name));
     }

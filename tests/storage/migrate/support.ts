@@ -11,6 +11,7 @@ import {
   type PublishProperties,
   type QoS,
 } from "../../../src/storage/record.ts";
+import { retainedText } from "../../../src/storage/notes.ts";
 import { decodeChannels } from "../../../src/storage/snapshot/decode.ts";
 import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { openFile } from "../../../src/storage/snapshot/file_header.ts";
@@ -193,6 +194,24 @@ export function drawState(dice: Dice, most = 40): ProviderState {
   ];
   const groups = [{ name: "$share/g/a", cursor: log.next, returned: [] }];
   return { channels, sessions, groups };
+}
+
+/** Like a drawn state, but without the wild values that `--check-storage` reports. */
+export function soundState(): ProviderState {
+  const channels = ["alarms", "boilers", "doors", RETAINED].map((name): ChannelSnapshot => {
+    const records = Array.from({ length: 20 }, (_, i) => ({
+      offset: i + 1,
+      message: {
+        ...retainedText(`${name.replace("$", "")}/${i}`, `value ${i}`, STAMP.now),
+        messageId: `m${i}`,
+      },
+    }));
+    const kind = name === RETAINED ? "latest" : "append";
+    return { name, kind, next: 21, floor: 1, records, jobs: [], positions: [], holds: [] };
+  });
+  const log = { ...channels[0], name: BROADCAST_LOG, next: 1, records: [] };
+  const sessions = [{ record: session("a"), cursor: 1, inFlight: [] }];
+  return { channels: [...channels, log], sessions, groups: [] };
 }
 
 export async function writeSnapshots(

@@ -30,6 +30,7 @@ import { isLocked } from "../../../platform/locked_files.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
 import { warnOfDamagedLog } from "../../salvage/damaged_file.ts";
 import { settleSwap } from "../../recovery/swap.ts";
+import { refuseUnfinishedDatabase } from "../../unfinished.ts";
 import type { Recovery } from "../../recovery/recovery.ts";
 
 /**
@@ -147,6 +148,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         throw new StorageFailure("failed", `storage ${filePath}: ${says}`);
       }
       settleSwap(filePath);
+      refuseUnfinishedDatabase(filePath);
       const lostCommits = warnOfDamagedLog(filePath, name, log);
       if (recovery === undefined) await this.#openLocked(specs, lock);
       else await recovery.open(() => this.#openLocked(specs, lock), lostCommits);
