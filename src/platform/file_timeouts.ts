@@ -6,6 +6,7 @@ import { Slots } from "./async/slots.ts";
 import { endsWithin } from "./async/waiting.ts";
 import { LARGEST_NAMED_FILE_BYTES, readNamedFile } from "./files.ts";
 import { isLocked } from "./locked_files.ts";
+import { fromStartFolder } from "./start_folder.ts";
 
 const ANSWER_MS = 10_000;
 
@@ -18,7 +19,8 @@ const running = new Map<string, Promise<void>>();
 export async function awaitFiles(paths: Iterable<string>): Promise<void> {
   for (const path of paths) {
     if (!running.has(path)) {
-      running.set(path, threads.run(() => tryReading(path)).finally(() => running.delete(path)));
+      const reading = threads.run(() => tryReading(fromStartFolder(path)));
+      running.set(path, reading.finally(() => running.delete(path)));
     }
     if (await endsWithin(running.get(path), ANSWER_MS)) continue;
     throw new Error(`${path} does not answer; check its disk or mount`);

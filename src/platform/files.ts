@@ -4,6 +4,7 @@
  */
 import { dirname, resolve } from "node:path/posix";
 import { unlessLocked } from "./locked_files.ts";
+import { fromStartFolder } from "./start_folder.ts";
 
 /** This is enough for a password file with half a million users. */
 export const LARGEST_NAMED_FILE_BYTES = 64 * 1024 * 1024;
@@ -24,12 +25,13 @@ const SHELL_PIPE = /^\/dev\/fd\/\d+$/;
  */
 export function readNamedFile(path: string, pipes = false): Uint8Array<ArrayBuffer> {
   if (pipes && path === "/dev/stdin") return readToEnd(Deno.stdin);
-  const info = Deno.statSync(path);
+  const reached = fromStartFolder(path);
+  const info = Deno.statSync(reached);
   if (!info.isFile && !(pipes && info.isFifo && SHELL_PIPE.test(path))) {
     throw new Deno.errors.InvalidData(`it is ${kindOf(info)}, not a file`);
   }
   if (info.size > LARGEST_NAMED_FILE_BYTES) throw new Deno.errors.InvalidData(TOO_LARGE);
-  using file = Deno.openSync(unlessLocked(path));
+  using file = Deno.openSync(unlessLocked(reached));
   return readToEnd(file);
 }
 

@@ -1,11 +1,26 @@
-import { dirname } from "node:path/posix";
+import { dirname, resolve } from "node:path/posix";
 
 let dataFolder: string | undefined;
-let found: string | undefined;
+let found: SystemFolder | undefined;
+
+interface SystemFolder {
+  /** It is absolute, so it stays right when the broker leaves its working directory. */
+  readonly path: string;
+  readonly wasRelative: boolean;
+}
 
 /** Without this call, only `SAGUIN_DATA` names the data folder. */
 export function setDataFolder(folder: string): void {
   dataFolder = folder;
+}
+
+/** @throws the operating system's error if the system's temporary folder cannot be written */
+export function systemFolder(): SystemFolder {
+  if (found !== undefined) return found;
+  // The broker may not read TMPDIR, so a temporary file shows where the folder is.
+  const probe = Deno.makeTempFileSync({ prefix: ".saguin-" });
+  Deno.removeSync(probe);
+  return found = { path: resolve(dirname(probe)), wasRelative: !probe.startsWith("/") };
 }
 
 /**
@@ -14,13 +29,8 @@ export function setDataFolder(folder: string): void {
  * @throws the operating system's error
  */
 export function temporaryFolder(): string {
-  if (found !== undefined) return found;
   try {
-    // The broker may not read TMPDIR, so a temporary file shows where the folder is.
-    const probe = Deno.makeTempFileSync({ prefix: ".saguin-" });
-    Deno.removeSync(probe);
-    found = dirname(probe);
-    return found;
+    return systemFolder().path;
   } catch (error) {
     const folder = dataFolder ?? Deno.env.get("SAGUIN_DATA");
     if (!folder) throw error;

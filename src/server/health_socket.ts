@@ -8,13 +8,15 @@ import { createHash } from "node:crypto";
 import { resolve } from "node:path/posix";
 import type { Configuration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
+import { fromStartFolder } from "../platform/start_folder.ts";
 
 /** Returns undefined if this broker has no such socket. Different brokers get different names. */
 export function healthSocketName(configuration: Configuration): string | undefined {
   const { file, mqtt, operations, standby } = configuration;
   if (Deno.build.os !== "linux" || !standby || operations?.listeners.length) return undefined;
   const addresses = mqtt.listeners.map((it) => it.kind === "unix" ? it.socket : it.address.text);
-  const hash = createHash("sha256").update(JSON.stringify([resolve(file), addresses]));
+  const path = resolve(fromStartFolder(file));
+  const hash = createHash("sha256").update(JSON.stringify([path, addresses]));
   return `\0saguin-health-${hash.digest("hex").slice(0, 32)}`;
 }
 

@@ -1,6 +1,7 @@
 import { reason } from "../config/walk.ts";
 import { readNamedFile, replaceFile } from "../platform/files.ts";
 import type { Log } from "../platform/log/log.ts";
+import { fromStartFolder } from "../platform/start_folder.ts";
 
 /**
  * Call it after the signal handlers are installed, so that a reader of the file can send a signal
@@ -29,7 +30,7 @@ export function writeReadyFile(path: string, log: Log): void {
 }
 
 function writePid(path: string): void {
-  replaceFile(path, new TextEncoder().encode(`${Deno.pid}\n`));
+  replaceFile(fromStartFolder(path), new TextEncoder().encode(`${Deno.pid}\n`));
 }
 
 export function removePidFile(path: string): void {
@@ -40,5 +41,5 @@ export function removePidFile(path: string): void {
     if (error instanceof Deno.errors.NotFound) return;
     throw error;
   }
-  if (holds.trim() === String(Deno.pid)) Deno.removeSync(path);
+  if (holds.trim() === String(Deno.pid)) Deno.removeSync(fromStartFolder(path));
 }

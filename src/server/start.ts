@@ -4,6 +4,7 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import { Admission } from "../listeners/admission.ts";
 import { pendingReload } from "../platform/pending_reload.ts";
+import { leaveStartFolder } from "../platform/start_folder.ts";
 import { standardStreams } from "../platform/log/standard_streams.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { REVISION, VERSION } from "../version.ts";
@@ -76,6 +77,8 @@ export async function startBroker(
   try {
     folders.make(configuration, log);
     placeTemporaryFiles(configuration, settings.formerPlaces.folders[0]);
+    const { SAGUIN_USER_FILE, SAGUIN_PASSWORD_FILE } = settings.overrides.variables;
+    leaveStartFolder([configuration.file, readyFile, SAGUIN_USER_FILE, SAGUIN_PASSWORD_FILE]);
     await Promise.all(sockets.map((socket) => socket.lookUp()));
     // A standby broker does not bind yet, so that a client with two addresses is refused and tries
     // the other at once.

@@ -1,5 +1,6 @@
 /** The sources of settings other than the configuration file: flags and environment variables. */
 import { dirname, resolve } from "node:path/posix";
+import { fromStartFolder } from "../../platform/start_folder.ts";
 import type { Place } from "../yaml/finding.ts";
 
 /** The name of the configuration in messages, when the broker runs without a file. */
@@ -31,10 +32,10 @@ export function variablesOf(environment: Variables): Variables {
 
 /**
  * A path from a configuration file is relative to that file's folder. A path from a flag, an
- * environment variable or a piped configuration is relative to the working directory.
+ * environment variable or a piped configuration is relative to the working directory of the start.
  */
 export function absolutePath(path: string, { file, line }: Place): string {
   if (path.startsWith("/")) return path;
   const hasFolder = line > 0 && !/^\/(dev\/(stdin$|null$|fd\/)|proc\/\w+\/fd\/)/.test(file);
-  return resolve(hasFolder ? dirname(file) : ".", path);
+  return resolve(fromStartFolder(hasFolder ? dirname(file) : "."), path);
 }

@@ -36,6 +36,7 @@ import { NO_FILE } from "../../config/defaults/overrides.ts";
 import type { Settings } from "../../config/settings.ts";
 import { ENVIRONMENT_LOGIN } from "../../config/table/key.ts";
 import { memory } from "../../platform/memory/account.ts";
+import { fromStartFolder } from "../../platform/start_folder.ts";
 
 type PageHandlers = Record<string, HttpRoute["answer"]>;
 
@@ -117,7 +118,7 @@ export function pageAnswers(
         files: scopesAllow(caller?.scopes, "/v1/operations/config")
           ? {
             configuration: resolve(
-              configuration.file === NO_FILE ? "saguin.yaml" : configuration.file,
+              fromStartFolder(configuration.file === NO_FILE ? "saguin.yaml" : configuration.file),
             ),
             operators: passwordFiles.size === 1 ? [...passwordFiles][0] : null,
           }
