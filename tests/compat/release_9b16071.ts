@@ -266,16 +266,6 @@ const CHANGED_BY_6D4F713: readonly Exception[] = [
       "",
     ], [`await browser.until("#sessions-table", "this operator may not read it");`, ""]],
   },
-  {
-    file: "crash/migration_test.ts",
-    reason: "a settled difference between the releases",
-    detail: "A channel of this release gains the stored position at which new groups start.",
-    replace: [[
-      'assert.deepEqual(other.get("c0"), one.get("c0"));',
-      `const positions = other.get("c0").positions.filter(({ reader }) => reader !== "group:$start");
-    assert.deepEqual({ ...other.get("c0"), positions }, one.get("c0"));`,
-    ]],
-  },
 ];
 
 const CHANGES_OF_THE_TESTS: readonly Exception[] = [
