@@ -16,6 +16,7 @@ const STYLES = ["style", "lists", "plots", "details", "phone"];
 const OTHER_SOURCES = [
   "packaging/page.ts",
   "src/ingest/queries/rises.ts",
+  ...filesBelow("src/ingest/queries/counters").sort(),
   "src/operations/tables/csv.ts",
   "src/operations/topics/measurements.ts",
   "src/operations/topics/values.ts",

@@ -49,7 +49,9 @@ export interface QueryAnswer {
   readonly source: string;
   readonly rows: readonly Cells[];
   readonly notes?: readonly string[];
-  readonly notes_on?: Partial<Record<"increase" | "retention" | "untimed", readonly string[]>>;
+  readonly notes_on?: Partial<
+    Record<"increase" | "guesses" | "retention" | "untimed", readonly string[]>
+  >;
 }
 
 export interface DeviceAnswer extends QueryAnswer {

@@ -64,7 +64,8 @@ export function fieldChoice(
   chosen: string | null | undefined,
   others: readonly string[] = [],
 ): Content {
-  const choose = (field: string) => setQuery({ field, line: undefined, kind: undefined });
+  const choose = (field: string) =>
+    setQuery({ field, line: undefined, kind: undefined, figure: undefined });
   const buttons = fields.slice(0, phone.matches ? MOST_FIELD_BUTTONS / 2 : MOST_FIELD_BUTTONS);
   const rest = [...fields.slice(buttons.length), ...others];
   const listed = rest.find((field) => field === chosen);

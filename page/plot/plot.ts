@@ -1,4 +1,5 @@
 // What a plot shows. The address of a view holds it, and so does a pin.
+import { type IncreaseFigure, INCREASES } from "../../src/ingest/queries/counters/kinds.ts";
 import { type Query, setQuery, state, withQuery } from "../state.ts";
 
 export const HOUR_MS = 3_600_000;
@@ -26,9 +27,13 @@ export type PlotSource = {
   readonly time?: "received_at";
   /** Without it, the kind is guessed. */
   readonly kind?: ValueKind;
+  /** The figure that declares the kind of a counter. Without it, the meaning of zeros is guessed. */
+  readonly figure?: IncreaseFigure;
   /** The names of the lines that the user has chosen. */
   readonly line?: readonly string[];
 };
+
+export const figureOf = ({ figure = "increase" }: PlotSource): IncreaseFigure => figure;
 
 export interface PlotRange {
   /** `all`, a span such as `-7d`, or Unix milliseconds. */
@@ -50,11 +55,13 @@ function oneOf<T extends string>(text: string | null, choices: readonly T[]): T 
 export function sourceIn(query: URLSearchParams): PlotSource {
   const [table, topic, field = "", by, is] = ["table", "topic", "field", "by", "is"]
     .map((name) => query.get(name) ?? undefined);
+  const figure = oneOf(query.get("figure"), INCREASES);
   return {
     ...{ table, topic, field, by, is },
     source: oneOf(query.get("source"), ["channel", "rows", "live"]),
     time: oneOf(query.get("time"), ["received_at"]),
-    kind: oneOf(query.get("kind"), KINDS),
+    kind: oneOf(query.get("kind"), KINDS) ?? (figure && "counter"),
+    figure,
     line: query.has("line") ? query.getAll("line") : undefined,
   };
 }

@@ -11,29 +11,40 @@ import { chartsOf, plotBody, sourceFeed } from "./panel.ts";
 import { pinButton } from "./pins.ts";
 import {
   changeSource,
-  KINDS,
+  figureOf,
   PERIODS,
   type Plot,
   plotIn,
   type PlotSource,
   setAdded,
-  type ValueKind,
 } from "./plot.ts";
 import type { SourceData } from "./traces.ts";
 
 const capital = (word: string) => word[0].toUpperCase() + word.slice(1);
 
+/** The entries of the menu of kinds, by their values. */
+const KIND_CHOICES: Record<string, readonly [label: string, Pick<PlotSource, "kind" | "figure">]> =
+  {
+    measurement: ["Measurement", { kind: "measurement" }],
+    counter: ["Counter", { kind: "counter" }],
+    increase_resetting: ["Resetting counter", { kind: "counter", figure: "increase_resetting" }],
+    increase_total: ["Total counter", { kind: "counter", figure: "increase_total" }],
+    sum: ["Sum", { kind: "sum" }],
+    state: ["State", { kind: "state" }],
+  };
+
 function kindChoice(plot: Plot, index: number, data: SourceData | undefined): Content {
+  const figure = figureOf(plot.sources[index]);
   return data && !data.isText && h(
     "select",
     {
       key: "kind",
-      value: data.kind,
+      value: data.kind === "counter" && figure !== "increase" ? figure : data.kind,
       "aria-label": `Kind of ${data.field}`,
       onchange: ({ target }: FieldEvent) =>
-        changeSource(plot, index, { kind: target.value as ValueKind }),
+        changeSource(plot, index, { figure: undefined, ...KIND_CHOICES[target.value][1] }),
     },
-    KINDS.map((kind) => h("option", { value: kind }, capital(kind))),
+    Object.entries(KIND_CHOICES).map(([value, [label]]) => h("option", { value }, label)),
   );
 }
 

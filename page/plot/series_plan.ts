@@ -4,6 +4,7 @@ import type { Rollup, SelectedTable } from "../open_table.ts";
 import { type Query, state } from "../state.ts";
 import {
   DAY_MS,
+  figureOf,
   HOUR_MS,
   type Period,
   periodFor,
@@ -184,7 +185,11 @@ export function barsPlan(
   return {
     id: `bars ${every} ${times.time_zone}`,
     route: `${table.route}/series`,
-    query: { ...times, every, figures: `count,sum,min,max,last${isCounter ? ",increase" : ""}` },
+    query: {
+      ...times,
+      every,
+      figures: `count,sum,min,max,last${isCounter ? `,${figureOf(source)}` : ""}`,
+    },
     by: rollup?.by ?? ["_topic", ...table.items],
     ms: PERIODS[per],
     per,

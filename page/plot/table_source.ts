@@ -18,6 +18,7 @@ import { askInTime, type Query, RouteError, state, withQuery } from "../state.ts
 import { doubtfulPeaks } from "./outliers.ts";
 import {
   DAY_MS,
+  figureOf,
   hasBars,
   HOUR_MS,
   nearestStart,
@@ -43,6 +44,7 @@ import {
   type SourceData,
   type Trace,
   type TracePoint,
+  withMenuHint,
   withoutRepeats,
 } from "./traces.ts";
 
@@ -181,7 +183,11 @@ class ColumnReader {
       ...answer.rows.filter((row) => timeOf(row) < from),
       ...newest.rows.filter((row) => timeOf(row) >= from),
     ];
-    return this.#dataOf({ ...done, answer: { ...answer, rows } }, now, first);
+    const guesses = answer.notes_on?.guesses?.length
+      ? answer.notes_on.guesses
+      : newest.notes_on?.guesses;
+    const notes_on = { ...answer.notes_on, guesses };
+    return this.#dataOf({ ...done, answer: { ...answer, rows, notes_on } }, now, first);
   }
 
   /** Returns true if the range begins after what retention has deleted, or a rollup's values do. */
@@ -195,7 +201,7 @@ class ColumnReader {
     const { source: { field }, table: { selection }, devices: { known, isBoolean } } = this;
     const rows = answer.rows.filter((row) => !isBirth(row, selection));
     const stateOf = (row: Cells) => String(isBoolean ? row[field] === 1 : row[field]);
-    const shown = kind === "counter" ? "increase" : kind === "sum" ? "sum" : "avg";
+    const shown = kind === "counter" ? figureOf(this.source) : kind === "sum" ? "sum" : "avg";
     const pointOf = (row: Cells) => {
       const [count, sum, min, max, last, value] = ["count", "sum", "min", "max", "last", shown]
         .map((figure) => row[`${field}_${figure}`] as number);
@@ -262,9 +268,10 @@ class ColumnReader {
       : traces.map(({ name }) => name).slice(0, MOST_IN_LEGEND);
     const rollup = table.rollups.find(({ table }) => table === answer.source);
     const cutoff = Math.min(cutoffOf(table), cutoffOf(rollup ?? table));
-    const { increase = [], retention = [] } = answer.notes_on ?? {};
+    const { increase = [], guesses = [], retention = [] } = answer.notes_on ?? {};
     const harmless = [...increase, ...this.#isComplete(done, cutoff) ? retention : []];
-    const notes = noteTexts(answer).filter((note) => !harmless.includes(note));
+    const notes = noteTexts(answer).filter((note) => ![...harmless, ...guesses].includes(note));
+    notes.push(...guesses.map(withMenuHint));
     if (traces.some(({ changes }) => changes.length >= MOST_CHANGES)) {
       notes.push(noteOnChanges(MOST_CHANGES));
     }

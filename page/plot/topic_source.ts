@@ -1,4 +1,9 @@
 // Reads a field of one topic that is no column: from its channel, from a table's payloads, or live.
+import {
+  type CounterGuess,
+  type IncreaseFigure,
+  noteOnGuesses,
+} from "../../src/ingest/queries/counters/kinds.ts";
 import { Rises } from "../../src/ingest/queries/rises.ts";
 import {
   deviceFields,
@@ -16,6 +21,7 @@ import { exact, restAfter } from "../figures.ts";
 import { routeOf, type StoredRows } from "../open_table.ts";
 import { askInTime, state, withQuery } from "../state.ts";
 import {
+  figureOf,
   hasBars,
   type Period,
   periodFor,
@@ -35,6 +41,7 @@ import {
   type StateChange,
   type Trace,
   type TracePoint,
+  withMenuHint,
   withoutRepeats,
 } from "./traces.ts";
 
@@ -85,11 +92,21 @@ function pointsOf({ readings }: DeviceReadings): TracePoint[] {
   return points;
 }
 
-function barsOf(points: readonly TracePoint[], kind: ValueKind, per: Period): TracePoint[] {
+/** @param guesses gets what a counter's bars rest on */
+function barsOf(
+  points: readonly TracePoint[],
+  kind: ValueKind,
+  per: Period,
+  figure: IncreaseFigure,
+  guesses: Set<CounterGuess>,
+): TracePoint[] {
   const uses = new Map<number, number>();
-  const count = (at: number, use: number) =>
+  const count = (_: IncreaseFigure, at: number, use: number) =>
     uses.set(startOf(per, at), use + (uses.get(startOf(per, at)) ?? 0));
-  const rises = new Rises(count);
+  const rises = new Rises(kind === "counter" ? [figure] : [], {
+    count,
+    guess: (what) => guesses.add(what),
+  });
   for (const { at, value } of points) rises.add(at, value);
   rises.end();
   // A counter's reading on a boundary closes the bar before it, as in `Rises`.
@@ -108,18 +125,22 @@ function dataOf(source: PlotSource, range: PlotRange, devices: readonly DeviceRe
     : knownKind(source) ?? (isState ? "state" : guessKind(source, points));
   const first = Math.min(state.me.now_ms, ...points.flatMap((own) => own[0]?.at ?? []));
   const per = hasBars(kind) ? periodFor(timesOf(range)[1] - first, range.per) : undefined;
+  const guesses = new Set<CounterGuess>();
   const traces = devices.map(({ name, readings, lastTimes, totals }, i) => ({
     name,
     lastTimes,
     totals,
-    points: per ? barsOf(points[i], kind, per) : points[i],
+    points: per ? barsOf(points[i], kind, per, figureOf(source), guesses) : points[i],
     changes: kind === "state"
       ? withoutRepeats(readings.map(([at, value]) => [at, `${value}`]))
       : [],
   })).filter(({ points, changes }) => points.length + changes.length > 0)
     .sort((a, b) => a.name.localeCompare(b.name));
   const names = traces.map(({ name }) => name);
-  return { kind, field: source.field, traces, names, isText, per } satisfies Partial<SourceData>;
+  const notes = noteOnGuesses(guesses).map(withMenuHint);
+  return { kind, field: source.field, traces, names, isText, per, notes } satisfies Partial<
+    SourceData
+  >;
 }
 
 /** The first bar must not lack the start of its period. */
@@ -190,6 +211,7 @@ async function fromChannel(source: PlotSource, range: PlotRange): Promise<Source
       ? "The plot has fewer points than there are, but every peak."
       : "",
     notes: [
+      ...hasStates ? [] : numbers.notes,
       !body.complete &&
       "Reading took too long, so the end of this range is missing. Choose a shorter range.",
       hasStates && devices.some(({ changes }) => changes.length >= most) && noteOnChanges(most),
@@ -225,13 +247,14 @@ async function fromRows(source: PlotSource, range: PlotRange): Promise<SourceDat
   const devices = devicesIn(source, messages);
   // A table that decodes or splits the payloads names their fields in another way.
   if (devices.length === 0 && range.from === "-7d") return await fromLive(source, range);
+  const data = dataOf(source, range, devices);
   return {
-    ...dataOf(source, range, devices),
+    ...data,
     empty: `The table has no value of ${field} in this range.`,
     about: `The table has no figures of ${field}, so no rollup keeps it. The plot reads the rows.`,
     notes: next === null
-      ? []
-      : [`Only the newest ${exact(rows.length)} rows of this range are shown.`],
+      ? data.notes
+      : [...data.notes, `Only the newest ${exact(rows.length)} rows of this range are shown.`],
     restMs: 5_000,
   };
 }
@@ -263,7 +286,6 @@ async function fromLive(source: PlotSource, range: PlotRange): Promise<SourceDat
     fields: [...new Set(messages.flatMap(({ values }) => [...values.keys()]))],
     empty: `No message with ${field} has arrived yet.`,
     about: "Live, since you opened this topic.",
-    notes: [],
     restMs: 1_000,
   };
 }

@@ -67,6 +67,11 @@ export interface SourceData {
   readonly restMs: number;
 }
 
+/** Adds to the note on a counter's guesses where the page declares its kind. */
+export function withMenuHint(note: string): string {
+  return `${note} In the menu below the large plot, these are Resetting counter and Total counter.`;
+}
+
 export function bucketPoint(at: number, readings: readonly number[]): TracePoint {
   const [count, sum] = [readings.length, readings.reduce((a, b) => a + b)];
   const [min, max] = [Math.min(...readings), Math.max(...readings)];

@@ -127,8 +127,9 @@ function ownPlot(topic: Topic, chosen: PlotSource, footer?: Content, buttons?: C
   opened.field ??= fields.at(0);
   const field = chosen.field || opened.field;
   if (field === undefined && source === "live") return footer;
+  const { kind, figure, line } = chosen;
   return plotSectionOf(
-    { topic: topic.topic, field: field ?? "", kind: chosen.kind, line: chosen.line, source },
+    { topic: topic.topic, field: field ?? "", kind, figure, line, source },
     (data) => {
       const all = new Set([
         ...fields,

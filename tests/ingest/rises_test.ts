@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
+import { type IncreaseFigure, INCREASES } from "../../src/ingest/queries/counters/kinds.ts";
 import { Rises } from "../../src/ingest/queries/rises.ts";
 import { SIMULATED_METER } from "./meters.ts";
 import { Plant, readings } from "./plant.ts";
 
-function usesOf(values: readonly (number | null)[]): number[] {
+function usesOf(values: readonly (number | null)[], figure: IncreaseFigure = "increase"): number[] {
   const uses = values.map(() => 0);
-  const rises = new Rises((at, use) => uses[at + 1] += use);
+  const rises = new Rises([figure], { count: (_, at, use) => uses[at + 1] += use, guess() {} });
   for (const [at, value] of values.entries()) if (value !== null) rises.add(at, value);
   rises.end();
   return uses;
@@ -36,12 +37,27 @@ Deno.test("05 17.60 zeros at the start are a dropout only if the next zeros are 
   assert.deepEqual(usesOf([0, 0, 816, 820]), [0, 0, 816, 4]);
 });
 
+Deno.test("05 17.60 a total that begins with zeros is new only if it begins with a step", () => {
+  assert.deepEqual(usesOf([0, 0, 816, 820], "increase_total"), [0, 0, 0, 4]);
+  assert.deepEqual(usesOf([0, 0, 3, 7], "increase_total"), [0, 0, 3, 4]);
+});
+
+Deno.test("05 17.60 a negative value is an error code, unless the counter rises below zero", () => {
+  for (const figure of INCREASES) {
+    assert.deepEqual(usesOf([5, 6, -1, -1, 7], figure), [0, 1, 0, 0, 1], figure);
+    assert.deepEqual(usesOf([-3, -2, -1, 0, 2], figure), [0, 1, 1, 1, 2], figure);
+  }
+});
+
 Deno.test("05 17.60 the manual's readings give the manual's increases", () => {
   const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/queries.md", import.meta.url));
-  const rows = [...manual.matchAll(/^\| (100, [\d, ]+) \| (\d+) \|/gm)];
-  assert.equal(rows.length, 5);
-  for (const [row, values, increase] of rows) {
-    assert.equal(usesOf(values.split(",").map(Number)).reduce((a, b) => a + b), +increase, row);
+  const rows = [...manual.matchAll(/^\| (100, [\d, ]+) \| (\d+) \| (\d+) \| (\d+) \|/gm)];
+  assert.equal(rows.length, 6);
+  for (const [row, values, ...expected] of rows) {
+    const sums = INCREASES.map((figure) =>
+      usesOf(values.split(",").map(Number), figure).reduce((a, b) => a + b)
+    );
+    assert.deepEqual(sums, expected.map(Number), row);
   }
 });
 

@@ -200,6 +200,42 @@ export async function assertCounters(
     assert.deepEqual(uses, [0, 4, 5, 6, 0, 9, 2, 1]);
   });
 
+  await t.step("a figure declares the kind of counter, and a guess has a note", async () => {
+    const boiler = [203, 211, 217, 196, 208, 190].flatMap((used) => [0, 0, used, used + 1]);
+    const total = [800, 804, 0, 0, 804, 809, 0, 0, 810, 812];
+    const spiked = [800, 801, 802, 65_535, 804, 805];
+    for (const table of ["plain", "rolled"]) {
+      for (const [device, values] of Object.entries({ boiler, total, spiked })) {
+        await send(`${table}/kinds/${device}`, values, 6 * HOUR);
+      }
+    }
+    await counted("kinds", boiler.length + total.length + spiked.length);
+    for (const table of ["plain", "rolled"]) {
+      const ask = async (device: string, figures: string, range = "") => {
+        const { rows, notes_on } = await site.get(
+          `ingest/${table}/series?site=kinds&device=${device}&values=kwh&every=1d&figures=${figures}&${range}`,
+        );
+        return {
+          uses: rows.map((row) => Object.values(row).slice(1).join()),
+          note: notes_on?.guesses.join() ?? "",
+        };
+      };
+      const days = ["204", "212", "218", "197", "209", "191"];
+      assert.deepEqual(await ask("boiler", "increase"), { uses: days, note: "" });
+      assert.deepEqual(await ask("boiler", "increase_resetting"), { uses: days, note: "" });
+      const secondDay = `from=${STARTS[0] + 24 * HOUR}&to=${STARTS[0] + 48 * HOUR}`;
+      assert.deepEqual(await ask("boiler", "increase", secondDay), { uses: ["212"], note: "" });
+      assert.deepEqual(await ask("total", "increase_total"), { uses: ["4", "6", "2"], note: "" });
+      const all = await ask("total", "increase,increase_resetting,increase_total");
+      assert.deepEqual(all.uses, ["4,808,4", "6,815,6", "2,2,2"]);
+      assert.match(all.note, /skipped as a dropout.*increase_resetting.*increase_total/);
+      assert.match(
+        (await ask("spiked", "increase")).note,
+        /outliers.*increase_resetting.*increase_total/,
+      );
+    }
+  });
+
   await t.step("only an answer that lacks a reading of 1970 has a note", async () => {
     const isNoted = async (query: string) =>
       /clock was not set/.test(`${(await site.get(`ingest/rolled/${query}`)).notes}`);

@@ -78,9 +78,9 @@ export class FigureSink {
   /** Counts the increases. Call it after all rows of the range. */
   async finish(read: SpanReader, makeRoom: () => Promise<unknown>): Promise<void> {
     const { aggregates, buckets, grouped, wanted } = this;
-    await this.increases?.finish(read, (device, value, at, use) => {
+    await this.increases?.finish(read, (device, value, figure, at, use) => {
       const group = device.slice(0, grouped);
-      aggregates.tally.addIncrease(group, buckets.start(at), value, wanted.length, use);
+      aggregates.tally.addIncrease(group, buckets.start(at), value, wanted.length, figure, use);
     }, makeRoom);
   }
 

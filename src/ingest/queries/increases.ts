@@ -1,5 +1,5 @@
 /**
- * Computes the figure `increase`. A scan yields its rows in any order, so each counter's readings
+ * Computes `increase` and its two declared kinds. A scan yields its rows in any order, so each counter's readings
  * are collected and sorted first.
  */
 import { columnsOf, type IngestTable, type Rollup } from "../../config/ingest/table.ts";
@@ -7,9 +7,13 @@ import { EARLIEST, LATEST } from "../../platform/time/buckets.ts";
 import type { Cell, IngestScan, RowChoice, ScannedRow } from "../../storage/ingest.ts";
 import type { Figures } from "../../storage/tables/figures.ts";
 import type { EveryRow } from "./collectors.ts";
+import type { CounterGuess, IncreaseFigure } from "./counters/kinds.ts";
+import type { CounterNeed } from "./counters/needs.ts";
+import { hasFallen } from "./counters/readings.ts";
 import { QueryLimitExceeded, type TableQuery } from "./query.ts";
 import type { ResultMemory } from "./result_memory.ts";
-import { hasFallen, Rises } from "./rises.ts";
+import { MOST_KEPT, Rises, type UseListener } from "./rises.ts";
+import type { Entry } from "./sorted_runs.ts";
 import { Groups } from "./tally.ts";
 
 /** The search for a reading outside the range reads spans that grow from the first to the last. */
@@ -23,14 +27,26 @@ const MOST_LISTED = 500;
 /** Counters cannot be moved to a temporary file, as their readings can. */
 const MOST_COUNTERS = 100_000;
 
+/** Beyond each end of the range, this many readings show an outlier. */
+const FEW_READINGS = 4;
+
 /**
- * Beyond each end of the range, a few readings show an outlier. Around a fall, the search goes on
- * until it has several different values, which show a dropout, or gives up.
+ * A counter whose zeros are in doubt is read for a day and a half around the range, and then
+ * further, until it has shown its kind or a side has given the most readings.
  */
-const [FEW_READINGS, SEVERAL_VALUES, MOST_READINGS] = [4, 6, 10_000];
+const FIRST_EVIDENCE_MS = 36 * 3_600_000;
+const EVIDENCE_GROWTH = 3;
+const LAST_EVIDENCE_MS = FIRST_EVIDENCE_MS * EVIDENCE_GROWTH ** 2;
+const MOST_READINGS = 10_000;
 
 /** These ids order the figures of a rollup's row, and put them before uncounted rows. */
-const [FIRST_ID, MAX_ID, PEAK_ID, LAST_ID] = [-4, -3, -2, -1];
+const [FIRST_ID, NEAR_MAX_ID, MAX_ID, MIN_ID, LAST_ID] = [-5, -4, -3, -2, -1];
+
+const SIDES = ["before", "after"] as const;
+type SearchSide = typeof SIDES[number];
+const WAYS = { before: -1, after: 1 };
+
+type ReadingMemory = ResultMemory<Cell[], EveryRow>;
 
 /** One column of one device. */
 interface Counter {
@@ -39,7 +55,18 @@ interface Counter {
   isInRange: boolean;
   min: number;
   max: number;
+  readonly before: SearchedSide;
+  readonly after: SearchedSide;
 }
+
+/** How far one side of the range has been read, and how many readings that gave. */
+interface SearchedSide {
+  edge: number;
+  found: number;
+  zeros: number;
+}
+
+const unsearched = (edge: number): SearchedSide => ({ edge, found: 0, zeros: 0 });
 
 /** Passes the readings of a span of time to `Increases`, at least those of the listed devices. */
 export type SpanReader = (from: number, to: number, among: RowChoice["among"]) => Promise<void>;
@@ -86,14 +113,27 @@ export async function mixesTopics(
   return false;
 }
 
+/** Gets each use within the range, with the position of its value in the query. */
+type UseCounter = (
+  device: readonly Cell[],
+  value: number,
+  figure: IncreaseFigure,
+  at: number,
+  use: number,
+) => void;
+
 export class Increases {
+  readonly guesses = new Set<CounterGuess>();
   #count = 0;
-  /** What a search has found so far, for each counter that needs more. */
-  #sought: Map<Counter, { readings: number; values: Set<number> }> | undefined;
+  #memory: ReadingMemory;
+  /** The counters for which a search is reading, or undefined while the range is read. */
+  #sought: ReadonlySet<Counter> | undefined;
   readonly #counters = new Groups<Counter>((key) => {
     this.#count++;
     if (this.#count <= MOST_COUNTERS) {
-      return { key, isInRange: false, min: Infinity, max: -Infinity };
+      const { from, to } = this.range;
+      const [before, after] = [unsearched(from), unsearched(to + 1)];
+      return { key, isInRange: false, min: Infinity, max: -Infinity, before, after };
     }
     throw new QueryLimitExceeded(
       "size",
@@ -101,14 +141,18 @@ export class Increases {
     );
   });
 
-  /** @param columns the columns that tell devices apart */
+  /**
+   * @param columns the columns that tell devices apart
+   * @param newMemory gives room for readings. The caller disposes what is left of it.
+   */
   constructor(
     readonly columns: readonly string[],
-    private readonly from: number,
-    private readonly to: number,
-    private readonly memory: ResultMemory<Cell[], EveryRow>,
-    private readonly now: number,
-  ) {}
+    private readonly figures: readonly IncreaseFigure[],
+    private readonly range: { readonly from: number; readonly to: number; readonly now: number },
+    private readonly newMemory: () => ReadingMemory,
+  ) {
+    this.#memory = newMemory();
+  }
 
   /** Takes a row that has the cells of `columns`, and then the values. */
   addRow(row: ScannedRow, wanted: readonly boolean[]): void {
@@ -125,80 +169,157 @@ export class Increases {
     const device = row.slice(2, 2 + this.columns.length);
     figures.forEach((each, i) => {
       if (each === undefined) return;
-      const { first, last, max } = each;
-      this.#add([...device, i], each.first_at, FIRST_ID, first);
-      // The maximum shows how far the counter had come before it dropped out.
-      if (last === 0 && max > first && (first === 0 || !hasFallen(max, first))) {
-        this.#add([...device, i], each.last_at, first === 0 ? PEAK_ID : MAX_ID, max);
+      const { first, last, min, max, last_at } = each;
+      const key = [...device, i];
+      this.#add(key, each.first_at, FIRST_ID, first);
+      // The maximum shows how far the counter had come before it restarted or dropped out.
+      if (max > first && hasFallen(max, last)) {
+        const isNearFirst = last === 0 && !hasFallen(max, first);
+        this.#add(key, last_at, isNearFirst ? NEAR_MAX_ID : MAX_ID, max);
       }
-      if (each.count > 1) this.#add([...device, i], each.last_at, LAST_ID, last);
+      if (min === 0 && first > 0 && last > 0) this.#add(key, last_at, MIN_ID, min);
+      if (each.count > 1) this.#add(key, last_at, LAST_ID, last);
     });
   }
 
   #add(key: readonly Cell[], at: number, id: number, value: number): void {
     const counter = this.#counters.of(key);
+    const { from, to } = this.range;
     if (this.#sought !== undefined) {
-      const found = this.#sought.get(counter);
-      if (found === undefined) return;
-      found.readings++;
-      if (found.values.size < SEVERAL_VALUES) found.values.add(value);
+      if (!this.#sought.has(counter)) return;
+      const side = at < from ? counter.before : counter.after;
+      side.found++;
+      if (value === 0) side.zeros++;
     }
-    counter.isInRange ||= at > this.from && at <= this.to;
+    counter.isInRange ||= at > from && at <= to;
     counter.min = Math.min(counter.min, value);
     counter.max = Math.max(counter.max, value);
-    this.memory.collector.add(counter.key, [id, at, ...key, value]);
+    this.#memory.collector.add(counter.key, [id, at, ...key, value]);
+  }
+
+  /** Call it after all readings of the range have been added. */
+  async finish(
+    read: SpanReader,
+    count: UseCounter,
+    makeRoom: () => Promise<unknown>,
+  ): Promise<void> {
+    const { to } = this.range;
+    if (to < LATEST) await read(to, to + 1, new Map());
+    const all = this.#counters.sorted().map(([, each]) => each).filter((each) => each.isInRange);
+    await this.#findNeighbours(all, "before", read);
+    await this.#findNeighbours(all.filter(({ min, max }) => min < max), "after", read);
+    for (let span = FIRST_EVIDENCE_MS;; span *= EVIDENCE_GROWTH) {
+      const open = await this.#countSettled(span, count, makeRoom);
+      if (open.before.length + open.after.length === 0) return;
+      for (const side of SIDES) await this.#widen(open[side], side, span, read);
+    }
+  }
+
+  /** Reads beyond one end of the range, until the counters have a few readings there. */
+  async #findNeighbours(counters: Counter[], side: SearchSide, read: SpanReader): Promise<void> {
+    for (let span = FIRST_SPAN_MS; counters.length > 0; span *= GROWTH) {
+      await this.#widen(counters, side, span, read);
+      counters = counters.filter((each) =>
+        this.#lacksNeighbours(each, side) && !this.#isExhausted(each, side)
+      );
+    }
+  }
+
+  /** A counter that leaves zero may go on from its value before the zeros, however many they are. */
+  #lacksNeighbours(counter: Counter, side: SearchSide): boolean {
+    const { found, zeros } = counter[side];
+    if (found < FEW_READINGS) return true;
+    if (side === "after" || counter.max <= 0 || found - zeros >= FEW_READINGS) return false;
+    return this.figures.includes("increase_total") ||
+      this.figures.includes("increase") && found < MOST_READINGS;
   }
 
   /**
-   * Call it after all readings of the range have been added.
-   * @param count receives each use within the range, with the position of its value in the query
+   * Counts the use of each counter that has the readings it needs. The others keep their readings,
+   * and are returned by the side on which to search next, up to `span` from the range.
    */
-  async finish(
-    read: SpanReader,
-    count: (device: readonly Cell[], value: number, at: number, use: number) => void,
-    makeRoom: () => Promise<unknown>,
-  ): Promise<void> {
-    if (this.to < LATEST) await read(this.to, this.to + 1, new Map());
-    const counters = this.#counters.sorted().map(([, each]) => each).filter((each) =>
-      each.isInRange
-    );
-    await this.#search(counters, this.from, EARLIEST, read);
-    if (this.to < this.now) await this.#search(counters, this.to + 1, this.now + 1, read);
-    const all = new Groups((key) =>
-      new Rises((at, use) => {
-        if (at >= this.from && at < this.to) count(key, Number(key.at(-1)), at, use);
-      })
-    );
-    for await (const entries of await this.memory.finish()) {
+  async #countSettled(span: number, count: UseCounter, makeRoom: () => Promise<unknown>) {
+    const open: Record<SearchSide, Counter[]> = { before: [], after: [] };
+    using memory = this.#memory;
+    this.#memory = this.newMemory();
+    let current: { counter: Counter; rises: Rises; entries: Entry<Cell[]>[] } | undefined;
+    const close = () => {
+      if (!current?.counter.isInRange) return;
+      const { counter, rises, entries } = current;
+      // A longer history is evidence enough, and `Rises` has counted a part of it.
+      const mayWiden = entries.length < MOST_KEPT &&
+        !SIDES.every((side) => this.#isExhausted(counter, side));
+      const needs = mayWiden ? rises.needs() : [];
+      const sides = SIDES.filter((side) =>
+        needs.some((need) => this.#mayFind(need, counter, side, span))
+      );
+      if (sides.length === 0) return rises.end();
+      for (const side of sides) open[side].push(counter);
       for (const [key, at, id, [value]] of entries) {
-        all.of(key).add(at, Number(value), id === PEAK_ID);
+        this.#memory.collector.add(key, [id, at, ...key, value]);
+      }
+    };
+    for await (const entries of await memory.finish()) {
+      for (const entry of entries) {
+        const [key, at, id, [value]] = entry;
+        const counter = this.#counters.of(key);
+        if (counter !== current?.counter) {
+          close();
+          current = { counter, rises: this.#risesOf(key, count), entries: [] };
+        }
+        const isRepeat = current.rises.add(at, Number(value), id === MAX_ID || id === MIN_ID);
+        if (current.entries.length >= MOST_KEPT) continue;
+        if (isRepeat) current.entries.pop();
+        current.entries.push(entry);
       }
       await makeRoom();
+      await this.#memory.makeRoom();
     }
-    for (const { key } of counters) all.of(key).end();
+    close();
+    return open;
   }
 
-  /** Reads from one end of the range towards `bound`, until the counters have their readings there. */
-  async #search(counters: Counter[], edge: number, bound: number, read: SpanReader): Promise<void> {
-    const way = Math.sign(bound - edge);
-    const sought = new Map(
-      counters.map((each) => [each, { readings: 0, values: new Set<number>() }]),
-    );
-    this.#sought = sought;
-    for (let near = edge, span = FIRST_SPAN_MS; near !== bound && sought.size > 0;) {
-      const far = span > LAST_SPAN_MS || span > way * (bound - edge) ? bound : edge + way * span;
-      const lists = this.columns.map((column, i) =>
-        [column, [...new Set(sought.keys().map(({ key }) => key[i]))]] as const
-      );
-      const among = lists.filter(([, cells]) =>
-        cells.length <= MOST_LISTED && !cells.includes(null)
-      );
-      await read(Math.min(near, far), Math.max(near, far), new Map(among));
-      for (const [counter, { readings, values }] of sought) {
-        const enough = hasFallen(counter.max, counter.min) ? MOST_READINGS : FEW_READINGS;
-        if (readings >= enough || values.size >= SEVERAL_VALUES) sought.delete(counter);
-      }
-      [near, span] = [far, span * GROWTH];
+  #risesOf(key: readonly Cell[], count: UseCounter): Rises {
+    const listener: UseListener = {
+      count: (figure, at, use) => count(key, Number(key.at(-1)), figure, at, use),
+      guess: (what) => this.guesses.add(what),
+    };
+    return new Rises(this.figures, listener, this.range.from, this.range.to);
+  }
+
+  /** Returns true if it is worth reading one side up to `span` from the range. */
+  #mayFind(need: CounterNeed, counter: Counter, side: SearchSide, span: number): boolean {
+    if (this.#isExhausted(counter, side)) return false;
+    return counter[side].found < MOST_READINGS && (need === "movement" || span <= LAST_EVIDENCE_MS);
+  }
+
+  #boundOf(side: SearchSide): number {
+    return side === "before" ? EARLIEST : this.range.now + 1;
+  }
+
+  #isExhausted(counter: Counter, side: SearchSide): boolean {
+    return WAYS[side] * (this.#boundOf(side) - counter[side].edge) <= 0;
+  }
+
+  /** Reads what the counters lack of one side, up to `span` from the range. */
+  async #widen(counters: Counter[], side: SearchSide, span: number, read: SpanReader) {
+    const [way, bound] = [WAYS[side], this.#boundOf(side)];
+    const start = side === "before" ? this.range.from : this.range.to + 1;
+    const far = span > LAST_SPAN_MS || span > way * (bound - start) ? bound : start + way * span;
+    for (const [near, some] of Map.groupBy(counters, (each) => each[side].edge)) {
+      if (way * (far - near) <= 0) continue;
+      this.#sought = new Set(some);
+      await read(Math.min(near, far), Math.max(near, far), this.#devicesOf(some));
+      for (const counter of some) counter[side].edge = far;
     }
+  }
+
+  #devicesOf(counters: readonly Counter[]): RowChoice["among"] {
+    const lists = this.columns.map((column, i) =>
+      [column, [...new Set(counters.map(({ key }) => key[i]))]] as const
+    );
+    return new Map(
+      lists.filter(([, cells]) => cells.length <= MOST_LISTED && !cells.includes(null)),
+    );
   }
 }

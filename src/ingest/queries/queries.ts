@@ -16,6 +16,7 @@ import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../../storage/tables/times.ts";
 import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
+import { type CounterGuess, isIncrease, noteOnGuesses } from "./counters/kinds.ts";
 import { KeyReader } from "./document_keys.ts";
 import { scanPlaced, withPlace } from "./early_times.ts";
 import { FigureSink, groupOf } from "./figure_sink.ts";
@@ -104,12 +105,17 @@ export class TableQueries {
         cutoff,
         this.oldestImported,
       );
-      const notesOn = { increase: result.notes ?? [], retention: onRetention };
+      const guesses = noteOnGuesses(inquiry.guesses);
+      const notesOn = { increase: result.notes ?? [], guesses, retention: onRetention };
       if (result.source !== name && from < cutoff && onClocks.length === 0) {
         const deleted = await this.undatedDeletedBefore(name).catch(assuming(cutoff));
         if (from < deleted) onClocks.push(NOTE_ON_UNSET_CLOCK);
       }
-      return { ...result, notesOn, notes: [...result.notes ?? [], ...onRetention, ...onClocks] };
+      return {
+        ...result,
+        notesOn,
+        notes: [...result.notes ?? [], ...guesses, ...onRetention, ...onClocks],
+      };
     } catch (error) {
       inquiry.discard();
       throw error;
@@ -120,6 +126,8 @@ export class TableQueries {
 class Inquiry {
   /** The earliest time for which the query reads original rows instead of a rollup. */
   rowsFrom: number;
+  /** What the use of the answer's counters rests on. */
+  readonly guesses = new Set<CounterGuess>();
   readonly #table: IngestTable;
   readonly #scan: IngestScan;
   readonly #source: Pick<IngestStore, "scan">;
@@ -268,7 +276,7 @@ class Inquiry {
   }
 
   get #wantsIncrease(): boolean {
-    return this.query.figures.includes("increase");
+    return this.query.figures.some(isIncrease);
   }
 
   /**
@@ -324,10 +332,11 @@ class Inquiry {
     sources: readonly (KeptRollup | undefined)[],
     oldest?: number[],
   ): Promise<{ memory: AggregateMemory } | { unfit: KeptRollup }> {
-    const { by, from = EARLIEST, to = LATEST } = this.query;
+    const { by, figures, from = EARLIEST, to = LATEST } = this.query;
     this.discard();
     const memory: AggregateMemory = this.#collect(Aggregates);
     this.rowsFrom = Infinity;
+    this.guesses.clear();
     const now = toMilliseconds(this.clock.wall());
     for (const kept of new Set(sources)) {
       const wanted = sources.map((source) => source === kept);
@@ -335,7 +344,12 @@ class Inquiry {
         ? [...new Set([...by, ...kept.rollup.by])]
         : deviceColumns(this.#table, this.query);
       const increases = this.#wantsIncrease
-        ? new Increases(device, from, to, this.#collect<Cell[], EveryRow>(EveryRow), now)
+        ? new Increases(
+          device,
+          figures.filter(isIncrease),
+          { from, to, now },
+          () => this.#collect<Cell[], EveryRow>(EveryRow),
+        )
         : undefined;
       const sink = new FigureSink(memory.collector, buckets, by.length, wanted, oldest, increases);
       if (kept === undefined) {
@@ -363,7 +377,8 @@ class Inquiry {
       this.#prolong();
       return this.#memories[0].makeRoom();
     });
-    this.#memories.pop()![Symbol.dispose]();
+    for (const guess of sink.increases.guesses) this.guesses.add(guess);
+    for (const memory of this.#memories.splice(1)) memory[Symbol.dispose]();
   }
 
   #fromRows(scan: IngestScan, add: (row: ScannedRow) => void): Promise<void> {
@@ -516,7 +531,7 @@ async function resultOf<T>(
 }
 
 function figureOf(figures: Kept | undefined, name: Figure): number | null {
-  if (name === "increase") return figures === undefined ? null : figures.increase ?? 0;
+  if (isIncrease(name)) return figures === undefined ? null : figures[name] ?? 0;
   // A bucket without readings has an increase if a reading on its end closes it.
   if (figures === undefined || figures.count === 0) return name === "count" ? 0 : null;
   return name === "avg" ? figures.sum / figures.count : figures[name];

@@ -1,8 +1,11 @@
 import type { Column } from "../../config/ingest/table.ts";
 import type { Zone } from "../../platform/time/buckets.ts";
 import type { Cell, RowChoice } from "../../storage/ingest.ts";
+import { INCREASES } from "./counters/kinds.ts";
 
-export const FIGURES = ["count", "avg", "min", "max", "first", "last", "sum", "increase"] as const;
+/** A query that names no figures gets these. */
+export const USUAL_FIGURES = ["count", "avg", "min", "max", "first", "last"] as const;
+export const FIGURES = [...USUAL_FIGURES, "sum", ...INCREASES] as const;
 export type Figure = typeof FIGURES[number];
 
 export interface TableQuery {
@@ -43,7 +46,7 @@ export interface QueryResult extends Disposable {
   readonly large: boolean;
   readonly notes?: readonly string[];
   /** Those of the notes that have these subjects. */
-  readonly notesOn?: Readonly<Record<"increase" | "retention", readonly string[]>>;
+  readonly notesOn?: Readonly<Record<"increase" | "guesses" | "retention", readonly string[]>>;
 }
 
 export type AnswerRow = readonly [time: number, ...cells: Cell[]];

@@ -1,136 +1,166 @@
-/** Turns the readings of a counter into use. The page uses this file too. */
-
-/** A counter that falls to this share of its value, or lower, has restarted or was misread. */
-const RESTART_SHARE = 0.9;
-
-/** A counter is not expected to move by this many of its steps at once. */
-const MOST_STEPS = 10;
-
-/** A counter that lately jumped by this share of its value may do so from zero, up to more steps. */
-const [JUMP_SHARE, MOST_JUMPED_STEPS] = [0.25, 100];
-
-/** After a dropout, a counter is between these shares of its former value. */
-const [LEAST_RESUMED, MOST_RESUMED] = [0.99, 1.25];
-
-interface CounterReading {
-  readonly at: number;
-  readonly value: number;
-  /** The number of zeros between a positive reading and this one. */
-  zeros: number;
-  readonly isPeak: boolean;
-}
-
-export function hasFallen(from: number, to: number): boolean {
-  return to < from && to <= RESTART_SHARE * from;
-}
-
-function continues(from: number, to: number): boolean {
-  return to >= LEAST_RESUMED * from && to <= MOST_RESUMED * from;
-}
+/**
+ * Turns the readings of a counter into use, in these steps. The page uses this file too.
+ *
+ * 1. `trustedReadings` chooses among the extremes of a rollup's buckets.
+ * 2. `withoutOutliers` leaves out what was misread.
+ * 3. `judgeOfZeros` tells restarts from dropouts, by the declared kind or by the evidence.
+ * 4. `useBetween` counts the rise to each reading.
+ */
+import type { CounterGuess, IncreaseFigure } from "./counters/kinds.ts";
+import { type CounterNeed, needOf } from "./counters/needs.ts";
+import { LONGEST_OUTLIER, withoutOutliers } from "./counters/outliers.ts";
+import {
+  type CounterReading,
+  hasFallen,
+  MOST_STEPS,
+  risesBelowZero,
+  useBetween,
+} from "./counters/readings.ts";
+import { trustedReadings } from "./counters/rollup_extremes.ts";
+import { ZeroRuns, type ZerosVerdict } from "./counters/zero_runs.ts";
 
 /**
- * Takes the readings of one counter in the order of their times. A fall of under a tenth counts
- * nothing, and a larger one is a restart from zero. Outliers and dropouts are skipped.
+ * No more readings than this are kept, to limit memory. A longer history is judged in parts, each
+ * with a margin of its neighbours' readings.
  */
+export const MOST_KEPT = 50_000;
+const MARGIN = 10_000;
+
+export interface UseListener {
+  /** Gets each use at the millisecond before its reading, so one on a boundary closes the bucket before it. */
+  count(figure: IncreaseFigure, at: number, use: number): void;
+  guess(what: CounterGuess): void;
+}
+
+/** Takes the readings of one counter in the order of their times. */
 export class Rises {
-  #base: number | undefined;
-  /** The last uses above zero, newest first, apart from those during dropouts. */
-  #steps = [0, 0, 0, 0, 0];
-  #recentUses = [0, 0];
+  #readings: CounterReading[] = [];
+  /** The place of the first reading that no earlier part has counted. */
+  #uncounted = 0;
   #zeros = 0;
-  /** The readings may begin in a dropout. Their first rise from zero waits for the next zeros. */
-  #opening: CounterReading | undefined;
-  /** A reading waits here until the two after it are known. */
-  readonly #waiting: CounterReading[] = [];
+  #zerosSince = 0;
+  #hasHiddenZero = false;
+
+  /** Readings outside the range from `from` to `to` count nothing, and only help to judge. */
+  constructor(
+    private readonly figures: readonly IncreaseFigure[],
+    private readonly listener: UseListener,
+    private readonly from = -Infinity,
+    private readonly to = Infinity,
+  ) {}
 
   /**
-   * @param count gets each use at the millisecond before its reading, so that a reading on a
-   *   boundary closes the bucket before it
+   * Returns true if the reading only prolongs a run of equal ones, and can stand for the one before it.
+   * @param isExtreme true for the minimum or maximum of a rollup's bucket
    */
-  constructor(private readonly count: (at: number, use: number) => void) {}
-
-  /** @param isPeak true for the maximum of a rollup's bucket that begins and ends with zero */
-  add(at: number, value: number, isPeak = false): void {
-    if (value === 0 && (this.#waiting.at(-1)?.value ?? 0) > 0) {
-      this.#zeros++;
-      return;
+  add(at: number, value: number, isExtreme = false): boolean {
+    const last = this.#readings.at(-1);
+    if (value === 0 && isExtreme) {
+      this.#hasHiddenZero = true;
+      return false;
     }
-    this.#waiting.push({ at, value, zeros: this.#zeros, isPeak });
-    this.#zeros = 0;
-    if (this.#waiting.length > 2) this.#countOldest();
+    if (value === 0 && !risesBelowZero(this.#readings, this.#readings.length - 1)) {
+      if (this.#zeros++ === 0) this.#zerosSince = at;
+      if (last !== undefined) last.isBeforeZeros = true;
+      return this.#zeros > 2;
+    }
+    const isRepeat = this.#isNeedlessRepeat(value);
+    if (isRepeat) last!.at = at;
+    else this.#keep(at, value, isExtreme);
+    return isRepeat;
+  }
+
+  /** Returns what readings from further outside the range could tell. */
+  needs(): CounterNeed[] {
+    const isInRange = (reading: CounterReading) => this.#isInRange(reading);
+    return this.figures.flatMap((figure) => needOf(this.#readings, figure, isInRange) ?? []);
   }
 
   end(): void {
-    while (this.#waiting.length > 0) this.#countOldest();
-    this.#settleOpening(false);
+    for (const figure of this.figures) this.#count(figure, Infinity);
   }
 
-  #countOldest(): void {
-    const reading = this.#waiting.shift()!;
-    const { at, value, zeros } = reading;
-    let base = this.#base ?? value;
-    if (reading.isPeak) return this.#countPeak(base, reading);
-    if (this.#isOutlier(base, reading)) return;
-    const isDropout = zeros === 1
-      ? !hasFallen(base, value)
-      : zeros > 1 && this.#resumes(base, value);
-    if (zeros > 1) this.#settleOpening(isDropout);
-    if (zeros > 0 && !isDropout) base = this.#base = 0;
-    const next = this.#waiting.at(0);
-    const isBack = next !== undefined && !hasFallen(base, next.zeros > 0 ? 0 : next.value);
-    if (hasFallen(base, value) && isBack) return;
-    const use = hasFallen(base, value) ? value : value - base;
-    this.#base = value;
-    this.#recentUses = [this.#recentUses[1], use];
-    if (use <= 0) return;
-    if (base === 0 && zeros === 0 && this.#step === 0) this.#opening = reading;
-    else this.count(at - 1, use);
-    if (!isDropout) this.#steps = [use, ...this.#steps.slice(0, -1)];
+  #isInRange({ at }: CounterReading): boolean {
+    return at > this.from && at <= this.to;
   }
 
-  get #step(): number {
-    return this.#steps[0];
+  /** A value that has lasted longer than an outlier is known, and only its end is of interest. */
+  #isNeedlessRepeat(value: number): boolean {
+    if (this.#zeros > 0 || this.#hasHiddenZero) return false;
+    for (let back = 1; back <= LONGEST_OUTLIER + 1; back++) {
+      const reading = this.#readings.at(-back);
+      if (reading?.value !== value || reading.zeros > 0 || reading.isAfterHiddenZero) return false;
+    }
+    return true;
   }
 
-  /** Counts the first rise, unless it was most of the total of a meter that has now dropped out. */
-  #settleOpening(isDropout: boolean): void {
-    if (this.#opening === undefined) return;
-    const { at, value } = this.#opening;
-    const wasTotal = isDropout && continues(value, this.#base!) &&
-      value >= MOST_JUMPED_STEPS * this.#step;
-    if (!wasTotal) this.count(at - 1, value);
-    this.#opening = undefined;
+  #keep(at: number, value: number, isExtreme: boolean): void {
+    const place = (this.#readings.at(-1)?.place ?? -1) + 1;
+    this.#readings.push({
+      place,
+      at,
+      value,
+      zeros: this.#zeros,
+      since: this.#zeros > 0 ? this.#zerosSince : at,
+      isBeforeZeros: false,
+      isExtreme,
+      isAfterHiddenZero: this.#hasHiddenZero,
+    });
+    this.#zeros = 0;
+    this.#hasHiddenZero = false;
+    if (this.#readings.length < MOST_KEPT) return;
+    for (const figure of this.figures) this.#count(figure, place - MARGIN);
+    this.#uncounted = place - MARGIN;
+    this.#readings = this.#readings.slice(-2 * MARGIN);
   }
 
-  /** A peak may be a wild value, so it counts only as one of a slowly rising series. */
-  #countPeak(base: number, { at, value, zeros }: CounterReading): void {
-    const [next = value, later = next] = this.#waiting.map((each) => each.value);
-    if (value <= next && continues(base, value)) {
-      if (value > base) this.count(at - 1, value - base);
-      this.#base = value;
-    } else if (value <= next && next < later && continues(value, later)) this.#base = value;
-    else if (value < base && next < base) this.#base = 0;
-    if (this.#waiting.length > 0) this.#waiting[0].zeros += zeros;
+  /** Counts the readings before the place `end`. */
+  #count(figure: IncreaseFigure, end: number): void {
+    const { listener } = this;
+    const isDue = (reading: CounterReading) =>
+      reading.place >= this.#uncounted && reading.place < end && this.#isInRange(reading);
+    const readings = withoutOutliers(trustedReadings(this.#readings, figure), figure, (outlier) => {
+      if (isDue(outlier)) listener.guess("outlier");
+    });
+    const judge = judgeOfZeros(readings, figure);
+    readings.forEach((reading, i) => {
+      if (!isDue(reading)) return;
+      let base = readings[i - 1]?.value ?? reading.value;
+      if (reading.zeros > 0) {
+        const { isRestart, guess } = judge(reading, readings[i - 1]);
+        if (isRestart) base = 0;
+        if (guess !== undefined) listener.guess(guess);
+      }
+      const use = useBetween(base, reading.value);
+      if (use > 0) listener.count(figure, reading.at - 1, use);
+    });
   }
+}
 
-  /** Returns true if the reading is far off, and the two after it go on from `base`. */
-  #isOutlier(base: number, { value, zeros }: CounterReading): boolean {
-    const [next, later = next] = this.#waiting;
-    if (next === undefined || base <= 0 || next.value < base) return false;
-    const step = Math.max(...this.#recentUses, next.value - base, later.value - next.value);
-    if (Math.abs(value - base) <= MOST_STEPS * step) return false;
-    if (zeros > 0 && value < base) return false;
-    if (zeros + next.zeros > 0) return this.#resumes(base, next.value);
-    // A counter that restarts every few readings has such peaks too.
-    return !hasFallen(value, next.value) ||
-      this.#step < base && value - base > MOST_STEPS * this.#step;
+/** Returns a function that judges the zeros between two readings, or before the first. */
+function judgeOfZeros(
+  readings: readonly CounterReading[],
+  figure: IncreaseFigure,
+): (after: CounterReading, before: CounterReading | undefined) => ZerosVerdict {
+  switch (figure) {
+    case "increase_resetting":
+      return () => ({ isRestart: true });
+    case "increase_total":
+      return ({ value }, before) => ({
+        isRestart: before ? hasFallen(before.value, value) : isNewMeter(readings),
+      });
+    case "increase": {
+      const runs = new ZeroRuns(readings);
+      return (after) => runs.verdictOn(after);
+    }
   }
+}
 
-  /** Returns true if `value` is where the counter was, and too high to be a first step from zero. */
-  #resumes(base: number, value: number): boolean {
-    const [next = value, later = next] = this.#waiting.map((each) => each.value);
-    const step = Math.max(this.#step, Math.min(next, later) - value);
-    const mayJump = Math.max(...this.#steps) > JUMP_SHARE * value && value !== base;
-    return continues(base, value) && value >= (mayJump ? MOST_JUMPED_STEPS : MOST_STEPS) * step;
-  }
+/** A total that begins with zeros is new if its first value is a step like its next ones. */
+function isNewMeter(readings: readonly CounterReading[]): boolean {
+  return readings.values()
+    .map(({ value, zeros, isExtreme }, i) =>
+      i > 0 && (zeros === 0 || isExtreme) ? value - readings[i - 1].value : 0
+    )
+    .filter((step) => step > 0).take(MOST_STEPS).some((step) => 2 * step >= readings[0].value);
 }

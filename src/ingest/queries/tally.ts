@@ -1,5 +1,6 @@
 import type { Cell, RollupRow } from "../../storage/ingest.ts";
 import { type Figures, merged } from "../../storage/tables/figures.ts";
+import { type IncreaseFigure, INCREASES } from "./counters/kinds.ts";
 
 /**
  * A map whose key is the list of values in a row's GROUP BY columns. The last lookup is cached,
@@ -41,7 +42,10 @@ function rank(cell: Cell): number {
  * The aggregates of one time interval, with the ids of its first and last rows. The ids break ties
  * between rows that have the same time.
  */
-export type Kept = Figures & { firstId?: number; lastId?: number; increase?: number };
+export type Kept =
+  & Figures
+  & { firstId?: number; lastId?: number }
+  & { [_ in IncreaseFigure]?: number };
 
 /** Merging these changes nothing. */
 const NO_FIGURES: Kept = {
@@ -68,7 +72,9 @@ export function combineFigures(into: (Kept | undefined)[], later: (Kept | undefi
     const { first, firstId } = startsFirst < 0 ? other : kept;
     const { last, lastId } = endsLast >= 0 ? other : kept;
     Object.assign(merged(kept, other)!, { first, firstId, last, lastId });
-    if (other.increase !== undefined) kept.increase = (kept.increase ?? 0) + other.increase;
+    for (const name of INCREASES) {
+      if (other[name] !== undefined) kept[name] = (kept[name] ?? 0) + other[name];
+    }
   });
 }
 
@@ -132,10 +138,17 @@ export class Tally {
   }
 
   /** Adds the use of a counter, which is number `value` of `values`, to a bucket. */
-  addIncrease(group: readonly Cell[], bucket: number, value: number, values: number, use: number) {
+  addIncrease(
+    group: readonly Cell[],
+    bucket: number,
+    value: number,
+    values: number,
+    figure: IncreaseFigure,
+    use: number,
+  ): void {
     // The bucket's other figures may have been moved to a temporary file, and are merged in later.
     const kept = this.#at(group, bucket, values)[value] ??= { ...NO_FIGURES };
-    kept.increase = (kept.increase ?? 0) + use;
+    kept[figure] = (kept[figure] ?? 0) + use;
   }
 
   /** Yields the aggregates, ordered by group and then by time. */

@@ -11,7 +11,7 @@ import {
   typesOf,
 } from "../../config/ingest/table.ts";
 import { list } from "../../config/values/reading.ts";
-import { FIGURES, type TableQuery } from "../../ingest/queries/query.ts";
+import { FIGURES, type TableQuery, USUAL_FIGURES } from "../../ingest/queries/query.ts";
 import { EARLIEST, LATEST, widthFault, Zone, zoneFault } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { parseRfc3339 } from "../../platform/time/rfc3339.ts";
@@ -91,8 +91,7 @@ export function readTableQuery(
       : Math.max(EARLIEST, Math.min(LATEST, boundOf(name, text, zone, now)));
   });
   if ((from ?? EARLIEST) > (to ?? LATEST)) throw new BadParameter("from is after to");
-  const figures = names(parameters, "figures", FIGURES) ??
-    FIGURES.filter((name) => name !== "sum" && name !== "increase");
+  const figures = names(parameters, "figures", FIGURES) ?? USUAL_FIGURES;
   return {
     kind,
     table: place,

@@ -1,0 +1,165 @@
+/** Guesses which readings of a counter were misread. Zeros are judged in `zero_runs.ts`. */
+import type { IncreaseFigure } from "./kinds.ts";
+import {
+  CounterPace,
+  type CounterReading,
+  hasFallen,
+  MOST_STEPS,
+  risesBelowZero,
+  touchesZeros,
+  without,
+} from "./readings.ts";
+
+/** A wrong value may be sent again, so up to this many readings in a row can be outliers. */
+export const LONGEST_OUTLIER = 3;
+
+/**
+ * A reading this many times above what the counter otherwise reaches is wild. A counter gets more
+ * room if its kind is unknown or it is read seldom, since one reading may then be a day of heavy rain.
+ */
+const [WILD_FACTOR, CAUTIOUS_WILD_FACTOR] = [10, 100];
+
+/** A resetting counter that falls below this share of its value is as good as back at zero. */
+const NEAR_ZERO_SHARE = 0.1;
+
+type OutlierTest = (
+  readings: readonly CounterReading[],
+  index: number,
+  pace: CounterPace,
+) => boolean;
+
+const IS_OUTLIER: Record<IncreaseFigure, OutlierTest> = {
+  increase: (...at) => isSpike(...at) || isDip(...at),
+  increase_resetting: (readings, index, pace) =>
+    readings[index].value > pace.base!
+      ? !touchesZeros(readings[index]) && isSpike(readings, index, pace)
+      : isDip(readings, index, pace) && !mayBeRestart(readings, index, pace),
+  increase_total: isExcursion,
+};
+
+/** @param skip gets each outlier */
+export function withoutOutliers(
+  all: readonly CounterReading[],
+  figure: IncreaseFigure,
+  skip: (outlier: CounterReading) => void,
+): CounterReading[] {
+  const readings = withoutWildValues(all, figure, skip);
+  const pace = new CounterPace(readings);
+  return without(readings, (reading, index) => {
+    const isOutlier = pace.base !== undefined && IS_OUTLIER[figure](readings, index, pace);
+    if (isOutlier) skip(reading);
+    else pace.follow(index);
+    return isOutlier;
+  });
+}
+
+/** Judges by the whole counter, since the neighbours say nothing next to a restart. */
+function withoutWildValues(
+  readings: readonly CounterReading[],
+  figure: IncreaseFigure,
+  skip: (outlier: CounterReading) => void,
+): CounterReading[] {
+  const tops = readings.filter(({ value }, i) => value > 0 && isTop(readings, i));
+  const reach = usualReach(readings, tops);
+  const isCautious = figure === "increase" ||
+    readings.length <= (LONGEST_OUTLIER + 1) * tops.length;
+  const most = reach * (isCautious ? CAUTIOUS_WILD_FACTOR : WILD_FACTOR);
+  const hasErrorCodes = !readings.some((_, index) => risesBelowZero(readings, index));
+  const lastTop = readings.findLastIndex((_, index) => isTop(readings, index));
+  let base = 0;
+  return without(readings, (reading, index) => {
+    const { value, zeros } = reading;
+    if (zeros > 0) base = 0;
+    const isWild = value < 0
+      ? hasErrorCodes
+      : reach > 0 && index <= lastTop && value > most && value > WILD_FACTOR * base;
+    if (isWild) skip(reading);
+    else base = value;
+    return isWild;
+  });
+}
+
+/** Returns true for the last reading before a fall. */
+export function isTop(readings: readonly CounterReading[], index: number): boolean {
+  const { value, isBeforeZeros } = readings[index];
+  return isBeforeZeros || hasFallen(value, readings[index + 1]?.value ?? value);
+}
+
+/**
+ * Returns the highest value that the counter has held for longer than an outlier lasts. A counter
+ * that is read seldom holds none, so the value that it reaches before half of its falls counts too.
+ */
+function usualReach(readings: readonly CounterReading[], tops: readonly CounterReading[]): number {
+  let held = 0;
+  for (let last = LONGEST_OUTLIER; last < readings.length; last++) {
+    let least = Infinity;
+    for (let i = last - LONGEST_OUTLIER; i <= last; i++) least = Math.min(least, readings[i].value);
+    held = Math.max(held, least);
+  }
+  const heights = Float64Array.from(tops, ({ value }) => value).sort();
+  return Math.max(held, heights[Math.floor((tops.length - 1) / 2)] ?? 0);
+}
+
+/** A spike is one reading far off, above or below, after which the counter goes on where it was. */
+function isSpike(readings: readonly CounterReading[], index: number, pace: CounterPace): boolean {
+  const { base = 0, lastStep } = pace;
+  const { value, zeros } = readings[index];
+  const next = readings.at(index + 1);
+  if (next === undefined || base <= 0 || next.value < base) return false;
+  const later = readings.at(index + 2) ?? next;
+  const step = Math.max(pace.recentUse, next.value - base, later.value - next.value);
+  if (Math.abs(value - base) <= MOST_STEPS * step) return false;
+  if (zeros > 0 && value < base) return false;
+  if (zeros + next.zeros > 0) {
+    // Until the counter has shown a step, its whole value may be one, as a kettle's is.
+    const mayBeStep = lastStep === 0 && value <= MOST_STEPS * base && hasFallen(value, next.value);
+    return !mayBeStep && pace.resumesAt(index + 1);
+  }
+  if (pace.recentUse === 0 && next.value === base) return true;
+  // A counter that restarts every few readings has such peaks too.
+  return !hasFallen(value, next.value) || lastStep < base && value - base > MOST_STEPS * lastStep;
+}
+
+/** A dip is one reading as low as after a restart, after which the counter is back. */
+function isDip(
+  readings: readonly CounterReading[],
+  index: number,
+  { base = 0 }: CounterPace,
+): boolean {
+  const [reading, next] = [readings[index], readings.at(index + 1)];
+  return hasFallen(base, reading.value) && !touchesZeros(reading) &&
+    next?.place === reading.place + 1 && !hasFallen(base, next.value);
+}
+
+/** A counter that is read seldom, or uses much at once, is back one reading after its restart. */
+function mayBeRestart(
+  readings: readonly CounterReading[],
+  index: number,
+  pace: CounterPace,
+): boolean {
+  const { base = 0, lastStep } = pace;
+  const { value } = readings[index];
+  const isFirstStep = value <= Math.max(NEAR_ZERO_SHARE * base, 2 * lastStep);
+  return isFirstStep || readings[index + 1].value < base;
+}
+
+/** A total does not come back from a restart, so any short way far off and back is an error. */
+function isExcursion(
+  readings: readonly CounterReading[],
+  index: number,
+  pace: CounterPace,
+): boolean {
+  const { base = 0, recentUse } = pace;
+  const end = Math.min(index + LONGEST_OUTLIER + 1, readings.length);
+  const { value } = readings[index];
+  for (let i = index + 1; i < end; i++) {
+    const back = readings[i].value;
+    if (hasFallen(base, value) && !hasFallen(base, back)) return true;
+    if (back < base) continue;
+    const far = MOST_STEPS * recentUse;
+    if (value < base ? base - value > far : hasFallen(value, back) || value - back > far) {
+      return true;
+    }
+  }
+  return false;
+}

@@ -1,0 +1,26 @@
+/** Chooses which minima and maxima of a rollup's buckets count as readings. */
+import type { IncreaseFigure } from "./kinds.ts";
+import { type CounterReading, without } from "./readings.ts";
+
+export function trustedReadings(
+  readings: readonly CounterReading[],
+  figure: IncreaseFigure,
+): readonly CounterReading[] {
+  if (figure === "increase_resetting") {
+    return readings.map((reading, i) => ({
+      ...reading,
+      zeros: reading.zeros + (reading.isAfterHiddenZero ? 1 : 0),
+      isBeforeZeros: reading.isBeforeZeros || !!readings[i + 1]?.isAfterHiddenZero,
+    }));
+  }
+  // A daily rollup has nothing else of a counter that reads zero at night.
+  const extremes = readings.filter(({ isExtreme }) => isExtreme).length;
+  if (extremes === 0 || extremes > readings.length / 2) return readings;
+  // Otherwise an extreme may be a wild value, unless it lies between its neighbours.
+  return without(readings, ({ value, isExtreme }, i) => {
+    const [before, after] = [readings[i - 1]?.value ?? value, readings[i + 1]?.value];
+    const isRising = before <= value &&
+      (after === undefined ? value <= 2 * before : value <= after);
+    return isExtreme && !isRising;
+  });
+}

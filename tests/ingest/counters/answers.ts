@@ -1,0 +1,89 @@
+/** The daily use of a simulated counter, by today's code and by the rules of the last releases. */
+import { EveryRow } from "../../../src/ingest/queries/collectors.ts";
+import type { IncreaseFigure } from "../../../src/ingest/queries/counters/kinds.ts";
+import { Increases } from "../../../src/ingest/queries/increases.ts";
+import { ResultMemory } from "../../../src/ingest/queries/result_memory.ts";
+import { EARLIEST, LATEST } from "../../../src/platform/time/buckets.ts";
+import type { Figures } from "../../../src/storage/tables/figures.ts";
+import { DAY, type History, START } from "./devices.ts";
+import { Rises as Rises030 } from "./rises_0_3_0.ts";
+import { hasFallen, Rises as Rises040 } from "./rises_0_4_0.ts";
+
+const dayOf = (at: number) => Math.floor((at - START) / DAY);
+
+/** Returns the rows of a rollup, by the starts of their buckets. */
+export function rolledUp({ readings }: History, ms: number): (readonly [number, Figures])[] {
+  return [...Map.groupBy(readings, ([at]) => at - at % ms)].map(([start, own]) => {
+    const values = own.map(([, value]) => value);
+    const [[first_at, first], [last_at, last]] = [own[0], own.at(-1)!];
+    const [min, max] = [Math.min(...values), Math.max(...values)];
+    return [start, { count: own.length, sum: 0, min, max, first, first_at, last, last_at }];
+  });
+}
+
+/** Asks as a query does, with its search beyond the range. `read` counts the rows that it took. */
+export async function ask(
+  history: History,
+  figure: IncreaseFigure,
+  { from = EARLIEST, to = LATEST, rollup = undefined as ReturnType<typeof rolledUp> | undefined } =
+    {},
+) {
+  using memories = new DisposableStack();
+  const range = { from, to, now: START + history.days.length * DAY };
+  const increases = new Increases(
+    ["_topic"],
+    [figure],
+    range,
+    () => memories.use(new ResultMemory(EveryRow, "meters", 1, { points: 0 }, undefined)),
+  );
+  let read = 0;
+  const readSpan = (from: number, to: number) => {
+    const rows = rollup ?? history.readings;
+    for (let id = firstFrom(rows, from); rows[id]?.[0] < to; id++, read++) {
+      const [at, cell] = rows[id];
+      if (typeof cell === "number") increases.addRow([id, at, "meter", cell], [true]);
+      else increases.addFigures([id, at, "meter"], [cell]);
+    }
+    return Promise.resolve();
+  };
+  await readSpan(from, to);
+  const days = history.days.map(() => 0);
+  await increases.finish(
+    readSpan,
+    (_device, _value, _figure, at, use) => days[dayOf(at)] += use,
+    () => Promise.resolve(),
+  );
+  return { days, guesses: increases.guesses, read };
+}
+
+function firstFrom(rows: readonly (readonly [number, unknown])[], time: number): number {
+  let [low, high] = [0, rows.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (rows[middle][0] < time) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Returns the days of 0.3.0 and of 0.4.0 for the whole history. */
+export function released(history: History, rollup?: ReturnType<typeof rolledUp>): number[][] {
+  const days = [history.days.map(() => 0), history.days.map(() => 0)];
+  const older = new Rises030((at, use) => days[0][dayOf(at)] += use);
+  const newer = new Rises040((at, use) => days[1][dayOf(at)] += use);
+  const add = (at: number, value: number) => {
+    older.add(at, value);
+    newer.add(at, value);
+  };
+  if (rollup === undefined) { for (const [at, value] of history.readings) add(at, value); }
+  for (const [, { count, first, first_at, max, last, last_at }] of rollup ?? []) {
+    add(first_at, first);
+    if (last === 0 && max > first && (first === 0 || !hasFallen(max, first))) {
+      newer.add(last_at, max, first === 0);
+    }
+    if (count > 1) add(last_at, last);
+  }
+  older.end();
+  newer.end();
+  return days;
+}

@@ -1,0 +1,136 @@
+/** Simulated years of counters, against their true use and the rules of the last two releases. */
+import assert from "node:assert/strict";
+import { Random } from "../../support/random.ts";
+import { ask, released, rolledUp } from "./answers.ts";
+import { DAY, type Device, type History, HOUR, KINDS, simulate, START } from "./devices.ts";
+
+const SEED = Number(Deno.env.get("SAGUIN_SEED") ?? 64);
+
+/** Gives a history of each kind, for each pair of days and minutes between readings. */
+function* histories(...sizes: (readonly [days: number, minutes: number])[]) {
+  const random = new Random(SEED);
+  for (const { device, declared } of KINDS) {
+    for (const [days, minutes] of sizes) {
+      const history = simulate({ ...device, minutes }, days, () => random.fraction());
+      const name = `seed ${SEED}, ${days} days of ${JSON.stringify({ ...device, minutes })}`;
+      yield { device, declared, history, name };
+    }
+  }
+}
+
+function historyOf(device: Device, days: number): History {
+  const random = new Random(SEED);
+  return simulate(device, days, () => random.fraction());
+}
+
+function wrongDays({ days: truth }: History, days: readonly number[]): number[] {
+  return [...truth.keys()].filter((day) => Math.abs(days[day] - truth[day]) > 1e-6);
+}
+
+function assertNoWorse(
+  name: string,
+  history: History,
+  { days, guesses }: { days: number[]; guesses: ReadonlySet<string> },
+  releases: number[][],
+): void {
+  const wrong = wrongDays(history, days);
+  const [older, newer] = releases.map((each) => wrongDays(history, each));
+  const lost = wrong.filter((day) => !older.includes(day) && !newer.includes(day));
+  assert.deepEqual(lost, [], `both releases had these days right: ${name}`);
+  const isWorse = wrong.length > Math.min(older.length, newer.length);
+  assert.ok(!isWorse || guesses.size > 0, `worse than a release, without a note: ${name}`);
+}
+
+const oneDay = (day: number) => ({ from: START + day * DAY, to: START + (day + 1) * DAY });
+
+Deno.test("05 17.60 a year has its true days if the kind is declared, and is otherwise no worse than in a release", async () => {
+  for (const { declared, history, name } of histories([365, 60], [120, 180], [12, 5], [8, 30])) {
+    if (declared) {
+      assert.deepEqual(wrongDays(history, (await ask(history, declared)).days), [], name);
+    }
+    assertNoWorse(name, history, await ask(history, "increase"), released(history));
+  }
+});
+
+Deno.test("05 17.60 a daily counter that reads no false value needs no declaration, and has no note", async () => {
+  for (const { device, declared, history, name } of histories([365, 120])) {
+    if (declared !== "increase_resetting" || device.wild) continue;
+    const { days, guesses } = await ask(history, "increase");
+    assert.deepEqual(wrongDays(history, days), [], name);
+    // These seldom or never fall below yesterday's total, so they might be totals themselves.
+    const isDoubtful = /timer|more each day|used once/.test(device.habit);
+    if (!isDoubtful) assert.deepEqual([...guesses], [], name);
+  }
+});
+
+Deno.test("05 17.60 a query for one day, or for its night and morning, judges by the days around it", async () => {
+  for (const { declared, history, name } of histories([40, 60])) {
+    if (declared === undefined) continue;
+    for (const figure of [declared, "increase"] as const) {
+      const whole = (await ask(history, figure)).days;
+      for (let day = 10; day < 40; day += 3) {
+        const { from, to } = oneDay(day);
+        const noon = from + 12 * HOUR;
+        for (const ranges of [[{ from, to }], [{ from, to: noon }, { from: noon, to }]]) {
+          let use = 0;
+          for (const range of ranges) use += (await ask(history, figure, range)).days[day];
+          const isRight = [whole[day], history.days[day]].some((each) =>
+            Math.abs(use - each) < 1e-6
+          );
+          assert.ok(isRight, `${figure} of day ${day} is ${use}, not ${whole[day]}: ${name}`);
+        }
+      }
+    }
+  }
+});
+
+Deno.test("05 17.60 rollups give the true days of a declared kind, as far as their buckets show them", async () => {
+  for (const { device, declared, history, name } of histories([45, 20])) {
+    for (const ms of [HOUR, DAY]) {
+      const rollup = rolledUp(history, ms);
+      assertNoWorse(
+        name,
+        history,
+        await ask(history, "increase", { rollup }),
+        released(history, rollup),
+      );
+      // A wild value takes the place of a bucket's maximum, and a new meter that of its last value.
+      if (declared === undefined || device.wild || device.replaced) continue;
+      const wrong = wrongDays(history, (await ask(history, declared, { rollup })).days);
+      // A first bucket that begins with zero does not show where a total began.
+      assert.deepEqual(wrong.filter((day) => day > 0), [], `${name}, buckets of ${ms} ms`);
+    }
+  }
+});
+
+Deno.test("05 17.60 a daily rollup has the use of a meter that is a few days old", async () => {
+  const history = historyOf({ habit: "inverter", total: 0, isOffAtNight: true, minutes: 30 }, 5);
+  const { days } = await ask(history, "increase", { rollup: rolledUp(history, DAY) });
+  assert.deepEqual(wrongDays(history, days).filter((day) => day > 0), []);
+});
+
+Deno.test("05 17.60 a history that is judged in parts has no seam", async () => {
+  const history = historyOf({ habit: "house", total: 5_000, dropout: 5, minutes: 1 }, 70);
+  for (const figure of ["increase", "increase_total"] as const) {
+    assert.deepEqual(wrongDays(history, (await ask(history, figure)).days), [], figure);
+  }
+});
+
+Deno.test("05 17.60 only zeros that are in doubt make a query read the days around its range", async () => {
+  const rowsOfADay = 288;
+  const daysRead = async (history: History) =>
+    (await ask(history, "increase", oneDay(30))).read / rowsOfADay;
+  const daily = historyOf({ habit: "house", minutes: 5 }, 60);
+  const idleFrom = START + 30 * DAY + HOUR;
+  const idle = {
+    ...daily,
+    readings: daily.readings.map(([at, value]) => [at, at < idleFrom ? value : 0] as const),
+  };
+  assert.ok(await daysRead(daily) < 1.2);
+  assert.ok(await daysRead(idle) < 1.2);
+  const nightly = historyOf(
+    { habit: "inverter", total: 8_000, isOffAtNight: true, minutes: 5 },
+    60,
+  );
+  assert.ok(await daysRead(nightly) < 4.2);
+});
