@@ -1,7 +1,7 @@
 import { giveSameRules } from "../../auth/rights.ts";
-import { Serial } from "../../platform/async/serial.ts";
 import {
   DiskFull,
+  isAtBound,
   sessionReader,
   type SessionRecord,
   type SessionStore,
@@ -65,8 +65,8 @@ import { resume } from "../session/sending.ts";
  * 5. Delete the replaced session, if any. Only then process the new connection's packets.
  *
  * If the disk is full in step 2, a session is still resumed, and is saved later. Delivering its
- * messages frees disk space. A new session of MQTT 3.1 or 3.1.1 that finds storage at `max_bytes` is
- * saved later too, by `UnstoredSessions`.
+ * messages frees disk space. A session of MQTT 3.1 or 3.1.1 that finds storage at `max_bytes` is
+ * saved later too, and a new one by `UnstoredSessions`.
  *
  * CONNECTs with the same client id are served one at a time, in order of arrival. There is one
  * shortcut. Suppose that CONNECT A asks to resume a session, and a newer CONNECT B is already
@@ -295,11 +295,14 @@ export class Sessions {
     const unlock = await shares.lock(groups);
     const found = isUnstored ? [] : shares.missing(groups);
     let stored = true;
+    let foundNoRoom = false;
     try {
       if (!isUnstored) await this.store.save(record, "answering", { found, end: [] });
     } catch (error) {
       stored = false;
-      if (!(error instanceof DiskFull) || found.length > 0) {
+      // At `max_bytes`, whoever would get a new session may also resume its own.
+      foundNoRoom = isAtBound(error) && request.level === 4 && request.will === undefined;
+      if (!(foundNoRoom || error instanceof DiskFull) || found.length > 0) {
         unlock();
         const full = error instanceof StorageFailure && error.kind === "full";
         if (full && found.length > 0) return NO_ROOM_FOR_CURSOR;
@@ -329,7 +332,7 @@ export class Sessions {
         logIn(session, request);
         noteConnection(session, request, link);
         openLiveQueue(session, this.context);
-        if (isUnstored) fallBackOnMemory(session);
+        if (isUnstored || foundNoRoom) fallBackOnMemory(session);
         this.#rejoin(session);
         resume(session, link);
         if (!stored) this.#lateWrites.storeLater(session, link);
@@ -483,7 +486,7 @@ export class Sessions {
         // A full disk may not drop what a session is owed, and MQTT 3.1.1 cannot be told of less.
         if (request.level === 4 && error instanceof DiskFull) throw error;
         session.lifetime.expiry = this.#expiryWithoutRoom(error, request, session.lifetime.expiry);
-        if (session.durable) session.lifetime.unstored = new Serial();
+        session.lifetime.unstored = session.durable;
       }
     }
     if (session.will.armed !== undefined && await this.#storeWill(session)) return;

@@ -111,10 +111,13 @@ export class UnstoredSessions {
     return undefined;
   }
 
-  /** Makes one attempt, and returns its failure. The caller must hold the client id's lock. */
+  /**
+   * Makes one attempt, and returns its failure. The caller must hold the client id's lock, which
+   * also keeps the subscriptions from changing meanwhile.
+   */
   async store(session: Session): Promise<StorageFailure | undefined> {
     if (!session.awaitsRoom) return undefined;
-    const failure = await failureOf(session.lifetime.unstored!.run(() => this.#write(session)));
+    const failure = await failureOf(this.#write(session));
     if (failure !== undefined) return failure;
     this.#waiting.delete(session);
     if (this.#waiting.size === 0) this.context.log.info("all durable sessions are stored again");
@@ -134,7 +137,7 @@ export class UnstoredSessions {
       const { cursor } = session.rows!.log;
       await this.sessions.begin(sessionRecord(session), cursor, "departed", found, this.#stopping);
       session.lifetime.stored = true;
-      session.lifetime.unstored = undefined;
+      session.lifetime.unstored = false;
       shares.founded(found);
     } finally {
       unlock();

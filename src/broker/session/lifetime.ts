@@ -1,4 +1,3 @@
-import type { Serial } from "../../platform/async/serial.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Offset } from "../../storage/record.ts";
@@ -44,11 +43,8 @@ export class Lifetime {
   /** True if the session is stored only so that its Will survives a broker crash. */
   willStored = false;
   stored = false;
-  /**
-   * Set while a session that was promised to its client waits for room in storage. It keeps changes
-   * of the subscriptions apart from the attempts to store them.
-   */
-  unstored: Serial | undefined;
+  /** True if the session was promised to its client, and storage has had no room for it yet. */
+  unstored = false;
   /**
    * True while this session is being replaced by a new session with the same client id. That lasts
    * until the new client's CONNACK. Nothing is stored for this session meanwhile, because the write
@@ -78,7 +74,7 @@ export class Lifetime {
 
   /** True if storage may have read positions of the session, which are written before its record. */
   get hasPositions(): boolean {
-    return this.stored || this.unstored !== undefined;
+    return this.stored || this.unstored;
   }
 }
 

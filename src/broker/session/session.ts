@@ -58,7 +58,7 @@ export class Session {
 
   /** True if the session was promised to outlive its connection, and storage had no room for it. */
   get awaitsRoom(): boolean {
-    return this.lifetime.unstored !== undefined && this.durable && !this.ended;
+    return this.lifetime.unstored && this.durable && !this.ended;
   }
 
   detach(lost = false): void {

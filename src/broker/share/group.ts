@@ -163,7 +163,7 @@ export class ShareGroup implements Recipient, AssigningGroup, BacklogOwner {
     if (member === undefined) return;
     this.members.remove(member);
     session.outbox.removeSource(member);
-    if (session.lifetime.unstored !== undefined && !this.#hasBacklog) this.backlog.clear();
+    if (session.lifetime.unstored && !this.#hasBacklog) this.backlog.clear();
     this.pumpSoon();
     this.membersChanged?.();
   }

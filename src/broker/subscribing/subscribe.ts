@@ -1,5 +1,4 @@
 import {
-  DiskFull,
   type GroupImage,
   sessionReader,
   type SessionStore,
@@ -99,11 +98,7 @@ export class Subscriptions {
    * activates the granted subscriptions, both in one event-loop turn.
    * @throws SubscribeProtocolError if the connection must be closed
    */
-  subscribe(session: Session, request: SubscribeRequest, answer: SubscribeAnswer): Promise<void> {
-    return betweenAttemptsToStore(session, () => this.#subscribe(session, request, answer));
-  }
-
-  async #subscribe(
+  async subscribe(
     session: Session,
     request: SubscribeRequest,
     answer: SubscribeAnswer,
@@ -358,7 +353,7 @@ export class Subscriptions {
       // Most clients repeat their subscriptions at every connect, and those are stored already.
       const repeated = found.length === 0 &&
         put.every((each) => isSameSubscription(each, session.subscriptions.get(each.filter)));
-      if (repeated && error instanceof DiskFull) return undefined;
+      if (repeated && error instanceof StorageFailure && error.kind === "full") return undefined;
       return this.#notStored(error);
     }
   }
@@ -366,11 +361,7 @@ export class Subscriptions {
   // ---------------------------------------------------------------------------------- unsubscribe
 
   /** If the removal cannot be stored, the client stays subscribed. */
-  unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
-    return betweenAttemptsToStore(session, () => this.#unsubscribe(session, filters));
-  }
-
-  async #unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
+  async unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
     const held = filters.filter((filter) => session.subscriptions.has(filter));
     const shared = session.lifetime.stored ? held.filter(isShared) : [];
     const unlock = await this.shares.lock(shared);
@@ -418,11 +409,6 @@ export class Subscriptions {
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
   }
-}
-
-/** A session that waits for room is stored whole, so its subscriptions must not change meanwhile. */
-function betweenAttemptsToStore<T>({ lifetime }: Session, change: () => Promise<T>): Promise<T> {
-  return lifetime.unstored === undefined ? change() : lifetime.unstored.run(change);
 }
 
 function isSameSubscription(

@@ -118,7 +118,7 @@ overBoth(
   "D8.23 a session that has ended is not stored, and leaves nothing",
   CONFIG,
   async (house) => {
-    for (const id of ["expires", "cleaned"]) {
+    for (const id of ["cleaned", "expires"]) {
       await left(await unstored(house, id, ["plain", `$share/${id}/plain`, "events/#"]));
       await house.away(id);
     }
@@ -126,13 +126,14 @@ overBoth(
     await published(writer, "plain", "owed");
     await house.time.pass(1_000);
     await left(await house.client({ clientId: "cleaned", level: 4 }));
+    await house.settled();
+    assert.deepEqual([...[...house.providers.values()][0].append("events").readers()], []);
     await house.time.leap(3_600_000);
     await until("the expiry", () => house.broker.sessions.get("expires") === undefined);
     await roomReturns(house);
     assert.equal(house.logLength(), 0);
     await house.restart();
     assert.equal(house.broker.sessions.size, 0);
-    assert.deepEqual([...[...house.providers.values()][0].append("events").readers()], []);
   },
 );
 
@@ -223,3 +224,19 @@ overBoth("D8.23 a stop says so if it loses a session", CONFIG, async (house) => 
   assert.equal(line.fields.sessions, 1);
   assert.equal(house.counters.sessionsDropped.get("storage_full"), 1);
 });
+
+overBoth(
+  "D8.24 a session that was stored in the last room is resumed without room",
+  CONFIG,
+  async (house) => {
+    await left(await unstored(house, "a", ["plain"]));
+    await house.away("a");
+    await roomReturns(house);
+    for (const place of ["sessions.save", "submit"]) house.faults.refuse(place, "full");
+    using back = await resumed(house, "a");
+    await subscribed(back, "plain");
+    using writer = await house.client({ clientId: "w" });
+    await published(writer, "plain", "unlogged");
+    await taken(back, "plain", "unlogged");
+  },
+);
