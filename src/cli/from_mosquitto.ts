@@ -68,9 +68,10 @@ export async function fromMosquitto(
     return refuse(`${taken} is there already; name another directory, or remove it`);
   }
   for (const note of move.notes) on.stdout(`${note}\n`);
+  const isNewFolder = !existsSync(move.directory);
   let isWriting = false;
   try {
-    if (!existsSync(move.directory)) makeOwnedFolder(move.directory, 0o750);
+    if (isNewFolder) makeOwnedFolder(move.directory, 0o750);
     // Until the draft is gone, no broker starts on these files, and this command may replace them.
     using draft = new DatabaseDraft(database);
     isWriting = true;
@@ -112,7 +113,7 @@ export async function fromMosquitto(
   if (move.users.size > 0) {
     on.stdout(`wrote ${visible(database)} with run-time users: ${move.users.size}\n`);
   }
-  const warning = ownerWarning(file);
+  const warning = ownerWarning(isNewFolder ? move.directory : file);
   if (warning !== undefined) on.stderr(`saguin: ${visible(warning)}\n`);
   if (move.databaseIncomplete) {
     return refuse(

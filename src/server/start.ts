@@ -77,8 +77,7 @@ export async function startBroker(
   try {
     folders.make(configuration, log);
     placeTemporaryFiles(configuration, settings.formerPlaces.folders[0]);
-    const { SAGUIN_USER_FILE, SAGUIN_PASSWORD_FILE } = settings.overrides.variables;
-    leaveStartFolder([configuration.file, readyFile, SAGUIN_USER_FILE, SAGUIN_PASSWORD_FILE]);
+    leaveStartFolder();
     await Promise.all(sockets.map((socket) => socket.lookUp()));
     // A standby broker does not bind yet, so that a client with two addresses is refused and tries
     // the other at once.

@@ -1,4 +1,5 @@
 /** Moves the data of a stopped broker between snapshot files and a SQLite database. */
+import { existsSync } from "node:fs";
 import { ownerWarning } from "../../platform/file_owner.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { visible } from "../../platform/text/visible.ts";
@@ -76,12 +77,12 @@ export async function migrate(
   const move = flag === "snapshots-to-sqlite" ? snapshotsToSqlite : sqliteToSnapshots;
   try {
     const stamp = { revision: REVISION, now: systemClock.wall() };
+    const made = existsSync(into) ? `${into}/${MANIFEST_FILE}` : behindLinks(into);
     const outcome = await move(from, into, stamp, report);
     const { moved, failed } = outcome;
     line.clear();
     if (anythingMoved(outcome)) {
       on.stdout(`moved ${files(moved)} into ${visible(into)}\n`);
-      const made = move === snapshotsToSqlite ? behindLinks(into) : `${into}/${MANIFEST_FILE}`;
       const warning = ownerWarning(made);
       if (warning !== undefined) say(warning);
     } else if (failed === 0) say(nothingToMove(from));

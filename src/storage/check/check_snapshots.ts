@@ -50,7 +50,10 @@ class SnapshotCheck {
   async run(): Promise<CheckedCounts> {
     const names = [...await this.directory.list()].sort();
     const unfinished = unfinishedSnapshots(this.directory.path, names);
-    if (unfinished !== undefined) this.report.finding(unfinished);
+    if (unfinished !== undefined) {
+      this.report.finding(unfinished);
+      return { channels: 0, entries: 0, sessions: 0 };
+    }
     for (const name of names.filter(isTemporaryFile)) {
       this.report.note(`${this.#path(name)} was never finished; the next start removes it`);
     }
