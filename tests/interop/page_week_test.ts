@@ -231,7 +231,10 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
       await choose("#plot [aria-label='Kind of energy']", "Total counter");
       await browser.until("#plot", "^(?![^]*skipped as a dropout)[^]*use of one month");
       await go("#tables?table=meters&field=energy&from=-30d&figure=increase_resetting");
-      await browser.until("#plot [aria-label='Kind of energy'] :checked", "Resetting counter");
+      await browser.until("#plot", "^(?![^]*skipped as a dropout)[^]*use of one day");
+      assert.deepEqual(await browser.texts("#plot [aria-label='Kind of energy'] :checked"), [
+        "Resetting counter",
+      ]);
       await choose("#plot [aria-label='Kind of energy']", "Measurement");
       await browser.until("#plot [data-kind=measurement]", "max 4,\\d+");
     },

@@ -24,7 +24,7 @@ import { ZeroRuns, type ZerosVerdict } from "./counters/zero_runs.ts";
  * with a margin of its neighbours' readings.
  */
 export const MOST_KEPT = 50_000;
-const MARGIN = 10_000;
+const MARGIN = 5_000;
 
 export interface UseListener {
   /** Gets each use at the millisecond before its reading, so one on a boundary closes the bucket before it. */
@@ -150,8 +150,8 @@ function judgeOfZeros(
         isRestart: before ? hasFallen(before.value, value) : isNewMeter(readings),
       });
     case "increase": {
-      const runs = new ZeroRuns(readings);
-      return (after) => runs.verdictOn(after);
+      let runs: ZeroRuns | undefined;
+      return (after) => (runs ??= new ZeroRuns(readings)).verdictOn(after);
     }
   }
 }

@@ -29,7 +29,8 @@ type OutlierTest = (
 ) => boolean;
 
 const IS_OUTLIER: Record<IncreaseFigure, OutlierTest> = {
-  increase: (...at) => isSpike(...at) || isDip(...at),
+  increase: (readings, index, pace) =>
+    isSpike(readings, index, pace) || isDip(readings, index, pace),
   increase_resetting: (readings, index, pace) =>
     readings[index].value > pace.base!
       ? !touchesZeros(readings[index]) && isSpike(readings, index, pace)
@@ -58,8 +59,10 @@ function withoutWildValues(
   readings: readonly CounterReading[],
   figure: IncreaseFigure,
   skip: (outlier: CounterReading) => void,
-): CounterReading[] {
+): readonly CounterReading[] {
   const tops = readings.filter(({ value }, i) => value > 0 && isTop(readings, i));
+  // A counter that never falls has no wild value, and most never do.
+  if (tops.length === 0 && readings.every(({ value }) => value >= 0)) return readings;
   const reach = usualReach(readings, tops);
   const isCautious = figure === "increase" ||
     readings.length <= (LONGEST_OUTLIER + 1) * tops.length;
@@ -126,7 +129,8 @@ function isDip(
   index: number,
   { base = 0 }: CounterPace,
 ): boolean {
-  const [reading, next] = [readings[index], readings.at(index + 1)];
+  const reading = readings[index];
+  const next = readings.at(index + 1);
   return hasFallen(base, reading.value) && !touchesZeros(reading) &&
     next?.place === reading.place + 1 && !hasFallen(base, next.value);
 }

@@ -75,7 +75,8 @@ export function without(
   readings.forEach((reading, index) => {
     if (!isUnwanted(reading, index)) {
       kept.push(zeros === 0 ? reading : { ...reading, zeros: zeros + reading.zeros, since });
-      [zeros, since] = [0, Infinity];
+      zeros = 0;
+      since = Infinity;
       return;
     }
     // An error code among zeros is as low as they are.
@@ -118,8 +119,8 @@ export class CounterPace {
     this.#useBefore = this.#lastUse;
     this.#lastUse = use;
     if (use === 0 || isDropout || index === 0 && this.#opensWithTotal) return;
-    this.#steps.pop();
-    this.#steps.unshift(use);
+    for (let i = this.#steps.length - 1; i > 0; i--) this.#steps[i] = this.#steps[i - 1];
+    this.#steps[0] = use;
   }
 
   /** Readings may begin in a dropout. A first value that dwarfs all steps is then no step itself. */
