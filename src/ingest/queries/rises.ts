@@ -158,7 +158,8 @@ function judgeOfZeros(
 
 /** A total that begins with zeros is new if its first value is a step like its next ones. */
 function isNewMeter(readings: readonly CounterReading[]): boolean {
-  return readings.values()
+  // Nothing has shown yet whether the last readings are outliers.
+  return readings.values().take(Math.max(2, readings.length - LONGEST_OUTLIER))
     .map(({ value, zeros, isExtreme }, i) =>
       i > 0 && (zeros === 0 || isExtreme) ? value - readings[i - 1].value : 0
     )
