@@ -1,5 +1,5 @@
-/** Compares how steadily a file's times run under each order of day, month and year. */
-import { type DateOrder, ImportStopped } from "./reading.ts";
+/** The evidence that a file gives for the order of day, month and year in its dates. */
+import type { DateOrder } from "./reading.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -7,6 +7,7 @@ const HOUR_MS = 3_600_000;
 const GAP_FACTOR = 7;
 const NIGHT_MS = 20 * HOUR_MS;
 
+/** How steadily the times run under one order. */
 export class Steadiness {
   #invalid = 0;
   #gaps = 0;
@@ -30,22 +31,46 @@ export class Steadiness {
     this.#step = step;
   }
 
-  /**
-   * Returns the other orders that fit the file as well as this one.
-   * @throws ImportStopped if the times run steadily only under one of them
-   */
-  rivals(all: readonly Steadiness[]): DateOrder[] {
-    const rivals = all.filter((it) =>
+  /** Returns the other orders that fit the file as well as this one. */
+  rivals(all: readonly Steadiness[]): Steadiness[] {
+    return all.filter((it) =>
       it !== this && it.#invalid <= this.#invalid && it.#nearness >= this.#nearness
     );
-    const better = rivals.find((it) =>
-      it.#nearness > Math.max(0, this.#nearness) &&
-      it.#gaps + it.#invalid < this.#gaps + this.#invalid
-    );
-    if (better === undefined) return rivals.map(({ order }) => order);
-    throw new ImportStopped(
-      `its dates run steadily as ${better.order}, and jump as ${this.order}; ` +
-        `add --date-order ${better.order}, or --date-order ${this.order} if the jumps are right`,
-    );
+  }
+
+  /** Returns true if the times run steadily under this order, and jump under the other. */
+  isSteadierThan(other: Steadiness): boolean {
+    return this.#nearness > Math.max(0, other.#nearness) &&
+      this.#gaps + this.#invalid < other.#gaps + other.#invalid;
+  }
+}
+
+/**
+ * The order of dates such as `01.02.2025`. Nearly everybody who writes them puts the day first, so
+ * only a date that cannot be read that way changes it. If a file has such dates for both orders,
+ * the fewer are taken for slips of the pen.
+ */
+export class DottedOrder {
+  #onlyDayFirst = 0;
+  #onlyMonthFirst = 0;
+  /** The first date that cannot begin with its day. */
+  proof: string | undefined;
+
+  static covers([, first, mark, second, year]: RegExpExecArray): boolean {
+    return mark === "." && /^\d\d? \d\d? \d{4}$/.test(`${first} ${second} ${year}`);
+  }
+
+  add(written: string, existsAs: (order: DateOrder) => boolean): void {
+    if (existsAs("dmy") === existsAs("mdy")) return;
+    if (existsAs("dmy")) {
+      this.#onlyDayFirst++;
+    } else {
+      this.#onlyMonthFirst++;
+      this.proof ??= written;
+    }
+  }
+
+  get order(): DateOrder {
+    return this.#onlyMonthFirst > this.#onlyDayFirst ? "mdy" : "dmy";
   }
 }

@@ -2,7 +2,7 @@
 import type { TimeOptions } from "../config/ingest/table.ts";
 import { Zone } from "../platform/time/buckets.ts";
 import { MONTHS, timeOfNumber, timeOfText } from "../storage/tables/times.ts";
-import { Steadiness } from "./date_order.ts";
+import { DottedOrder, Steadiness } from "./date_order.ts";
 import { cited, DATE_ORDERS, ImportStopped } from "./reading.ts";
 import type { DateOrder, ImportFlags, ImportRemark } from "./reading.ts";
 import { DAY_MS, RepeatedHour } from "./repeated_hour.ts";
@@ -32,6 +32,9 @@ export class TimeReader {
   /** The last date that `learn` has seen, and its midnight under each order. */
   #date: RegExpExecArray | undefined;
   #midnights: number[] = [];
+  /** The last of the dates on which the orders differ most. A warning quotes it. */
+  #example: RegExpExecArray | undefined;
+  readonly #dotted = new DottedOrder();
 
   /** @param column the options of the table's column, if the file's times are in that column */
   constructor(
@@ -58,26 +61,45 @@ export class TimeReader {
     const { date, clock } = partsOf(text) ?? {};
     if (date === undefined || /^\D/.test(text)) return;
     const isNew = date[0] !== this.#date?.[0];
-    if (isNew) {
-      this.#date = date;
-      this.#learnOrder(date);
-      this.#midnights = DATE_ORDERS.map((it) =>
-        timeOfText(`${dayOf(date, it)}T00:00:00Z`, {}) ?? NaN
-      );
-    }
+    if (isNew) this.#learnDate(date);
     const ms = Date.parse(`1970-01-01T${clock!.slice(0, 8)}Z`) || 0;
     this.#orders.forEach((order, i) => order.add(this.#midnights[i] + ms, isNew));
+  }
+
+  #learnDate(date: RegExpExecArray): void {
+    this.#date = date;
+    this.#learnOrder(date);
+    this.#midnights = DATE_ORDERS.map((it) =>
+      timeOfText(`${dayOf(date, it)}T00:00:00Z`, {}) ?? NaN
+    );
+    if (DottedOrder.covers(date)) {
+      this.#dotted.add(date[0], (it) => !Number.isNaN(this.#midnights[DATE_ORDERS.indexOf(it)]));
+    }
+    if (readingsOf(date) >= readingsOf(this.#example ?? date)) this.#example = date;
   }
 
   /** @throws ImportStopped if what `learn` has seen speaks against the guessed order */
   endLearning(): void {
     [this.#isLearning, this.#last, this.#falling] = [false, NaN, false];
     this.#repeated.rewind();
-    const date = this.#date;
+    const date = this.#example;
     const guess = date && this.#orders.find(({ order }) => order === this.#orderOf(date));
     if (!date || !guess) return;
+    const isDotted = DottedOrder.covers(date);
+    if (isDotted && guess.order === "mdy") {
+      const what = "Headings whose dates are read month first, as with --date-order mdy";
+      return this.remark(what, `that of ${cited(this.#dotted.proof!)}, which has no other reading`);
+    }
+    const rivals = guess.rivals(this.#orders);
+    const steadier = rivals.find((rival) => rival.isSteadierThan(guess));
+    if (steadier !== undefined && !isDotted) {
+      throw new ImportStopped(
+        `its dates run steadily as ${steadier.order}, and jump as ${guess.order}; add ` +
+          `--date-order ${steadier.order}, or --date-order ${guess.order} if the jumps are right`,
+      );
+    }
     const day = dayOf(date, guess.order);
-    const others = guess.rivals(this.#orders).filter((order) => dayOf(date, order) !== day);
+    const others = rivals.map(({ order }) => order).filter((order) => dayOf(date, order) !== day);
     if (others.length === 0) return;
     const what = `Headings whose dates also fit --date-order ${others.join(" or ")}`;
     this.remark(what, `that of ${cited(date[0])}, which is read as ${day}`);
@@ -140,11 +162,13 @@ export class TimeReader {
     this.#order ??= Number(first) > 12 ? "dmy" : "mdy";
   }
 
-  #orderOf([, a, mark, b]: RegExpExecArray): DateOrder | undefined {
+  #orderOf(date: RegExpExecArray): DateOrder | undefined {
+    const [, a, mark, b] = date;
     const { dateOrder } = this.flags;
     if (/^\d{4}/.test(a)) return "ymd";
     if (/^\D/.test(a)) return "mdy";
     if (/^\D/.test(b)) return dateOrder === "ymd" ? "ymd" : "dmy";
+    if (DottedOrder.covers(date)) return dateOrder ?? this.#dotted.order;
     return dateOrder ?? (mark === "." ? "dmy" : this.#order);
   }
 
@@ -185,6 +209,11 @@ function dayOf([, a, , b, c]: RegExpExecArray, order: DateOrder): string {
   const [year, month, day] = { dmy: [c, b, a], mdy: [c, a, b], ymd: [a, b, c] }[order];
   const named = /^\d/.test(month) ? month : MONTHS.split(" ").indexOf(month.slice(0, 3)) + 1;
   return `${year.length === 2 ? `20${year}` : year}-${two(named)}-${two(day)}`;
+}
+
+/** Returns how many different days the orders make of a date. */
+function readingsOf(date: RegExpExecArray): number {
+  return new Set(DATE_ORDERS.map((order) => dayOf(date, order))).size;
 }
 
 function two(number: string | number): string {

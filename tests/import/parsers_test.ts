@@ -125,18 +125,45 @@ Deno.test("a unit is removed only if its whole column has it", async () => {
 
 Deno.test("dates that run steadily only in another order stop the import", async () => {
   const minutes = Array.from({ length: 1500 }, (_, i) => Date.UTC(2024, 4, 9, 0, i));
-  for (
-    const [order, form] of [["ymd", "$1.$2.$3"], ["ymd", "$1/$2/$3"], ["ymd", "$1-May-$3"], [
-      "mdy",
-      "$2.$3.20$1",
-    ]]
-  ) {
+  const forms = [["ymd", "$1.$2.$3"], ["ymd", "$1/$2/$3"], ["ymd", "$1-May-$3"], [
+    "mdy",
+    "$2.$3.$1",
+  ]];
+  for (const [order, form] of forms) {
     const lines = timed(
       minutes.map((at) => new Date(at).toISOString().replace(/20(..)-(..)-(..)/, form)),
     );
     await assert.rejects(read(lines), new RegExp(`add --date-order ${order}`));
     assert.deepEqual((await read(lines, [...HALL, `--date-order=${order}`])).times, minutes);
   }
+});
+
+Deno.test("dates such as 01.02.2025 begin with the day, unless the flag or a date rules that out", async () => {
+  const days = async (dates: string, ...flags: string[]) => {
+    const { times, said } = await read(timed(dates.split(" ")), [...HALL, ...flags]);
+    return { said, days: times.map((at) => new Date(at).toISOString().slice(5, 10)).join(" ") };
+  };
+  const sheet = "01.01.2025 02.01.2025 01.02.2025 01.03.2025 01.04.2025 01.05.2025";
+  const doubtful = await days(sheet);
+  assert.equal(doubtful.days, "01-01 01-02 02-01 03-01 04-01 05-01");
+  assert.match(doubtful.said, /also fit --date-order mdy.*01.05.2025.*read as 2025-05-01/);
+  assert.match((await days("5.3.2025 5.4.2025 5.5.2025")).said, /also fit .*read as 2025-04-05/);
+  const flagged = await days(sheet, "--date-order=mdy");
+  assert.equal(flagged.days, "01-01 02-01 01-02 01-03 01-04 01-05");
+  assert.doesNotMatch(flagged.said, /date-order/);
+
+  const certain = await days(`${sheet} 13.05.2025`);
+  assert.equal(certain.days, `${doubtful.days} 05-13`);
+  assert.doesNotMatch(certain.said, /date-order/);
+  const american = await days("05.11.2025 05.12.2025 05.13.2025 06.01.2025");
+  assert.equal(american.days, "05-11 05-12 05-13 06-01");
+  assert.match(american.said, /read month first.*05.13.2025/);
+  assert.equal((await days("05.12.2025 05.13.2025", "--date-order=dmy")).days, "12-05");
+
+  const slip = await days("01.12.2024 01.13.2024 15.01.2025 01.02.2025");
+  assert.equal(slip.days, "12-01 01-15 02-01");
+  assert.match(slip.said, /line 3 is left out/);
+  assert.equal((await days("01.02.2025 02.30.2025 01.03.2025")).days, "02-01 03-01");
 });
 
 Deno.test("monthly, yearly and irregular readings need no flag", async () => {
