@@ -348,7 +348,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     };
     this.#broker.presence?.disconnected(this, "normal");
     this.#broker.clients.disconnecting(session, this, this.#disconnectCause);
-    await this.pacing.allAnswered();
+    await this.#requests!.allAnswered();
     if (!this.reading) return;
     await this.output.flushed();
     this.#state = "closing";

@@ -1,7 +1,6 @@
 import { LONGEST_DEBT_MS, type OverRate, type PublishRates } from "../auth/publish_rates.ts";
 import { retainedAhead } from "../broker/broadcast/retained.ts";
 import { deniedPublish } from "../broker/subscribing/denials.ts";
-import { unreadProperty } from "../broker/session/delivery.ts";
 import type { ClientLink } from "../broker/session/link.ts";
 import { NO_ANSWER, Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal, refusedPublish, slowedPublisher } from "../broker/refusals/refusing.ts";
@@ -23,6 +22,7 @@ import type { Pacing } from "./pacing.ts";
 import type { PacketInput } from "./reading.ts";
 import { TopicAliases } from "./topic_aliases.ts";
 import { traceReceived } from "./tracing.ts";
+import { Unsubscribes } from "./unsubscribes.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
@@ -77,6 +77,7 @@ export class Requests {
   #behindRetained: { readonly sent: Promise<void>; pings: number } | undefined;
   /** How long retained messages may already have delayed the packets that are still unread. */
   #heldMs = 0;
+  #unsubscribes: Unsubscribes | undefined;
 
   constructor(
     private readonly broker: MqttCore,
@@ -370,6 +371,9 @@ export class Requests {
 
   async subscribe(packet: SubscribePacket): Promise<void> {
     await this.#behindPublishes();
+    if (this.#unsubscribes?.areWaiting) {
+      await this.#unsubscribes.beforeSubscribe(packet.subscriptions.map(({ filter }) => filter));
+    }
     if (!this.link.open) return;
     const asked = this.session.access?.rules.asked;
     const release = asked && await asked.hold(
@@ -411,15 +415,21 @@ export class Requests {
     if (sent === undefined) return;
     const held = this.#behindRetained = { sent, pings: 0 };
     const token = this.answers.push(0, 0, 0);
-    const { clock } = this.broker.context;
-    const since = clock.monotonic();
-    this.#resetHeldAfterPause();
+    const countHeld = this.#beginHolding();
     void sent.then(() => {
-      this.#heldMs += clock.monotonic() - since;
+      countHeld();
       this.#behindRetained = undefined;
       while (held.pings-- > 0 && this.link.open) this.ping();
       this.answers.answered(token, undefined);
     });
+  }
+
+  /** Returns the function to call when the later packets are no longer held. */
+  #beginHolding(): () => void {
+    const { clock } = this.broker.context;
+    const since = clock.monotonic();
+    this.#resetHeldAfterPause();
+    return () => this.#heldMs += clock.monotonic() - since;
   }
 
   #resetHeldAfterPause(): void {
@@ -441,19 +451,23 @@ export class Requests {
   async unsubscribe(packet: UnsubscribePacket): Promise<void> {
     await this.#behindPublishes();
     if (!this.link.open) return;
-    const codes = await this.broker.clients.unsubscribe(this.session, packet.filters);
-    if (!this.link.open) return;
-    const failed = codes.find((code) => code >= 0x80);
-    if (failed !== undefined && this.link.level === 4) {
-      return this.link.end({ code: failed, reason: "the session store could not forget a filter" });
-    }
-    const unread = unreadProperty(packet.userProperties, []);
-    this.link.output.packets.unsuback(
-      packet.packetId,
-      codes,
-      unread === undefined ? undefined : { userProperties: [["saguin-unread", unread]] },
-    );
-    this.link.output.schedule();
+    const { broker, session, link } = this;
+    this.#unsubscribes ??= new Unsubscribes(broker, session, link, (error) => {
+      broker.context.log.error("an UNSUBSCRIBE failed on an internal error", {
+        client: session.clientId,
+        error: errorText(error),
+      });
+      link.end(INTERNAL_ERROR);
+    });
+    const countHeld = session.outbox.owesValues() ? this.#beginHolding() : undefined;
+    await this.#unsubscribes.take(packet, MOST_HELD_MS - this.#heldMs);
+    countHeld?.();
+  }
+
+  /** Resolves when all earlier packets have their answers. Nothing is read meanwhile. */
+  async allAnswered(): Promise<void> {
+    await this.pacing.allAnswered();
+    if (this.#unsubscribes?.areWaiting) await this.#unsubscribes.beforePause();
   }
 }
 

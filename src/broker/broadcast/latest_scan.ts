@@ -97,6 +97,11 @@ export class LatestScan {
     return this.#current?.filter;
   }
 
+  /** Returns true if one of these filters, or by default any, is not scanned completely. */
+  hasLeft(filters?: readonly string[]): boolean {
+    return filters?.some((filter) => this.#left.has(filter)) ?? this.#left.size > 0;
+  }
+
   /** Returns the lowest offset that this scan still has to read, or `NOTHING` if there is none. */
   lowest(counts: (filter: string) => boolean): Offset {
     let lowest = NOTHING;

@@ -36,6 +36,8 @@ export interface RetainedDependencies {
 }
 
 interface Request {
+  /** The number of its SUBSCRIBE, which may have two requests. */
+  readonly subscribe: number;
   readonly scan: LatestScan;
   /**
    * Marks the last message that was queued for the session when the SUBSCRIBE arrived. The retained
@@ -101,6 +103,9 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   /** These are sent from memory, before any other retained message. */
   readonly #unlogged = new Fifo<StoredRecord>();
   headStart: HeadStart | undefined;
+  /** The filters with unsent messages, oldest first, each with the number of its last SUBSCRIBE. */
+  readonly #owed = new Map<string, number>();
+  #subscribes = 0;
 
   constructor(
     private readonly session: Session,
@@ -116,6 +121,11 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   /** The topics that have a pending write come last, so that the others need not wait for it. */
   ask(filters: readonly string[]): void {
     const { session, deps: { store, order } } = this;
+    this.#subscribes++;
+    for (const filter of filters) {
+      this.#owed.delete(filter);
+      this.#owed.set(filter, this.#subscribes);
+    }
     const pending = order.pendingTopics(filters);
     if (pending === undefined) return this.#askOnceStored(filters);
     // No answer waits behind an earlier request that is stuck.
@@ -148,12 +158,24 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   #request(filters: readonly string[]): Request {
     const wanted = filters.map((filter) => ({ filter, from: 0, deletions: false }));
     const request = {
+      subscribe: this.#subscribes,
       scan: new LatestScan("state", this.deps.store, wanted, undefined),
       mark: openLiveQueue(this.session, this.context).mark,
       wasRetained: undefined,
     };
     this.#requests.push(request);
     return request;
+  }
+
+  owesValues(filters: readonly string[] | undefined): boolean {
+    return filters?.some((filter) => this.#owed.has(filter)) ?? true;
+  }
+
+  #sentAllBefore(subscribe: number): void {
+    for (const [filter, askedBy] of this.#owed) {
+      if (askedBy >= subscribe) return;
+      this.#owed.delete(filter);
+    }
   }
 
   detached(): void {
@@ -216,7 +238,10 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     if (this.#unlogged.length > 0) return this.#sendUnlogged();
     const live = openLiveQueue(session, this.context);
     const request = this.#requests.peek();
-    if (this.#copies.length === 0) live.holdAt(request?.mark);
+    if (this.#copies.length === 0) {
+      this.#sentAllBefore(request?.subscribe ?? Infinity);
+      live.holdAt(request?.mark);
+    }
     if (request?.wasRetained !== undefined && live.hasSent(request.mark)) {
       this.#walk(request.scan, request.wasRetained);
     } else if (this.#copies.length > 0) this.#write();
@@ -261,6 +286,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
       }
       if (wasRetained(record) && !this.#offer(record)) break;
       scan.step();
+      outbox.passedValue();
       if (this.#copiedBytes >= outbox.queueBytes * COPIED_SHARE) return this.#write();
     }
     outbox.wait(this);

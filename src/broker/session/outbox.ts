@@ -18,6 +18,11 @@ export interface DeliverySource {
   detached?(): void;
   /** Called before the source is next asked to send. */
   permissionsChanged?(): void;
+  /**
+   * Returns true while stored values that a SUBSCRIBE asked for are unsent.
+   * @param filters the subscriptions that count, or undefined for all
+   */
+  owesValues?(filters: readonly string[] | undefined): boolean;
 }
 
 type Sources = Set<DeliverySource> | DeliverySource | undefined;
@@ -55,6 +60,9 @@ export class Outbox implements BurstReader {
   /** True if the source that is being pumped has parked itself. */
   #parked = false;
   #hasFitted = true;
+  #valuesPassed = 0;
+  /** Called after each turn of the sources, and when the connection closes. */
+  afterSending: (() => void) | undefined;
 
   constructor(readonly queueBytes: number) {
     this.window = new Window(queueBytes / 2);
@@ -93,6 +101,20 @@ export class Outbox implements BurstReader {
 
   get progress(): number {
     return this.#sent + this.#answers;
+  }
+
+  /** Grows with each acknowledgement, and with each stored value that is sent or skipped. */
+  get valueProgress(): number {
+    return this.#valuesPassed + this.#answers;
+  }
+
+  passedValue(): void {
+    this.#valuesPassed++;
+  }
+
+  owesValues(filters?: readonly string[]): boolean {
+    for (const source of this.#allSources()) if (source.owesValues?.(filters)) return true;
+    return false;
   }
 
   get mayBeReading(): boolean {
@@ -184,6 +206,7 @@ export class Outbox implements BurstReader {
     if (!(waiting instanceof Set)) unfinished = this.#takeTurn(waiting);
     else for (const source of waiting) if (this.#takeTurn(source)) unfinished = true;
     if (unfinished) this.#schedulePump();
+    this.afterSending?.();
   }
 
   /** Returns true if the source has more to send, and can go on. */
@@ -449,6 +472,7 @@ export class Outbox implements BurstReader {
       if (entry.source.takesBack?.(entry, lost)) this.window.remove(entry);
     }
     for (const source of this.#allSources()) source.detached?.();
+    this.afterSending?.();
   }
 }
 

@@ -192,6 +192,12 @@ export class LatestView implements DeliverySource, MessageSource {
     this.session.outbox.wake(this);
   }
 
+  owesValues(filters: readonly string[] | undefined): boolean {
+    return [this.#scan, this.#nextScan].some((scan) =>
+      scan?.kind === "state" && scan.hasLeft(filters)
+    );
+  }
+
   #scanToJoin(): LatestScan {
     if (this.#nextScan !== undefined) return this.#nextScan;
     if (this.#scan?.kind === "state" && !this.#scan.begun) return this.#scan;
@@ -339,6 +345,7 @@ export class LatestView implements DeliverySource, MessageSource {
       if (outcome === "sent" && !this.channel.arrivals.has(offset)) this.#ahead.sent(topic, offset);
     }
     scan.step();
+    this.session.outbox.passedValue();
     return true;
   }
 

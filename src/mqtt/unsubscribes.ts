@@ -1,0 +1,174 @@
+import type { ClientLink } from "../broker/session/link.ts";
+import { unreadProperty } from "../broker/session/delivery.ts";
+import type { ReasonCode } from "../broker/refusals/reason.ts";
+import type { Session } from "../broker/session/session.ts";
+import { UNTIL_STALLED, ValueWait, WITHOUT_DELAY } from "../broker/session/value_wait.ts";
+import type { MqttCore } from "./core.ts";
+import type { OutputQueue } from "./output_queue.ts";
+import type { UnsubscribePacket } from "./packet.ts";
+
+/** With more than this waiting, the connection is not read until all of it is answered. */
+const MOST_WAITING_BYTES = 1024 * 1024;
+const BYTES_OF_AN_ENTRY = 64;
+
+/** An UNSUBSCRIBE that has been read and not answered. */
+interface OpenUnsubscribe {
+  readonly packetId: number;
+  readonly filters: readonly string[];
+  /** The name of a `saguin-` property that the broker does not know. */
+  readonly unread: string | undefined;
+  /** Set once the subscriptions are removed. */
+  codes?: readonly ReasonCode[];
+  wait?: ValueWait;
+  answered?: Promise<void>;
+}
+
+/**
+ * Carries out the UNSUBSCRIBEs of one connection. An UNSUBACK follows the stored values that earlier
+ * SUBSCRIBEs asked for, and a subscription lasts until it has had its own. If that takes long, the
+ * UNSUBSCRIBE waits here while the connection is read, so that acknowledgements arrive and other
+ * packets get their answers.
+ */
+export class Unsubscribes {
+  /** In order of arrival. */
+  readonly #waiting = new Set<OpenUnsubscribe>();
+  #waitingBytes = 0;
+  #working: Promise<void> | undefined;
+  #patience = UNTIL_STALLED;
+
+  /** @param failed is told of an internal error that has no caller */
+  constructor(
+    private readonly broker: MqttCore,
+    private readonly session: Session,
+    private readonly link: ClientLink & { readonly open: boolean; readonly output: OutputQueue },
+    private readonly failed: (error: unknown) => void,
+  ) {}
+
+  /**
+   * Resolves when the next packet may be read.
+   * @param mostMs how long the next packet may wait for values
+   */
+  async take(
+    { packetId, filters, userProperties }: UnsubscribePacket,
+    mostMs: number,
+  ): Promise<void> {
+    const { outbox } = this.session;
+    const open: OpenUnsubscribe = { packetId, filters, unread: unreadProperty(userProperties, []) };
+    if (!outbox.owesValues(filters) && !await this.#remove(open)) return;
+    if (this.#working === undefined) {
+      if (outbox.owesValues() && mostMs > 0) await this.#waitAtMost(mostMs);
+      if (!outbox.owesValues()) return await this.#answer(open);
+    }
+    if (!this.link.open) return;
+    this.#waiting.add(open);
+    this.#waitingBytes += bytesOf(open);
+    this.#working ??= this.#work().catch(this.failed);
+    if (this.#waitingBytes > MOST_WAITING_BYTES) await this.beforePause();
+  }
+
+  /**
+   * Answers the waiting UNSUBSCRIBEs that a SUBSCRIBE must not overtake: those that name one of its
+   * filters, whose values it sends again, or all if it needs their room.
+   */
+  async beforeSubscribe(filters: readonly string[]): Promise<void> {
+    const renewed = new Set(filters);
+    const { maxSubscriptions } = this.broker.context.limits;
+    const needsRoom = this.session.subscriptions.size + renewed.size > maxSubscriptions;
+    for (const open of this.#waiting) {
+      const isOvertaken = open.filters.some((filter) => renewed.has(filter));
+      if (isOvertaken || needsRoom && open.codes === undefined) await this.#answer(open, renewed);
+    }
+  }
+
+  /** Answers all before reading stops. No acknowledgement is read meanwhile, so none is awaited. */
+  async beforePause(): Promise<void> {
+    this.#patience = WITHOUT_DELAY;
+    for (const { wait } of this.#waiting) wait?.hurry();
+    await this.#working;
+    this.#patience = UNTIL_STALLED;
+  }
+
+  get areWaiting(): boolean {
+    return this.#working !== undefined;
+  }
+
+  async #waitAtMost(ms: number): Promise<void> {
+    const { timers } = this.broker.context;
+    const wait = new ValueWait(this.session, undefined, WITHOUT_DELAY, timers);
+    const limit = timers.after(ms, () => wait.end());
+    await wait.over;
+    limit.cancel();
+  }
+
+  async #work(): Promise<void> {
+    const { session, link, broker: { context: { timers } } } = this;
+    for (const open of this.#waiting) {
+      if (link.open && open.answered === undefined) {
+        // An UNSUBSCRIBE that has cut nothing off only keeps its place behind the values.
+        open.wait = open.codes === undefined
+          ? new ValueWait(session, open.filters, this.#patience, timers)
+          : new ValueWait(session, undefined, WITHOUT_DELAY, timers);
+        await open.wait.over;
+      }
+      if (!link.open) break;
+      await this.#answer(open);
+    }
+    if (!link.open) await this.#removeUnanswered();
+    this.#working = undefined;
+  }
+
+  /** A session that outlives its connection does not keep the filters that its client gave up. */
+  async #removeUnanswered(): Promise<void> {
+    const { session } = this;
+    const filters = [...this.#waiting].flatMap(({ filters, codes }) => codes ? [] : filters);
+    this.#waiting.clear();
+    if (filters.length === 0 || session.ended || !session.durable) return;
+    await this.broker.clients.unsubscribe(session, [...new Set(filters)]);
+  }
+
+  #answer(open: OpenUnsubscribe, renewed?: ReadonlySet<string>): Promise<void> {
+    open.wait?.end();
+    return open.answered ??= this.#answerOnce(open, renewed);
+  }
+
+  async #answerOnce(open: OpenUnsubscribe, renewed?: ReadonlySet<string>): Promise<void> {
+    const { link } = this;
+    if (open.codes === undefined && link.open) {
+      this.#reportUnsent(open.filters.filter((filter) => !renewed?.has(filter)));
+      await this.#remove(open);
+    }
+    if (open.codes === undefined || !link.open) return;
+    if (this.#waiting.delete(open)) this.#waitingBytes -= bytesOf(open);
+    link.output.packets.unsuback(
+      open.packetId,
+      open.codes,
+      open.unread === undefined ? undefined : { userProperties: [["saguin-unread", open.unread]] },
+    );
+    link.output.schedule();
+  }
+
+  #reportUnsent(filters: readonly string[]): void {
+    const { session } = this;
+    const filter = filters.find((each) => session.outbox.owesValues([each]));
+    if (filter === undefined) return;
+    this.broker.context.log.warn("a client unsubscribed before it had all retained values", {
+      client: session.clientId,
+      filter,
+    });
+  }
+
+  /** Returns false if the connection has ended. */
+  async #remove(open: OpenUnsubscribe): Promise<boolean> {
+    const { link } = this;
+    const codes = open.codes = await this.broker.clients.unsubscribe(this.session, open.filters);
+    const failed = codes.find((code) => code >= 0x80);
+    if (failed !== undefined && link.open && link.level === 4) {
+      link.end({ code: failed, reason: "the session store could not forget a filter" });
+    }
+    return link.open;
+  }
+}
+
+function bytesOf({ filters, unread = "" }: OpenUnsubscribe): number {
+  return [unread, ...filters].reduce((sum, text) => sum + text.length + BYTES_OF_AN_ENTRY, 0);
+}

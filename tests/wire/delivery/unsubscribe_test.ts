@@ -1,0 +1,179 @@
+/** An UNSUBSCRIBE that follows its SUBSCRIBE at once, as from a program that reads all values. */
+import assert from "node:assert/strict";
+import {
+  durable,
+  left,
+  nothingMore,
+  pinged,
+  published,
+  stuffed,
+  subscribed,
+} from "../../support/clients.ts";
+import { type House, rules } from "../../support/house.ts";
+import { until } from "../../support/wait.ts";
+import type { WireClient } from "../../support/wire.ts";
+
+const VALUES = 40;
+const CUT_OFF = "a client unsubscribed before it had all retained values";
+const CHANNELS = { channels: "values:\n  type: latest\n  filter: values/#" };
+
+async function retain(house: House, ...prefixes: string[]): Promise<void> {
+  using writer = await house.client({ clientId: "writer" });
+  for (const prefix of prefixes) {
+    for (let n = 0; n < VALUES; n++) {
+      await published(writer, `${prefix}/${n}`, "x", { retain: true, qos: 1 });
+    }
+  }
+}
+
+/** Acknowledges each message, and returns how many came ahead of that UNSUBACK. */
+async function ahead(client: WireClient, packetId: number): Promise<number> {
+  for (let count = 0;;) {
+    const packet = await client.next();
+    if (packet.type === "unsuback" && packet.packetId === packetId) return count;
+    if (packet.type !== "publish") continue;
+    count++;
+    if (packet.qos === 1) await client.puback(packet.packetId);
+  }
+}
+
+/** Returns a client with a window of five that has subscribed and unsubscribed, and the first five. */
+async function withFullWindow(house: House, clientId: string, filter: string, sessionExpiry = 0) {
+  const client = await house.client({ clientId, properties: { receiveMaximum: 5, sessionExpiry } });
+  await subscribed(client, filter);
+  const sent = [];
+  while (sent.length < 5) sent.push(await client.expectPublish());
+  await client.unsubscribe({ packetId: 2, filters: [filter] });
+  await pinged(client);
+  const acknowledge = async () => {
+    for (const { packetId } of sent) await client.puback(packetId);
+  };
+  return { client, acknowledge, [Symbol.dispose]: () => client.close() };
+}
+
+const filtersOf = (house: House, clientId: string) => [
+  ...house.broker.sessions.get(clientId)!.subscriptions.keys(),
+];
+
+rules("an UNSUBSCRIBE waits for stored values", CHANNELS, {
+  "D17.19 through many windows, of retained messages and of a latest channel": async (house) => {
+    await retain(house, "a", "values");
+    for (const filter of ["a/#", "values/#"]) {
+      for (const expiry of [0, 60]) {
+        using reader = await withFullWindow(house, `${filter[0]}-${expiry}`, filter, expiry);
+        await house.time.pass(1_900);
+        await reader.acknowledge();
+        assert.equal(await ahead(reader.client, 2), VALUES - 5, `${filter} ${expiry}`);
+        assert.deepEqual(filtersOf(house, `${filter[0]}-${expiry}`), []);
+      }
+    }
+    assert.deepEqual(house.lines(CUT_OFF), []);
+  },
+
+  "D17.19 a client that acknowledges nothing gets its answer, and the log tells": async (house) => {
+    await retain(house, "b", "values");
+    for (const filter of ["b/#", "values/#"]) {
+      for (const expiry of [0, 60]) {
+        using reader = await withFullWindow(house, `mute-${filter[0]}-${expiry}`, filter, expiry);
+        await house.time.pass(2_100);
+        await reader.client.expectUnsuback(2);
+        await reader.acknowledge();
+        await nothingMore(reader.client);
+      }
+    }
+    assert.equal(house.lines(CUT_OFF).length, 4);
+  },
+
+  "D17.19 several in a row each follow their own values": async (house) => {
+    await retain(house, "c", "d");
+    using reader = await withFullWindow(house, "row", "c/#");
+    const { client } = reader;
+    await subscribed(client, "d/#");
+    await client.unsubscribe({ packetId: 3, filters: ["d/#"] });
+    await client.unsubscribe({ packetId: 4, filters: ["none"] });
+    await reader.acknowledge();
+    const first = await ahead(client, 2);
+    assert(first >= VALUES - 5, `${first}`);
+    assert.equal(first + await ahead(client, 3), 2 * VALUES - 5);
+    await client.expectUnsuback(4, [0x11]);
+  },
+
+  "D17.19 another filter ends at once, and is answered at a full window": async (house) => {
+    await retain(house, "e");
+    using client = await house.client({ clientId: "other", properties: { receiveMaximum: 5 } });
+    await subscribed(client, "live");
+    await subscribed(client, "e/#");
+    for (let n = 0; n < 5; n++) await client.expectPublish();
+    await client.unsubscribe({ packetId: 2, filters: ["live"] });
+    await client.expectUnsuback(2, [0]);
+    assert.deepEqual(filtersOf(house, "other"), ["e/#"]);
+  },
+
+  "D17.19 a SUBSCRIBE of the same filter does not overtake it": async (house) => {
+    await retain(house, "f");
+    using reader = await withFullWindow(house, "again", "f/#");
+    await reader.client.subscribe({ subscriptions: [{ filter: "f/#", qos: 1 }] });
+    await reader.client.expectUnsuback(2, [0]);
+    await reader.client.expectSuback(1, [1]);
+    await house.time.pass(20_000);
+    assert.deepEqual(filtersOf(house, "again"), ["f/#"]);
+  },
+
+  "D17.19 it is carried out if its client leaves meanwhile": async (house) => {
+    await retain(house, "g");
+    for (const leave of [left, (client: WireClient) => client.close()]) {
+      const clientId = `gone-${leave.name}`;
+      using reader = await withFullWindow(house, clientId, "g/#", 60);
+      await leave(reader.client);
+      await house.away(clientId);
+      await until("the filter to go", () => filtersOf(house, clientId).length === 0);
+    }
+  },
+
+  "D17.19 behind slow storage, while other answers keep their second": async (house) => {
+    await retain(house, "h");
+    for (const [stalledMs, count] of [[8_000, VALUES], [11_000, 0]]) {
+      using client = (await durable(house, `stalled-${stalledMs}`)).client;
+      const gate = house.faults.hold("submit");
+      await subscribed(client, "h/#");
+      await client.unsubscribe({ packetId: 2, filters: ["h/#"] });
+      await client.pingreq();
+      await client.publish({ topic: "other", payload: "x", qos: 1, packetId: 3 });
+      await until("the copies to wait", () => gate.waiting > 0);
+      await house.time.pass(1_000);
+      await client.expectPingresp();
+      await client.expectPuback(3);
+      await house.time.pass(stalledMs);
+      await house.settled();
+      gate.open();
+      assert.equal(await ahead(client, 2), count);
+    }
+  },
+
+  "D17.19 behind a full socket": async (house) => {
+    await retain(house, "i");
+    using writer = await house.client({ clientId: "flood" });
+    using client = await house.client({ clientId: "narrow" });
+    await subscribed(client, "flood", 0);
+    await stuffed(house, "narrow", writer, "flood");
+    await client.subscribe({ subscriptions: [{ filter: "i/#", qos: 0 }] });
+    await until("the SUBSCRIBE", () => filtersOf(house, "narrow").includes("i/#"));
+    await client.unsubscribe({ packetId: 2, filters: ["i/#"] });
+    await house.time.pass(3_000);
+    let retained = 0;
+    for (let packet; (packet = await client.next()).type !== "unsuback";) {
+      if (packet.type === "publish" && packet.retain) retained++;
+    }
+    assert.equal(retained, VALUES);
+  },
+});
+
+rules("an UNSUBSCRIBE at max_subscriptions", { limits: "max_subscriptions: 1" }, {
+  "D17.19 it makes room for the next SUBSCRIBE": async (house) => {
+    await retain(house, "j");
+    using reader = await withFullWindow(house, "one", "j/#");
+    await reader.client.subscribe({ subscriptions: [{ filter: "k", qos: 1 }] });
+    await reader.client.expectUnsuback(2, [0]);
+    await reader.client.expectSuback(1, [1]);
+  },
+}, ["memory"]);
