@@ -1,6 +1,7 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
+import type { IngestTable } from "../config/ingest/table.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
@@ -10,6 +11,7 @@ import { IngestedCopies, type TableRoute } from "./copies.ts";
 import { oldestImported } from "./maintenance/imported.ts";
 import { Decoders } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries/queries.ts";
+import { UndatedRows } from "./queries/undated_rows.ts";
 import { RefusedReadings } from "./refused_readings.ts";
 import { IngestRetention } from "./maintenance/retention.ts";
 import { TableCounts } from "./table_counts.ts";
@@ -44,6 +46,7 @@ export class Ingest implements Copying {
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
   watcher: RowWatcher | undefined;
+  readonly #undatedRows: UndatedRows[] = [];
   readonly #decoders: Decoders;
   readonly #refused = new RefusedReadings();
   /** Keeps a QoS 2 message that was heard early from being judged again at its PUBREL. */
@@ -60,9 +63,7 @@ export class Ingest implements Copying {
   ) {
     const { tables } = configuration;
     this.store = provider.ingest();
-    this.tables = tables.map((table) =>
-      new TableCounts(table, context.log, this.store.longestIndexed)
-    );
+    this.tables = tables.map((table, i) => this.#countsOf(table, i));
     this.maintenance = new IngestMaintenance(
       configuration,
       provider,
@@ -79,8 +80,24 @@ export class Ingest implements Copying {
       this.tables,
     );
     this.queries.oldestImported = (table) => oldestImported(provider, table);
+    this.queries.undatedWitnesses = ({ table, time, from = -Infinity, to = Infinity }) =>
+      this.#undatedRows[table].witnesses(time, from, to);
     this.#retention = this.#retentionOf(configuration);
     this.#decoders = new Decoders(provider, context.log);
+  }
+
+  #countsOf(table: IngestTable, index: number): TableCounts {
+    const { store, provider, context } = this;
+    const counts = new TableCounts(table, context.log, store.longestIndexed);
+    const current = () => store.tables[index];
+    this.#undatedRows[index] = new UndatedRows(
+      counts.undatedSpans,
+      current,
+      store,
+      provider,
+      context,
+    );
+    return counts;
   }
 
   #retentionOf({ tables, routes }: IngestConfiguration): IngestRetention {
@@ -129,7 +146,7 @@ export class Ingest implements Copying {
     );
     return () => {
       for (const [i, table] of tables.entries()) {
-        this.tables[i] ??= new TableCounts(table, this.context.log, this.store.longestIndexed);
+        this.tables[i] ??= this.#countsOf(table, i);
         this.tables[i].adopt(table);
       }
       void this.waiting.commit();
@@ -161,7 +178,19 @@ export class Ingest implements Copying {
     this.#retention.start();
   }
 
+  /** Call it when a clock step has moved the rows of this run. */
+  rowsMoved(): void {
+    for (const rows of this.#undatedRows) rows.lookAgain();
+  }
+
+  /** Stores what waits in memory, before a stop. */
+  async finish(): Promise<void> {
+    await this.maintenance.finish();
+    await Promise.all(this.#undatedRows.map((rows) => rows.flush()));
+  }
+
   stop(): void {
+    for (const rows of this.#undatedRows) rows.stop();
     this.waiting.stop();
     this.maintenance.stop();
     this.#retention.stop();

@@ -17,6 +17,7 @@ import { withLatin1 } from "../storage/tables/repair.ts";
 import { repeatsKey } from "../storage/tables/repeated_keys.ts";
 import { FIRST_VALID_TIME, isEarlyTime } from "../storage/tables/times.ts";
 import { EarlyTimes } from "./queries/early_times.ts";
+import { UndatedSpans } from "./queries/undated_spans.ts";
 import {
   type Advice,
   adviceForBinary,
@@ -107,8 +108,8 @@ export class TableCounts {
    * column also searches the table's most recent stored rows, and then adds the column to this set.
    */
   readonly examinedTimes = new Set<string>();
-  readonly earlyTimes = new EarlyTimes("placed");
-  readonly undatedRows = new EarlyTimes("undated");
+  readonly earlyTimes = new EarlyTimes();
+  readonly undatedSpans = new UndatedSpans();
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
   /** The routes that write to the table. */
   routes: readonly IngestRoute[] = [];
@@ -151,13 +152,13 @@ export class TableCounts {
   accepted({ topic, payload, timestamp }: BorrowedMessage, isReading = true): void {
     this.rows++;
     const at = toMilliseconds(timestamp);
-    if (at < FIRST_VALID_TIME || payload.length > LONGEST_READ_BYTES) {
-      this.undatedRows.arrived("_received_at");
-      for (const { name } of this.#columns) this.undatedRows.arrived(name);
-    }
+    if (at < FIRST_VALID_TIME) this.undatedSpans.arrived("_received_at", topic, at);
     if (this.#columns.length === 0) return;
     if (payload.length > LONGEST_READ_BYTES) {
-      for (const { name } of this.#columns) this.earlyTimes.arrived(name);
+      for (const column of this.#columns) {
+        this.earlyTimes.arrived(column.name);
+        if (this.#isTime(column)) this.undatedSpans.arrived(column.name, topic, at);
+      }
       if (isReading) this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
       return;
     }
@@ -172,7 +173,7 @@ export class TableCounts {
       if (found === null && canBeTime(column)) this.lastWithoutTime.set(column.name, at);
       if (found === null) continue;
       empty = false;
-      const advice = this.#check(row, column, found, at);
+      const advice = this.#check(row, column, found, topic, at);
       this.#recentOf(column.name).add(topic, advice);
       if (advice) this.#count(column.name, advice, topic, row.text(column.source)!, at);
     }
@@ -185,6 +186,11 @@ export class TableCounts {
     }
     this.#recentOf("doc").add(topic, advice);
     if (advice) this.#count("doc", advice, topic, exampleOf(payload), at);
+  }
+
+  /** Most INTEGER columns have only small numbers, so one counts once a query has used it as a time. */
+  #isTime({ name, type }: Column): boolean {
+    return type === "TIMESTAMP" || this.undatedSpans.has(name);
   }
 
   #recentOf(column: string): RecentValues {
@@ -206,6 +212,7 @@ export class TableCounts {
     row: RowValues,
     column: Column & { source: { path: DocumentPath } },
     found: unknown,
+    topic: string,
     at: number,
   ): Advice | undefined {
     const { name, type, source } = column;
@@ -215,8 +222,8 @@ export class TableCounts {
       return typeof found === "string" && !found.isWellFormed() ? LONE_SURROGATE : undefined;
     }
     const cell = row.cell(column) as number | null;
-    if (cell !== null && cell < FIRST_VALID_TIME && canBeTime(column)) {
-      this.undatedRows.arrived(name);
+    if (cell !== null && cell < FIRST_VALID_TIME && this.#isTime(column)) {
+      this.undatedSpans.arrived(name, topic, at);
     }
     if (cell === null && canBeTime(column)) {
       const text = row.text(source)!;

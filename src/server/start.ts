@@ -135,7 +135,7 @@ export async function startBroker(
     started = true;
     followClockSteps(
       [...providers.values()],
-      () => services.features.ingest?.maintenance,
+      () => services.features.ingest?.opened,
       timers,
       log,
       () => broker.peers.reports.watchClock(),

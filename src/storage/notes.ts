@@ -22,6 +22,9 @@ export const SELECT_USERS =
 /** The fetched keys that verify tokens. */
 export const TOKEN_KEY_NOTES = "$saguin/token-keys";
 
+/** When the rows of each table arrived whose times come from an unset clock. */
+export const UNDATED_ROW_NOTES = "$saguin/undated-rows";
+
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {

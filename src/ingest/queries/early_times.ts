@@ -9,7 +9,6 @@ import {
   PLACED_AT,
   type ScannedRow,
 } from "../../storage/ingest.ts";
-import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 
 export function timestampColumn(table: IngestTable, name: string): Column | undefined {
@@ -46,9 +45,6 @@ export class EarlyTimes {
   /** A column has an entry once it is known to have an early time, or its search has begun. */
   readonly #states = new Map<string, "searched" | "none" | "some">();
 
-  /** @param kind whether to look for rows that lie at their receipt, or that stay before 1975 */
-  constructor(private readonly kind: "placed" | "undated") {}
-
   /** Notes that a new row has an early time in `column`, or may have one. */
   arrived(column: string): void {
     this.#states.set(column, "some");
@@ -65,12 +61,8 @@ export class EarlyTimes {
   }
 
   async #search(store: IngestStore, table: IngestTable, time: string): Promise<void> {
-    const all = { ...EVERY_ROW, table: table.name, time, columns: [] };
-    const early = earlyScan(table, all);
-    const found = this.kind === "undated"
-      ? scanPlaced(store, table, { ...all, to: FIRST_VALID_TIME })
-      : early && store.scan(early);
-    for await (const rows of found ?? []) {
+    const early = earlyScan(table, { ...EVERY_ROW, table: table.name, time, columns: [] });
+    for await (const rows of early ? store.scan(early) : []) {
       if (rows.length > 0) return this.arrived(time);
     }
     if (this.#states.get(time) === "searched") this.#states.set(time, "none");

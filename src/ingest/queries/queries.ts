@@ -42,7 +42,12 @@ import type { KeptRollup } from "../rollups/rollup.ts";
 import type { Entry } from "./sorted_runs.ts";
 import type { TableCounts } from "../table_counts.ts";
 import type { Kept } from "./tally.ts";
-import { lacksUndatedRows, NOTE_ON_UNSET_CLOCK } from "./unset_clocks.ts";
+import {
+  LaterUndatedRows,
+  mayLackUndatedRows,
+  NOTE_ON_UNSET_CLOCK,
+  rangeLacksUndatedRows,
+} from "./unset_clocks.ts";
 
 /** This limit restarts whenever a large query writes rows to its temporary file. */
 const LONGEST_MS = 20_000;
@@ -54,6 +59,7 @@ export class TableQueries {
   retentionPeriodsMs: readonly (number | undefined)[] = [];
   oldestImported = (_table: string) => Promise.resolve(Infinity);
   undatedDeletedBefore = (_table: string) => Promise.resolve(-Infinity);
+  undatedWitnesses = (_query: TableQuery) => Promise.resolve<readonly number[]>([]);
   readonly #held: HeldPoints = { points: 0 };
 
   /** @param folder the folder for temporary files, or undefined for the system's temporary folder */
@@ -62,7 +68,7 @@ export class TableQueries {
     private readonly rollups: readonly (readonly KeptRollup[])[],
     private readonly clock: Pick<Clock, "monotonic" | "wall">,
     readonly folder: string | undefined,
-    private readonly counts: readonly Pick<TableCounts, "earlyTimes" | "undatedRows">[] = [],
+    private readonly counts: readonly Pick<TableCounts, "earlyTimes">[] = [],
   ) {}
 
   /**
@@ -88,10 +94,10 @@ export class TableQueries {
       progress,
     );
     try {
-      const mayLack = now >= FIRST_VALID_TIME &&
-        this.counts[table]?.undatedRows.mayHave(store, store.tables[table], time);
-      const onClocks = mayLack && await inquiry.lacksUndatedRows() ? [NOTE_ON_UNSET_CLOCK] : [];
-      if (kind === "last") return { ...await inquiry.last(now + MOST_AHEAD_MS), notes: onClocks };
+      const mayLack = now >= FIRST_VALID_TIME && mayLackUndatedRows(query);
+      const witnesses = mayLack ? await this.undatedWitnesses(query) : [];
+      if (kind === "last") return await inquiry.last(now + MOST_AHEAD_MS, witnesses);
+      const onClocks = await inquiry.lacksUndatedRows(witnesses) ? [NOTE_ON_UNSET_CLOCK] : [];
       const result = kind === "changes"
         ? await inquiry.changes()
         : every === undefined
@@ -163,15 +169,8 @@ class Inquiry {
     this.#deadline = clock.monotonic() + LONGEST_MS;
   }
 
-  async lacksUndatedRows(): Promise<boolean> {
-    const scan = { ...this.#scan, aggregated: undefined };
-    const read = (each: IngestScan) =>
-      this.mayHaveEarlyTimes
-        ? scanPlaced(this.#source, this.#table, each)
-        : this.#source.scan(each);
-    const lacks = await lacksUndatedRows(this.query, scan, read);
-    this.#prolong();
-    return lacks;
+  lacksUndatedRows(witnesses: readonly number[]): Promise<boolean> {
+    return rangeLacksUndatedRows(this.query, this.#scan, witnesses, (scan) => this.#pieces(scan));
   }
 
   discard(): void {
@@ -181,12 +180,14 @@ class Inquiry {
   /**
    * @param horizon the time at which "far in the future" begins; see `FutureRows`. It is ignored if
    *   the query has an end time.
+   * @param witnesses see `UndatedSpans`
    */
-  async last(horizon: number): Promise<QueryResult> {
+  async last(horizon: number, witnesses: readonly number[]): Promise<QueryResult> {
     const { by, values, skipsNull, time, to } = this.query;
     if (to !== undefined || time === "_received_at") horizon = Infinity;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const memory = this.#collect<ScannedRow[], NewestRows>(NewestRows);
+    const undated: LaterUndatedRows[] = [];
     for (const [index, some] of scans.entries()) {
       const scan = {
         ...this.#scan,
@@ -194,6 +195,7 @@ class Inquiry {
         newestBy: by,
         present: skipsNull ? some[0] : undefined,
       };
+      undated.push(await LaterUndatedRows.of(scan, by, witnesses, (s) => this.#pieces(s)));
       let anyAhead = false;
       const future = new FutureRows(horizon);
       const add = (row: ScannedRow) => {
@@ -201,6 +203,7 @@ class Inquiry {
         anyAhead ||= isAhead;
         const group = this.#groupOf(row);
         future.add(group, row);
+        undated[index].add(row);
         memory.collector.add(group, isAhead ? scans.length + index : index, row);
       };
       await this.#read(scan, add);
@@ -210,15 +213,21 @@ class Inquiry {
         memory.collector.add(group, 2 * scans.length + index, [id, id, ...group]);
       }
     }
-    return await resultOf(this.#scan.table, this.#scan.columns, memory, ([group, , , found]) => {
-      const newest = scans.map((_, index): ScannedRow | undefined => {
-        const [plausible, ahead] = [found[index], found[scans.length + index]];
-        const arrived = found[2 * scans.length + index] ?? plausible;
-        return ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
-      });
-      const time = Math.max(...newest.flatMap((row) => row?.[1] ?? []));
-      return [time, ...group, ...newest.flatMap((row) => row?.slice(2 + by.length) ?? null)];
-    });
+    const result = await resultOf(
+      this.#scan.table,
+      this.#scan.columns,
+      memory,
+      ([group, , , found]) => {
+        const newest = scans.map((_, index): ScannedRow | undefined => {
+          const [plausible, ahead] = [found[index], found[scans.length + index]];
+          const arrived = found[2 * scans.length + index] ?? plausible;
+          return ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
+        });
+        const time = Math.max(...newest.flatMap((row) => row?.[1] ?? []));
+        return [time, ...group, ...newest.flatMap((row) => row?.slice(2 + by.length) ?? null)];
+      },
+    );
+    return { ...result, notes: undated.some(({ exist }) => exist) ? [NOTE_ON_UNSET_CLOCK] : [] };
   }
 
   async readings(scans = [this.#scan]): Promise<QueryResult> {

@@ -1,4 +1,4 @@
-import type { IngestMaintenance } from "../../ingest/maintenance/maintenance.ts";
+import type { Ingest } from "../../ingest/ingest.ts";
 import { datedFrom, systemClock, toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Timers } from "../../platform/time/timers.ts";
@@ -10,7 +10,7 @@ const LOOK_EVERY_MS = 1_000;
 /** Corrects stored timestamps whenever the system clock is set. `stepped` is called first. */
 export function followClockSteps(
   providers: readonly Provider[],
-  tables: () => IngestMaintenance | undefined,
+  tables: () => Ingest | undefined,
   timers: Timers,
   log: Log,
   stepped: () => void,
@@ -21,11 +21,12 @@ export function followClockSteps(
     log.warn("the system clock was set; the times of this run move with it", fields);
     stepped();
     const moved = Promise.withResolvers<void>();
-    const rollups = tables()?.followStep(step, moved.promise);
+    const rollups = tables()?.maintenance.followStep(step, moved.promise);
     const outcomes = await Promise.allSettled(
       providers.map((each) => each.restamp(step, rollups?.ready)),
     );
     moved.resolve();
+    tables()?.rowsMoved();
     await rollups?.done;
     // A machine that always boots in 1970 may never run until the next regular sweep.
     if (step.from < datedFrom(systemClock.wall())) sweep();

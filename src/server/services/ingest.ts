@@ -74,8 +74,9 @@ export class IngestService {
     this.#ingest?.sweepNow();
   }
 
-  get maintenance(): Ingest["maintenance"] | undefined {
-    return this.#ingest?.maintenance;
+  /** Undefined before `open`. */
+  get opened(): Ingest | undefined {
+    return this.#ingest;
   }
 
   stop(): void {

@@ -243,7 +243,7 @@ export class Services {
     if (this.#broker.presence !== undefined) this.#stopAccepting();
     await step("presence", () => this.#presence.stop());
     await step("alerts", () => this.#alerts.service?.stop());
-    await step("waiting rows", () => features.ingest?.maintenance?.finish());
+    await step("waiting rows", () => features.ingest?.opened?.finish());
     features.ingest?.stop();
     await step("bridges", () => features.bridges?.stop());
     context.log.info("the broker is stopping");

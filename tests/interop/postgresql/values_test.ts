@@ -5,6 +5,7 @@ import { checkSamples, SAMPLE_TABLES, SAMPLES } from "../../ingest/devices.ts";
 import { assertPaths } from "../../ingest/paths.ts";
 import { Plant } from "../../ingest/plant.ts";
 import { assertReadings } from "../../ingest/readings.ts";
+import { assertNotesLast } from "../../ingest/undated_notes.ts";
 import {
   assertClockSteps,
   assertEarlyTimes,
@@ -119,6 +120,11 @@ for (const index of ["", "[device, ts, value]"]) {
     await assertEarlyTimes(onServer, index, server.url);
   });
 }
+
+Deno.test("N75 the note on readings of 1970 outlasts a kill and a stop", async () => {
+  await dropSchema();
+  await assertNotesLast(onServer, server.url);
+});
 
 Deno.test("N30 only one start searches a large table for the early rows of a rollup", async () => {
   await dropSchema();

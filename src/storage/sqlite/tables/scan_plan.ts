@@ -64,6 +64,10 @@ export function planOf(
   let best = TABLE_ORDER;
   if (time === "_id") return best;
   if (among.has("_id")) return { ...best, leading: ["_id"] };
+  const byReceipt = indexes.find(({ columns }) => `${columns}` === "_received_at");
+  if (among.has("_received_at") && byReceipt !== undefined) {
+    return { ...best, index: byReceipt.name, leading: byReceipt.columns };
+  }
   let least = ROWS * COST_OF_A_DOCUMENT;
   const needed = [
     time,
