@@ -5,7 +5,7 @@
  */
 import { quoted } from "../../config/ingest/names.ts";
 import { BROADCAST_LOG, type ChannelImage, RETAINED, type StorageImage } from "../contract.ts";
-import { ALERT_NOTES, OPERATIONS_NOTES, TOKEN_KEY_NOTES } from "../notes.ts";
+import { ALERT_NOTES, OPERATIONS_NOTES, TOKEN_KEY_NOTES, UNDATED_ROW_NOTES } from "../notes.ts";
 import { FIRST_OFFSET } from "../record.ts";
 
 /** Every store that is not listed here counts as data, so a forgotten one is never left behind. */
@@ -18,6 +18,7 @@ const OWN_STORES = [
   "$saguin/imports",
   "$saguin/undated",
   "$saguin/undated-deletions",
+  UNDATED_ROW_NOTES,
   "$bridge/deletions",
   "$bridge/progress",
   "$bridge/receipts",
