@@ -92,7 +92,8 @@ function runsOf(login: Login | undefined): readonly number[] {
   return login?.runs ?? [0];
 }
 
-function keyOf({ user, topic, payload }: StoredWill, login: Login | undefined): string {
+/** Wills with the same key may be those of one device. */
+export function keyOf({ user, topic, payload }: StoredWill, login: Login | undefined): string {
   const owner = isAnonymous({ user, source: login?.source }) ? null : user;
   return createHash("sha256").update(JSON.stringify([owner, topic])).update(payload)
     .digest("base64");

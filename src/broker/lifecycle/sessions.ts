@@ -133,6 +133,7 @@ export class Sessions {
   async standIn(session: Session): Promise<void> {
     const { link, lifetime, lifetime: { login }, will: { armed } } = session;
     if (link === undefined || login === undefined || armed === undefined) return;
+    this.deps.wills.publishedOnTopicOf(armed, login);
     const { taken, runs } = this.deps.wills.cut.take(armed, login);
     if (runs !== undefined) lifetime.login = { ...login, runs };
     await Promise.all(taken.map(async ([will, lost]) => {
@@ -201,7 +202,10 @@ export class Sessions {
     release: () => void,
   ): Promise<SessionClaim | Refusal> {
     const settle: Settle = (owned) => {
-      if (owned !== undefined) this.context.counters.connections++;
+      if (owned !== undefined) {
+        this.context.counters.connections++;
+        this.deps.wills.retries.clientIsBack(request.clientId);
+      }
       this.store.unmark(request.clientId);
       this.#order.end(turn, owned);
       release();

@@ -14,6 +14,10 @@ interface RetriedWill {
   /** True if this Will can fail while others of its destination succeed. */
   readonly failsAlone?: boolean;
   readonly bytes: number;
+  /** What the Will speaks of, so that newer news of it can be recognised. */
+  readonly subject: string;
+  /** Called when there is newer news. Returns true if the next attempt will only drop the Will. */
+  overtaken(): boolean;
   /** Resolves to true if no further attempt is needed. */
   attempt(): Promise<boolean>;
 }
@@ -32,6 +36,7 @@ interface RetryEntry {
  */
 export class WillRetries {
   readonly #entries = new Map<string, RetryEntry>();
+  readonly #bySubject = new Map<string, Set<RetryEntry>>();
   #bytes = 0;
   #timer: Timer | undefined;
   #stopped = false;
@@ -46,9 +51,31 @@ export class WillRetries {
     if (this.#entries.has(will.clientId) || this.#bytes + will.bytes > MAX_BYTES) return false;
     this.#bytes += will.bytes;
     const done = Promise.withResolvers<void>();
-    this.#entries.set(will.clientId, { will, done, attempt: undefined, pinsRecord: true });
+    const entry = { will, done, attempt: undefined, pinsRecord: true };
+    this.#entries.set(will.clientId, entry);
+    this.#bySubject.set(will.subject, (this.#bySubject.get(will.subject) ?? new Set()).add(entry));
     this.#schedule();
     return true;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0;
+  }
+
+  /** The client may leave again before its Will has the next turn. */
+  clientIsBack(clientId: string): void {
+    const entry = this.#entries.get(clientId);
+    if (entry !== undefined) this.#overtake(entry);
+  }
+
+  newsOf(subject: string): void {
+    const entries = this.#bySubject.get(subject) ?? [];
+    this.#bySubject.delete(subject);
+    for (const entry of entries) this.#overtake(entry);
+  }
+
+  #overtake(entry: RetryEntry): void {
+    if (entry.will.overtaken()) void this.#try(entry);
   }
 
   /** Returns undefined if no Will of the client waits for a retry. */
@@ -106,6 +133,8 @@ export class WillRetries {
     return entry.attempt ??= will.attempt().then((finished) => {
       if (finished) {
         this.#entries.delete(will.clientId);
+        const alike = this.#bySubject.get(will.subject);
+        if (alike?.delete(entry) && alike.size === 0) this.#bySubject.delete(will.subject);
         this.#bytes -= will.bytes;
         entry.done.resolve();
       } else entry.attempt = undefined;

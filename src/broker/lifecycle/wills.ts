@@ -6,12 +6,13 @@ import { willCharge } from "../../storage/memory/session_charge.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../diagnostics/counters.ts";
 import { deniedWill } from "../subscribing/denials.ts";
+import type { PublishCallback } from "../publishing/pipeline.ts";
 import type { Publisher } from "../publishing/publish.ts";
 import { NO_ANSWER, Reason, type Refusal } from "../refusals/reason.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import { type BridgeStatus, offlineFor } from "./bridge_status.ts";
-import { CutWills } from "./cut_wills.ts";
+import { CutWills, keyOf } from "./cut_wills.ts";
 import { WillRetries } from "./will_retries.ts";
 import { willQuestion } from "./connect_access.ts";
 
@@ -138,6 +139,8 @@ export class Wills {
     // Connected subscribers get a QoS 0 Will even if it cannot be stored, and must not get it twice.
     let passedOn = false;
     let dup = false;
+    let foundNoRoom = false;
+    let isPartlyStored = false;
     // The start of the broker does not wait for a back end.
     let waits = cause !== "start";
     const wasCut = this.cut.has(will);
@@ -149,10 +152,14 @@ export class Wills {
       const asking = this.#ask(clientId, will, login);
       if (asking !== undefined && !(waits && await asking)) return UNDECIDED;
       if (wasCut && !this.cut.has(will)) return CLIENT_IS_BACK;
-      const refusal = await this.#attempt(clientId, will, cause, login, passedOn, dup);
+      const refusal = await this.#attempt(clientId, will, cause, login, dup, {
+        retrying: passedOn,
+        partlyStored: () => isPartlyStored = true,
+      });
       dup = true;
+      foundNoRoom = isAtBound(refusal?.failure);
       // At `max_bytes`, a Will at QoS 0 may have gone ahead of the write that failed.
-      passedOn ||= refusal?.passedOn === true || isAtBound(refusal?.failure);
+      passedOn ||= refusal?.passedOn === true || foundNoRoom;
       if (refusal?.code !== Reason.NotAuthorized || login?.statusFrom === undefined) return refusal;
       return await correct() ?? refusal;
     };
@@ -161,16 +168,25 @@ export class Wills {
     waits = true;
     const route = this.publisher.destinations.routes.route(will.topic);
     const place = route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`;
-    const queued = maySucceedLater(refusal) && this.retries.add({
+    const isBack = () => ![undefined, ownLink].includes(this.linkOf(clientId));
+    let isOvertaken = isBack();
+    // Storage may stay full for days. Each retry would repeat the part that is stored already.
+    const isRetried = (last: Refusal) =>
+      maySucceedLater(last) && !(foundNoRoom && (isPartlyStored || isOvertaken));
+    const queued = isRetried(refusal) && this.retries.add({
       clientId,
       destination: refusal === UNDECIDED ? "$back end" : place,
       failsAlone: refusal === UNDECIDED || login?.statusFrom !== undefined,
       bytes: willCharge(will) + RETRY_ENTRY_BYTES,
+      subject: this.#subjectOf(will, login),
+      overtaken: () => {
+        isOvertaken = true;
+        return foundNoRoom;
+      },
       attempt: async () => {
         // A late "offline" would overwrite the "online" that the client has published since.
-        const link = this.linkOf(clientId);
-        const again = link !== undefined && link !== ownLink ? CLIENT_IS_BACK : await attempt();
-        if (again !== undefined && maySucceedLater(again)) return false;
+        const again = isBack() || foundNoRoom && isOvertaken ? CLIENT_IS_BACK : await attempt();
+        if (again !== undefined && isRetried(again)) return false;
         if (again !== undefined) this.#logDropped(clientId, will, again);
         return true;
       },
@@ -183,6 +199,18 @@ export class Wills {
       ...fields,
       reason: refusal.reason,
     });
+  }
+
+  /** Drops the Wills that wait for room, and would contradict what the owner of `will` has said. */
+  publishedOnTopicOf(will: StoredWill, login: Login): void {
+    if (!this.retries.isEmpty) this.retries.newsOf(this.#subjectOf(will, login));
+  }
+
+  /** A Will that sets a value speaks of its topic. Any other speaks of a device with such a Will. */
+  #subjectOf(will: StoredWill, login: Login | undefined): string {
+    const route = this.publisher.destinations.routes.route(will.topic);
+    const setsValue = route.kind === "channel" ? route.channel.kind === "latest" : will.retain;
+    return setsValue ? `topic ${will.topic}` : `device ${keyOf(will, login)}`;
   }
 
   /** Asks the login back end about a Will, if that decides it and its answer is not known. */
@@ -201,8 +229,8 @@ export class Wills {
     will: StoredWill,
     cause: WillCause,
     login: Login | undefined,
-    retrying: boolean,
     dup: boolean,
+    retry: Pick<PublishCallback, "retrying" | "partlyStored">,
   ): Promise<Refusal | undefined> {
     const { access } = this;
     const rules = access.limits(login)
@@ -213,7 +241,7 @@ export class Wills {
         if (refusal === undefined) this.context.counters.willsPublished.add(cause);
         resolve(refusal);
       };
-      const callback = { user: will.user, promised: true, retrying, answered } as const;
+      const callback = { user: will.user, promised: true, ...retry, answered } as const;
       this.publisher.publish({ ...request(will), dup }, clientId, callback, 0, rules);
     });
   }

@@ -69,6 +69,8 @@ export interface PublishCallback {
    * because `max_bytes` leaves no room for it. That alone does not refuse the publish.
    */
   unlogged?(): void;
+  /** Called before a refusal if another provider has stored its part, which a retry would repeat. */
+  partlyStored?(): void;
   /**
    * Called once for each publish, when it is stored or refused. The call may happen synchronously.
    * @param token the number that the caller passed with the publish to identify it

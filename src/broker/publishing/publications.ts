@@ -310,6 +310,7 @@ abstract class GeneralPublication implements Backpressure {
         } else if (passedOn && (written || !needsRows)) copies.accepted();
         else copies.refused(written);
       }
+      if (this.#written.length > 0) this.callback.partlyStored?.();
       publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
       // Another provider may have stored the log row anyway. Report it with no recipients.
       const { logRow } = this;

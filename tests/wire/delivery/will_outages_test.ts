@@ -1,7 +1,8 @@
 /** Wills while storage is away, and after a restart. */
 import assert from "node:assert/strict";
-import { durable, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
-import { type House, overBoth } from "../../support/house.ts";
+import { StorageFailure } from "../../../src/storage/contract.ts";
+import { durable, left, nothingMore, published, subscribed, taken } from "../../support/clients.ts";
+import { House, overBoth } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
 const config = { channels: "log: {type: append}\nstate: {type: latest}" };
@@ -134,3 +135,91 @@ for (
     },
   );
 }
+
+/** Cuts the connection of a clean session while every publish finds storage at `max_bytes`. */
+async function dieAtMaxBytes(house: House, clientId: string, topic: string, payload = "offline") {
+  const will = { topic, payload, qos: 1, retain: true };
+  const client = await house.client({ clientId, will });
+  house.faults.refuse("submit", "full");
+  client.close();
+  await until(
+    "the Will to wait",
+    () => house.lines(WAITS).some(({ fields }) => fields.client === clientId),
+  );
+}
+
+async function roomReturns(house: House): Promise<void> {
+  house.faults.relent("submit");
+  await house.time.pass(2_000);
+  await house.settled();
+}
+
+for (const topic of ["log/pump", "state/pump", "plain/pump"]) {
+  overBoth(
+    `D19.17 a Will on ${topic} that waits for room does not follow its device's "online"`,
+    config,
+    async (house) => {
+      using watcher = await house.client({ clientId: "watcher" });
+      await subscribed(watcher, topic);
+      await dieAtMaxBytes(house, "random-1", topic);
+      const will = { topic, payload: "offline", qos: 1, retain: true };
+      using pump = await house.client({ clientId: "random-2", will });
+      house.faults.relent("submit");
+      await published(pump, topic, "online", { retain: true });
+      await roomReturns(house);
+      await taken(watcher, topic, "online");
+      await nothingMore(watcher);
+    },
+  );
+}
+
+overBoth("D19.17 a Will that waits for room outlasts another device's news", config, async (
+  house,
+) => {
+  using watcher = await house.client({ clientId: "watcher" });
+  await subscribed(watcher, "log/all");
+  await dieAtMaxBytes(house, "a", "log/all", "a is offline");
+  using b = await house.client({ clientId: "b", will: { topic: "log/all", payload: "b is gone" } });
+  house.faults.relent("submit");
+  await published(b, "log/all", "b is online");
+  await roomReturns(house);
+  await taken(watcher, "log/all", "b is online");
+  await taken(watcher, "log/all", "a is offline");
+});
+
+overBoth(
+  "D19.17 a short visit of its client ends a Will's wait for room",
+  config,
+  async (house) => {
+    using watcher = await house.client({ clientId: "watcher" });
+    await subscribed(watcher, "state/#");
+    for (const id of ["dead", "sleepy"]) await dieAtMaxBytes(house, id, `state/${id}`);
+    await left(await house.client({ clientId: "sleepy" }));
+    await until("the end", () => house.broker.sessions.get("sleepy") === undefined);
+    await roomReturns(house);
+    await taken(watcher, "state/dead", "offline");
+    await nothingMore(watcher);
+  },
+);
+
+Deno.test("D19.17 a Will is not repeated in its channel while its table is at max_bytes", async () => {
+  await using house = await House.open({
+    ...config,
+    provider: "memory",
+    otherProviders: ({ database }) => `tables: {type: sqlite, file_path: ${database}}`,
+    ingest: "storage: tables\nroutes: ['log/#:readings']",
+  });
+  house.providers.get("tables")!.submit = (entry) =>
+    queueMicrotask(() => entry.settled(new StorageFailure("full", "at max_bytes")));
+  using watcher = await house.client({ clientId: "watcher" });
+  await subscribed(watcher, "log/pump");
+  const will = { topic: "log/pump", payload: "offline", qos: 1 };
+  (await house.client({ clientId: "pump", will })).close();
+  await taken(watcher, "log/pump", "offline");
+  for (let second = 0; second < 3; second++) {
+    await house.time.pass(1_000);
+    await house.settled();
+  }
+  await nothingMore(watcher);
+  assert.equal(house.lines("a Will could not be published").length, 1);
+});
