@@ -336,7 +336,8 @@ export class Sessions {
         logIn(session, request);
         noteConnection(session, request, link);
         openLiveQueue(session, this.context);
-        if (isUnstored || foundNoRoom) fallBackOnMemory(session);
+        session.lifetime.lackedRoom ||= foundNoRoom;
+        if (session.lifetime.lackedRoom) fallBackOnMemory(session);
         this.#rejoin(session);
         resume(session, link);
         if (!stored) this.#lateWrites.storeLater(session, link);
@@ -490,7 +491,7 @@ export class Sessions {
         // A full disk may not drop what a session is owed, and MQTT 3.1.1 cannot be told of less.
         if (request.level === 4 && error instanceof DiskFull) throw error;
         session.lifetime.expiry = this.#expiryWithoutRoom(error, request, session.lifetime.expiry);
-        session.lifetime.unstored = session.durable;
+        session.lifetime.unstored = session.lifetime.lackedRoom = session.durable;
       }
     }
     if (session.will.armed !== undefined && await this.#storeWill(session)) return;

@@ -240,3 +240,18 @@ overBoth(
     await taken(back, "plain", "unlogged");
   },
 );
+
+overBoth(
+  "D8.24 a session that was stored late is still served without room",
+  CONFIG,
+  async (house) => {
+    await left(await unstored(house, "a", ["plain"]));
+    await house.away("a");
+    await roomReturns(house);
+    house.faults.refuse("submit", "full");
+    using back = await resumed(house, "a");
+    using writer = await house.client({ clientId: "w" });
+    await published(writer, "plain", "unlogged");
+    await taken(back, "plain", "unlogged");
+  },
+);
