@@ -23,6 +23,8 @@ export interface DeliverySource {
    * @param filters the subscriptions that count, or undefined for all
    */
   owesValues?(filters: readonly string[] | undefined): boolean;
+  /** True while the source has no value to send, because its read is under way or has failed. */
+  readonly awaitsValues?: boolean;
 }
 
 type Sources = Set<DeliverySource> | DeliverySource | undefined;
@@ -103,9 +105,14 @@ export class Outbox implements BurstReader {
     return this.#sent + this.#answers;
   }
 
-  /** Grows with each acknowledgement, and with each stored value that is sent or skipped. */
-  get valueProgress(): number {
-    return this.#valuesPassed + this.#answers;
+  /** The number of stored values that were sent or skipped. */
+  get valuesPassed(): number {
+    return this.#valuesPassed;
+  }
+
+  get awaitsValues(): boolean {
+    for (const source of this.#allSources()) if (source.awaitsValues) return true;
+    return false;
   }
 
   passedValue(): void {

@@ -28,7 +28,8 @@ export class ValueWait {
   readonly over = this.#over.promise;
   readonly #link;
   #timer: Timer;
-  #progress: number;
+  #values: number;
+  #answers: number;
   #idleMs = 0;
 
   /** @param filters the subscriptions to wait for, or undefined for all */
@@ -39,7 +40,8 @@ export class ValueWait {
     private readonly timers: Timers,
   ) {
     this.#link = session.link;
-    this.#progress = session.outbox.valueProgress;
+    this.#values = session.outbox.valuesPassed;
+    this.#answers = session.outbox.answers;
     this.#timer = timers.after(CHECK_MS, this.#tick);
     session.outbox.afterSending = this.#check;
     this.#check();
@@ -57,10 +59,17 @@ export class ValueWait {
     this.#over.resolve();
   }
 
+  /** Acknowledgements of other messages bring no value nearer that storage has yet to give. */
+  get #hasMoved(): boolean {
+    const { outbox } = this.session;
+    if (outbox.valuesPassed !== this.#values) return true;
+    return outbox.answers !== this.#answers && !outbox.awaitsValues;
+  }
+
   readonly #tick = (): void => {
-    const progress = this.session.outbox.valueProgress;
-    this.#idleMs = progress === this.#progress ? this.#idleMs + CHECK_MS : 0;
-    this.#progress = progress;
+    this.#idleMs = this.#hasMoved ? 0 : this.#idleMs + CHECK_MS;
+    this.#values = this.session.outbox.valuesPassed;
+    this.#answers = this.session.outbox.answers;
     this.#timer = this.timers.after(CHECK_MS, this.#tick);
     this.#check();
   };
@@ -68,12 +77,12 @@ export class ValueWait {
   readonly #check = (): void => {
     const { session, filters } = this;
     if (session.link !== this.#link || !session.outbox.owesValues(filters)) return this.end();
-    const idleMs = session.outbox.valueProgress === this.#progress ? this.#idleMs : 0;
+    const idleMs = this.#hasMoved ? 0 : this.#idleMs;
     if (idleMs >= this.patience[obstacleOf(session)]) this.end();
   };
 }
 
 function obstacleOf({ outbox, openRows }: Session): Obstacle {
   if (!outbox.canSend()) return "socket";
-  return outbox.isFull && !openRows?.storing ? "window" : "broker";
+  return outbox.isFull && !openRows?.storing && !outbox.awaitsValues ? "window" : "broker";
 }

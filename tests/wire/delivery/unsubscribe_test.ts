@@ -1,5 +1,6 @@
 /** An UNSUBSCRIBE that follows its SUBSCRIBE at once, as from a program that reads all values. */
 import assert from "node:assert/strict";
+import { StorageFailure } from "../../../src/storage/contract.ts";
 import {
   durable,
   left,
@@ -8,6 +9,7 @@ import {
   published,
   stuffed,
   subscribed,
+  taken,
 } from "../../support/clients.ts";
 import { type House, rules } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
@@ -148,6 +150,29 @@ rules("an UNSUBSCRIBE waits for stored values", CHANNELS, {
       gate.open();
       assert.equal(await ahead(client, 2), count);
     }
+  },
+
+  "D17.19 behind storage that cannot be read, though other messages flow": async (house) => {
+    await retain(house, "values");
+    using writer = await house.client({ clientId: "steady" });
+    using client = await house.client({ clientId: "busy" });
+    await subscribed(client, "steady");
+    const store = house.providers.get("store")!.latest("values");
+    const { scan } = store;
+    store.scan = () => {
+      throw new StorageFailure("failed", "away");
+    };
+    await subscribed(client, "values/#");
+    await client.unsubscribe({ packetId: 2, filters: ["values/#"] });
+    for (let n = 0; n < 3; n++) {
+      await published(writer, "steady", "x");
+      await taken(client, "steady");
+      await house.time.pass(n === 0 ? 1_000 : 4_000);
+      await pinged(client);
+    }
+    await house.time.pass(2_000);
+    await client.expectUnsuback(2);
+    store.scan = scan;
   },
 
   "D17.19 behind a full socket": async (house) => {

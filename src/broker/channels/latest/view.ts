@@ -198,6 +198,10 @@ export class LatestView implements DeliverySource, MessageSource {
     );
   }
 
+  get awaitsValues(): boolean {
+    return this.#readFailed || this.#scan?.reading === true;
+  }
+
   #scanToJoin(): LatestScan {
     if (this.#nextScan !== undefined) return this.#nextScan;
     if (this.#scan?.kind === "state" && !this.#scan.begun) return this.#scan;
