@@ -11,9 +11,11 @@
  *
  * A current reading leads back to `current` from every state, and an upload that goes on after it
  * is in `upload` at once. In `fallen`, the device's new clock is the current one. A reading that is
- * marked as historical is known to be stored, and changes no state.
+ * marked as historical is known to be stored, and changes no state. Older readings that stay behind
+ * for minutes, as `stretches.ts` judges, lead to `fallen` from every state.
  */
 import type { DeviceReading } from "./readings.ts";
+import { firstRound, staysBehind, type Stretch, stretched } from "./stretches.ts";
 
 /** A clock that falls back by less soon catches up by itself, unless it stands still. */
 export const SMALL_FALL_MS = 60_000;
@@ -35,6 +37,12 @@ const WAIT = { gaps: 1.5, longestMs: 60_000 };
 
 /** The same for a device that has sent stored readings between current ones within `longestMs`. */
 const WAIT_IF_MIXED = { gaps: 2, longestMs: 600_000 };
+
+/**
+ * A device is steady if its last two gaps differ by no more than this share. Its next current reading
+ * is awaited in full, so a device with a longer gap does not count as steady.
+ */
+const STEADY = { share: 0.25, longestGapMs: 1_000_000 };
 
 interface ReadingArrival {
   /** The running time. */
@@ -64,6 +72,7 @@ interface LateSeries {
   readonly isBatch: boolean;
   /** The number of deliveries since the anchor that have kept pace. */
   readonly steps: number;
+  readonly stretch: Stretch;
 }
 
 /** How a device's current readings come. */
@@ -71,6 +80,7 @@ interface ReportingHabit {
   /** The last delivery of current readings. */
   readonly heard?: ReadingArrival;
   readonly gapMs: number;
+  readonly isSteady?: boolean;
   /** When a current reading last followed several older ones. */
   readonly mixedAt?: number;
   /** The last time of the upload that it interrupted, and how much time that upload covered. */
@@ -120,16 +130,26 @@ export function afterReading(
     return { order: afterCurrent(order, last, reading), counted: reading };
   }
   if (reading.isHistorical) return { order };
-  const { heard, gapMs, mixedAt, uploaded, startedAt } = order;
-  const habit = { heard, gapMs, mixedAt, uploaded, startedAt };
+  const { heard, gapMs, isSteady, mixedAt, uploaded, startedAt } = order;
+  const habit = { heard, gapMs, isSteady, mixedAt, uploaded, startedAt };
   const ends = { last: reading, delivery: reading, isBatch: false };
   if (!("series" in order)) {
-    const series = { ...ends, first: reading, anchor: reading, steps: 0 };
+    const stretch = firstRound(reading.time);
+    const series = { ...ends, first: reading, anchor: reading, steps: 0, stretch };
     const resumes = uploaded !== undefined && isMixed(habit, series) &&
       Math.abs(reading.time - uploaded.time) <= uploaded.spanMs;
     return { order: { ...habit, state: resumes ? "upload" : "late", series } };
   }
-  const before = order.series;
+  const stretch = stretched(
+    order.series.stretch,
+    reading.time,
+    passedMs(order.series.last, reading),
+    (ended) => fitsFallenClock(ended, reading, last.time - reading.time),
+  );
+  const before = { ...order.series, stretch };
+  if (staysBehind(stretch) && passedMs(before.first, reading) >= WAIT_IF_MIXED.gaps * gapMs) {
+    return fallen(habit, last, reading);
+  }
   const upload = (series: LateSeries): OrderStep => (
     { order: { ...habit, state: "upload", series } }
   );
@@ -160,6 +180,19 @@ export function afterReading(
   return { order: { ...habit, state: "awaiting", series, dueAt } };
 }
 
+/** Judges a stretch that has ended before `reading`. */
+function fitsFallenClock(
+  { from, to, earliest, latest, lastedMs }: Stretch,
+  reading: ArrivedReading,
+  behindMs: number,
+): boolean {
+  const [spanMs, measuredMs] = [latest - earliest, to - from];
+  if (spanMs > (1 + JITTER.share) * lastedMs || measuredMs < -lastedMs / 2) return false;
+  if (!reading.mayBeResent || behindMs > RESET_MS) return true;
+  // A link that keeps breaking repeats one record, or gets on slowly with many.
+  return measuredMs >= 0.75 * lastedMs || spanMs > 0 && spanMs < SMALL_FALL_MS;
+}
+
 function isMixed({ mixedAt = -Infinity }: ReportingHabit, { first }: LateSeries): boolean {
   return first.at - mixedAt < WAIT_IF_MIXED.longestMs;
 }
@@ -167,11 +200,12 @@ function isMixed({ mixedAt = -Infinity }: ReportingHabit, { first }: LateSeries)
 /** Returns how long after the last reading of a series a current one may still come. */
 function waitLeftMs(habit: ReportingHabit, series: LateSeries): number {
   const { first, last } = series;
-  const { heard = first, gapMs, startedAt = -Infinity } = habit;
+  const { heard = first, gapMs, isSteady, startedAt = -Infinity } = habit;
   const [{ gaps, longestMs }, from] = isMixed(habit, series)
     ? [WAIT_IF_MIXED, first]
     : [WAIT, heard];
-  return Math.min(gaps * gapMs, longestMs) - Math.min(passedMs(from, last), last.at - startedAt);
+  const waitMs = Math.min(gaps * gapMs, isSteady ? Infinity : longestMs);
+  return waitMs - Math.min(passedMs(from, last), last.at - startedAt);
 }
 
 /** Lets the wait for a current reading begin anew, because none could come while we were down. */
@@ -202,7 +236,7 @@ function afterCurrent(
   last: CountedReading,
   reading: ArrivedReading,
 ): ReadingOrder {
-  let { heard, gapMs, mixedAt, uploaded } = order;
+  let { heard, gapMs, isSteady, mixedAt, uploaded } = order;
   if (order.state === "upload") {
     const { first, last: { time } } = order.series;
     uploaded = { time, spanMs: Math.abs(time - first.time) || (uploaded?.spanMs ?? 0) };
@@ -212,16 +246,18 @@ function afterCurrent(
   const isBack = former !== undefined && reading.time >= former.time;
   if (isBack && isTooFast({ ...heard!, time: last.time }, reading)) {
     // The former clock runs on, so what was taken for a fall may have been stored readings.
-    [heard, mixedAt] = [former.heard, reading.at];
+    [heard, gapMs, mixedAt] = [former.heard, 0, reading.at];
   }
   const sinceMs = heard && passedMs(heard, reading);
   if (sinceMs === undefined || sinceMs >= DELIVERY_MS.pause) {
     heard = arrivalOf(reading);
+    isSteady = sinceMs !== undefined && sinceMs <= STEADY.longestGapMs &&
+      Math.abs(sinceMs - (gapMs || sinceMs)) <= STEADY.share * sinceMs;
     gapMs = Math.max(sinceMs ?? 0, gapMs / 2);
   }
   return former === undefined || isBack
-    ? { state: "current", heard, gapMs, mixedAt, uploaded }
-    : { state: "fallen", heard, gapMs, mixedAt, uploaded, former };
+    ? { state: "current", heard, gapMs, isSteady, mixedAt, uploaded }
+    : { state: "fallen", heard, gapMs, isSteady, mixedAt, uploaded, former };
 }
 
 /**
@@ -249,9 +285,9 @@ function paceOf(
   if (isBatch && !beginsAnew) return "broken";
   if (stands && behindMs > RESET_MS && !reading.mayBeResent) return "kept";
   const isRepeat = measuredMs === 0 && reading.value === anchor.value;
-  if (reading.mayBeResent && behindMs <= RESET_MS && (isRepeat || measuredMs !== 0)) {
-    return "broken";
-  }
+  // A clock that begins anew at each wake may show a little less than the time before.
+  const fitsReplay = isRepeat || measuredMs > 0 || measuredMs <= -SMALL_FALL_MS;
+  if (reading.mayBeResent && behindMs <= RESET_MS && fitsReplay) return "broken";
   if (isBatch) return "broken";
   return measuredMs === 0 && !isRepeat && behindMs >= SMALL_FALL_MS ? "kept" : afterMinute;
 }

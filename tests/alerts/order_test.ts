@@ -26,6 +26,7 @@ interface Sent {
   readonly time: number;
   readonly value: number;
   readonly historical?: boolean;
+  readonly relayed?: boolean;
 }
 
 /** Returns each change of the alert with its time. The broker starts anew before reading `restart`. */
@@ -63,7 +64,7 @@ function played(all: readonly Sent[], restart = -1, rule = HOT, afterMs = 0) {
     const doc = JSON.stringify({ timestamp: NOW + sent.time, metrics: { T: value }, details });
     const row = new WatchedRow("a", NOW + now, null, () => ({ doc }));
     rows.push(row.readingFor(rule));
-    watched.take(row, { relayed: false });
+    watched.take(row, { relayed: sent.relayed ?? false });
   }
   moveTo(now + afterMs);
   return changes;
@@ -142,10 +143,54 @@ Deno.test("K1 older readings between current ones change nothing, even at their 
   );
 });
 
-Deno.test("K1 a slow reporter's stored readings are taken for a fallen clock once at most", () => {
-  const stored = times(30, (n) => ({ at: n * 60_000 + 1, time: n * 60_000 - DAY, value: 20 }));
-  const all = [...times(7, (n) => live(n * 300_000, 96)), ...stored];
-  assert.deepEqual(statesOf(all), ["firing", "resolved", "firing"]);
+Deno.test("K1 a slow reporter's stored readings are taken for a fallen clock only before its gap is known", () => {
+  for (const gap of [60_000, 300_000, 900_000]) {
+    const current = times(8, (n) => live(n * gap, 96));
+    const stored = (from: number) =>
+      times(30, (n) => ({ at: from + n * gap / 5 + 1, time: n * gap / 5 - DAY, value: 20 }));
+    for (const restart of [-1, 4, 12]) {
+      assert.deepEqual(statesOf([...current, ...stored(gap)], restart), ["firing"], `${gap}`);
+    }
+    assert.deepEqual(statesOf([...current, ...stored(0)]), ["firing", "resolved", "firing"]);
+  }
+});
+
+Deno.test("K1 a fallen clock is watched in the end, however its readings are bunched", () => {
+  const kinds: Record<string, (n: number) => { at: number; time: number }> = {
+    "batches that take seconds": (n) => ({
+      at: (n - n % 5) * 30_000 + n % 5 * 1_000,
+      time: n * 30_000,
+    }),
+    "uneven batches": (n) => ({ at: (n - n % 8 + (n % 8 < 2 ? 1 : 7)) * 30_000, time: n * 30_000 }),
+    "a batch from each wake": (n) => ({ at: (n - n % 3) * 200_000, time: n % 3 * 2_000 }),
+  };
+  for (const [name, sent] of Object.entries(kinds)) {
+    for (const [fallMs, relayed] of [[30 * DAY, false], [25 * 365 * DAY, true]] as const) {
+      const fallen = times(120, sent)
+        .map(({ at, time }) => ({ at: at + 1, time: time - fallMs, value: 96, relayed }));
+      for (const restart of [-1, 20, 110]) {
+        assert.deepEqual(statesOf([live(0, 20), ...fallen], restart), ["firing"], name);
+      }
+    }
+  }
+});
+
+Deno.test("K1 a clock that begins anew at each wake stays watched behind a bridge", () => {
+  const bootsMs = [2_000, 2_000, 9_000, 4_000, 3_000, 5_000, 2_500];
+  const wakes = bootsMs.map((ms, n) => (
+    { at: (n + 1) * 600_000, time: ms - 25 * 365 * DAY, value: n < 3 ? 20 : 96, relayed: true }
+  ));
+  assert.deepEqual(statesOf([live(0, 20), ...wakes]), ["firing"]);
+});
+
+Deno.test("K1 an upload of hours changes nothing, even across an outage, and nor does an endless repeat", () => {
+  const upload = times(600, (n) => (
+    { at: 1 + n * 20_000 + (n < 300 ? 0 : DAY), time: n * 30_000 - 30 * DAY, value: 20 }
+  ));
+  const repeats = times(50, (n) => ({ at: 1 + n * HOUR, time: -DAY, value: 20, relayed: true }));
+  for (const all of [upload, repeats]) {
+    assert.deepEqual(statesOf([live(0, 96), ...all]), ["firing"]);
+  }
 });
 
 Deno.test("K1 an upload that goes on after a current reading and a pause is still an upload", () => {
