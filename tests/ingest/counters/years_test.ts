@@ -134,3 +134,19 @@ Deno.test("05 17.60 only zeros that are in doubt make a query read the days arou
   );
   assert.ok(await daysRead(nightly) < 4.2);
 });
+
+Deno.test("05 17.60 a wild value at the restart of a seldom read counter costs no day", async () => {
+  const cases = [
+    [[0, 2.036, 2.043, 655_350], [0, 2.019, 2.026, 2.033]],
+    [[0, 1.5, 655_350], [0, 1.5, 1.5]],
+    [[0, 2.005, 655_350], [0.001, 3.187, 6.373]],
+    [...Array(4).fill([0, 0.008, 1.952, 1.96, 1.968, 1.976]), [0, -1, 2.022, 2.03, 2.038, 2.046]],
+  ];
+  for (const days of cases as number[][][]) {
+    const readings = days.flatMap((values, day) =>
+      values.map((value, n) => [START + 7_000 + (day + n / values.length) * DAY, value] as const)
+    );
+    const { days: uses } = await ask({ readings, days: days.map(() => 0) }, "increase");
+    assert.equal(uses.at(-1)!.toFixed(3), days.at(-1)!.at(-1)!.toFixed(3), `${days}`);
+  }
+});

@@ -30,7 +30,9 @@ type OutlierTest = (
 
 const IS_OUTLIER: Record<IncreaseFigure, OutlierTest> = {
   increase: (readings, index, pace) =>
-    isSpike(readings, index, pace) || isDip(readings, index, pace),
+    isSpike(readings, index, pace) ||
+    isDip(readings, index, pace) &&
+      !(followsWildValue(readings, index) && mayBeRestart(readings, index, pace)),
   increase_resetting: (readings, index, pace) =>
     readings[index].value > pace.base!
       ? !touchesZeros(readings[index]) && isSpike(readings, index, pace)
@@ -133,6 +135,11 @@ function isDip(
   const next = readings.at(index + 1);
   return hasFallen(base, reading.value) && !touchesZeros(reading) &&
     next?.place === reading.place + 1 && !hasFallen(base, next.value);
+}
+
+/** Two errors in a row are less likely than a restart after one. */
+function followsWildValue(readings: readonly CounterReading[], index: number): boolean {
+  return readings[index].place > readings[index - 1].place + 1;
 }
 
 /** A counter that is read seldom, or uses much at once, is back one reading after its restart. */

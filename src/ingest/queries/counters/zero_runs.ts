@@ -122,7 +122,10 @@ export class ZeroRuns {
   #isRestart(run: ZeroRun): boolean {
     const { value, zeros } = run.after;
     if (hasFallen(run.before.value, value)) return true;
-    if (zeros === 1) return this.#isShortNight(run);
+    // A misread value next to the zeros may hide that they lasted longer, or the first step after them.
+    const hasOutlier = run.after.place > run.before.place + 1;
+    if (hasOutlier && this.#isDaily && this.#isAtUsualTime(run)) return true;
+    if (zeros === 1 && !hasOutlier) return this.#isShortNight(run);
     if (this.#isUnlikelyTotal) return true;
     if (!run.resumes) return this.#mayJumpTo(value) || !this.#isTotal && this.#isAtUsualTime(run);
     return this.#mayJumpTo(value) && this.#oftenFalls && this.#isAtUsualTime(run);
