@@ -15,7 +15,7 @@
  * for minutes, as `stretches.ts` judges, lead to `fallen` from every state.
  */
 import type { DeviceReading } from "./readings.ts";
-import { firstRound, staysBehind, type Stretch, stretched } from "./stretches.ts";
+import { firstRound, type LateStretch, staysBehind, stretched } from "./stretches.ts";
 
 /** A clock that falls back by less soon catches up by itself, unless it stands still. */
 export const SMALL_FALL_MS = 60_000;
@@ -72,7 +72,7 @@ interface LateSeries {
   readonly isBatch: boolean;
   /** The number of deliveries since the anchor that have kept pace. */
   readonly steps: number;
-  readonly stretch: Stretch;
+  readonly stretch: LateStretch;
 }
 
 /** How a device's current readings come. */
@@ -182,7 +182,7 @@ export function afterReading(
 
 /** Judges a stretch that has ended before `reading`. */
 function fitsFallenClock(
-  { from, to, earliest, latest, lastedMs }: Stretch,
+  { from, to, earliest, latest, lastedMs }: LateStretch,
   reading: ArrivedReading,
   behindMs: number,
 ): boolean {

@@ -13,7 +13,7 @@ const ROUNDS_OF_A_STRETCH = 4;
 const SLOW_STRETCHES = 2;
 
 /** It runs from the end of one round to the end of another, because a batch is freshest there. */
-export interface Stretch {
+export interface LateStretch {
   /** The latest time of the round before the stretch, and that of its own last round. */
   readonly from: number;
   readonly to: number;
@@ -29,11 +29,11 @@ export interface Stretch {
 }
 
 /** The first round only gives the next stretch its beginning, and counts as no slow stretch. */
-export function firstRound(time: number): Stretch {
+export function firstRound(time: number): LateStretch {
   return { ...stretchFrom(time, -1), rounds: ROUNDS_OF_A_STRETCH };
 }
 
-function stretchFrom(time: number, slowBefore: number): Stretch {
+function stretchFrom(time: number, slowBefore: number): LateStretch {
   const times = { from: time, to: time, earliest: time, latest: time };
   return { ...times, rounds: 0, roundMs: 0, lastedMs: 0, slowBefore };
 }
@@ -43,11 +43,11 @@ function stretchFrom(time: number, slowBefore: number): Stretch {
  * @param isSlow judges a stretch that has ended before this reading
  */
 export function stretched(
-  before: Stretch,
+  before: LateStretch,
   time: number,
   afterMs: number,
-  isSlow: (stretch: Stretch) => boolean,
-): Stretch {
+  isSlow: (stretch: LateStretch) => boolean,
+): LateStretch {
   const beginsRound = before.lastedMs + afterMs - before.roundMs >= ROUND_MS;
   const open = beginsRound && before.rounds === ROUNDS_OF_A_STRETCH
     ? stretchFrom(before.to, isSlow(before) ? before.slowBefore + 1 : 0)
@@ -60,6 +60,6 @@ export function stretched(
   return { ...open, ...round, earliest, latest, lastedMs };
 }
 
-export function staysBehind({ slowBefore }: Stretch): boolean {
+export function staysBehind({ slowBefore }: LateStretch): boolean {
   return slowBefore >= SLOW_STRETCHES;
 }
