@@ -103,7 +103,7 @@ export class UnstoredSessions {
     if (!hasUnstoredWill(session)) return undefined;
     const record = { ...sessionRecord(session), subscriptions: [] };
     const cursor = this.deps.broadcastLog.end;
-    const failure = await failureOf(this.sessions.begin(record, cursor, "connected"));
+    const failure = await failureOf(this.sessions.begin(record, cursor, "connected", [], "free"));
     if (failure !== undefined) return failure;
     session.lifetime.willStored = true;
     this.#wills.delete(session);
@@ -135,7 +135,9 @@ export class UnstoredSessions {
     try {
       const found = shares.missing(groups);
       const { cursor } = session.rows!.log;
-      await this.sessions.begin(sessionRecord(session), cursor, "departed", found, this.#stopping);
+      // Evicting would drop acknowledged messages, also those that this session is owed.
+      const room = this.#stopping ? "reserve" : "free";
+      await this.sessions.begin(sessionRecord(session), cursor, "departed", found, room);
       session.lifetime.stored = true;
       session.lifetime.unstored = false;
       shares.founded(found);

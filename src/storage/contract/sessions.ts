@@ -189,6 +189,12 @@ export interface SessionPage {
   readonly after?: string;
 }
 
+/**
+ * Where a new session finds room at `max_bytes`. By default it evicts the oldest broadcasts. With
+ * `free` it evicts nothing, and with `reserve` it may first use what is kept for freeing storage.
+ */
+export type SessionRoom = "free" | "reserve";
+
 export interface SessionStore {
   /**
    * Call it after `open`. It also repairs any state that a crash left incomplete.
@@ -207,14 +213,13 @@ export interface SessionStore {
    * Stores a new session and creates `groups`. The same transaction deletes any previous session
    * with this client id, with its deliveries and position, and the groups that lose their last
    * member in this way.
-   * @param usesReserve true to use the space that `max_bytes` reserves for writes that free storage
    */
   begin(
     record: SessionRecord,
     cursor: Offset,
     priority: Priority,
     groups?: readonly GroupImage[],
-    usesReserve?: boolean,
+    room?: SessionRoom,
   ): Promise<void>;
   /**
    * Replaces the stored settings and subscriptions of an existing session. The session's

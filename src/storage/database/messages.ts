@@ -8,6 +8,7 @@ import type {
   ScanFilter,
   SessionPage,
   SessionRecord,
+  SessionRoom,
   SubscriptionChange,
   WindowChange,
 } from "../contract.ts";
@@ -111,7 +112,7 @@ export type Write =
   }
   | {
     readonly op: "beginSession";
-    readonly usesReserve?: boolean;
+    readonly room?: SessionRoom;
     readonly record: SessionRecord;
     readonly cursor: Offset;
     readonly groups: readonly GroupImage[];

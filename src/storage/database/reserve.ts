@@ -41,12 +41,17 @@ export function mayUseReserve(write: Write): boolean {
     case "restampIngested":
       return true;
     case "beginSession":
-      return write.usesReserve === true;
+      return write.room === "reserve";
     case "amqp":
       return amqpWriteRelieves(write.write);
     default:
       return false;
   }
+}
+
+/** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
+export function mayEvict(write: Write): boolean {
+  return write.op !== "beginSession" || write.room !== "free";
 }
 
 /** The reserved disk space is set aside so that data can still be deleted when the disk is full. */

@@ -48,9 +48,10 @@ export class ByteCount {
     return true;
   }
 
-  /** Like `charge`, but it may use `reserveBytes`, and it makes no room. */
-  chargeReserve(bytes: number): boolean {
-    if (this.#used + bytes > (this.maxBytes ?? Infinity)) return false;
+  /** Like `charge`, but it makes no room. */
+  chargeIfFree(bytes: number, usesReserve: boolean): boolean {
+    const ceiling = (this.maxBytes ?? Infinity) - (usesReserve ? 0 : this.reserveBytes);
+    if (bytes > 0 && this.#used + bytes > ceiling) return false;
     this.#used += bytes;
     return true;
   }

@@ -5,6 +5,7 @@ import {
   type Priority,
   type SessionImage,
   type SessionRecord,
+  type SessionRoom,
   type SessionStore,
   StorageFailure,
   type StoredSubscription,
@@ -90,12 +91,12 @@ export class MemorySessionStore implements SessionStore {
     cursor: Offset,
     _priority: Priority,
     groups: readonly GroupImage[] = [],
-    usesReserve = false,
+    room?: SessionRoom,
   ): Promise<void> {
     if (cursor > this.logNext()) return aheadOfLog(record.clientId, cursor);
     const bytes = sessionCharge(record);
     const old = this.#sessions.get(record.clientId);
-    const refusal = this.#charge(bytes - (old?.bytes ?? 0), usesReserve);
+    const refusal = this.#charge(bytes - (old?.bytes ?? 0), room);
     if (refusal !== undefined) return refusal;
     if (old !== undefined) {
       this.#forget(old);
@@ -263,9 +264,9 @@ export class MemorySessionStore implements SessionStore {
     for (const group of groups) this.#found(group);
   }
 
-  #charge(bytes: number, usesReserve = false): Promise<void> | undefined {
-    if (usesReserve && this.count.chargeReserve(bytes)) return undefined;
-    if (this.count.charge(bytes)) return undefined;
+  #charge(bytes: number, room?: SessionRoom): Promise<void> | undefined {
+    if (room !== undefined && this.count.chargeIfFree(bytes, room === "reserve")) return undefined;
+    if (room !== "free" && this.count.charge(bytes)) return undefined;
     return Promise.reject(new StorageFailure("full", "the session provider is full"));
   }
 

@@ -217,6 +217,41 @@ overBoth("D8.23 a stop stores the waiting sessions in the reserve", {
   assert.deepEqual(ids.filter((id) => house.broker.sessions.get(id) === undefined), []);
 });
 
+overBoth("D8.23 waiting for room evicts no acknowledged broadcast", {
+  ...CONFIG,
+  limits: "max_message_size: 64KiB",
+  providerKeys: "max_bytes: 512KiB",
+}, async (house) => {
+  const { client } = await durable(house, "old", { level: 4 });
+  await subscribed(client, "plain");
+  await left(client);
+  const long = Array.from({ length: 100 }, (_, n) => `${n}`.padEnd(300, "-"));
+  await left(await unstored(house, "large", ["plain", ...long]));
+  await house.away("large");
+  using writer = await house.client({ clientId: "w" });
+  while (house.counters.deliveriesEvicted === 0) {
+    await published(writer, "plain", "x".repeat(4_000));
+  }
+  // An eviction frees more than it needs, so fill up to just before the next one.
+  const evicted = async (publishes: number) => {
+    const before = house.counters.deliveriesEvicted;
+    let sent = 0;
+    for (; sent < publishes && house.counters.deliveriesEvicted === before; sent++) {
+      await published(writer, "plain", "x".repeat(4_000));
+    }
+    return sent;
+  };
+  await evicted(await evicted(Infinity) - 2);
+  const before = house.counters.deliveriesEvicted;
+  house.faults.clear();
+  for (let n = 0; n < 3; n++) {
+    await house.time.pass(1_000);
+    await house.settled();
+  }
+  assert.equal(house.counters.deliveriesEvicted, before);
+  assert.equal(house.broker.sessions.unstored.size, 1);
+});
+
 overBoth("D8.23 a stop says so if it loses a session", CONFIG, async (house) => {
   await left(await unstored(house, "a", []));
   await house.broker.stopSessions();

@@ -6,6 +6,7 @@ import {
   type SessionPage,
   sessionReader,
   type SessionRecord,
+  type SessionRoom,
   type SessionStore,
   type SubscriptionChange,
   type WindowChange,
@@ -48,12 +49,12 @@ export class DatabaseSessions implements SessionStore {
     cursor: Offset,
     priority: Priority,
     groups: readonly GroupImage[] = [],
-    usesReserve = false,
+    room?: SessionRoom,
   ): Promise<void> {
     const { clientId } = record;
     await this.writes.write(
       priority,
-      { op: "beginSession", record, cursor, groups, usesReserve, now: this.clock.wall() },
+      { op: "beginSession", record, cursor, groups, room, now: this.clock.wall() },
       clientId,
     );
     this.broadcastLog?.positions.set(sessionReader(clientId), cursor);

@@ -9,7 +9,7 @@ import {
   type WriteAnswer,
 } from "../../database/messages.ts";
 import type { Pack } from "../../database/packing.ts";
-import { mayUseReserve, rowMayUseReserve } from "../../database/reserve.ts";
+import { mayEvict, mayUseReserve, rowMayUseReserve } from "../../database/reserve.ts";
 import type { Offset } from "../../record.ts";
 import { failedStatement, sqlState } from "../connection.ts";
 import { failureOf, isFaultOfRow } from "../failures.ts";
@@ -182,14 +182,15 @@ export class PostgresqlWriter {
         return writes.map(() => ({ failure: { ...lockFailure(place), decided: true } }));
       }
       const full = sqlState(error) === Raised.Full;
-      if (full && mayMakeRoom && await this.#makeRoom(ROOM_FOR_WRITES)) {
-        return this.#together(writes, false);
-      }
+      const evicts = full && mayMakeRoom && writes.every(mayEvict);
+      if (evicts && await this.#makeRoom(ROOM_FOR_WRITES)) return this.#together(writes, false);
       if (writes.length === 1 || !full && !isFaultOfRow(error)) {
         return writes.map(() => ({ failure: failureOf(error, place) }));
       }
       const [first, second] = halves(writes);
-      return [...await this.#together(first, false), ...await this.#together(second, false)];
+      // The writes that may evict get their turn once they are apart from the others.
+      const mayStill = full && mayMakeRoom && !evicts;
+      return [...await this.#together(first, mayStill), ...await this.#together(second, mayStill)];
     }
   }
 

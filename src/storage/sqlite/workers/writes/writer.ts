@@ -39,6 +39,7 @@ import { WriteRefused } from "./refused.ts";
 import { openPart } from "../upgrade.ts";
 import {
   diskReserveShare,
+  mayEvict,
   mayUseReserve,
   type ReserveShare,
   rowMayUseReserve,
@@ -452,7 +453,8 @@ export class SqliteWriter {
       return outcomes;
     } catch (error) {
       const fault = this.#fail(error);
-      if (first && fault.atBound && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
+      const evicts = first && fault.atBound && writes.every(mayEvict);
+      if (evicts && this.#makeRoom(ROOM_FOR_WRITES, touched)) {
         return this.#together(writes, false, false, touched);
       }
       // Halves need less space, so the reserve is used only for a write that fails alone.
@@ -467,8 +469,10 @@ export class SqliteWriter {
         return [this.#attempt(() => this.#removeBesideDamage(write, touched))];
       }
       const half = writes.length >> 1;
+      // The writes that may evict get their turn once they are apart from the others.
+      const isFirstOfHalves = first && fault.atBound && !evicts;
       return [writes.slice(0, half), writes.slice(half)]
-        .flatMap((some) => this.#together(some, false, false, touched));
+        .flatMap((some) => this.#together(some, false, isFirstOfHalves, touched));
     }
   }
 
