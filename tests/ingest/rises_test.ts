@@ -37,6 +37,25 @@ Deno.test("05 17.60 zeros at the start are a dropout only if the next zeros are 
   assert.deepEqual(usesOf([0, 0, 816, 820]), [0, 0, 816, 4]);
 });
 
+Deno.test("05 17.60 a whole total that is counted after zeros at the start has a note", () => {
+  const guessesOf = (values: number[]) => {
+    const guesses: string[] = [];
+    const rises = new Rises(["increase"], { count() {}, guess: (what) => guesses.push(what) });
+    values.forEach((value, at) => rises.add(at, value));
+    rises.end();
+    return guesses;
+  };
+  assert.deepEqual(guessesOf([0, 0, 5000, 5001, 5002]), ["restart"]);
+  assert.deepEqual(guessesOf([0, 5000, 5001, 5002]), ["restart"]);
+  assert.deepEqual(guessesOf([0, 0, 3, 5, 7]), []);
+});
+
+Deno.test("05 17.60 a stray value within a dropout is no new meter", () => {
+  const sum = (values: number[]) => usesOf(values, "increase_total").reduce((a, b) => a + b);
+  assert.equal(sum([5000, 0, 0.1, 0, 5002]), 2);
+  assert.equal(sum([4999, 5000, 0, 0, 0.1, 0, 0, 5002, 5003]), 4);
+});
+
 Deno.test("05 17.60 a total that begins with zeros is new only if it begins with a step", () => {
   assert.deepEqual(usesOf([0, 0, 816, 820], "increase_total"), [0, 0, 0, 4]);
   assert.deepEqual(usesOf([0, 0, 3, 7], "increase_total"), [0, 0, 3, 4]);

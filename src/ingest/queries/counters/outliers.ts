@@ -1,6 +1,7 @@
 /** Guesses which readings of a counter were misread. Zeros are judged in `zero_runs.ts`. */
 import type { IncreaseFigure } from "./kinds.ts";
 import {
+  continues,
   CounterPace,
   type CounterReading,
   hasFallen,
@@ -75,9 +76,11 @@ function withoutWildValues(
   return without(readings, (reading, index) => {
     const { value, zeros } = reading;
     if (zeros > 0) base = 0;
+    // A total that ends near a value has really had it.
+    const isResumed = figure === "increase_total" && continues(value, readings.at(-1)!.value);
     const isWild = value < 0
       ? hasErrorCodes
-      : reach > 0 && index <= lastTop && value > most && value > WILD_FACTOR * base;
+      : reach > 0 && index <= lastTop && value > most && value > WILD_FACTOR * base && !isResumed;
     if (isWild) skip(reading);
     else base = value;
     return isWild;

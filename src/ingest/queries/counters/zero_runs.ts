@@ -11,6 +11,7 @@ import {
   hasFallen,
   largestStep,
   MOST_JUMPED_STEPS,
+  MOST_STEPS,
 } from "./readings.ts";
 
 const HOUR_MS = 3_600_000;
@@ -114,8 +115,10 @@ export class ZeroRuns {
     if (!(run ? this.#isRestart(run) : !this.#beganInDropout())) {
       return { isRestart: false, guess: "dropout" };
     }
-    const isSure = run === undefined || hasFallen(run.before.value, reading.value) ||
-      (this.#isDaily ? this.#isAtUsualTime(run) : this.#isOneOfItsNights(run));
+    const isSure = run === undefined
+      ? !this.#mayHaveBegunInDropout()
+      : hasFallen(run.before.value, reading.value) ||
+        (this.#isDaily ? this.#isAtUsualTime(run) : this.#isOneOfItsNights(run));
     return isSure ? { isRestart: true } : { isRestart: true, guess: "restart" };
   }
 
@@ -157,6 +160,13 @@ export class ZeroRuns {
     return this.#isDaily && mayBeNight(before, after) && this.#mayJumpTo(after.value) &&
       nearest(this.#restarts, after.since).zeros <= 1 &&
       this.#isAtUsualTime(run, after.since, after.since);
+  }
+
+  /** A first value that dwarfs all steps may be a whole total, unless the counter ever restarts. */
+  #mayHaveBegunInDropout(): boolean {
+    const [{ value }] = this.readings;
+    const step = largestStep(this.readings);
+    return step > 0 && value >= MOST_STEPS * step && this.#restarts.length === 0;
   }
 
   /** Zeros at the start are a dropout if the next ones are, and the first reading was most of the total. */
