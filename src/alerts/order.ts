@@ -35,7 +35,10 @@ const STEPS_AFTER_UPLOAD = 3;
 /** How many of its usual gaps a current reading is awaited, and how long at most. */
 const WAIT = { gaps: 1.5, longestMs: 60_000 };
 
-/** The same for a device that has sent stored readings between current ones within `longestMs`. */
+/** A device that is busy with an upload may hold its current readings back for a moment. */
+const SHORTEST_WAIT_MS = 5_000;
+
+/** Like `WAIT`, for a device that has sent stored readings between current ones within `longestMs`. */
 const WAIT_IF_MIXED = { gaps: 2, longestMs: 600_000 };
 
 /**
@@ -204,7 +207,10 @@ function waitLeftMs(habit: ReportingHabit, series: LateSeries): number {
   const [{ gaps, longestMs }, from] = isMixed(habit, series)
     ? [WAIT_IF_MIXED, first]
     : [WAIT, heard];
-  const waitMs = Math.min(gaps * gapMs, isSteady ? Infinity : longestMs);
+  const waitMs = Math.min(
+    Math.max(gaps * gapMs, SHORTEST_WAIT_MS),
+    isSteady ? Infinity : longestMs,
+  );
   return waitMs - Math.min(passedMs(from, last), last.at - startedAt);
 }
 
