@@ -88,7 +88,8 @@ export class TimeReader {
     const isDotted = DottedOrder.covers(date);
     if (isDotted && guess.order === "mdy") {
       const what = "Headings whose dates are read month first, as with --date-order mdy";
-      return this.remark(what, `that of ${cited(this.#dotted.proof!)}, which has no other reading`);
+      const advice = "if that date is a slip, use --date-order dmy";
+      return this.remark(what, `that of ${cited(this.#dotted.proof!)}; ${advice}`);
     }
     const rivals = guess.rivals(this.#orders);
     const steadier = rivals.find((rival) => rival.isSteadierThan(guess));
