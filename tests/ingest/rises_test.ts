@@ -50,6 +50,18 @@ Deno.test("05 17.60 a whole total that is counted after zeros at the start has a
   assert.deepEqual(guessesOf([0, 0, 3, 5, 7]), []);
 });
 
+Deno.test("05 17.60 a dropout that only a rollup's minimum shows has a note, and a restart has none", () => {
+  for (const [last, expected] of [[102, ["dropout"]], [2, []]] as const) {
+    const guesses: string[] = [];
+    const rises = new Rises(["increase"], { count() {}, guess: (what) => guesses.push(what) });
+    [98, 99, 100].forEach((value, at) => rises.add(at, value));
+    rises.add(3, 0, true);
+    [last, last + 1].forEach((value, at) => rises.add(4 + at, value));
+    rises.end();
+    assert.deepEqual(guesses, expected);
+  }
+});
+
 Deno.test("05 17.60 a stray value within a dropout is no new meter", () => {
   const sum = (values: number[]) => usesOf(values, "increase_total").reduce((a, b) => a + b);
   assert.equal(sum([5000, 0, 0.1, 0, 5002]), 2);

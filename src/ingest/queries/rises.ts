@@ -16,7 +16,7 @@ import {
   risesBelowZero,
   useBetween,
 } from "./counters/readings.ts";
-import { trustedReadings } from "./counters/rollup_extremes.ts";
+import { hiddenDropouts, trustedReadings } from "./counters/rollup_extremes.ts";
 import { ZeroRuns, type ZerosVerdict } from "./counters/zero_runs.ts";
 
 /**
@@ -122,6 +122,9 @@ export class Rises {
     const readings = withoutOutliers(trustedReadings(this.#readings, figure), figure, (outlier) => {
       if (isDue(outlier)) listener.guess("outlier");
     });
+    if (figure === "increase" && hiddenDropouts(this.#readings).some(isDue)) {
+      listener.guess("dropout");
+    }
     const judge = judgeOfZeros(readings, figure);
     readings.forEach((reading, i) => {
       if (!isDue(reading)) return;

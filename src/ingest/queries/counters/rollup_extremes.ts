@@ -1,6 +1,6 @@
 /** Chooses which minima and maxima of a rollup's buckets count as readings. */
 import type { IncreaseFigure } from "./kinds.ts";
-import { type CounterReading, without } from "./readings.ts";
+import { type CounterReading, hasFallen, without } from "./readings.ts";
 
 export function trustedReadings(
   readings: readonly CounterReading[],
@@ -23,4 +23,20 @@ export function trustedReadings(
       (after === undefined ? value <= 2 * before : value <= after);
     return isExtreme && !isRising;
   });
+}
+
+/** Yields each reading that goes on where the counter was, after a zero that only a minimum shows. */
+export function* hiddenDropouts(readings: readonly CounterReading[]): Generator<CounterReading> {
+  let before: CounterReading | undefined;
+  let [hasHiddenZero, hasZeros] = [false, false];
+  for (const reading of readings) {
+    hasHiddenZero ||= reading.isAfterHiddenZero;
+    hasZeros ||= reading.zeros > 0;
+    if (reading.isExtreme) continue;
+    if (hasHiddenZero && !hasZeros && before && !hasFallen(before.value, reading.value)) {
+      yield reading;
+    }
+    before = reading;
+    hasHiddenZero = hasZeros = false;
+  }
 }
