@@ -35,10 +35,7 @@ const STEPS_AFTER_UPLOAD = 3;
 /** How many of its usual gaps a current reading is awaited, and how long at most. */
 const WAIT = { gaps: 1.5, longestMs: 60_000 };
 
-/** A device that is busy with an upload may hold its current readings back for a moment. */
-const SHORTEST_WAIT_MS = 5_000;
-
-/** Like `WAIT`, for a device that has sent stored readings between current ones within `longestMs`. */
+/** The same for a device that has sent stored readings between current ones within `longestMs`. */
 const WAIT_IF_MIXED = { gaps: 2, longestMs: 600_000 };
 
 /**
@@ -46,6 +43,16 @@ const WAIT_IF_MIXED = { gaps: 2, longestMs: 600_000 };
  * is awaited in full, so a device with a longer gap does not count as steady.
  */
 const STEADY = { share: 0.25, longestGapMs: 1_000_000 };
+
+/**
+ * A device that measures several times a second would have sent a current reading between any two
+ * older ones, so its second one decides. At such gaps the network's delays hide all but a much faster
+ * pace. The habit outlasts some longer gaps, so that a pause does not end it.
+ */
+const RAPID = { gapMs: 500, outlastsGaps: 16, mostSpeedUp: 8 };
+
+/** A fall that has had this many readings and then ends was a clock that has been set again. */
+const READINGS_OF_A_TRUE_FALL = 100;
 
 interface ReadingArrival {
   /** The running time. */
@@ -84,6 +91,8 @@ interface ReportingHabit {
   readonly heard?: ReadingArrival;
   readonly gapMs: number;
   readonly isSteady?: boolean;
+  /** For how many more gaps above `RAPID.gapMs` the device counts as rapid. */
+  readonly rapidGaps?: number;
   /** When a current reading last followed several older ones. */
   readonly mixedAt?: number;
   /** The last time of the upload that it interrupted, and how much time that upload covered. */
@@ -101,6 +110,8 @@ export type ReadingOrder =
     | {
       readonly state: "fallen";
       readonly former: { readonly time: number; readonly heard?: ReadingArrival };
+      /** The number of readings that have counted since the fall. */
+      readonly readings: number;
     }
   );
 
@@ -133,8 +144,8 @@ export function afterReading(
     return { order: afterCurrent(order, last, reading), counted: reading };
   }
   if (reading.isHistorical) return { order };
-  const { heard, gapMs, isSteady, mixedAt, uploaded, startedAt } = order;
-  const habit = { heard, gapMs, isSteady, mixedAt, uploaded, startedAt };
+  const { heard, gapMs, isSteady, rapidGaps, mixedAt, uploaded, startedAt } = order;
+  const habit = { heard, gapMs, isSteady, rapidGaps, mixedAt, uploaded, startedAt };
   const ends = { last: reading, delivery: reading, isBatch: false };
   if (!("series" in order)) {
     const stretch = firstRound(reading.time);
@@ -151,6 +162,9 @@ export function afterReading(
   );
   const before = { ...order.series, stretch };
   if (staysBehind(stretch) && passedMs(before.first, reading) >= WAIT_IF_MIXED.gaps * gapMs) {
+    return fallen(habit, last, reading);
+  }
+  if (order.state === "late" && isRapidFall(habit, before, reading, last.time - reading.time)) {
     return fallen(habit, last, reading);
   }
   const upload = (series: LateSeries): OrderStep => (
@@ -183,6 +197,20 @@ export function afterReading(
   return { order: { ...habit, state: "awaiting", series, dueAt } };
 }
 
+function isRapidFall(
+  habit: ReportingHabit,
+  series: LateSeries,
+  reading: ArrivedReading,
+  behindMs: number,
+): boolean {
+  const { first } = series;
+  if (!habit.rapidGaps || reading.mayBeResent || behindMs < SMALL_FALL_MS) return false;
+  const measuredMs = reading.time - first.time;
+  return !isMixed(habit, series) && measuredMs > 0 &&
+    measuredMs <= RAPID.mostSpeedUp * passedMs(first, reading) &&
+    measuredMs - passedMs(first, reading) < RAPID.gapMs;
+}
+
 /** Judges a stretch that has ended before `reading`. */
 function fitsFallenClock(
   { from, to, earliest, latest, lastedMs }: LateStretch,
@@ -207,19 +235,21 @@ function waitLeftMs(habit: ReportingHabit, series: LateSeries): number {
   const [{ gaps, longestMs }, from] = isMixed(habit, series)
     ? [WAIT_IF_MIXED, first]
     : [WAIT, heard];
-  const waitMs = Math.min(
-    Math.max(gaps * gapMs, SHORTEST_WAIT_MS),
-    isSteady ? Infinity : longestMs,
-  );
+  const waitMs = Math.min(gaps * gapMs, isSteady ? Infinity : longestMs);
+  if (first.at < startedAt) {
+    // Uploads seldom outlast a reconnect, so only a current reading that is due for sure is awaited.
+    const dueMs = isSteady ? (1 + JITTER.share) * gapMs : 0;
+    return (isMixed(habit, series) ? waitMs : dueMs) - passedMs(from, last);
+  }
   return waitMs - Math.min(passedMs(from, last), last.at - startedAt);
 }
 
-/** Lets the wait for a current reading begin anew, because none could come while we were down. */
+/** No current reading could come while we were down, so a series that begins now gets a whole wait. */
 export function afterStart(before: ReadingOrder, now: number): ReadingOrder {
   const order = { ...before, startedAt: now };
   if (order.state !== "awaiting") return order;
-  const { series } = order;
-  return { ...order, dueAt: Math.max(order.dueAt, series.last.at + waitLeftMs(order, series)) };
+  const leftMs = waitLeftMs(order, order.series);
+  return { ...order, dueAt: Math.max(order.dueAt, now + leftMs) };
 }
 
 /** Ends the wait for a current reading once its time is over. `now` is a running time. */
@@ -229,12 +259,13 @@ export function afterTime(order: ReadingOrder, last: CountedReading, now: number
 }
 
 function fallen(
-  { heard, gapMs, mixedAt }: ReportingHabit,
+  { heard, gapMs, rapidGaps, mixedAt }: ReportingHabit,
   { time }: CountedReading,
   counted: ArrivedReading,
 ): OrderStep {
-  const habit = { heard: arrivalOf(counted), gapMs, mixedAt };
-  return { order: { ...habit, state: "fallen", former: { time, heard } }, counted, fell: true };
+  const habit = { heard: arrivalOf(counted), gapMs, rapidGaps, mixedAt };
+  const order = { ...habit, state: "fallen", former: { time, heard }, readings: 1 } as const;
+  return { order, counted, fell: true };
 }
 
 function afterCurrent(
@@ -242,7 +273,11 @@ function afterCurrent(
   last: CountedReading,
   reading: ArrivedReading,
 ): ReadingOrder {
-  let { heard, gapMs, isSteady, mixedAt, uploaded } = order;
+  let { heard, gapMs, isSteady, rapidGaps, mixedAt, uploaded } = order;
+  if (reading.time > last.time) {
+    const isRapid = reading.time - last.time < RAPID.gapMs;
+    rapidGaps = isRapid ? RAPID.outlastsGaps : Math.max(0, (rapidGaps ?? 0) - 1);
+  }
   if (order.state === "upload") {
     const { first, last: { time } } = order.series;
     uploaded = { time, spanMs: Math.abs(time - first.time) || (uploaded?.spanMs ?? 0) };
@@ -250,7 +285,11 @@ function afterCurrent(
   if ("series" in order && order.series.first !== order.series.last) mixedAt = reading.at;
   const former = order.state === "fallen" ? order.former : undefined;
   const isBack = former !== undefined && reading.time >= former.time;
-  if (isBack && isTooFast({ ...heard!, time: last.time }, reading)) {
+  const readings = order.state === "fallen" ? order.readings + 1 : 0;
+  if (
+    isBack && readings < READINGS_OF_A_TRUE_FALL &&
+    isTooFast({ ...heard!, time: last.time }, reading)
+  ) {
     // The former clock runs on, so what was taken for a fall may have been stored readings.
     [heard, gapMs, mixedAt] = [former.heard, 0, reading.at];
   }
@@ -261,9 +300,10 @@ function afterCurrent(
       Math.abs(sinceMs - (gapMs || sinceMs)) <= STEADY.share * sinceMs;
     gapMs = Math.max(sinceMs ?? 0, gapMs / 2);
   }
+  const habit = { heard, gapMs, isSteady, rapidGaps, mixedAt, uploaded };
   return former === undefined || isBack
-    ? { state: "current", heard, gapMs, isSteady, mixedAt, uploaded }
-    : { state: "fallen", heard, gapMs, isSteady, mixedAt, uploaded, former };
+    ? { ...habit, state: "current" }
+    : { ...habit, state: "fallen", former, readings };
 }
 
 /**

@@ -212,7 +212,8 @@ export class TableRule {
       if (!device.dismissed) this.watch.report(device, current.value, meets(rule, current.value));
     } else if (isOlder(current, device)) {
       // The search may have ended within an upload, and then the note knows better.
-      if (current.receivedAt <= (device.receivedAt ?? Infinity) || looksStored(rows)) return;
+      if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
+      if (order.state !== "fallen" && looksStored(rows)) return;
     }
     device.value = current.value;
     device.time = current.time;

@@ -199,14 +199,35 @@ Deno.test("K1 an upload that goes on after a current reading and a pause is stil
   assert.deepEqual(statesOf([...all, cached(1_001, 5), cached(11_001, 6)]), ["firing"]);
 });
 
-Deno.test("K1 a few stored readings at their own pace do not outrun a fast reporter's next one", () => {
-  const cached = (at: number) => ({ at, time: at - 2 * HOUR, value: 20 });
-  for (const current of [[0], [0, 1_000, 2_000]]) {
-    const end = current.at(-1)!;
-    const all = [...current, end + 4_000].map((at) => live(at, 96));
-    assert.deepEqual(statesOf([...all, ...times(3, (n) => cached(end + (n + 1) * 1_000))]), [
-      "firing",
-    ]);
+Deno.test("K1 a rapid sensor's fallen clock counts from its second reading, each time it falls", () => {
+  const sent = (n: number) => {
+    const step = n % 400;
+    const hasFallen = step >= 50 && step < 200;
+    return { at: n * 40, time: n * 40 - (hasFallen ? HOUR : 0), value: step === 51 ? 96 : 20 };
+  };
+  assert.deepEqual(statesOf(times(800, sent)), ["firing", "resolved", "firing", "resolved"]);
+});
+
+Deno.test("K1 a fallen clock counts from its second reading, also with a start in between", () => {
+  for (const gaps of [[DAY, DAY, DAY], [HOUR, 3 * DAY, HOUR]]) {
+    const at = (n: number) => times(n, (i) => gaps[Math.min(i, 2)]).reduce((a, b) => a + b, 0);
+    const all = times(
+      5,
+      (n) => ({ at: at(n), time: at(n) - (n < 3 ? 0 : 30 * DAY), value: n < 4 ? 20 : 96 }),
+    );
+    assert.deepEqual(statesOf(all, 4), ["firing"], `${gaps}`);
+  }
+});
+
+Deno.test("K1 a rapid sensor's cache changes nothing if it comes at once, or was measured seldom", () => {
+  const current = (from: number) => times(20, (n) => live(from + n * 40, 96));
+  for (const [measuredMs, sentMs] of [[40, 1], [200, 10], [1_000, 200], [60_000, 40]]) {
+    const cache = times(
+      30,
+      (n) => ({ at: 800 + n * sentMs, time: n * measuredMs - DAY, value: 20 }),
+    );
+    const all = [...current(0), ...cache, ...current(800 + 30 * sentMs)];
+    assert.deepEqual(statesOf(all), ["firing"], `${measuredMs} ${sentMs}`);
   }
 });
 
@@ -220,9 +241,7 @@ Deno.test("K1 older history changes nothing at any pace, and hides no fallen clo
       ));
       assert.deepEqual(statesOf([live(0, 96), ...history], restart), ["firing"]);
       const fallen = history.map(({ at }) => ({ at: at + 1, time: at - DAY, value: 96 }));
-      assert.deepEqual(statesOf([live(0, 20), ...history, ...fallen], restart, HOT, 5_000), [
-        "firing",
-      ]);
+      assert.deepEqual(statesOf([live(0, 20), ...history, ...fallen], restart), ["firing"]);
     }),
   );
 });
@@ -253,12 +272,12 @@ Deno.test("K1 a clock that has fallen back is watched from its second reading, o
           return { at, time: time - time % resolution - NOW, value: n < 3 ? 20 : 96 };
         });
         // A fast sensor needs a few seconds, and a small fall is waited out.
-        const mostMs = fallMs < 60_000 ? fallMs + period + 1_000 : Math.max(period, 6_000);
+        const mostMs = fallMs < 60_000 ? fallMs + period + 1_000 : period > 1_000 ? period : 4_000;
         if (mostMs + 3 * period > all.at(-1)!.at) return;
-        const changes = played(all, restart, HOT, 5_000);
+        const changes = played(all, restart);
         assert.deepEqual(changes.map(({ state }) => state), ["firing"]);
         // After a start, a current reading is awaited anew.
-        const startMs = restart >= 3 ? 2 * period + 6_500 : 0;
+        const startMs = restart >= 3 ? 2 * period + 1_500 : 0;
         assert.ok(changes[0].at <= 3 * period + mostMs + startMs + 20, `${changes[0].at}`);
       },
     ),
@@ -294,7 +313,7 @@ Deno.test("K1 K4 a fallen clock is told from late readings and from a replay", (
   // first reading that counts for a value, and for silence if that is in doubt.
   const cases = [
     ["autumn's hour", undefined, 3_600, 300, 300, 1],
-    ["a fast sensor", undefined, 3_600, 1, 1, 5],
+    ["a fast sensor", undefined, 3_600, 0.1, 0.1, 5],
     ["a clock that begins anew at each reading", undefined, 8e8, 0, 600, 1],
     ["a clock that stops while its device sleeps", undefined, 3_600, 5, 600, 1],
     ["a clock that stands just behind", undefined, 2, 0, 20, 3],
