@@ -15,6 +15,8 @@ interface DeviceState extends DeviceName {
   receivedAt?: number;
   /** The last `checksum` that one of its messages had. */
   checksum?: number;
+  /** True from a wait's end by time to the next reading. No row shows that its readings have counted. */
+  waitHasEnded?: boolean;
   holds: boolean;
   /** The origin time of the reading that last changed `holds`, if the table has origin times. */
   changedAtOrigin?: number;
@@ -52,6 +54,8 @@ export interface WatchedDevice extends DeviceState, DevicePeriods {
   heard: boolean;
   /** Under a rule on a value, what is known of its older readings. */
   order?: ReadingOrder;
+  /** True while readings that may yet count contradict `holds`. No period runs out meanwhile. */
+  inDoubt?: boolean;
   /** Under a rule on silence, the first of the older readings that may have come before. */
   resent?: ArrivedReading;
   /** How often it has fired in quick succession. */
@@ -69,7 +73,8 @@ export function noteOf(
   rule: string,
   subjects: readonly string[],
 ): DeviceNote {
-  const { heard: _heard, order: _order, resent: _resent, flaps: _flaps, stored, ...rest } = device;
+  const { order: _order, inDoubt: _inDoubt, resent: _resent, ...counted } = device;
+  const { heard: _heard, flaps: _flaps, stored, ...rest } = counted;
   const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
   const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };
   return { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };

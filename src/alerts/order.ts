@@ -12,8 +12,10 @@
  * A current reading leads back to `current` from every state, and an upload that goes on after it
  * is in `upload` at once. In `fallen`, the device's new clock is the current one. A reading that is
  * marked as historical is known to be stored, and changes no state. Older readings that stay behind
- * for minutes, as `stretches.ts` judges, lead to `fallen` from every state.
+ * for minutes, as `stretches.ts` judges, lead to `fallen` from every state. On the way to `fallen`
+ * they are held, and those of the new clock count when it is reached.
  */
+import { heldReadings, type HeldRun, withHeld } from "./held.ts";
 import type { DeviceReading } from "./readings.ts";
 import { firstRound, type LateStretch, staysBehind, stretched } from "./stretches.ts";
 
@@ -28,6 +30,9 @@ const DELIVERY_MS = { pause: 500, longest: 3_000 };
 
 /** A network may delay one reading more than another by so much, and by this share of their gap. */
 const JITTER = { ms: 250, share: 0.1 };
+
+/** A clock without a crystal may gain this share. It takes minutes to tell that from a slow upload. */
+const MOST_DRIFT = 0.25;
 
 /** The end of one batch and the start of the next can keep pace by chance, but not this often. */
 const STEPS_AFTER_UPLOAD = 3;
@@ -68,6 +73,8 @@ export interface ArrivedReading
   extends ReadingArrival, CountedReading, Pick<DeviceReading, "value" | "isHistorical"> {
   /** True if a bridge or a redelivery may have brought it before. */
   readonly mayBeResent?: boolean;
+  /** True if it meets the rule's condition. */
+  readonly holds?: boolean;
 }
 
 /** The older readings that have come since the last counted one. */
@@ -80,9 +87,13 @@ interface LateSeries {
   readonly delivery: ArrivedReading;
   /** True if the last delivery had readings that were measured apart. */
   readonly isBatch: boolean;
+  /** True if batches seem to be the device's way of reporting, and no upload. */
+  readonly sendsBatches?: boolean;
   /** The number of deliveries since the anchor that have kept pace. */
   readonly steps: number;
   readonly stretch: LateStretch;
+  /** All but the first, which may have been late before the clock fell. */
+  readonly held: readonly HeldRun[];
 }
 
 /** How a device's current readings come. */
@@ -119,8 +130,8 @@ export interface OrderStep {
   readonly order: ReadingOrder;
   /** The reading that now counts, if there is one. */
   readonly counted?: ArrivedReading;
-  /** True if it counts only by the guess that the clock has fallen back. */
-  readonly fell?: boolean;
+  /** If it counts only by the guess that the clock has fallen back, those that count before it. */
+  readonly held?: readonly ArrivedReading[];
 }
 
 export const UNHEARD: ReadingOrder = { state: "current", gapMs: 0 };
@@ -149,7 +160,7 @@ export function afterReading(
   const ends = { last: reading, delivery: reading, isBatch: false };
   if (!("series" in order)) {
     const stretch = firstRound(reading.time);
-    const series = { ...ends, first: reading, anchor: reading, steps: 0, stretch };
+    const series = { ...ends, first: reading, anchor: reading, steps: 0, stretch, held: [] };
     const resumes = uploaded !== undefined && isMixed(habit, series) &&
       Math.abs(reading.time - uploaded.time) <= uploaded.spanMs;
     return { order: { ...habit, state: resumes ? "upload" : "late", series } };
@@ -160,12 +171,12 @@ export function afterReading(
     passedMs(order.series.last, reading),
     (ended) => fitsFallenClock(ended, reading, last.time - reading.time),
   );
-  const before = { ...order.series, stretch };
+  const before = { ...order.series, stretch, held: withHeld(order.series.held, reading) };
   if (staysBehind(stretch) && passedMs(before.first, reading) >= WAIT_IF_MIXED.gaps * gapMs) {
-    return fallen(habit, last, reading);
+    return fallen(habit, last, { ...before, last: reading, sendsBatches: true });
   }
   if (order.state === "late" && isRapidFall(habit, before, reading, last.time - reading.time)) {
-    return fallen(habit, last, reading);
+    return fallen(habit, last, { ...before, last: reading });
   }
   const upload = (series: LateSeries): OrderStep => (
     { order: { ...habit, state: "upload", series } }
@@ -182,7 +193,8 @@ export function afterReading(
 
   const pace = paceOf(before, reading, last.time - reading.time);
   if (pace === "faster") return upload({ ...before, ...ends, anchor: reading, steps: 0 });
-  const series = { ...before, ...ends, steps: before.steps + Number(pace === "kept") };
+  const steps = before.steps + Number(pace === "kept");
+  const series = { ...before, ...ends, steps, sendsBatches: before.isBatch };
   if (pace === "broken") {
     const state = order.state === "upload" ? "upload" : "late";
     return { order: { ...habit, state, series: { ...series, anchor: reading, steps: 0 } } };
@@ -191,7 +203,7 @@ export function afterReading(
     return { order: { ...order, series } };
   }
   const leftMs = waitLeftMs(habit, series);
-  if (leftMs <= 0) return fallen(habit, last, reading);
+  if (leftMs <= 0) return fallen(habit, last, series);
   // Where stored readings are known to come, only a further reading shows that these are none.
   const dueAt = isMixed(habit, series) ? Infinity : reading.at + leftMs;
   return { order: { ...habit, state: "awaiting", series, dueAt } };
@@ -218,7 +230,7 @@ function fitsFallenClock(
   behindMs: number,
 ): boolean {
   const [spanMs, measuredMs] = [latest - earliest, to - from];
-  if (spanMs > (1 + JITTER.share) * lastedMs || measuredMs < -lastedMs / 2) return false;
+  if (spanMs > (1 + MOST_DRIFT) * lastedMs || measuredMs < -lastedMs / 2) return false;
   if (!reading.mayBeResent || behindMs > RESET_MS) return true;
   // A link that keeps breaking repeats one record, or gets on slowly with many.
   return measuredMs >= 0.75 * lastedMs || spanMs > 0 && spanMs < SMALL_FALL_MS;
@@ -255,17 +267,35 @@ export function afterStart(before: ReadingOrder, now: number): ReadingOrder {
 /** Ends the wait for a current reading once its time is over. `now` is a running time. */
 export function afterTime(order: ReadingOrder, last: CountedReading, now: number): OrderStep {
   const isOver = order.state === "awaiting" && now >= order.dueAt;
-  return isOver ? fallen(order, last, order.series.last) : { order };
+  return isOver ? fallen(order, last, order.series) : { order };
 }
 
 function fallen(
   { heard, gapMs, rapidGaps, mixedAt }: ReportingHabit,
   { time }: CountedReading,
-  counted: ArrivedReading,
+  series: LateSeries,
 ): OrderStep {
+  const counted = series.last;
   const habit = { heard: arrivalOf(counted), gapMs, rapidGaps, mixedAt };
   const order = { ...habit, state: "fallen", former: { time, heard }, readings: 1 } as const;
-  return { order, counted, fell: true };
+  // What the new clock cannot have measured since the last current reading was an upload.
+  const isOfNewClock = (held: ArrivedReading) => {
+    const earliest = series.sendsBatches ? heard ?? series.first : held;
+    return !isTooFast({ ...earliest, time: held.time }, counted, MOST_DRIFT);
+  };
+  const held = heldReadings(series.held).filter((each) => each !== counted && isOfNewClock(each));
+  return { order, counted, held };
+}
+
+/** Returns true while a current reading is awaited for a short time, and held ones say otherwise. */
+export function isInDoubt(order: ReadingOrder, holds: boolean): boolean {
+  return order.state === "awaiting" && order.dueAt < Infinity &&
+    order.series.held.some(({ last }) => last.holds !== holds);
+}
+
+/** Returns for how long a device has sent only older readings, none of which has counted. */
+export function ignoredForMs(order: ReadingOrder): number {
+  return "series" in order ? passedMs(order.series.first, order.series.last) : 0;
 }
 
 function afterCurrent(
@@ -339,9 +369,13 @@ function paceOf(
 }
 
 /** Returns true if two readings were measured further apart than they came, in either order. */
-export function isTooFast(one: ArrivedReading, other: ArrivedReading): boolean {
+export function isTooFast(
+  one: ArrivedReading,
+  other: ArrivedReading,
+  share = JITTER.share,
+): boolean {
   const countsSeconds = one.time % 1_000 === 0 && other.time % 1_000 === 0;
-  const mostMs = (1 + JITTER.share) * passedMs(one, other) + (countsSeconds ? 1_000 : JITTER.ms);
+  const mostMs = (1 + share) * passedMs(one, other) + (countsSeconds ? 1_000 : JITTER.ms);
   return Math.abs(other.time - one.time) > mostMs;
 }
 

@@ -1,4 +1,6 @@
 /** Plays a device's stored rows through the order of readings, as if they had just arrived. */
+import type { AlertRule } from "../config/resolve/alerts.ts";
+import { meets } from "./conditions.ts";
 import {
   afterReading,
   afterTime,
@@ -8,18 +10,20 @@ import {
   UNHEARD,
 } from "./order.ts";
 import type { DeviceReading } from "./readings.ts";
+import type { RunningTime } from "./running_time.ts";
 
 /**
  * Returns the last reading that counts, and the state in which the rows leave the device.
  * @param rows last arrival first
- * @param byOrigin true if the times of receipt may be those of a gateway
- * @param arrivalOf converts a time of receipt to a running time
+ * @param waitHasEnded true if the readings that the last row leaves held have been judged already
  */
 export function replayed(
   rows: readonly DeviceReading[],
-  byOrigin: boolean,
-  arrivalOf: (receivedAt: number) => number,
+  rule: AlertRule,
+  time: RunningTime,
+  waitHasEnded = false,
 ): { current: DeviceReading; order: ReadingOrder } {
+  const arrivalOf = (wall: number) => time.running() - Math.max(0, time.wall() - wall);
   let current = rows.at(-1)!;
   let order = UNHEARD;
   const follow = (step: OrderStep) => {
@@ -29,10 +33,12 @@ export function replayed(
   for (const row of rows.toReversed()) {
     const at = arrivalOf(row.receivedAt);
     follow(afterTime(order, current, at));
-    const wasSetBack = !byOrigin && row.receivedAt < current.time;
+    // With `byOrigin`, the times of receipt may be those of a gateway.
+    const wasSetBack = !rule.byOrigin && row.receivedAt < current.time;
     const last = wasSetBack ? { time: 0, measuredAt: current.measuredAt } : current;
-    follow(afterReading(order, last, { ...row, at }));
+    follow(afterReading(order, last, { ...row, at, holds: meets(rule, row.value) }));
   }
+  if (waitHasEnded) follow(afterTime(order, current, Infinity));
   return { current, order };
 }
 

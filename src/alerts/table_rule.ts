@@ -4,7 +4,16 @@ import { isAlert, matches } from "../topics/filter.ts";
 import { meets, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { deviceText } from "./messages.ts";
-import { afterReading, afterStart, afterTime, isOlder, type OrderStep, UNHEARD } from "./order.ts";
+import {
+  afterReading,
+  afterStart,
+  afterTime,
+  ignoredForMs,
+  isInDoubt,
+  isOlder,
+  type OrderStep,
+  UNHEARD,
+} from "./order.ts";
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings.ts";
 import { looksStored, replayed } from "./replay.ts";
@@ -15,6 +24,9 @@ import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
 
 /** The most devices that one rule watches. Half of the places are kept for those that are not well. */
 const MOST_DEVICES = 200_000;
+
+/** Most uploads are over sooner. Older readings that go on alone may be all that a device has to say. */
+const TELL_IGNORED_MS = 600_000;
 
 export const ALERTS_HOLDER = "alerts";
 
@@ -70,10 +82,12 @@ export class TableRule {
   }
 
   #takeValue(device: WatchedDevice, reading: DeviceReading, from: Provenance): void {
-    const { time } = this.deps;
+    const { time, log } = this.deps;
     const isNew = hasNewOrigin(device, from);
+    const before = device.order ?? UNHEARD;
+    this.#noteWait(device, false);
     const step = afterReading(
-      device.order ?? UNHEARD,
+      before,
       // A last reading in the future means that our clock was set back, and so it bars nothing.
       device.time > time.wall() ? { time: 0, measuredAt: device.measuredAt } : device,
       {
@@ -81,8 +95,15 @@ export class TableRule {
         at: time.running(),
         origin: isNew ? from.origin : undefined,
         mayBeResent: from.relayed && !isNew,
+        holds: meets(this.rule, reading.value),
       },
     );
+    if (ignoredForMs(before) < TELL_IGNORED_MS && ignoredForMs(step.order) >= TELL_IGNORED_MS) {
+      log.warn(
+        "a device keeps sending older readings, which its alert ignores; check its clock",
+        this.#behind(device, reading),
+      );
+    }
     this.#follow(device, step, from.origin);
   }
 
@@ -94,28 +115,36 @@ export class TableRule {
       else {
         const step = afterTime(device.order!, device, this.deps.time.running());
         this.#follow(device, step, step.counted?.origin);
+        if (step.counted !== undefined) this.#noteWait(device, true);
       }
     }
   }
 
-  #follow(device: WatchedDevice, { order, counted, fell }: OrderStep, origin?: number): void {
+  #noteWait(device: WatchedDevice, hasEnded: boolean): void {
+    if (hasEnded === (device.waitHasEnded ?? false)) return;
+    device.waitHasEnded = hasEnded || undefined;
+    this.watch.note(device);
+  }
+
+  #follow(device: WatchedDevice, { order, counted, held }: OrderStep, origin?: number): void {
     device.order = order;
     if (order.state === "awaiting" && order.dueAt < Infinity) this.#awaiting.add(device);
     else this.#awaiting.delete(device);
+    this.watch.doubt(device, isInDoubt(order, device.holds));
     if (counted === undefined) return;
-    if (fell) {
+    if (held !== undefined) {
       this.deps.log.info(
         "a device's clock seems to have fallen back, so its readings count again",
-        {
-          rule: this.rule.name,
-          topic: device.topic,
-          by: device.by,
-          behind_ms: device.time - counted.time,
-        },
+        this.#behind(device, counted),
       );
+      for (const reading of held) this.#count(device, reading, reading.origin);
     }
     device.measuredAt = counted.measuredAt;
     this.#count(device, counted, origin);
+  }
+
+  #behind({ topic, by, time }: WatchedDevice, older: Pick<DeviceReading, "time">) {
+    return { rule: this.rule.name, topic, by, behind_ms: time - older.time };
   }
 
   #takeSignOfLife(
@@ -150,14 +179,14 @@ export class TableRule {
 
   #count(
     device: WatchedDevice,
-    { time, value }: Pick<DeviceReading, "time" | "value">,
+    { time, value, at }: Pick<DeviceReading, "time" | "value"> & { readonly at?: number },
     origin: number | undefined,
   ): void {
     const { rule, watch } = this;
     device.time = time;
     device.origin = origin;
     const isValid = rule.byOrigin && (origin ?? 0) >= FIRST_VALID_TIME;
-    watch.report(device, value, meets(rule, value), isValid ? origin : undefined);
+    watch.report(device, value, meets(rule, value), isValid ? origin : undefined, at);
   }
 
   /** Returns the topics on which a device has a later row than the rule knows of. */
@@ -201,10 +230,8 @@ export class TableRule {
 
   #recallValue(device: WatchedDevice, reading: StoredReading): void {
     const { rule, deps: { time } } = this;
-    const arrivalOf = (receivedAt: number) =>
-      time.running() - Math.max(0, time.wall() - receivedAt);
     const rows = reading.rows ?? [reading];
-    const { current, order } = replayed(rows, rule.byOrigin, arrivalOf);
+    const { current, order } = replayed(rows, rule, time, device.waitHasEnded);
     if (device.heard) {
       // What has arrived during the search is newer, unless the table shows that it was late.
       const canBeLate = rule.time.source !== undefined || rule.byOrigin;

@@ -158,20 +158,22 @@ export class RuleWatch {
   }
 
   /**
-   * Takes a reading that has just arrived.
+   * Takes a reading.
    * @param origin when a gateway received it, if periods are to count by that time too
+   * @param at the running time of its arrival
    */
   report(
     device: WatchedDevice,
     value: ReadingValue | undefined,
     holds: boolean,
     origin?: number,
+    at = this.deps.time.running(),
   ): void {
     // A period may have run out since the last tick. The end of a silence needs no alert, though.
     if (device.holds !== device.active && !this.paused) {
       const lastedMs = origin && device.changedAtOrigin ? origin - device.changedAtOrigin : 0;
-      device.changedAt = Math.min(device.changedAt, this.deps.time.running() - lastedMs);
-      this.#advance(device);
+      device.changedAt = Math.min(device.changedAt, at - lastedMs);
+      this.#advance(device, at);
     }
     const { dismissed } = device;
     device.value = value;
@@ -179,21 +181,32 @@ export class RuleWatch {
     device.heard = true;
     if (device.stored === "current") device.stored = "outdated";
     if (this.terms.silentForMs !== undefined) device.heardAt = this.deps.time.listening();
-    if (holds !== device.holds || dismissed) this.judge(device, holds, origin);
+    if (holds !== device.holds || dismissed) this.judge(device, holds, origin, at);
   }
 
-  judge(device: WatchedDevice, holds: boolean, origin?: number): void {
-    if (holds !== device.holds) device.changedAt = this.deps.time.running();
+  judge(
+    device: WatchedDevice,
+    holds: boolean,
+    origin?: number,
+    at = this.deps.time.running(),
+  ): void {
+    if (holds !== device.holds) device.changedAt = at;
     device.changedAtOrigin = origin;
     device.holds = holds;
     this.note(device);
-    this.#advance(device);
+    this.#advance(device, at);
+  }
+
+  /** Keeps a device's period from running out, or lets it again. */
+  doubt(device: WatchedDevice, inDoubt: boolean): void {
+    if (device.inDoubt && !inDoubt) this.#dueAt = 0;
+    device.inDoubt = inDoubt;
   }
 
   /** Fires a pending alert without its period, and announces a firing one whose value is new. */
   fireNow(device: WatchedDevice): void {
     const { announced, value = null } = device;
-    if (announced === undefined) this.#advance(device, 0);
+    if (announced === undefined) this.#advance(device, this.deps.time.running(), 0);
     else if (announced.value !== value && this.deps.journal.hasRoom) {
       this.#publish(device, true, value, this.terms.sentence(device, true));
     }
@@ -207,7 +220,7 @@ export class RuleWatch {
       const { silentForMs } = this.terms;
       const now = { running: this.deps.time.running(), listening: this.deps.time.listening() };
       for (const device of this.devices.values()) {
-        if (device.holds !== device.active) this.#advance(device);
+        if (device.holds !== device.active && !device.inDoubt) this.#advance(device, now.running);
         if (silentForMs === undefined || device.holds || device.dismissed) continue;
         const leftMs = device.heardAt + silentForMs - now.listening;
         if (leftMs <= 0) this.judge(device, true);
@@ -230,13 +243,14 @@ export class RuleWatch {
     }
   }
 
-  #advance(device: WatchedDevice, forMs = this.terms.forMs ?? 0): void {
+  /** Ends the device's period if it had run out by the running time `at`. */
+  #advance(device: WatchedDevice, at: number, forMs = this.terms.forMs ?? 0): void {
     const { keepFiringForMs = 0, silentForMs } = this.terms;
     const now = this.deps.time.running();
     const dueAt = device.changedAt + (device.holds ? forMs : keepFiringForMs);
     this.#dueAt = Math.min(this.#dueAt, now + (silentForMs ?? Infinity));
     if (device.holds === device.active) return;
-    if (dueAt > now) {
+    if (dueAt > at) {
       this.#dueAt = Math.min(this.#dueAt, dueAt);
       return;
     }
@@ -347,7 +361,8 @@ export class RuleWatch {
   }
 
   #needsNote(device: WatchedDevice): boolean {
-    return !isWell(device) || this.terms.silentForMs !== undefined && this.find(device) === device;
+    const isNeededIfWell = this.terms.silentForMs !== undefined || device.waitHasEnded === true;
+    return !isWell(device) || isNeededIfWell && this.find(device) === device;
   }
 
   note(

@@ -13,12 +13,13 @@ import { seeded } from "../support/random.ts";
 const NOW = 1_800_000_000_123;
 const [HOUR, DAY] = [3_600_000, 86_400_000];
 
-const [HOT, SILENT] = accepted(load(`${LEAST}ingest:
+const [HOT, SILENT, HOT_FOR] = accepted(load(`${LEAST}ingest:
   routes: [{filter: "#", table: t, payload: sparkplug, columns: {timestamp: TIMESTAMP, metrics.T: REAL}}]
 alerts:
   rules:
     hot: {table: t, value: metrics.T, above: 80}
-    silent: {table: t, value: metrics.T, silent_for: 1h}`)).alerts!.rules;
+    silent: {table: t, value: metrics.T, silent_for: 1h}
+    hot_for: {table: t, value: metrics.T, above: 80, for: 25s}`)).alerts!.rules;
 
 interface Sent {
   /** The time of arrival, and that of the device's clock, both from `NOW`. */
@@ -29,14 +30,15 @@ interface Sent {
   readonly relayed?: boolean;
 }
 
+/** The warnings of the last play. */
+const warnings = [];
+
 /** Returns each change of the alert with its time. The broker starts anew before reading `restart`. */
 function played(all: readonly Sent[], restart = -1, rule = HOT, afterMs = 0) {
   let [now, note] = [0, undefined];
   const [changes, rows] = [[], []];
-  const time = new RunningTime({
-    monotonic: () => now,
-    wall: () => BigInt(NOW + now) * 1_000_000n,
-  });
+  const clock = { monotonic: () => now, wall: () => BigInt(NOW + now) * 1_000_000n };
+  const time = new RunningTime(clock);
   time.listen();
   const journal = {
     hasRoom: true,
@@ -45,7 +47,9 @@ function played(all: readonly Sent[], restart = -1, rule = HOT, afterMs = 0) {
       if (message !== undefined) changes.push({ state: message.state, at: now });
     },
   };
-  const deps = { journal, time, log: { info() {} }, brokerId: "edge" };
+  warnings.length = 0;
+  const log = { info() {}, warn: (message) => warnings.push(message) };
+  const deps = { journal, time, log, brokerId: "edge" };
   let watched = new TableRule(rule, deps);
   const moveTo = (at: number) => {
     now = at;
@@ -175,6 +179,77 @@ Deno.test("K1 a fallen clock is watched in the end, however its readings are bun
   }
 });
 
+Deno.test("K1 a short excursion fires although it is over before the clock's fall is believed", () => {
+  const devices = fc.record({
+    period: fc.constantFrom(5_000, 30_000, 300_000),
+    gaps: fc.array(fc.constantFrom(0.2, 1, 3), { minLength: 1, maxLength: 3 }),
+    batches: fc.array(fc.constantFrom(1, 2, 6), { minLength: 1, maxLength: 3 }),
+    spacingMs: fc.constantFrom(1, 900),
+    pace: fc.constantFrom(0.9, 1, 1.05),
+    fallMs: fc.constantFrom(30 * DAY, 25 * 365 * DAY),
+    hot: fc.integer({ min: 13, max: 24 }),
+  });
+  return check(
+    "excursions",
+    fc.property(devices, ({ period, gaps, batches, spacingMs, pace, fallMs, hot }) => {
+      const all = [];
+      for (let [n, now] = [0, 0]; n < 40 || now < 900_000; n++) {
+        const measured = times(batches[n % batches.length], (i) => {
+          return now += period * gaps[(all.length + i) % gaps.length];
+        });
+        for (const [i, at] of measured.entries()) {
+          const time = all.length < 12 ? at : Math.round(pace * at) - fallMs;
+          const arrival = Math.max(now + i * spacingMs, (all.at(-1)?.at ?? 0) + 1);
+          all.push({ at: arrival, time, value: all.length === hot ? 96 : 20 });
+        }
+      }
+      assert.deepEqual(statesOf(all), ["firing", "resolved"]);
+    }),
+  );
+});
+
+Deno.test("K1 a fallen clock that gains a fifth is watched, also with a start during the wait", () => {
+  const fallen = times(40, (n) => (
+    { at: (n + 1) * 30_000, time: n * 36_000 - 30 * DAY, value: n === 2 ? 96 : 20 }
+  ));
+  for (const restart of [-1, 6]) {
+    assert.deepEqual(statesOf([live(0, 20), ...fallen], restart), ["firing", "resolved"]);
+  }
+});
+
+Deno.test("K1 K2 held readings that were judged before a start are not judged again", () => {
+  const fallen = (at: number, value: number) => ({ at: DAY + at, time: DAY + at - HOUR, value });
+  const wait = [fallen(10_000, 20), fallen(20_000, 96), fallen(30_000, 20)];
+  const all = [live(0, 20), live(DAY, 20), ...wait, fallen(600_000, 20), fallen(610_000, 20)];
+  assert.deepEqual(statesOf(all, 5, HOT, DAY), ["firing", "resolved"]);
+});
+
+Deno.test("K1 an upload that comes before a clock falls is not judged with the held readings", () => {
+  const upload = times(20, (n) => ({ at: 1, time: n * 60_000 - DAY, value: n % 2 * 96 }));
+  const fallen = times(9, (n) => ({ at: (n + 1) * 1_000, time: n * 1_000 - HOUR, value: 20 }));
+  assert.deepEqual(statesOf([live(0, 20), ...upload, ...fallen], -1, HOT, DAY), []);
+});
+
+Deno.test("K1 K3 a period counts by the arrival of held readings, and does not run out against them", () => {
+  // After a gap of a minute, the next current reading is awaited for a minute.
+  const statesFor = (current: number, older: number[]) => {
+    const fallen = older.map((value, n) => {
+      const at = 60_000 + (n + 1) * 10_000;
+      return { at, time: at - HOUR, value };
+    });
+    const all = [live(-DAY, 20), live(0, 20), live(60_000, current), ...fallen];
+    return statesOf(
+      all.map((each) => ({ ...each, at: each.at + DAY, time: each.time + DAY })),
+      -1,
+      HOT_FOR,
+      DAY,
+    );
+  };
+  assert.deepEqual(statesFor(20, [20, 96, 96, 20, 20, 20, 20]), []);
+  assert.deepEqual(statesFor(20, [20, 96, 96, 96, 20, 20, 20]), ["firing", "resolved"]);
+  assert.deepEqual(statesFor(96, [20, 20, 20, 20, 20, 20, 20]), []);
+});
+
 Deno.test("K1 a clock that begins anew at each wake stays watched behind a bridge", () => {
   const bootsMs = [2_000, 2_000, 9_000, 4_000, 3_000, 5_000, 2_500];
   const wakes = bootsMs.map((ms, n) => (
@@ -190,6 +265,7 @@ Deno.test("K1 an upload of hours changes nothing, even across an outage, and nor
   const repeats = times(50, (n) => ({ at: 1 + n * HOUR, time: -DAY, value: 20, relayed: true }));
   for (const all of [upload, repeats]) {
     assert.deepEqual(statesOf([live(0, 96), ...all]), ["firing"]);
+    assert.match(warnings.join(), /^a device keeps sending older readings[^,]*, [^,]*$/);
   }
 });
 
