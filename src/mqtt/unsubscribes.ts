@@ -2,7 +2,7 @@ import type { ClientLink } from "../broker/session/link.ts";
 import { unreadProperty } from "../broker/session/delivery.ts";
 import type { ReasonCode } from "../broker/refusals/reason.ts";
 import type { Session } from "../broker/session/session.ts";
-import { UNTIL_STALLED, ValueWait, WITHOUT_DELAY } from "../broker/session/value_wait.ts";
+import { untilStalled, ValueWait, WITHOUT_DELAY } from "../broker/session/value_wait.ts";
 import type { MqttCore } from "./core.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type { UnsubscribePacket } from "./packet.ts";
@@ -34,7 +34,7 @@ export class Unsubscribes {
   readonly #waiting = new Set<OpenUnsubscribe>();
   #waitingBytes = 0;
   #working: Promise<void> | undefined;
-  #patience = UNTIL_STALLED;
+  #isPausing = false;
 
   /** @param failed is told of an internal error that has no caller */
   constructor(
@@ -82,10 +82,10 @@ export class Unsubscribes {
 
   /** Answers all before reading stops. No acknowledgement is read meanwhile, so none is awaited. */
   async beforePause(): Promise<void> {
-    this.#patience = WITHOUT_DELAY;
+    this.#isPausing = true;
     for (const { wait } of this.#waiting) wait?.hurry();
     await this.#working;
-    this.#patience = UNTIL_STALLED;
+    this.#isPausing = false;
   }
 
   get areWaiting(): boolean {
@@ -101,12 +101,13 @@ export class Unsubscribes {
   }
 
   async #work(): Promise<void> {
-    const { session, link, broker: { context: { timers } } } = this;
+    const { session, link, broker: { context: { timers, limits } } } = this;
     for (const open of this.#waiting) {
       if (link.open && open.answered === undefined) {
+        const patience = this.#isPausing ? WITHOUT_DELAY : untilStalled(limits.unsubscribeWaitMs);
         // An UNSUBSCRIBE that has cut nothing off only keeps its place behind the values.
         open.wait = open.codes === undefined
-          ? new ValueWait(session, open.filters, this.#patience, timers)
+          ? new ValueWait(session, open.filters, patience, timers)
           : new ValueWait(session, undefined, WITHOUT_DELAY, timers);
         await open.wait.over;
       }

@@ -174,6 +174,7 @@ const LIMITS: Omit<Limits, "memory"> = {
   sessionQueueBytes: 1024 * 1024,
   burstBytes: 0,
   slowestReader: undefined,
+  unsubscribeWaitMs: undefined,
 };
 
 const DEFAULTS = loadOptions({ provider: "memory" }, { directory: "/", port: 1, database: "" });

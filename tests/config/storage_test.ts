@@ -107,6 +107,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       sessionQueueBytes: 1_048_576,
       burstBytes: 67_108_864,
       slowestReader: 4_096,
+      unsubscribeWaitMs: undefined,
     },
     channels: [],
   });
@@ -156,6 +157,7 @@ Deno.test("02b 3.5 every limit reaches the configuration under its own name", ()
     sessionQueueBytes: 3_145_728,
     burstBytes: 67_108_864,
     slowestReader: undefined,
+    unsubscribeWaitMs: undefined,
   });
 });
 

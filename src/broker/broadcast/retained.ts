@@ -106,6 +106,8 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   /** The filters with unsent messages, oldest first, each with the number of its last SUBSCRIBE. */
   readonly #owed = new Map<string, number>();
   #subscribes = 0;
+  /** True if the last turn ended at a full window, or behind the session's other sources. */
+  #isHeldUp = false;
 
   constructor(
     private readonly session: Session,
@@ -171,6 +173,10 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     return filters?.some((filter) => this.#owed.has(filter)) ?? true;
   }
 
+  get awaitsValues(): boolean {
+    return !this.#isHeldUp;
+  }
+
   #sentAllBefore(subscribe: number): void {
     for (const [filter, askedBy] of this.#owed) {
       if (askedBy >= subscribe) return;
@@ -233,8 +239,12 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
 
   pump(): void {
     const { session } = this;
+    this.#isHeldUp = false;
     if (this.#writing) return;
-    if (logReaders.of(session)?.hasSentCopies === false) return this.#park();
+    if (logReaders.of(session)?.hasSentCopies === false) {
+      this.#isHeldUp = true;
+      return this.#park();
+    }
     if (this.#unlogged.length > 0) return this.#sendUnlogged();
     const live = openLiveQueue(session, this.context);
     const request = this.#requests.peek();
@@ -250,6 +260,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
       // No answer waits for a pending write.
       if (request.wasRetained === undefined) this.headStart?.end();
       this.#park();
+      this.#isHeldUp = request.wasRetained !== undefined;
     }
   }
 
@@ -313,7 +324,8 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     }
     if (verdict === "send") send(this, session, outgoing, grant);
     else session.outbox.park(this);
-    if (verdict === "full") this.headStart?.end();
+    this.#isHeldUp = verdict === "full";
+    if (this.#isHeldUp) this.headStart?.end();
     return verdict === "send";
   }
 

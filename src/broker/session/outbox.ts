@@ -23,7 +23,7 @@ export interface DeliverySource {
    * @param filters the subscriptions that count, or undefined for all
    */
   owesValues?(filters: readonly string[] | undefined): boolean;
-  /** True while the source has no value to send, because its read is under way or has failed. */
+  /** True while the source's next value waits for the broker, and not for room in the window. */
   readonly awaitsValues?: boolean;
 }
 

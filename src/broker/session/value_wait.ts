@@ -13,11 +13,14 @@ type Patience = Readonly<Record<Obstacle, number>>;
 export const WITHOUT_DELAY: Patience = { window: 0, socket: CHECK_MS, broker: 1_000 };
 
 /**
- * Waits for all values. Only the window needs a short limit, for a client that acknowledges nothing
- * until it has its answer. A full socket would hold the answer back too, and has the write timeout.
- * The broker gets the time that a login back end has by default, for its turn and its answer.
+ * Waits for all values that the window has room for. A client may acknowledge nothing until it has
+ * its answer, so only the user can allow a wait at a full window. A full socket would hold the
+ * answer back too, and has the write timeout. The broker gets the time that a login back end has by
+ * default, for its turn and its answer.
  */
-export const UNTIL_STALLED: Patience = { window: 2_000, socket: Infinity, broker: 10_000 };
+export function untilStalled(windowMs: number | undefined): Patience {
+  return { window: windowMs ?? 0, socket: Infinity, broker: 10_000 };
+}
 
 /**
  * Waits until a session has been sent the stored values that its SUBSCRIBEs asked for: retained

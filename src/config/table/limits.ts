@@ -135,6 +135,13 @@ export const LIMIT_KEYS = [
       "that it needs for the data in the socket's buffers.",
   },
   {
+    path: "broker.limits.unsubscribe_wait",
+    kind: milliseconds("1ms", undefined, "no wait"),
+    default: "none",
+    doc: "How long an UNSUBSCRIBE waits for each acknowledgement that makes room for more of the " +
+      "retained messages and `latest` values that its filters asked for.",
+  },
+  {
     path: "broker.limits.connect_timeout",
     kind: seconds(),
     default: "10s",

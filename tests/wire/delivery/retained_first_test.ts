@@ -60,7 +60,26 @@ rules("retained messages go first", {}, {
     }
   },
 
-  "D17.17 no answer waits when the window is full of bytes": async (house) => {
+  "D17.17 no answer waits for an acknowledgement, and an UNSUBACK drops the rest": async (
+    house,
+  ) => {
+    await retain(house, "b");
+    for (const sessionExpiry of [0, 60]) {
+      using client = await house.client({
+        clientId: `small-${sessionExpiry}`,
+        properties: { receiveMaximum: 5, sessionExpiry },
+      });
+      await subscribed(client, "b/#");
+      await client.unsubscribe({ packetId: 2, filters: ["b/#"] });
+      const sent = [];
+      while (sent.length < 5) sent.push(await client.expectPublish());
+      await client.expectUnsuback(2);
+      for (const { packetId } of sent) await client.puback(packetId);
+      await pinged(client);
+    }
+  },
+
+  "D17.17 nor does it wait when the window is full of bytes": async (house) => {
     await retain(house, "d", 4_000);
     for (const sessionExpiry of [0, 60]) {
       const clientId = `large-${sessionExpiry}`;

@@ -246,7 +246,6 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
     await subscribed(client, "many/#");
     const first = await client.expectPublish();
     await client.unsubscribe({ filters: ["many/#"] });
-    await house.time.pass(3_100);
     await client.expectUnsuback(1, [0]);
     await client.puback(first.packetId);
     await nothingMore(client);

@@ -1,5 +1,6 @@
 /** An UNSUBSCRIBE that follows its SUBSCRIBE at once, as from a program that reads all values. */
 import assert from "node:assert/strict";
+import { QUANTUM } from "../../../src/broker/session/outbox.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import {
   durable,
@@ -17,6 +18,7 @@ import type { WireClient } from "../../support/wire.ts";
 
 const VALUES = 40;
 const CUT_OFF = "a client unsubscribed before it had all retained values";
+const WAIT = "unsubscribe_wait: 2s";
 const CHANNELS = { channels: "values:\n  type: latest\n  filter: values/#" };
 
 async function retain(house: House, ...prefixes: string[]): Promise<void> {
@@ -57,7 +59,45 @@ const filtersOf = (house: House, clientId: string) => [
   ...house.broker.sessions.get(clientId)!.subscriptions.keys(),
 ];
 
-rules("an UNSUBSCRIBE waits for stored values", CHANNELS, {
+rules("an UNSUBSCRIBE waits for no acknowledgement", CHANNELS, {
+  "D17.19 a full window ends its wait, and the log tells": async (house) => {
+    await retain(house, "a", "values");
+    for (const filter of ["a/#", "values/#"]) {
+      for (const sessionExpiry of [0, 60]) {
+        const properties = { receiveMaximum: 5, sessionExpiry };
+        using client = await house.client({ clientId: filter[0] + sessionExpiry, properties });
+        await subscribed(client, filter);
+        await client.unsubscribe({ packetId: 2, filters: [filter] });
+        for (let n = 0; n < 5; n++) await client.expectPublish();
+        await client.expectUnsuback(2);
+      }
+    }
+    assert.equal(house.lines(CUT_OFF).length, 4);
+  },
+
+  "D17.19 values at QoS 0 pass a full window, and come first": async (house) => {
+    const count = 5 * QUANTUM;
+    using writer = await house.client({ clientId: "many" });
+    await published(writer, "one", "x", { retain: true });
+    for (const prefix of ["b", "values/b"]) {
+      for (let n = 0; n < count; n++) {
+        await writer.publish({ topic: `${prefix}/${n}`, payload: "x", retain: true });
+      }
+      await published(writer, `${prefix}/last`, "x", { retain: true });
+      using client = await house.client({ clientId: prefix, properties: { receiveMaximum: 1 } });
+      await subscribed(client, "one");
+      await client.expectPublish();
+      const filter = `${prefix}/#`;
+      await Promise.all([
+        client.subscribe({ subscriptions: [{ filter, qos: 0 }] }),
+        client.unsubscribe({ packetId: 2, filters: [filter] }),
+      ]);
+      assert.equal(await ahead(client, 2), count + 1, prefix);
+    }
+  },
+});
+
+rules("an UNSUBSCRIBE waits for stored values", { ...CHANNELS, limits: WAIT }, {
   "D17.19 through many windows, of retained messages and of a latest channel": async (house) => {
     await retain(house, "a", "values");
     for (const filter of ["a/#", "values/#"]) {
@@ -193,7 +233,7 @@ rules("an UNSUBSCRIBE waits for stored values", CHANNELS, {
   },
 });
 
-rules("an UNSUBSCRIBE at max_subscriptions", { limits: "max_subscriptions: 1" }, {
+rules("an UNSUBSCRIBE at max_subscriptions", { limits: `max_subscriptions: 1\n${WAIT}` }, {
   "D17.19 it makes room for the next SUBSCRIBE": async (house) => {
     await retain(house, "j");
     using reader = await withFullWindow(house, "one", "j/#");

@@ -119,6 +119,8 @@ export class LatestView implements DeliverySource, MessageSource {
    */
   #unstored: UnstoredTopics | undefined;
   #readFailed = false;
+  /** True if the last turn ended because the session had no room for a value. */
+  #foundNoRoom = false;
   #closed = false;
   /** The newest delivery that had to wait for its row. */
   #delayed: WindowEntry | undefined;
@@ -199,7 +201,7 @@ export class LatestView implements DeliverySource, MessageSource {
   }
 
   get awaitsValues(): boolean {
-    return this.#readFailed || this.#scan?.reading === true;
+    return this.owesValues(undefined) && !this.#foundNoRoom;
   }
 
   #scanToJoin(): LatestScan {
@@ -286,6 +288,7 @@ export class LatestView implements DeliverySource, MessageSource {
   // ----------------------------------------------------------------------------------- delivering
 
   pump(): void {
+    this.#foundNoRoom = false;
     for (let steps = 0; steps < QUANTUM; steps++) {
       if (this.#closed || this.#offline) return;
       if (!this.session.outbox.canSend()) break;
@@ -397,6 +400,7 @@ export class LatestView implements DeliverySource, MessageSource {
     const { message } = outgoing;
     const verdict = admit(this, session, outgoing, grant);
     if (verdict === "undecided" || verdict === "full") {
+      this.#foundNoRoom = verdict === "full";
       session.outbox.park(this);
       return "blocked";
     }
