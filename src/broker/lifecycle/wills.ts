@@ -137,6 +137,7 @@ export class Wills {
     login: Login | undefined,
   ): Promise<void> {
     // Connected subscribers get a QoS 0 Will even if it cannot be stored, and must not get it twice.
+    const reached = new WeakSet<object>();
     let passedOn = false;
     let dup = false;
     let foundNoRoom = false;
@@ -154,6 +155,7 @@ export class Wills {
       if (wasCut && !this.cut.has(will)) return CLIENT_IS_BACK;
       const refusal = await this.#attempt(clientId, will, cause, login, dup, {
         retrying: passedOn,
+        reached,
         partlyStored: () => isPartlyStored = true,
       });
       dup = true;
@@ -230,7 +232,7 @@ export class Wills {
     cause: WillCause,
     login: Login | undefined,
     dup: boolean,
-    retry: Pick<PublishCallback, "retrying" | "partlyStored">,
+    retry: Pick<PublishCallback, "retrying" | "reached" | "partlyStored">,
   ): Promise<Refusal | undefined> {
     const { access } = this;
     const rules = access.limits(login)

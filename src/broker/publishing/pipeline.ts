@@ -51,6 +51,11 @@ export interface PublishCallback {
    * failed attempt. If storing fails again, the message is not sent to them again.
    */
   readonly retrying?: boolean;
+  /**
+   * Shared by all attempts of one publish on an ordinary topic. It collects the connections and
+   * shared subscriptions that were sent the message, so that a later attempt leaves them out.
+   */
+  readonly reached?: WeakSet<object>;
   /** True if the sender of a publish at QoS 0 is told nothing of its result, as in MQTT. */
   readonly silentAtQos0?: boolean;
   /** The user and the address are recorded if the publish is refused. */

@@ -26,6 +26,7 @@ import {
   type PublishCallback,
   submitTo,
 } from "./pipeline.ts";
+import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
 import { type Destination, SENT_AT_ONCE } from "../destination.ts";
 import type { OrderSlot } from "../../platform/async/in_order.ts";
@@ -333,6 +334,14 @@ abstract class GeneralPublication implements Backpressure {
   }
 }
 
+/** A new connection counts as unreached, because it may have read the older retained message. */
+function unreached(
+  sessions: readonly Session[],
+  reached: WeakSet<object> | undefined,
+): readonly Session[] {
+  return reached ? sessions.filter(({ link }) => !(link && reached.has(link))) : sessions;
+}
+
 /** Stores and delivers a publish on an ordinary topic. */
 export class BroadcastPublication extends GeneralPublication {
   protected readonly required: ChannelRow | undefined;
@@ -428,15 +437,20 @@ export class BroadcastPublication extends GeneralPublication {
     if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.recipients, this.bytes);
     // An alert that `max_bytes` keeps out of the log still reaches all who are connected.
     const all = !logged && isAlert(message.topic) ? this.accepted : undefined;
-    broadcast.deliver(message, all?.subscribers ?? this.#audience.live, this.bytes);
+    const { reached } = this.callback;
+    const subscribers = unreached(this.accepted.subscribers, reached);
+    const live = all === undefined ? unreached(this.#audience.live, reached) : subscribers;
+    broadcast.deliver(message, live, this.bytes);
+    if (reached) live.forEach(({ link }) => link && reached.add(link));
     if (message.retain) {
       const { offset } = this.required!;
-      broadcast.deliver(
-        message,
-        broadcast.order.retained(message.topic, offset, this.accepted.subscribers),
-      );
+      broadcast.deliver(message, broadcast.order.retained(message.topic, offset, subscribers));
     }
-    for (const group of all?.groups ?? this.#liveGroups) group.offer(message, false);
+    for (const group of all?.groups ?? this.#liveGroups) {
+      if (reached?.has(group)) continue;
+      reached?.add(group);
+      group.offer(message, false);
+    }
     if (all === undefined) this.fromMemory?.forEach((each) => each.offer(message, false));
   }
 }

@@ -223,3 +223,40 @@ Deno.test("D19.17 a Will is not repeated in its channel while its table is at ma
   await nothingMore(watcher);
   assert.equal(house.lines("a Will could not be published").length, 1);
 });
+
+// With this interval, a message at QoS 0 goes ahead of its write.
+const providerKeys = "publish_commit_interval: 2ms\npublish_commit_max_records: 1000";
+
+for (const failure of ["full", "disk", "failed"] as const) {
+  for (const qos of [0, 1, 2]) {
+    Deno.test(`D19.17 a retained QoS ${qos} Will comes once, if its write is ${failure}`, async () => {
+      await using house = await House.open({ ...config, provider: "sqlite", providerKeys });
+      const topic = "plain/pump";
+      using watcher = await house.client({ clientId: "watcher" });
+      await subscribed(watcher, topic, 0);
+      using member = await house.client({ clientId: "member" });
+      await subscribed(member, `$share/group/${topic}`, 0);
+      const will = { topic, payload: "offline", qos, retain: true };
+      const pump = await house.client({ clientId: "pump", will });
+      house.faults.refuse("submit", failure);
+      pump.close();
+      await until("the first attempt", () => house.lines(WAITS).length > 0);
+      const hear = async () => {
+        for (const client of [watcher, member]) await taken(client, topic, "offline");
+      };
+      if (qos === 0) await hear();
+      using late = await house.client({ clientId: "late" });
+      await subscribed(late, topic, 0);
+      await house.time.pass(2_000);
+      await house.settled();
+      await roomReturns(house);
+      await until("the Will to be stored", async () => {
+        await house.time.pass(100);
+        return house.counters.willsPublished.get("immediate") === 1;
+      });
+      if (qos > 0) await hear();
+      await taken(late, topic, "offline");
+      for (const client of [watcher, member, late]) await nothingMore(client);
+    });
+  }
+}
