@@ -1,7 +1,8 @@
 import { sqliteCode } from "../../storage/lock.ts";
+import { isFileDiskFailure } from "../../storage/migrate/disk_failures.ts";
 
 /** Such an error is shown to the user as a message, and is not a bug in the broker. */
 export function isFileError(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
-  return error.name in Deno.errors || sqliteCode(error) !== undefined;
+  return error.name in Deno.errors || isFileDiskFailure(error) || sqliteCode(error) !== undefined;
 }

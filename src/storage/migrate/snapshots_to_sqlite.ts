@@ -2,6 +2,7 @@ import { ProviderLock } from "../lock.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { DatabaseDraft } from "./database_draft.ts";
 import { DatabaseImport } from "./database_import.ts";
+import { isDatabaseDiskFailure } from "./disk_failures.ts";
 import { NOTE_FILE, notedPageSize } from "./page_size_note.ts";
 import { freeForDatabase, lookAt, sourceDirectory } from "./places.ts";
 import type { MigrationOutcome, MigrationReport, MigrationStamp } from "./report.ts";
@@ -10,7 +11,7 @@ import { transfer } from "./transfer.ts";
 
 /**
  * Copies a stopped broker's snapshot directory, which is not changed, into a new database. Throws a
- * StorageFailure if the migration cannot start. Nothing is created in that case.
+ * StorageFailure if the migration cannot start or the disk fails. Nothing is created in that case.
  */
 export async function snapshotsToSqlite(
   from: string,
@@ -28,7 +29,12 @@ export async function snapshotsToSqlite(
     const source = await SnapshotExport.open(directory, (sentence) => report.note(sentence));
     const failure = (file: string) => `${directory.path}/${file} is not moved`;
     const target = new DatabaseImport(draft, stamp, pageSize);
-    return await transfer(source, target, { into, report, failure });
+    return await transfer(source, target, {
+      into,
+      report,
+      failure,
+      isDiskFailure: isDatabaseDiskFailure,
+    });
   } finally {
     lock?.abandon();
   }

@@ -1,6 +1,7 @@
 import { behindLinks } from "../../platform/files.ts";
 import { ProviderLock } from "../lock.ts";
 import { DatabaseExport } from "./database_export.ts";
+import { isFileDiskFailure } from "./disk_failures.ts";
 import { NOTE_FILE } from "./page_size_note.ts";
 import { sourceDatabase } from "./places.ts";
 import {
@@ -15,8 +16,8 @@ import { transfer } from "./transfer.ts";
 
 /**
  * Copies a stopped broker's database, which is not changed, into snapshot files. Data that a memory
- * provider does not support is left out. Throws a StorageFailure if the migration cannot start.
- * Nothing is created in that case.
+ * provider does not support is left out. Throws a StorageFailure if the migration cannot start or
+ * the disk fails. Nothing is created in that case.
  */
 export async function sqliteToSnapshots(
   from: string,
@@ -43,7 +44,13 @@ export async function sqliteToSnapshots(
       });
       const failure = (file: string) => `${into}/${file} is not written`;
       const leavesData = await opened.leavesUserData();
-      const outcome = await transfer(opened, target, { into, report, failure, leavesData });
+      const outcome = await transfer(opened, target, {
+        into,
+        report,
+        failure,
+        isDiskFailure: isFileDiskFailure,
+        leavesData,
+      });
       const note = opened.pageSizeNote;
       if (note !== undefined && anythingMoved(outcome)) await draft.writeLine(NOTE_FILE, note);
       if (left.length > 0) report.note(`${from}: ${left.join(", ")} stay behind`);

@@ -17,6 +17,8 @@ import { advisedText } from "../sqlite/damage.ts";
 
 const ENTRIES_PER_REPORT = 1000;
 
+const NOTHING_KEPT = "nothing is moved, so run this again when the disk can take it all";
+
 interface ReadUnit {
   readonly name: string;
   /** The unit's name in the line of progress. */
@@ -33,30 +35,29 @@ interface TransferOptions {
    * a `StorageFailure`, whose message is already complete.
    */
   readonly failure: (name: string) => string;
+  /** Returns true if an error in writing is a failure of the destination's disk, whatever the data. */
+  readonly isDiskFailure: (error: unknown) => boolean;
   /** True if the source has data besides what it exports. */
   readonly leavesData?: boolean;
 }
 
 /**
  * The data is copied in units, such as one channel, and unused channels are skipped. If one unit
- * fails, the others are still copied. The broker's own notes are copied only if there is data too.
- * @throws StorageFailure if the destination cannot be finished
+ * is at fault, the others are still copied. The broker's own notes are copied only if there is data
+ * too.
+ * @throws StorageFailure if the destination cannot be written or finished. The caller must discard it.
  */
 export async function transfer(
   source: StorageExport,
   target: StorageImport,
-  { into, report, failure, leavesData = false }: TransferOptions,
+  { into, report, failure, isDiskFailure, leavesData = false }: TransferOptions,
 ): Promise<MigrationOutcome> {
   let [moved, failed, sessions] = [0, 0, false];
-  const attempt = async (name: string, step: () => Promise<void>) => {
-    try {
-      await step();
-    } catch (error) {
-      failed++;
-      report.failed(
-        error instanceof StorageFailure ? error.message : `${failure(name)}: ${advisedText(error)}`,
-      );
-    }
+  const skip = (name: string, error: unknown) => {
+    failed++;
+    report.failed(
+      error instanceof StorageFailure ? error.message : `${failure(name)}: ${advisedText(error)}`,
+    );
   };
   const write = async ({ name, place, image }: ReadUnit) => {
     await target.write(withProgress(image, (text) => report.progress(`writing ${place}: ${text}`)));
@@ -76,21 +77,33 @@ export async function transfer(
   const waiting: ReadUnit[] = [];
   for (const [i, name] of source.names.entries()) {
     const place = `file ${i + 1} of ${source.names.length}, ${name}`;
-    await attempt(name, async () => {
+    try {
       report.progress(`reading ${place}`);
       const image = await source.read(name);
-      if (isUnused(image)) return;
+      if (isUnused(image)) continue;
       hasData ||= imageHasUserData(image);
       waiting.push({ name, place, image });
-    });
+    } catch (error) {
+      skip(name, error);
+    }
     if (!hasData) continue;
-    for (const unit of waiting.splice(0)) await attempt(unit.name, () => write(unit));
+    for (const unit of waiting.splice(0)) {
+      try {
+        await write(unit);
+      } catch (error) {
+        if (!isDiskFailure(error)) skip(unit.name, error);
+        else throw refusal(`${failure(unit.name)}: ${errorText(error)}; ${NOTHING_KEPT}`, error);
+      }
+    }
   }
   try {
     report.progress("forcing it to the disk");
     await target.finish();
   } catch (error) {
-    throw refusal(`${into} is not known to be on the disk: ${errorText(error)}`, error);
+    throw refusal(
+      `${into} is not known to be on the disk: ${errorText(error)}; ${NOTHING_KEPT}`,
+      error,
+    );
   }
   return { moved, sessions, failed };
 }
