@@ -3,6 +3,7 @@
  * in the sources and in a bundle.
  */
 import { run } from "./src/cli/run.ts";
+import { followStartFolder } from "./src/platform/start_folder.ts";
 import { lastingScript } from "./src/platform/worker_script.ts";
 import { BUILD } from "./src/version.ts";
 
@@ -13,4 +14,9 @@ const WORKER = new URL(
 
 const script = BUILD === "portable" || BUILD === "npm" ? lastingScript(WORKER) : () => WORKER;
 
-Deno.exit(await run(Deno.args, (name) => new Worker(script(), { type: "module", name })));
+function spawn(name: string): Worker {
+  followStartFolder();
+  return new Worker(script(), { type: "module", name });
+}
+
+Deno.exit(await run(Deno.args, spawn));

@@ -3,6 +3,7 @@
  * from main.ts because the runtime keeps, for each thread, all sources that its entry point could
  * import.
  */
+import "./src/platform/thread_folder.ts";
 import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
 import { BACKUP_WORKER, SALVAGE_WORKER } from "./src/storage/backup/names.ts";
 import { TRIM_WORKER } from "./src/platform/memory/worker_name.ts";

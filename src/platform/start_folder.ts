@@ -1,20 +1,33 @@
 /**
- * Lets the broker outlive the folder from which it was started. Each new thread of the runtime asks
- * for the working directory, and fails if that is deleted. So the broker moves to `/`, and whoever
- * opens a relative path afterwards must pass it through `fromStartFolder`.
+ * Lets the broker outlive the folder from which it was started. That folder stays the working
+ * directory while it exists, so relative paths follow it if it is renamed, also those that the
+ * runtime reads. Once it is deleted the broker moves to `/`. So whoever opens a relative path must
+ * pass it through `fromStartFolder`.
  */
 import { dirname } from "node:path/posix";
 
-/** Undefined while it is still the working directory. */
+/** Where the folder was last seen. Undefined in other commands than the broker, and in its threads. */
 let startFolder: string | undefined;
+let hasLeft = false;
 
-export function leaveStartFolder(): void {
+export function rememberStartFolder(): void {
   startFolder ??= Deno.cwd();
-  Deno.chdir("/");
+}
+
+/** Notes where the folder is now, or leaves it if it is gone. Call it before starting a thread. */
+export function followStartFolder(): void {
+  if (startFolder === undefined || hasLeft) return;
+  try {
+    startFolder = Deno.cwd();
+  } catch {
+    Deno.chdir("/");
+    hasLeft = true;
+  }
 }
 
 /** Returns a path that means now what `path` meant at the start. */
 export function fromStartFolder(path: string): string {
+  followStartFolder();
   return startFolder === undefined ? path : joined(startFolder, path);
 }
 

@@ -1,10 +1,12 @@
 import { dirname, resolve } from "node:path/posix";
+import { fromStartFolder } from "./start_folder.ts";
 
 let dataFolder: string | undefined;
-let found: SystemFolder | undefined;
+/** As the system names it, which may be a relative path. */
+let found: string | undefined;
 
 interface SystemFolder {
-  /** It is absolute, so it stays right when the broker leaves its working directory. */
+  /** It is absolute. */
   readonly path: string;
   readonly wasRelative: boolean;
 }
@@ -16,11 +18,13 @@ export function setDataFolder(folder: string): void {
 
 /** @throws the operating system's error if the system's temporary folder cannot be written */
 export function systemFolder(): SystemFolder {
-  if (found !== undefined) return found;
-  // The broker may not read TMPDIR, so a temporary file shows where the folder is.
-  const probe = Deno.makeTempFileSync({ prefix: ".saguin-" });
-  Deno.removeSync(probe);
-  return found = { path: resolve(dirname(probe)), wasRelative: !probe.startsWith("/") };
+  if (found === undefined) {
+    // The broker may not read TMPDIR, so a temporary file shows where the folder is.
+    const probe = Deno.makeTempFileSync({ prefix: ".saguin-" });
+    Deno.removeSync(probe);
+    found = dirname(probe);
+  }
+  return { path: resolve(fromStartFolder(found)), wasRelative: !found.startsWith("/") };
 }
 
 /**

@@ -4,7 +4,7 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import { Admission } from "../listeners/admission.ts";
 import { pendingReload } from "../platform/pending_reload.ts";
-import { leaveStartFolder } from "../platform/start_folder.ts";
+import { rememberStartFolder } from "../platform/start_folder.ts";
 import { standardStreams } from "../platform/log/standard_streams.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { REVISION, VERSION } from "../version.ts";
@@ -39,6 +39,7 @@ export async function startBroker(
   spawn: (name: string) => Worker,
   readyFile?: string,
 ): Promise<number> {
+  rememberStartFolder();
   const context = makeContext(configuration, standardStreams().stdout);
   const { clock, timers, log } = context;
   const startedAt = clock.monotonic();
@@ -77,7 +78,6 @@ export async function startBroker(
   try {
     folders.make(configuration, log);
     placeTemporaryFiles(configuration, settings.formerPlaces.folders[0]);
-    leaveStartFolder();
     await Promise.all(sockets.map((socket) => socket.lookUp()));
     // A standby broker does not bind yet, so that a client with two addresses is refused and tries
     // the other at once.

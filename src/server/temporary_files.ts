@@ -7,7 +7,7 @@ import { ifReachable } from "./places.ts";
 
 /**
  * Says where temporary files go if the system has no folder for them, or a relative one. Call it
- * before storage opens, and before the broker leaves its working directory.
+ * before storage opens.
  */
 export function placeTemporaryFiles(configuration: Configuration, dataFolder: string): void {
   const sqlite = [...providersInUse(configuration)]

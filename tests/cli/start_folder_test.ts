@@ -1,10 +1,13 @@
-/** A broker whose working directory is deleted while it runs. */
+/** A broker whose working directory is deleted or moved while it runs. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { BACKUP_WORKER } from "../../src/storage/backup/names.ts";
 import { executable, temporaryPlace } from "../support/broker_process.ts";
+import { serverCases } from "../support/certificate_cases.ts";
 import { published } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
-import { ShellBroker } from "../support/shell_broker.ts";
+import { ShellBroker, typed } from "../support/shell_broker.ts";
+import { recordingServer } from "../support/tls_server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -71,4 +74,80 @@ Deno.test("M47 the broker outlives its working directory, and relative paths kee
     false,
   ]);
   assert.doesNotMatch(broker.output, /level=ERROR|waits for a restart/);
+});
+
+Deno.test("M47 relative paths follow a working directory that is moved", async () => {
+  const { directory, port } = temporaryPlace();
+  using _ = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
+  const configure = (folder: string, level: string) =>
+    Deno.writeTextFileSync(`${directory}/${folder}/saguin.yaml`, `broker: {log_level: ${level}}\n`);
+  for (const folder of ["first", "other"]) Deno.mkdirSync(`${directory}/${folder}`);
+  configure("first", "info");
+  await using broker = await ShellBroker.start(
+    `${executable()} -c saguin.yaml --ready-file ready`,
+    {
+      cwd: `${directory}/first`,
+      env: {
+        SAGUIN_MQTT_PORT: `${port}`,
+        SAGUIN_HTTP_PORT: `${freePort()}`,
+        SAGUIN_DATA: `${directory}/data`,
+      },
+    },
+  );
+  Deno.renameSync(`${directory}/first`, `${directory}/other/second`);
+  // A new folder under the old name is not the broker's.
+  Deno.mkdirSync(`${directory}/first`);
+  configure("first", "warn");
+  configure("other/second", "debug");
+
+  broker.signal("SIGHUP");
+  await broker.prints(/msg="log level"/);
+  assert.match(broker.output, /msg="log level" from=info to=debug/);
+  assert.ok(existsSync(`${directory}/other/second/ready`));
+  assert.equal(await broker.end(), 0);
+  assert.ok(!existsSync(`${directory}/other/second/ready`));
+});
+
+Deno.test("M47 the runtime finds a relative NODE_EXTRA_CA_CERTS", async () => {
+  const { directory, port } = temporaryPlace();
+  using _ = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
+  const [{ presented, trusted }] = serverCases().filter(({ refused, host }) => !refused && !host);
+  await using server = await recordingServer(presented, { postgresql: true });
+  Deno.writeTextFileSync(`${directory}/roots.pem`, trusted);
+  const url = `postgresql://saguin@localhost:${server.port}/plant?sslmode=verify-full`;
+  Deno.writeTextFileSync(
+    `${directory}/saguin.yaml`,
+    `broker: {storage: {providers: {disk: {type: postgresql, url: "${url}"}}}}\n`,
+  );
+  // The server refuses every login that it hears, and so the start.
+  const { output } = await typed(`${executable()} -c saguin.yaml`, {
+    cwd: directory,
+    env: {
+      SAGUIN_MQTT_PORT: `${port}`,
+      SAGUIN_HTTP_PORT: `${freePort()}`,
+      NODE_EXTRA_CA_CERTS: "roots.pem",
+    },
+  });
+  assert.ok(server.heard.some((text) => text.includes("saguin")), output);
+});
+
+Deno.test("M47 a thread starts in a working directory that was deleted a moment before", async () => {
+  const directory = Deno.makeTempDirSync();
+  const script = `
+    Deno.removeSync(Deno.cwd());
+    const thread = new Worker("${new URL("../../worker.ts", import.meta.url)}", {
+      type: "module",
+      name: "${BACKUP_WORKER}",
+    });
+    thread.onmessage = () => Deno.exit(0);
+    // Any answer will do, here that the database is missing.
+    const flag = new Int32Array(new SharedArrayBuffer(4));
+    const [database, target] = ["${directory}/a.db", "${directory}/b.db"];
+    thread.postMessage({ database, target, cancelled: flag, collect: flag });`;
+  const config = new URL("../../deno.json", import.meta.url).pathname;
+  const { code, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", "--config", config, script],
+    cwd: directory,
+  }).output();
+  assert.equal(code, 0, new TextDecoder().decode(stderr));
 });
