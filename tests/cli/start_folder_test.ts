@@ -151,3 +151,30 @@ Deno.test("M47 a thread starts in a working directory that was deleted a moment 
   }).output();
   assert.equal(code, 0, new TextDecoder().decode(stderr));
 });
+
+Deno.test("M47 a relative TMPDIR follows the working directory, and outlasts it", async () => {
+  const directory = Deno.realPathSync(Deno.makeTempDirSync());
+  using _ = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
+  Deno.mkdirSync(`${directory}/first/run`, { recursive: true });
+  Deno.mkdirSync(`${directory}/first/tmp`);
+  const platform = new URL("../../src/platform", import.meta.url);
+  const script = `
+    import { rememberStartFolder } from "${platform}/start_folder.ts";
+    import { temporaryFolder } from "${platform}/temporary_folder.ts";
+    rememberStartFolder();
+    console.log(temporaryFolder());
+    Deno.renameSync("${directory}/first", "${directory}/second");
+    console.log(temporaryFolder());
+    Deno.removeSync("${directory}/second/run");
+    console.log(temporaryFolder());`;
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", "--no-config", script],
+    cwd: `${directory}/first/run`,
+    env: { TMPDIR: "../tmp" },
+    stderr: "inherit",
+  }).output();
+  assert.deepEqual(
+    new TextDecoder().decode(stdout).trim().split("\n"),
+    ["first", "second", "second"].map((name) => `${directory}/${name}/tmp`),
+  );
+});
