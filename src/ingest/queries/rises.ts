@@ -3,9 +3,11 @@
  *
  * 1. `trustedReadings` chooses among the extremes of a rollup's buckets.
  * 2. `withoutOutliers` leaves out what was misread.
- * 3. `judgeOfZeros` tells restarts from dropouts, by the declared kind or by the evidence.
- * 4. `useBetween` counts the rise to each reading.
+ * 3. `withHiddenRestarts` finds the restarts whose zeros were among those outliers.
+ * 4. `judgeOfZeros` tells restarts from dropouts, by the declared kind or by the evidence.
+ * 5. `useBetween` counts the rise to each reading.
  */
+import { withHiddenRestarts } from "./counters/hidden_restarts.ts";
 import type { CounterGuess, IncreaseFigure } from "./counters/kinds.ts";
 import { type CounterNeed, needOf } from "./counters/needs.ts";
 import { LONGEST_OUTLIER, withoutOutliers } from "./counters/outliers.ts";
@@ -119,9 +121,16 @@ export class Rises {
     const { listener } = this;
     const isDue = (reading: CounterReading) =>
       reading.place >= this.#uncounted && reading.place < end && this.#isInRange(reading);
-    const readings = withoutOutliers(trustedReadings(this.#readings, figure), figure, (outlier) => {
-      if (isDue(outlier)) listener.guess("outlier");
-    });
+    const outliers = new Map<number, number>();
+    const plausible = withoutOutliers(
+      trustedReadings(this.#readings, figure),
+      figure,
+      (outlier) => {
+        if (!outlier.isExtreme) outliers.set(outlier.place, outlier.value);
+        if (isDue(outlier)) listener.guess("outlier");
+      },
+    );
+    const readings = figure === "increase" ? withHiddenRestarts(plausible, outliers) : plausible;
     if (figure === "increase" && hiddenDropouts(this.#readings).some(isDue)) {
       listener.guess("dropout");
     }
@@ -133,6 +142,9 @@ export class Rises {
         const { isRestart, guess } = judge(reading, readings[i - 1]);
         if (isRestart) base = 0;
         if (guess !== undefined) listener.guess(guess);
+      } else if (reading.isAfterHiddenRestart) {
+        base = 0;
+        listener.guess("restart");
       }
       const use = useBetween(base, reading.value);
       if (use > 0) listener.count(figure, reading.at - 1, use);

@@ -52,6 +52,15 @@ Deno.test("05 17.60 a year has its true days if the kind is declared, and is oth
   }
 });
 
+Deno.test("05 17.60 a counter that is read seldom, for days or for months, is no worse than in a release", async () => {
+  const sizes = [6, 7, 10, 12, 18, 24].flatMap((hours) =>
+    [4, 6, 8, 14, 90].map((days) => [days, 60 * hours] as const)
+  );
+  for (const { history, name } of histories(...sizes)) {
+    assertNoWorse(name, history, await ask(history, "increase"), released(history));
+  }
+});
+
 Deno.test("05 17.60 a daily counter that reads no false value needs no declaration, and has no note", async () => {
   for (const { device, declared, history, name } of histories([365, 120])) {
     if (declared !== "increase_resetting" || device.wild) continue;

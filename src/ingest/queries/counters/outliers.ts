@@ -72,19 +72,35 @@ function withoutWildValues(
   const most = reach * (isCautious ? CAUTIOUS_WILD_FACTOR : WILD_FACTOR);
   const hasErrorCodes = !readings.some((_, index) => risesBelowZero(readings, index));
   const lastTop = readings.findLastIndex((_, index) => isTop(readings, index));
+  const opening = figure === "increase_resetting" ? 0 : openingRise(readings);
   let base = 0;
   return without(readings, (reading, index) => {
     const { value, zeros } = reading;
     if (zeros > 0) base = 0;
     // A total that ends near a value has really had it.
     const isResumed = figure === "increase_total" && continues(value, readings.at(-1)!.value);
+    const isHigh = reach > 0 && value > most && value > WILD_FACTOR * base;
     const isWild = value < 0
       ? hasErrorCodes
-      : reach > 0 && index <= lastTop && value > most && value > WILD_FACTOR * base && !isResumed;
+      : isHigh && index >= opening && index <= lastTop && !isResumed;
     if (isWild) skip(reading);
     else base = value;
     return isWild;
   });
+}
+
+/**
+ * Returns how many readings at the start go on from each other and rise. A wild value does not count
+ * up, so these are true even if the meter was then replaced.
+ */
+function openingRise(readings: readonly CounterReading[]): number {
+  let length = 1;
+  while (
+    length < readings.length && continues(readings[length - 1].value, readings[length].value)
+  ) {
+    length++;
+  }
+  return readings[length - 1].value > readings[0].value ? length : 0;
 }
 
 /** Returns true for the last reading before a fall. */
@@ -123,9 +139,10 @@ function isSpike(readings: readonly CounterReading[], index: number, pace: Count
     const mayBeStep = lastStep === 0 && value <= MOST_STEPS * base && hasFallen(value, next.value);
     return !mayBeStep && pace.resumesAt(index + 1);
   }
-  if (pace.recentUse === 0 && next.value === base) return true;
+  const isLeap = value - base > MOST_STEPS * lastStep;
+  if (pace.recentUse === 0 && next.value === base && isLeap) return true;
   // A counter that restarts every few readings has such peaks too.
-  return !hasFallen(value, next.value) || lastStep < base && value - base > MOST_STEPS * lastStep;
+  return !hasFallen(value, next.value) || lastStep < base && isLeap;
 }
 
 /** A dip is one reading as low as after a restart, after which the counter is back. */

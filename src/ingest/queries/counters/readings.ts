@@ -13,6 +13,9 @@ export const MOST_JUMPED_STEPS = 100;
 /** After a dropout, a counter is usually between these shares of its former value. */
 const [LEAST_RESUMED, MOST_RESUMED] = [0.99, 1.25];
 
+/** The days of a daily counter that is read seldom may rise a few times in a row by chance. */
+const FEWEST_RISES = 5;
+
 /** Zeros are no readings of their own, but belong to the reading after them. */
 export interface CounterReading {
   /** The number of readings before this one. */
@@ -28,6 +31,8 @@ export interface CounterReading {
   readonly isExtreme: boolean;
   /** True if the minimum of a rollup's bucket shows a zero between this reading and the one before. */
   readonly isAfterHiddenZero: boolean;
+  /** True if wild values just before this reading are taken to have hidden a restart. */
+  readonly isAfterHiddenRestart?: boolean;
 }
 
 export function hasFallen(from: number, to: number): boolean {
@@ -55,6 +60,20 @@ export function largestStep(readings: readonly CounterReading[]): number {
       i > 0 && zeros === 0 ? Math.max(most, value - readings[i - 1].value) : most,
     0,
   );
+}
+
+/** Returns true if a counter goes further down to this reading than a power cut takes a total. */
+function sinks({ value }: CounterReading, index: number, all: readonly CounterReading[]): boolean {
+  return index > 0 && value < LEAST_RESUMED * all[index - 1].value;
+}
+
+/** Returns true if a counter rises many times before it first sinks. */
+export function climbsLikeTotal(readings: readonly CounterReading[]): boolean {
+  let rises = 0;
+  for (let i = 1; i < readings.length && !sinks(readings[i], i, readings); i++) {
+    if (readings[i].value > readings[i - 1].value && ++rises === FEWEST_RISES) return true;
+  }
+  return false;
 }
 
 /** A fall of under a tenth counts nothing, and a larger one is a restart from zero. */
@@ -111,10 +130,11 @@ export class CounterPace {
   }
 
   follow(index: number): void {
-    const { value, zeros } = this.readings[index];
+    const { value, zeros, isAfterHiddenRestart } = this.readings[index];
     const isDropout = zeros > 0 && this.base !== undefined &&
       (zeros === 1 ? !hasFallen(this.base, value) : this.resumesAt(index));
-    const use = useBetween(zeros > 0 && !isDropout ? 0 : this.base ?? value, value);
+    const isFromZero = zeros > 0 && !isDropout || isAfterHiddenRestart;
+    const use = useBetween(isFromZero ? 0 : this.base ?? value, value);
     this.base = value;
     this.#useBefore = this.#lastUse;
     this.#lastUse = use;
@@ -125,8 +145,10 @@ export class CounterPace {
 
   /** Readings may begin in a dropout. A first value that dwarfs all steps is then no step itself. */
   get #opensWithTotal(): boolean {
-    const step = largestStep(this.readings);
-    return step > 0 && this.readings[0].value >= MOST_JUMPED_STEPS * step;
+    const { readings } = this;
+    const step = largestStep(readings);
+    return step > 0 && readings[0].value >= MOST_JUMPED_STEPS * step &&
+      (climbsLikeTotal(readings) || readings.length > FEWEST_RISES && !readings.some(sinks));
   }
 
   /** Returns true if a reading is where the counter was, and too high to be a first step from zero. */

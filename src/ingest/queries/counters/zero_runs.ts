@@ -5,6 +5,7 @@
  */
 import type { CounterGuess } from "./kinds.ts";
 import {
+  climbsLikeTotal,
   continues,
   CounterPace,
   type CounterReading,
@@ -61,8 +62,11 @@ export class ZeroRuns {
   readonly #long: ZeroRun[];
   /** The first reading after each certain restart, with or without zeros. */
   readonly #restarts: CounterReading[];
-  /** The highest first reading after a proven restart. */
+  /** The highest first reading after a proven restart, or one behind wild values. */
   readonly #highestJump: number;
+  /** The highest first reading after a certain restart, with or without zeros. */
+  readonly #highestStart: number;
+  readonly #climbsLikeTotal: boolean;
   /** Its restarts come day after day at the same time. */
   readonly #isDaily: boolean;
   /** Its zeros come day after day at the same time, whatever they mean. */
@@ -79,17 +83,28 @@ export class ZeroRuns {
     const all = [...this.#runs.values()];
     const proven = all.filter(({ isProven }) => isProven);
     this.#long = all.filter(({ after }) => after.zeros > 1);
-    this.#highestJump = proven.reduce((most, { after }) => Math.max(most, after.value), 0);
+    const jumps = [
+      ...proven.map(({ after }) => after),
+      ...readings.filter(({ isAfterHiddenRestart }) => isAfterHiddenRestart),
+    ];
+    this.#highestJump = highest(jumps);
     this.#restarts = readings.filter((reading, i) =>
       this.#runs.get(reading)?.isProven ??
         (i > 0 && hasFallen(readings[i - 1].value, reading.value))
     );
+    this.#climbsLikeTotal = climbsLikeTotal(readings);
     this.#isDaily = recurDaily(this.#restarts);
+    // A steep fall that is no habit may be a total's return from wild values that were not found.
+    const restarts = new Set(this.#restarts);
+    this.#highestStart = highest(readings.filter((reading, i) =>
+      restarts.has(reading) &&
+      (this.#isDaily || readings[i - 1].value <= MOST_STEPS * reading.value)
+    ));
     this.#hasNights = recurDaily(this.#long.map(({ after }) => after));
     const open = this.#long.filter(({ isProven, isFlat }) => !isProven && !isFlat);
     const resumed = open.filter(({ resumes }) => resumes);
     const rivals = resumed.filter((run) => this.#isAtUsualTime(run));
-    this.#oftenFalls = RAREST_FALL * proven.length >= rivals.length;
+    this.#oftenFalls = RAREST_FALL * jumps.length >= rivals.length;
     this.#isTotal = !this.#isDaily &&
       resumed.length >= HABIT * Math.max(1, open.length - resumed.length);
     this.#isUnlikelyTotal = !this.#isDaily &&
@@ -122,12 +137,28 @@ export class ZeroRuns {
     return isSure ? { isRestart: true } : { isRestart: true, guess: "restart" };
   }
 
+  /**
+   * Judges the fall from wild values to the reading after them. It is a restart like any other fall,
+   * unless there was no time for a night, or the counter behaves like a total.
+   */
+  isRestartBehindWildValues(before: CounterReading, after: CounterReading): boolean {
+    const gap = after.at - before.at;
+    const mayHideNight = this.#isDaily
+      ? gap > HOUR_MS && this.#hasUsualTime(before.at, after.at, after)
+      : gap >= DAY_MS / 2;
+    if (!mayHideNight) return false;
+    if (after.value < before.value || 2 * this.#highestStart >= after.value) return true;
+    const isSpikeInRise = after.place === before.place + 2 && before.zeros === 0;
+    return !isSpikeInRise && !this.#climbsLikeTotal;
+  }
+
   #isRestart(run: ZeroRun): boolean {
     const { value, zeros } = run.after;
     if (hasFallen(run.before.value, value)) return true;
     // A misread value next to the zeros may hide that they lasted longer, or the first step after them.
     const hasOutlier = run.after.place > run.before.place + 1;
     if (hasOutlier && this.#isDaily && this.#isAtUsualTime(run)) return true;
+    if (run.after.isAfterHiddenRestart) return true;
     if (zeros === 1 && !hasOutlier) return this.#isShortNight(run);
     if (this.#isUnlikelyTotal) return true;
     if (!run.resumes) return this.#mayJumpTo(value) || !this.#isTotal && this.#isAtUsualTime(run);
@@ -141,8 +172,11 @@ export class ZeroRuns {
 
   /** A daily counter restarts once a day, at the same time. Its other zeros are dropouts. */
   #isAtUsualTime(run: ZeroRun, from = run.before.at, to = run.after.at): boolean {
-    if (!this.#isDaily || run.isProven) return true;
-    const { since } = nearest(this.#restarts, run.after.since);
+    return !this.#isDaily || run.isProven || this.#hasUsualTime(from, to, run.after);
+  }
+
+  #hasUsualTime(from: number, to: number, near: CounterReading): boolean {
+    const { since } = nearest(this.#restarts, near.since);
     return hasTimeOfDay(Math.max(from, since + DAY_MS / 2), to, since) ||
       hasTimeOfDay(from, Math.min(to, since - DAY_MS / 2), since);
   }
@@ -182,6 +216,10 @@ export class ZeroRuns {
 /** Returns true if the zeros before `after` may be more than a failed read. */
 export function mayBeNight(before: CounterReading, after: CounterReading): boolean {
   return after.zeros > 1 || after.zeros === 1 && after.at - before.at > HOUR_MS;
+}
+
+function highest(readings: readonly CounterReading[]): number {
+  return readings.reduce((most, { value }) => Math.max(most, value), 0);
 }
 
 function* runsIn(readings: readonly CounterReading[]): Generator<ZeroRun> {
