@@ -50,6 +50,9 @@ export class Wills {
     readonly status: BridgeStatus,
   ) {
     this.retries = new WillRetries(context.timers);
+    publisher.valueStored = (topic) => {
+      if (!this.retries.isEmpty) this.retries.newsOf(subjectOfValue(topic));
+    };
   }
 
   refusal(will: StoredWill, rules: ClientRules | undefined): Refusal | undefined {
@@ -212,7 +215,7 @@ export class Wills {
   #subjectOf(will: StoredWill, login: Login | undefined): string {
     const route = this.publisher.destinations.routes.route(will.topic);
     const setsValue = route.kind === "channel" ? route.channel.kind === "latest" : will.retain;
-    return setsValue ? `topic ${will.topic}` : `device ${keyOf(will, login)}`;
+    return setsValue ? subjectOfValue(will.topic) : `device ${keyOf(will, login)}`;
   }
 
   /** Asks the login back end about a Will, if that decides it and its answer is not known. */
@@ -278,6 +281,10 @@ export class Wills {
     session.will.armed = undefined;
     session.will.due = 0n;
   }
+}
+
+function subjectOfValue(topic: string): string {
+  return `topic ${topic}`;
 }
 
 /** Nobody can tell a Will's client of a refusal, so the Will also waits for room in its provider. */

@@ -72,6 +72,8 @@ export class Publisher implements Pipeline {
   readonly values = new ValueWrites();
   /** The parts that get their own copies of messages: AMQP routing, tables and outbound bridges. */
   readonly copying: Copying[] = [];
+  /** Is told of each new retained message or `latest` value, except that of a retried Will. */
+  valueStored: ((topic: string) => void) | undefined;
   #observer: PublishObserver | undefined;
   readonly #logHome: Provider;
 
@@ -356,6 +358,7 @@ export class Publisher implements Pipeline {
   ): void {
     if (channel === undefined) this.context.counters.broadcastPublished++;
     else channel.published++;
+    if (setsValue(channel, message.retain) && !callback.retrying) this.valueStored?.(message.topic);
     this.#observer?.published(message, clientId);
     callback.answered(token, undefined);
   }

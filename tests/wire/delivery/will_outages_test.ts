@@ -173,6 +173,24 @@ for (const topic of ["log/pump", "state/pump", "plain/pump"]) {
   );
 }
 
+for (const topic of ["state/pump", "plain/pump"]) {
+  overBoth(
+    `D19.17 a Will that waits for room replaces nobody's newer value of ${topic}`,
+    config,
+    async (house) => {
+      using watcher = await house.client({ clientId: "watcher" });
+      await subscribed(watcher, topic);
+      await dieAtMaxBytes(house, "pump", topic);
+      using other = await house.client({ clientId: "without-a-will" });
+      house.faults.relent("submit");
+      await published(other, topic, "replaced", { retain: true });
+      await roomReturns(house);
+      await taken(watcher, topic, "replaced");
+      await nothingMore(watcher);
+    },
+  );
+}
+
 overBoth("D19.17 a Will that waits for room outlasts another device's news", config, async (
   house,
 ) => {
