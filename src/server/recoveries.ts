@@ -1,4 +1,4 @@
-/** Connects the providers that have `on_damage: salvage` to the process. */
+/** Connects each SQLite provider's answer to damage to the process. */
 import type { Context } from "../broker/context.ts";
 import type { Configuration, ProviderConfiguration } from "../config/configuration.ts";
 import { behindLinks } from "../platform/files.ts";
@@ -6,8 +6,10 @@ import { errorText, type Log } from "../platform/log/log.ts";
 import { SALVAGE_WORKER } from "../storage/backup/names.ts";
 import { obstacleAtStart, readHistory } from "../storage/recovery/history.ts";
 import { Recovery, SalvageInterrupted } from "../storage/recovery/recovery.ts";
-import type { SalvageNews, SalvageRequest } from "../storage/recovery/worker.ts";
-import type { RightAtRisk } from "../storage/salvage/report.ts";
+import type { RecoveryRequest, SalvageNews } from "../storage/recovery/worker.ts";
+import { rightAgainstReset, type RightAtRisk } from "../storage/salvage/report.ts";
+import { showsDamage } from "../storage/sqlite/damage.ts";
+import { isEmptied } from "../storage/sqlite/log_file.ts";
 import { openLeavingNoFile, pragma } from "../storage/sqlite/workers/connection.ts";
 import { inUse } from "./places.ts";
 import type { Services } from "./services/services.ts";
@@ -26,16 +28,21 @@ export function makeRecoveries(
 ): Map<string, Recovery> {
   const recoveries = new Map<string, Recovery>();
   for (const settings of inUse(configuration)) {
-    if (settings.type !== "sqlite" || settings.onDamage !== "salvage") continue;
+    if (settings.type !== "sqlite") continue;
     const [provider, path] = [settings.name, behindLinks(settings.filePath)];
     const rights = rightsIn(configuration, provider);
+    const resets = settings.onDamage === "salvage_or_reset";
+    const run = (request: RecoveryRequest) => runOn(spawn(SALVAGE_WORKER), request, log, stop);
     const recovery = new Recovery({
       provider,
       path,
       holdsUsers: rights.includes("users"),
+      keeps: settings.onDamage === "keep",
       log,
       timers,
-      salvage: (target) => salvageOn(spawn(SALVAGE_WORKER), { path, target, rights }, log, stop),
+      salvage: (target) => run({ path, target, rights, resets }),
+      isSound: () => run({ path }).then(() => true, falseUnlessInterrupted),
+      wouldReset: () => resets && canReset(path, rights),
       foresee: () => foresee(path, rights),
       restart: (why) => stop.fail(why),
       isCutOff: () =>
@@ -51,10 +58,29 @@ export function wouldSalvage(
   configuration: Configuration,
   provider: ProviderConfiguration,
 ): boolean {
-  if (provider.type !== "sqlite" || provider.onDamage !== "salvage") return false;
-  const path = behindLinks(provider.filePath);
-  return !obstacleAtStart(path, readHistory(path)) &&
-    !foresee(path, rightsIn(configuration, provider.name));
+  if (provider.type !== "sqlite" || provider.onDamage === "keep") return false;
+  const [path, rights] = [behindLinks(provider.filePath), rightsIn(configuration, provider.name)];
+  const isReset = provider.onDamage === "salvage_or_reset" && canReset(path, rights);
+  return !obstacleAtStart(path, readHistory(path), isReset) && (isReset || !foresee(path, rights));
+}
+
+/** The salvage that follows a failed check reports what is wrong. */
+function falseUnlessInterrupted(error: unknown): false {
+  if (error instanceof SalvageInterrupted) throw error;
+  return false;
+}
+
+/** Returns true if not even the header can be read, and nobody could gain a right by a reset. */
+function canReset(path: string, rights: readonly RightAtRisk[]): boolean {
+  if (rightAgainstReset(rights) !== undefined) return false;
+  try {
+    if (isEmptied(path)) return true;
+    using database = openLeavingNoFile(path);
+    editSchema(database, () => pragma(database, "user_version"));
+    return false;
+  } catch (error) {
+    return showsDamage(error);
+  }
 }
 
 function rightsIn({ auth, amqp }: Configuration, provider: string): RightAtRisk[] {
@@ -83,9 +109,9 @@ function foresee(path: string, rights: readonly RightAtRisk[]): string | undefin
   }
 }
 
-function salvageOn(
+function runOn(
   worker: Worker,
-  request: SalvageRequest,
+  request: RecoveryRequest,
   log: Log,
   stop: Signals,
 ): Promise<string> {

@@ -6,6 +6,7 @@ import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { ownerWarning } from "../../platform/file_owner.ts";
 import { behindLinks } from "../../platform/files.ts";
+import { refuseForeignLog } from "../../storage/sqlite/log_file.ts";
 import { ProviderLock } from "../../storage/lock.ts";
 import { sourceDatabase } from "../../storage/migrate/places.ts";
 import { describeLosses } from "../../storage/salvage/report.ts";
@@ -54,6 +55,8 @@ export async function backupCommand(
     checking: (part) => show(`checking ${part}`),
   };
   try {
+    // The backup's own thread cannot ask this.
+    refuseForeignLog(from);
     const summary: CopySummary & { setAside?: string; losses?: string[] } = kind === "backup"
       ? await new RunningBackup(on.spawn!, from, to, progress).made
       : await (kind === "restore" ? restore : salvageStopped)(from, to, progress);

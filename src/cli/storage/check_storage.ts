@@ -6,6 +6,7 @@ import type { CheckedCounts, CheckReport } from "../../storage/check/report.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Target } from "../../storage/postgresql/connection.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
+import { refuseForeignLog } from "../../storage/sqlite/log_file.ts";
 import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
@@ -67,7 +68,7 @@ async function check(path: string | Target, report: CheckReport): Promise<Checke
   if (!isDirectory && !isFile) {
     throw new Deno.errors.InvalidData("it is neither a database file nor a directory");
   }
-  return isDirectory
-    ? await checkSnapshots(new FileDirectory(path), report)
-    : checkDatabase(path, report);
+  if (isDirectory) return await checkSnapshots(new FileDirectory(path), report);
+  refuseForeignLog(path);
+  return checkDatabase(path, report);
 }

@@ -176,7 +176,9 @@ function fillIngest(root: MapNode, routes: string | undefined): void {
 /** A broker that salvages by itself must tell somebody what was lost. */
 function fillAlerts(root: MapNode): void {
   const salvages = mappings(lookUp(root, "broker", "storage", "providers"))
-    .some(({ entries }) => entries.some(({ value }) => textAt(value, "on_damage") === "salvage"));
+    .some(({ entries }) =>
+      entries.some(({ value }) => textAt(value, "on_damage")?.startsWith("salvage"))
+    );
   const alerts = salvages ? section(root, "alerts") : undefined;
   if (alerts !== undefined) fill(alerts, "broker", "true");
 }

@@ -9,7 +9,7 @@ export const ALERT_KEYS = [
     kind: flag,
     default: "false",
     doc:
-      "Whether the broker's own problems are alerts too. `on_damage: salvage` makes `true` the default.",
+      "Whether the broker's own problems are alerts too. An `on_damage` that salvages makes `true` the default.",
   },
   {
     path: "alerts.repeat_interval",

@@ -180,11 +180,12 @@ export const STORAGE_KEYS = [
   },
   {
     path: "broker.storage.providers.*.on_damage",
-    kind: word("an answer to damage", "keep", "salvage"),
+    kind: word("an answer to damage", "keep", "salvage", "salvage_or_reset"),
     default: "keep",
     only: SQLITE,
     doc: "With `salvage`, the broker replaces a damaged database by what can still be read. " +
-      "It stops for this, so a service must restart it.",
+      "It stops for this, so a service must restart it. With `salvage_or_reset`, it also starts " +
+      "empty if nothing can be read.",
   },
   {
     path: "broker.storage.providers.*.backup_dir",

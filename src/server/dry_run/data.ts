@@ -9,6 +9,7 @@ import { demandLockFile, isReadOnly } from "../../storage/lock.ts";
 import { withinReach } from "../../storage/postgresql/reach.ts";
 import { dryRunSnapshots } from "../../storage/snapshot/dry_run.ts";
 import { grantAccess } from "../../storage/sqlite/loop/provider.ts";
+import { hasForeignLog, isEmptied } from "../../storage/sqlite/log_file.ts";
 import { Unreadable } from "../../storage/stored_data.ts";
 import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
 import { demandFolders } from "../folders.ts";
@@ -59,12 +60,17 @@ export async function dryRunStorage(
       const isUnread = error instanceof Unreadable || isReadOnly(error) ||
         provider.type === "memory" && isReadOnly((error as Error).cause);
       if (isUnread) result.unread.push(`provider ${name}: ${errorText(error)}`);
-      else if (error instanceof StorageDamaged && wouldSalvage(configuration, provider)) {
+      else if (isDamage(error, provider) && wouldSalvage(configuration, provider)) {
         result.salvaged.push(name);
       } else result.refusals.push(error as Error);
     }
   }
   return result;
+}
+
+function isDamage(error: unknown, provider: ProviderConfiguration): boolean {
+  return error instanceof StorageDamaged ||
+    provider.type === "sqlite" && isEmptied(behindLinks(provider.filePath));
 }
 
 async function dryRun(
@@ -90,6 +96,9 @@ async function dryRun(
     demandLockFile(`${path}.lock`, name);
     refuseUnfinishedDatabase(path);
     grantAccess(path, provider, []);
+    if (hasForeignLog(path)) {
+      throw new Unreadable(`${path}-wal belongs to another database, and a start sets it aside`);
+    }
   }
   await using data = await openStored(provider);
   const explained = <T>(work: () => Promise<T>) =>

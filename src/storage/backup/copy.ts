@@ -9,10 +9,10 @@ import { checkFilePages } from "../check/file_pages.ts";
 import type { CheckedCounts, CheckReport } from "../check/report.ts";
 import {
   BESIDE_DATABASE,
+  existingDatabase,
   freeForDatabase,
   lookAt,
   refusal,
-  sourceDatabase,
 } from "../migrate/places.ts";
 import { freeSpaceOf } from "../sqlite/free_space.ts";
 import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection.ts";
@@ -62,7 +62,7 @@ export async function backUp(
   kind: CopyCheck = "full",
   write?: (partial: string) => void,
 ): Promise<CopySummary> {
-  sourceDatabase(source);
+  existingDatabase(source);
   freeForDatabase(target);
   if (target.endsWith(PARTIAL)) {
     throw refusal(`${PARTIAL} marks an unfinished copy; name another file`);

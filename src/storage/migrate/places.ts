@@ -2,6 +2,7 @@ import { dirname } from "node:path/posix";
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
+import { refuseForeignLog } from "../sqlite/log_file.ts";
 import { refuseUnfinishedDatabase } from "../unfinished.ts";
 
 /** The side files that a SQLite database has while it is in use, or after a crash. */
@@ -19,7 +20,13 @@ export function sourceDirectory(path: string): FileDirectory {
   return new FileDirectory(path);
 }
 
+/** For a command, before it opens the database. */
 export function sourceDatabase(path: string): void {
+  existingDatabase(path);
+  refuseForeignLog(path);
+}
+
+export function existingDatabase(path: string): void {
   const found = lookAt(path);
   if (found === undefined) {
     refuseUnfinishedDatabase(path);

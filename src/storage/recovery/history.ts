@@ -18,7 +18,7 @@ export const MOST_SALVAGES = 3;
 const SPARE_BYTES = 1024 * 1024;
 
 export interface SalvageHistory {
-  /** The inode of the file that is known to be damaged, or -1. */
+  /** The inode of the file in which damage was met, or -1. A copy may have been written over it since. */
   readonly damaged: number;
   /** Why the last salvage of that file failed, or an empty text. */
   readonly failure: string;
@@ -30,8 +30,16 @@ export interface SalvageHistory {
   readonly ranMs: number;
   /** The running time since a start found a damaged -wal, while its alert lasts. */
   readonly sinceLostCommitsMs?: number;
-  /** What was lost, newest first. `kept` names the folder with the damaged files. */
-  readonly reports: readonly { readonly kept: string; readonly lost: string }[];
+  /** Newest first. */
+  readonly reports: readonly LossReport[];
+}
+
+export interface LossReport {
+  /** The name of the folder with the files that were set aside. */
+  readonly kept: string;
+  readonly lost: string;
+  /** True if only the log of another database was set aside. */
+  readonly isOfLog?: boolean;
 }
 
 const NO_HISTORY: SalvageHistory = {
@@ -68,12 +76,20 @@ export function writeHistory(path: string, history: SalvageHistory): void {
   replaceFile(fileOf(path), bytes, 0o640, inheritOwner);
 }
 
-/** Returns the reason why a start would not try a salvage, if there is one. */
-export function obstacleAtStart(path: string, history: SalvageHistory): string | undefined {
-  if (history.attempts >= MOST_ATTEMPTS || history.salvages >= MOST_SALVAGES) {
+/**
+ * Returns the reason why a start would not try a salvage, if there is one.
+ * @param isReset true if the file will only be set aside. That needs no room, and is the only way to run.
+ */
+export function obstacleAtStart(
+  path: string,
+  history: SalvageHistory,
+  isReset: boolean,
+): string | undefined {
+  if (history.attempts >= MOST_ATTEMPTS || history.salvages >= MOST_SALVAGES && !isReset) {
     const why = history.failure || "it was tried too often, so check the disk";
     return `${why}; remove ${basename(fileOf(path))} and restart to try again`;
   }
+  if (isReset) return undefined;
   const needed = sizeOf(path) + sizeOf(`${path}-wal`) + SPARE_BYTES;
   const { available } = freeSpaceOf(statfsSync(dirname(path)));
   return available < needed ? "the disk has no room for a copy" : undefined;

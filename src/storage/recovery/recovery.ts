@@ -1,6 +1,7 @@
 /**
- * Carries out `on_damage: salvage` for one database. Only a start salvages, under the provider's lock.
- * A running broker notes the damage and stops, unless it would come back no better.
+ * Carries out `on_damage` for one database, and tells of what was set aside. Only a start salvages,
+ * under the provider's lock. A running broker notes the damage and stops, unless it would come back
+ * no better.
  */
 import { basename, dirname } from "node:path/posix";
 import { removeIfThere } from "../../platform/files.ts";
@@ -10,7 +11,10 @@ import type { Timers } from "../../platform/time/timers.ts";
 import { inodeAt } from "../lock.ts";
 import { lookAt } from "../migrate/places.ts";
 import { keepDamagedLog, KEPT_LOG } from "../salvage/damaged_file.ts";
+import { type IgnoredCommits, isEmptied, neverHadLog } from "../sqlite/log_file.ts";
+import { sizeOf } from "../sqlite/workers/connection.ts";
 import {
+  type LossReport,
   MOST_SALVAGES,
   obstacleAtStart,
   readHistory,
@@ -23,14 +27,23 @@ import { commitSwap, nextKeptFolder, prepareSwap, settleSwap } from "./swap.ts";
 const REMEMBERED_MS = 86_400_000;
 const REVIEW_MS = 600_000;
 
+/** Up to this size, a check delays a start by no more than some seconds on an SD card. */
+const QUICKLY_CHECKED_BYTES = 64 * 1024 * 1024;
+
 export interface RecoveryOptions {
   readonly provider: string;
   readonly path: string;
   readonly holdsUsers?: boolean;
+  /** True for `on_damage: keep`. */
+  readonly keeps?: boolean;
   readonly log: Log;
   readonly timers: Timers;
   /** Writes the new database, and returns a text that says what was lost. */
   salvage(target: string): Promise<string>;
+  /** Resolves to true if the database passes the check of `--check-storage`. */
+  isSound?(): Promise<boolean>;
+  /** Returns true if a quick look shows that nothing can be read, and the broker may begin empty. */
+  wouldReset?(): boolean;
   /** Returns the reason if a quick look shows that a salvage would be refused. */
   foresee(): string | undefined;
   /** Stops the broker in order, with the status of a failure. */
@@ -43,7 +56,7 @@ export interface RecoveryOptions {
 export class SalvageInterrupted extends Error {}
 
 export class Recovery {
-  #history!: SalvageHistory;
+  #remembered: SalvageHistory | undefined;
   #isOpen = false;
   #sawDamage = false;
   /** Why the damaged file is still in use. */
@@ -51,17 +64,40 @@ export class Recovery {
 
   constructor(private readonly options: RecoveryOptions) {}
 
-  /** Salvages before `attempt` if damage is known, or between two calls if the first meets it. */
-  async open(attempt: () => Promise<void>, lostCommits = false): Promise<void> {
+  /** The first use must be under the provider's lock. */
+  get #history(): SalvageHistory {
+    if (this.#remembered !== undefined) return this.#remembered;
     const { path } = this.options;
     const history = readHistory(path);
     const reports = history.reports.filter(({ kept }) => lookAt(`${dirname(path)}/${kept}`));
-    this.#history = { ...history, reports };
-    if (lostCommits) {
-      this.#saveOrWarn({ sinceLostCommitsMs: 0 });
-      this.#orWarn(() => keepDamagedLog(path));
+    return this.#remembered = { ...history, reports };
+  }
+
+  /** Call it before `open`. `lost` says why the log is not used. */
+  reportForeignLog(folder: string, lost: string): void {
+    const { reports, attempts } = this.#history;
+    const report = { kept: basename(folder), lost, isOfLog: true };
+    // The running time is counted from an attempt, and the report lasts as long as one is remembered.
+    const lasting = { attempts: attempts || 1, ranMs: 0 };
+    this.#saveOrWarn({ reports: [report, ...reports].slice(0, MOST_SALVAGES), ...lasting });
+  }
+
+  /** Salvages before `attempt` if damage is known, or between two calls if the first meets it. */
+  async open(attempt: () => Promise<void>, ignored: IgnoredCommits = "none"): Promise<void> {
+    const { path, keeps } = this.options;
+    if (keeps) {
+      await attempt();
+      if (this.#history.reports.length > 0) this.#reviewLater();
+      return;
     }
-    const isKnown = history.damaged !== -1;
+    if (ignored === "lost") this.#saveOrWarn({ sinceLostCommitsMs: 0 });
+    if (ignored !== "none") this.#orWarn(() => keepDamagedLog(path));
+    if (this.#history.damaged !== -1 && await this.#isSoundAfterAll()) {
+      const { provider, log } = this.options;
+      log.info("a database that was damaged now passes its check", { provider, path });
+      this.#saveOrWarn({ damaged: -1, failure: "" });
+    }
+    const isKnown = this.#history.damaged !== -1 || isEmptied(path) && this.#wouldReset();
     if (isKnown) await this.#salvage();
     try {
       await attempt();
@@ -74,18 +110,36 @@ export class Recovery {
     this.#reviewLater();
   }
 
+  /** Somebody may have copied a sound database over the one in which damage was met. */
+  async #isSoundAfterAll(): Promise<boolean> {
+    const { path, isSound } = this.options;
+    // Lost commits fail no check. And a large file that stays in use must not delay every start.
+    const staysDamaged = lookAt(path + KEPT_LOG) !== undefined ||
+      sizeOf(path) > QUICKLY_CHECKED_BYTES && this.#obstacleAtStart() !== undefined;
+    if (staysDamaged && !neverHadLog(path)) return false;
+    return await isSound?.() ?? false;
+  }
+
+  #wouldReset(): boolean {
+    return this.options.wouldReset?.() ?? false;
+  }
+
+  #obstacleAtStart(): string | undefined {
+    return obstacleAtStart(this.options.path, this.#history, this.#wouldReset());
+  }
+
   foundDamage(): void {
     this.#sawDamage = true;
     if (this.#isOpen) this.#restartIfUseful();
   }
 
   *problems(): Iterable<Problem> {
+    // A broker that stands by does not have the lock yet.
+    if (this.#remembered === undefined) return;
     const { provider, holdsUsers } = this.options;
-    const texts = this.#history.reports.map(({ kept, lost }) =>
-      `Storage ${provider} was damaged and is salvaged: ${lost}. The old file is in ${kept}`
-    );
+    const texts = this.#history.reports.map((report) => sentencesOf(provider, report));
     const parts = texts.length > 0 ? [texts.join(". Earlier: ")] : [];
-    if (this.#history.sinceLostCommitsMs !== undefined) {
+    if (this.#history.sinceLostCommitsMs !== undefined && !this.options.keeps) {
       parts.push(`Storage ${provider} lost the last commits of a damaged -wal; cannot tell which`);
       if (holdsUsers) parts.push("Check the run-time users, since a deleted one could be back");
     }
@@ -102,7 +156,7 @@ export class Recovery {
   async #salvage(): Promise<boolean> {
     const { provider, path, log } = this.options;
     const { reports, salvages } = this.#history;
-    if (!this.#begin(() => obstacleAtStart(path, this.#history))) return false;
+    if (!this.#begin(() => this.#obstacleAtStart())) return false;
     log.info("a damaged database is being salvaged", { provider, path });
     const kept = nextKeptFolder(path);
     let lost: string;
@@ -128,7 +182,8 @@ export class Recovery {
   #restartIfUseful(): void {
     const { path, foresee, restart } = this.options;
     const obstacle = () =>
-      this.#history.failure || obstacleAtStart(path, this.#history) || foresee();
+      this.#history.failure || this.#obstacleAtStart() ||
+      (this.#wouldReset() ? undefined : foresee());
     if (this.#begin(obstacle)) {
       restart(new Error(`storage ${path} is damaged, and the next start salvages it`));
     }
@@ -181,7 +236,7 @@ export class Recovery {
   }
 
   #save(change: Partial<SalvageHistory>): void {
-    this.#history = { ...this.#history, ...change };
+    this.#remembered = { ...this.#history, ...change };
     writeHistory(this.options.path, this.#history);
   }
 
@@ -197,4 +252,10 @@ export class Recovery {
       log.warn("cannot write the history of salvages", { provider, error: errorText(error) });
     }
   }
+}
+
+function sentencesOf(provider: string, { kept, lost, isOfLog }: LossReport): string {
+  return isOfLog
+    ? `Storage ${provider} began without the commits of a -wal file, because ${lost}. That file is in ${kept}`
+    : `Storage ${provider} was damaged and is salvaged: ${lost}. The old file is in ${kept}`;
 }

@@ -71,6 +71,20 @@ export function settleSwap(path: string): void {
   move(folder, nextKeptFolder(path));
 }
 
+/**
+ * Moves the log of another database into a new folder beside the database.
+ * @param report is given the folder before the move, so that no kill leaves the move untold
+ */
+export function setLogAside(path: string, report: (kept: string) => void): void {
+  const kept = nextKeptFolder(path);
+  makeOwnedFolder(kept);
+  report(kept);
+  // The log goes last, since it is what makes the next start finish the work.
+  for (const side of ["-shm", KEPT_LOG, "-wal"]) {
+    if (lookAt(path + side)) move(path + side, `${kept}/${basename(path)}${side}`);
+  }
+}
+
 function move(from: string, to: string): void {
   Deno.renameSync(from, to);
   syncDirectory(dirname(to));

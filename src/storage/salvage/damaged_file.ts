@@ -8,9 +8,10 @@ import { dirname } from "node:path/posix";
 import { inheritOwner } from "../../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../../platform/files.ts";
 import type { Log } from "../../platform/log/log.ts";
+import { StorageFailure } from "../contract.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "../migrate/places.ts";
 import { showsDamage } from "../sqlite/damage.ts";
-import { FRAME, hasCommit, LOG, saltsOf } from "../sqlite/log_file.ts";
+import { FRAME, type IgnoredCommits, ignoredCommits, LOG, saltsOf } from "../sqlite/log_file.ts";
 import { editSchema } from "../sqlite/tables/index_list.ts";
 import { pragma, sizeOf } from "../sqlite/workers/connection.ts";
 import { schemaFault, schemaVersion } from "../sqlite/workers/schema.ts";
@@ -27,15 +28,17 @@ export interface SchemaObject {
 const HEADER_PAGES_AT = 28;
 const SHM_FRAMES_AT = 16;
 const SHM_COMMITS_AT = 8;
-const LOG_MAGIC = 0x377f0682;
 const COPIED_BYTES = 4096;
 
 /** The suffix of the copy that `keepDamagedLog` makes. */
 export const KEPT_LOG = ".damaged-wal";
 
-export function nothingReadable(why: string, cause?: unknown): Error {
-  const advice = "restore a backup, or move the database's files away to start without their data";
-  return refusal(`nothing can be read: ${why}; ${advice}`, cause);
+export class NothingReadable extends StorageFailure {
+  constructor(readonly why: string, cause?: unknown) {
+    const advice =
+      "restore a backup, or move the database's files away to start without their data";
+    super("failed", `nothing can be read: ${why}; ${advice}`, { cause });
+  }
 }
 
 export class DamagedFile {
@@ -44,13 +47,16 @@ export class DamagedFile {
   pageSize = 0;
   /** The size before any truncation. */
   bytes = 0;
-  /** SQLite ignores all commits behind a damaged place of the write-ahead log. */
+  /**
+   * SQLite ignores all commits behind a damaged place of the write-ahead log. On a disk that damages
+   * files, a last commit that looks unfinished may have been acknowledged, so it counts too.
+   */
   lostCommits = false;
 
   constructor(private readonly source: string, readonly path: string) {}
 
   open(): void {
-    if (sizeOf(this.source) <= 1) throw nothingReadable(`${this.source} is empty`);
+    if (sizeOf(this.source) <= 1) throw new NothingReadable(`${this.source} is empty`);
     this.#place(linkOrCopy);
     this.#connect(true);
     const fault = schemaFault(this.database);
@@ -60,7 +66,8 @@ export class DamagedFile {
     this.pageSize = Number(pragma(this.database, "page_size").page_size);
     const stated = bytesAt(this.path, HEADER_PAGES_AT, 4).readUint32BE() * this.pageSize;
     this.bytes = Math.max(stated, sizeOf(this.path) + sizeOf(`${this.path}-wal`));
-    this.lostCommits = hasLostCommits(this.path) || lookAt(this.source + KEPT_LOG) !== undefined;
+    this.lostCommits = ignoredIn(this.path) !== "none" ||
+      lookAt(this.source + KEPT_LOG) !== undefined;
     if (sizeOf(this.path) % this.pageSize === 0) return;
     this.#copy();
     this.#connect(true);
@@ -179,21 +186,20 @@ function copyReadable(from: string, to: string): void {
 /**
  * Warns of a write-ahead log with commits that SQLite ignores, before a connection that may write
  * destroys the signs of that loss. This process must have no connection to the database.
- * @returns true if commits are lost
  */
-export function warnOfDamagedLog(path: string, provider: string, log: Log): boolean {
-  if (sizeOf(path) <= 1 || sizeOf(`${path}-wal`) <= LOG.headerBytes) return false;
+export function warnOfDamagedLog(path: string, provider: string, log: Log): IgnoredCommits {
+  if (sizeOf(path) <= 1 || sizeOf(`${path}-wal`) <= LOG.headerBytes) return "none";
   try {
     // The first read counts the valid frames, even if it then fails.
     using database = new DatabaseSync(path, { readOnly: true });
     pragma(database, "user_version");
   } catch (error) {
     // The provider's own connection waits for a lock, and reports any other fault.
-    if (!showsDamage(error)) return false;
+    if (!showsDamage(error)) return "none";
   }
-  if (!isIndexRebuilt(path) || !hasLostCommits(path)) return false;
-  log.warn("the last commits of a -wal file are lost", { provider, path });
-  return true;
+  const ignored = isIndexRebuilt(path) ? ignoredIn(path) : "none";
+  if (ignored === "lost") log.warn("the last commits of a -wal file are lost", { provider, path });
+  return ignored;
 }
 
 /** Another program can keep the index of a killed broker, which lacks an unacknowledged commit. */
@@ -210,19 +216,8 @@ export function keepDamagedLog(path: string): void {
   syncDirectory(dirname(path));
 }
 
-function hasLostCommits(path: string): boolean {
-  if (sizeOf(`${path}-wal`) <= LOG.headerBytes) return false;
-  const header = bytesAt(`${path}-wal`, 0, LOG.headerBytes);
-  const frames = bytesAt(`${path}-shm`, SHM_FRAMES_AT, 4).readUint32LE();
-  return frames === 0 && !isLogHeader(header) || hasCommit(`${path}-wal`, frames);
-}
-
-/** The checksum is that of https://sqlite.org/fileformat.html#checksum_algorithm. */
-function isLogHeader(header: Buffer): boolean {
-  let [one, two] = [0, 0];
-  for (let at = 0; at < 24; at += 8) {
-    one = (one + header.readUint32LE(at) + two) >>> 0;
-    two = (two + header.readUint32LE(at + 4) + one) >>> 0;
-  }
-  return header.readUint32BE() === LOG_MAGIC && header.readUint32BE(28) === two;
+/** Call it after SQLite has read the log, and so has counted its valid frames. */
+function ignoredIn(path: string): IgnoredCommits {
+  if (sizeOf(`${path}-wal`) <= LOG.headerBytes) return "none";
+  return ignoredCommits(`${path}-wal`, bytesAt(`${path}-shm`, SHM_FRAMES_AT, 4).readUint32LE());
 }

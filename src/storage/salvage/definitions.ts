@@ -10,7 +10,7 @@ import { hasTable, partFault, runSteps } from "../sqlite/workers/upgrade.ts";
 import {
   addToSchema,
   type DamagedFile,
-  nothingReadable,
+  NothingReadable,
   type SchemaObject,
 } from "./damaged_file.ts";
 import { isUnreadable, RangeReader, unlessUnreadable } from "./key_ranges.ts";
@@ -35,7 +35,7 @@ export class SalvagedSchema {
     private readonly losses: Losses,
   ) {
     const { objects, whole } = objectsOf(file.database);
-    if (objects.length === 0) throw nothingReadable("the list of tables is lost");
+    if (objects.length === 0) throw new NothingReadable("the list of tables is lost");
     const fault = unlessUnreadable(() => partFault(file.database, AMQP_TABLES));
     if (fault !== undefined) throw refusal(fault);
     createOldestTables(target);

@@ -82,7 +82,7 @@ export class Losses {
   }
 }
 
-const RISKS: Record<RightAtRisk, string> = {
+export const RISKS: Record<RightAtRisk, string> = {
   users: "run-time users or their last changes may be lost: a deleted user could return, " +
     "or a name could fall to another source of logins",
   amqp_permissions: "stored AMQP permissions or their last changes may be lost: " +
@@ -90,6 +90,11 @@ const RISKS: Record<RightAtRisk, string> = {
   token_keys: "the last change of the keys for tokens may be lost: " +
     "a withdrawn key could be valid until the keys are fetched again",
 };
+
+/** Returns a right that somebody could gain if all data is lost. No token is valid without keys. */
+export function rightAgainstReset(rights: readonly RightAtRisk[]): RightAtRisk | undefined {
+  return rights.find((right) => right !== "token_keys");
+}
 
 /** Returns a line for each loss, with the risks to rights first. */
 export function describeLosses(report: SalvageReport, mostRanges = Infinity): string[] {

@@ -12,7 +12,7 @@ import { OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { atomically, hasTable, versionAfter } from "../sqlite/workers/upgrade.ts";
 import { PARTIAL } from "../unfinished.ts";
 import { repairChannels } from "./channels.ts";
-import { DamagedFile, nothingReadable } from "./damaged_file.ts";
+import { DamagedFile, NothingReadable } from "./damaged_file.ts";
 import { SalvagedSchema } from "./definitions.ts";
 import { raiseSequences, removeOrphans, setRollupsAside } from "./dependents.ts";
 import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
@@ -45,7 +45,7 @@ export async function salvage(
       file.open();
     } catch (error) {
       if (!isDamaged(error) && sqliteCode(error) !== SQLITE_NOTADB) throw error;
-      throw nothingReadable(`${damaged}: ${errorText(error)}`, error);
+      throw new NothingReadable(`${damaged}: ${errorText(error)}`, error);
     }
     using database = new DatabaseSync(partial, { enableForeignKeyConstraints: false });
     pragma(database, `page_size=${file.pageSize}`);

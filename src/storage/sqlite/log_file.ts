@@ -1,11 +1,17 @@
 /** Reads a write-ahead log outside SQLite, which holds no lock on that file. */
+import { behindLinks } from "../../platform/files.ts";
+import { isLocked } from "../../platform/locked_files.ts";
 import { StorageFailure } from "../contract.ts";
 
 /** The header of a write-ahead log has the page size, and salts that each of its frames repeats. */
-export const LOG = { headerBytes: 32, pageSizeAt: 8, saltsAt: 16 };
-export const FRAME = { headerBytes: 24, commitAt: 4, saltsAt: 8 };
+export const LOG = { headerBytes: 32, pageSizeAt: 8, saltsAt: 16, checksumAt: 24 };
+export const FRAME = { headerBytes: 24, commitAt: 4, saltsAt: 8, checksumAt: 16 };
 
-const SMALLEST_PAGE_BYTES = 512;
+const PAGE_BYTES = { least: 512, most: 65_536 };
+const LOG_MAGIC = 0x377f0682;
+
+/** A database's header says in two bytes whether it uses a log: 1 for no, and 2 for yes. */
+const DATABASE = { magic: "SQLite format 3\0", usesLogAt: 18 };
 
 export function saltsOf(bytes: Uint8Array, { saltsAt }: { saltsAt: number }): bigint {
   return new DataView(bytes.buffer).getBigUint64(saltsAt);
@@ -21,13 +27,7 @@ export function frameBytesOf(header: Uint8Array): number {
  * @throws StorageFailure if the database has lost its contents
  */
 export function refuseEmptied(path: string): void {
-  try {
-    // SQLite takes a file of one byte for an empty one.
-    if (Deno.statSync(path).size > 1 || !hasCommit(`${path}-wal`, 0)) return;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return;
-    throw error;
-  }
+  if (!isEmptied(path)) return;
   throw new StorageFailure(
     "failed",
     `the database is damaged: it is empty, but ${path}-wal holds commits; ` +
@@ -35,21 +35,153 @@ export function refuseEmptied(path: string): void {
   );
 }
 
-export function hasCommit(path: string, afterFrames: number): boolean {
-  using log = Deno.openSync(path);
-  const [header, frame] = [new Uint8Array(LOG.headerBytes), new Uint8Array(FRAME.headerBytes)];
-  log.readSync(header);
-  const [frameBytes, { size }] = [frameBytesOf(header), log.statSync()];
-  if (frameBytes < SMALLEST_PAGE_BYTES) return false;
-  for (
-    let at = LOG.headerBytes + afterFrames * frameBytes;
-    at + frameBytes <= size;
-    at += frameBytes
-  ) {
-    log.seekSync(at, Deno.SeekMode.Start);
-    log.readSync(frame);
-    const commits = new DataView(frame.buffer).getUint32(FRAME.commitAt) !== 0;
-    if (commits && saltsOf(frame, FRAME) === saltsOf(header, LOG)) return true;
+export function isEmptied(path: string): boolean {
+  try {
+    // SQLite takes a file of one byte for an empty one.
+    return Deno.statSync(path).size <= 1 && hasCommit(`${path}-wal`);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    throw error;
   }
-  return false;
+}
+
+/**
+ * Returns true if the log beside `path` has commits of another database. SQLite would delete it if
+ * the database is missing, and otherwise apply it. Call it only on the main thread, which knows
+ * the files that must not be opened.
+ */
+export function hasForeignLog(path: string): boolean {
+  try {
+    if (isLocked(path) || !hasCommit(`${path}-wal`)) return false;
+  } catch (error) {
+    if (isLeftToSqlite(error)) return false;
+    throw error;
+  }
+  try {
+    return neverHadLog(path);
+  } catch (error) {
+    if (isLeftToSqlite(error)) return error instanceof Deno.errors.NotFound;
+    throw error;
+  }
+}
+
+/** Whoever opens the database next reports these errors, if they matter. */
+function isLeftToSqlite(error: unknown): boolean {
+  const { NotFound, PermissionDenied, IsADirectory, NotADirectory } = Deno.errors;
+  return [NotFound, PermissionDenied, IsADirectory, NotADirectory].some((kind) =>
+    error instanceof kind
+  ) ||
+    Object(error).code === "EIO";
+}
+
+/** @throws StorageFailure if reading the database would mix it with another one's commits */
+export function refuseForeignLog(name: string): void {
+  const path = behindLinks(name);
+  if (!hasForeignLog(path)) return;
+  throw new StorageFailure(
+    "failed",
+    `${path}-wal belongs to another database; move it away, or start the broker, which sets it aside`,
+  );
+}
+
+/**
+ * Returns true for a backup, or a copy by `VACUUM INTO`, that no broker has opened yet. SQLite flushes
+ * the changed header before it begins a log. This process must have no connection to the database.
+ */
+export function neverHadLog(path: string): boolean {
+  using file = Deno.openSync(path);
+  const header = bytesOf(file, 0, DATABASE.usesLogAt + 2);
+  return new TextDecoder().decode(header).startsWith(DATABASE.magic) &&
+    header.subarray(DATABASE.usesLogAt).every((byte) => byte === 1);
+}
+
+function hasCommit(path: string): boolean {
+  using log = Deno.openSync(path);
+  return framesOf(log, 0).some(({ commits }) => commits);
+}
+
+/**
+ * What SQLite ignores at the end of a log. A crash may leave the last commit `unfinished`, so only a
+ * sound commit behind a broken one shows that commits are `lost`.
+ */
+export type IgnoredCommits = "none" | "unfinished" | "lost";
+
+/** @param validFrames the number of frames that SQLite has accepted */
+export function ignoredCommits(path: string, validFrames: number): IgnoredCommits {
+  using log = Deno.openSync(path);
+  const header = bytesOf(log, 0, LOG.headerBytes);
+  if (validFrames === 0 && !isLogHeader(header)) return "lost";
+  let ignored: IgnoredCommits = "none";
+  // Each frame's checksum goes on from the stored one before it, so a break does not hide the rest.
+  let soundAfter: Uint8Array | undefined;
+  for (const { at, header: frame, isOfThisLog, commits } of framesOf(log, validFrames)) {
+    const isSound = soundAfter !== undefined && isOfThisLog &&
+      isSoundFrame(bytesOf(log, at, frameBytesOf(header)), soundAfter);
+    if (isSound && commits) return "lost";
+    if (commits) ignored = "unfinished";
+    soundAfter = isSound || commits ? frame : undefined;
+  }
+  return ignored;
+}
+
+interface LogFrame {
+  readonly at: number;
+  readonly header: Uint8Array;
+  /** False if the frame is left from an earlier round of the log, or its header is damaged. */
+  readonly isOfThisLog: boolean;
+  readonly commits: boolean;
+}
+
+function* framesOf(log: Deno.FsFile, skipped: number): Generator<LogFrame> {
+  const start = bytesOf(log, 0, LOG.headerBytes);
+  const [length, { size }] = [frameBytesOf(start), log.statSync()];
+  if (length < PAGE_BYTES.least || length > FRAME.headerBytes + PAGE_BYTES.most) return;
+  for (let at = LOG.headerBytes + skipped * length; at + length <= size; at += length) {
+    const header = bytesOf(log, at, FRAME.headerBytes);
+    const isOfThisLog = saltsOf(header, FRAME) === saltsOf(start, LOG);
+    yield {
+      at,
+      header,
+      isOfThisLog,
+      commits: isOfThisLog && numberAt(header, FRAME.commitAt) !== 0,
+    };
+  }
+}
+
+type Checksum = readonly [number, number];
+
+function isLogHeader(header: Uint8Array): boolean {
+  const [, last] = summed([0, 0], header.subarray(0, LOG.checksumAt));
+  return numberAt(header, 0) === LOG_MAGIC && checksumOf(header, LOG)[1] === last;
+}
+
+function isSoundFrame(frame: Uint8Array, before: Uint8Array): boolean {
+  const ofHeader = summed(checksumOf(before, FRAME), frame.subarray(0, FRAME.saltsAt));
+  return `${summed(ofHeader, frame.subarray(FRAME.headerBytes))}` === `${checksumOf(frame, FRAME)}`;
+}
+
+function checksumOf(header: Uint8Array, { checksumAt }: { checksumAt: number }): Checksum {
+  return [numberAt(header, checksumAt), numberAt(header, checksumAt + 4)];
+}
+
+/** The algorithm is that of https://sqlite.org/fileformat.html#checksum_algorithm. */
+function summed([one, two]: Checksum, bytes: Uint8Array): Checksum {
+  const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  for (let at = 0; at < bytes.length; at += 8) {
+    one = (one + words.getUint32(at, true) + two) >>> 0;
+    two = (two + words.getUint32(at + 4, true) + one) >>> 0;
+  }
+  return [one, two];
+}
+
+function numberAt(bytes: Uint8Array, at: number): number {
+  return new DataView(bytes.buffer).getUint32(at);
+}
+
+/** What lies beyond the file's end reads as zeros. */
+function bytesOf(file: Deno.FsFile, at: number, length: number): Uint8Array {
+  const bytes = new Uint8Array(length);
+  file.seekSync(at, Deno.SeekMode.Start);
+  file.readSync(bytes);
+  return bytes;
 }

@@ -22,7 +22,7 @@ import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/openin
 import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema.ts";
 import { iterate } from "./workers/statements.ts";
 import { hasTable, openPart } from "./workers/upgrade.ts";
-import { refuseEmptied } from "./log_file.ts";
+import { refuseEmptied, refuseForeignLog } from "./log_file.ts";
 
 const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 
@@ -49,6 +49,7 @@ export class SqliteStoredData implements StoredData {
     refuseEmptied(this.#path);
     if (sizeOf(this.#path) === 0) return this.#opened ??= new DatabaseSync(":memory:");
     if (Deno.statSync(this.#path).isDirectory) throw new Error("is a folder, and no database");
+    if (this.#opened === undefined) refuseForeignLog(this.#path);
     return this.#opened ??= this.open(this.#path);
   }
 

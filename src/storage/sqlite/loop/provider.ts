@@ -10,7 +10,7 @@ import type { Clock } from "../../../platform/time/clock.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
 import { StorageFailure, type StoreSpec } from "../../contract.ts";
-import { ProviderLock } from "../../lock.ts";
+import { inodeAt, ProviderLock } from "../../lock.ts";
 import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
@@ -29,7 +29,8 @@ import { SqliteIngest } from "./ingest_store.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
 import { warnOfDamagedLog } from "../../salvage/damaged_file.ts";
-import { settleSwap } from "../../recovery/swap.ts";
+import { setLogAside, settleSwap } from "../../recovery/swap.ts";
+import { hasForeignLog } from "../log_file.ts";
 import { refuseUnfinishedDatabase } from "../../unfinished.ts";
 import type { Recovery } from "../../recovery/recovery.ts";
 
@@ -79,7 +80,7 @@ export interface SqliteProviderOptions extends FileAccess {
    * checkpointer.
    */
   readonly spawn: (name: string) => Worker;
-  /** Present with `on_damage: salvage`. */
+  /** Carries out `on_damage`. Without it, damage is only logged. */
   readonly recovery?: Recovery;
   /** Tests replace it to simulate a disk that fails or loses writes. */
   readonly openLog?: (path: string) => SyncedFile;
@@ -149,13 +150,25 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       }
       settleSwap(filePath);
       refuseUnfinishedDatabase(filePath);
-      const lostCommits = warnOfDamagedLog(filePath, name, log);
+      if (hasForeignLog(filePath)) this.#setForeignLogAside();
+      const ignored = warnOfDamagedLog(filePath, name, log);
       if (recovery === undefined) await this.#openLocked(specs, lock);
-      else await recovery.open(() => this.#openLocked(specs, lock), lostCommits);
+      else await recovery.open(() => this.#openLocked(specs, lock), ignored);
     } catch (error) {
       lock.abandon();
       throw error;
     }
+  }
+
+  #setForeignLogAside(): void {
+    const { filePath: path, name: provider, recovery, log } = this.options;
+    const why = inodeAt(path) === undefined
+      ? "the database is missing"
+      : "the database is a copy that never had one";
+    setLogAside(path, (kept) => {
+      log.warn("the -wal file of another database is set aside", { provider, path, why, kept });
+      recovery?.reportForeignLog(kept, why);
+    });
   }
 
   async #openLocked(specs: readonly StoreSpec[], lock: ProviderLock): Promise<void> {
