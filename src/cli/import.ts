@@ -18,6 +18,7 @@ import { MadeFolders } from "../server/folders.ts";
 import { loadPostgresql, makeProviders } from "../server/providers.ts";
 import { BESIDE_DATABASE } from "../storage/migrate/places.ts";
 import { type Provider, StorageFailure, StorageHeld } from "../storage/contract.ts";
+import { refuseForeignLog } from "../storage/sqlite/log_file.ts";
 import { REVISION } from "../version.ts";
 import type { ImportCommand } from "./import_arguments.ts";
 import type { Dependencies } from "./main.ts";
@@ -95,6 +96,7 @@ async function withStorage(
   const timers = new HeapTimers(clock, failed);
   const settings = configuration.storage.providers.get(storage)!;
   try {
+    if (settings.type === "sqlite") refuseForeignLog(settings.filePath);
     if (settings.type === "sqlite" && !existsSync(settings.filePath)) {
       new MadeFolders().make(configuration, log);
     }

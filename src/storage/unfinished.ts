@@ -12,6 +12,9 @@ export const MOVING = ".moving";
 /** A backup loses this suffix when it is complete, checked and flushed to disk. */
 export const PARTIAL = ".partial";
 
+/** A start salvages a database in a folder with this suffix. */
+export const SALVAGING = ".salvaging";
+
 /** A snapshot directory has this file while a migration fills it. */
 export const MOVING_FILE = "saguin.moving";
 

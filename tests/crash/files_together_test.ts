@@ -65,6 +65,20 @@ Deno.test("S340 the log of a killed broker is set aside from a copied backup, an
   assert.match(await alertOf(broker), /is missing.*Earlier: .*is a copy/);
 });
 
+Deno.test("S340 a copied backup does not adopt a log without commits, and keeps what it then acknowledges", async () => {
+  await using broker = await BrokerProcess.start(salvaging());
+  const { database, directory } = broker;
+  assert.equal((await runToEnd(["--backup", database, `${directory}/backup.db`])).code, 0);
+  await broker.kill();
+  Deno.truncateSync(`${database}-wal`, 100);
+  Deno.copyFileSync(`${directory}/backup.db`, database);
+  await broker.startAgain();
+  await fill(broker, "events");
+  await broker.kill();
+  await broker.startAgain();
+  assert.equal(topicsIn(database, "records", "events").length, COUNT);
+});
+
 Deno.test("S342 an unreadable database is set aside, unless it kept users", async () => {
   await using broker = await BrokerProcess.start(salvaging(RESETTING));
   const { database } = broker;
@@ -102,6 +116,10 @@ Deno.test("S290 a sound copy in the place of a damaged file is used as it is", a
   const sound = Deno.readFileSync(broker.database);
   eraseHeader(broker.database);
   await assert.rejects(broker.startAgain(), /is not salvaged/);
+  Deno.truncateSync(broker.database);
+  await broker.startAgain();
+  await broker.line(/is not salvaged.* is empty/);
+  await broker.stop();
   Deno.writeFileSync(broker.database, sound);
   await broker.startAgain();
   assert.deepEqual(foldersIn(broker.directory), []);

@@ -113,6 +113,8 @@ export class Recovery {
   /** Somebody may have copied a sound database over the one in which damage was met. */
   async #isSoundAfterAll(): Promise<boolean> {
     const { path, isSound } = this.options;
+    // An empty file passes for a new database.
+    if (sizeOf(path) <= 1) return false;
     // Lost commits fail no check. And a large file that stays in use must not delay every start.
     const staysDamaged = lookAt(path + KEPT_LOG) !== undefined ||
       sizeOf(path) > QUICKLY_CHECKED_BYTES && this.#obstacleAtStart() !== undefined;

@@ -17,9 +17,10 @@ import { makeOwnedFolder } from "../../platform/file_owner.ts";
 import { syncDirectory } from "../../platform/files.ts";
 import { BESIDE_DATABASE, lookAt } from "../migrate/places.ts";
 import { KEPT_LOG } from "../salvage/damaged_file.ts";
+import { SALVAGING } from "../unfinished.ts";
 
 function placesOf(path: string) {
-  const folder = `${path}.salvaging`;
+  const folder = path + SALVAGING;
   const old = `${folder}/${basename(path)}`;
   return { folder, old, salvaged: `${old}.new` };
 }

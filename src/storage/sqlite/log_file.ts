@@ -2,6 +2,8 @@
 import { behindLinks } from "../../platform/files.ts";
 import { isLocked } from "../../platform/locked_files.ts";
 import { StorageFailure } from "../contract.ts";
+import { inodeAt } from "../lock.ts";
+import { SALVAGING } from "../unfinished.ts";
 
 /** The header of a write-ahead log has the page size, and salts that each of its frames repeats. */
 export const LOG = { headerBytes: 32, pageSizeAt: 8, saltsAt: 16, checksumAt: 24 };
@@ -46,21 +48,19 @@ export function isEmptied(path: string): boolean {
 }
 
 /**
- * Returns true if the log beside `path` has commits of another database. SQLite would delete it if
- * the database is missing, and otherwise apply it. Call it only on the main thread, which knows
- * the files that must not be opened.
+ * Returns true if a log that is not empty lies beside `path`, and is not that database's. SQLite
+ * would delete it if the database is missing, and otherwise apply it. Even if no commit is left in
+ * it, SQLite would go on using it, and never note that in the database's header. Call this only on
+ * the main thread, which knows the files that must not be opened.
  */
 export function hasForeignLog(path: string): boolean {
   try {
-    if (isLocked(path) || !hasCommit(`${path}-wal`)) return false;
+    if (isLocked(path) || Deno.statSync(`${path}-wal`).size === 0) return false;
+    if (inodeAt(path) !== undefined) return neverHadLog(path);
+    // A salvage moves the database away before its log, and the next start finishes that.
+    return inodeAt(path + SALVAGING) === undefined;
   } catch (error) {
     if (isLeftToSqlite(error)) return false;
-    throw error;
-  }
-  try {
-    return neverHadLog(path);
-  } catch (error) {
-    if (isLeftToSqlite(error)) return error instanceof Deno.errors.NotFound;
     throw error;
   }
 }
@@ -86,7 +86,7 @@ export function refuseForeignLog(name: string): void {
 
 /**
  * Returns true for a backup, or a copy by `VACUUM INTO`, that no broker has opened yet. SQLite flushes
- * the changed header before it begins a log. This process must have no connection to the database.
+ * the changed header before it creates a log. This process must have no connection to the database.
  */
 export function neverHadLog(path: string): boolean {
   using file = Deno.openSync(path);
