@@ -119,8 +119,10 @@ Deno.test("M47 the runtime finds a relative NODE_EXTRA_CA_CERTS", async () => {
     `${directory}/saguin.yaml`,
     `broker: {storage: {providers: {disk: {type: postgresql, url: "${url}"}}}}\n`,
   );
+  // The portable executable hides NODE_* from the runtime, so this always runs from source.
+  const fromSource = new URL("../../bin/saguin", import.meta.url).pathname;
   // The server refuses every login that it hears, and so the start.
-  const { output } = await typed(`${executable()} -c saguin.yaml`, {
+  const { output } = await typed(`${fromSource} -c saguin.yaml`, {
     cwd: directory,
     env: {
       SAGUIN_MQTT_PORT: `${port}`,
