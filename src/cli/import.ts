@@ -18,7 +18,7 @@ import { MadeFolders } from "../server/folders.ts";
 import { loadPostgresql, makeProviders } from "../server/providers.ts";
 import { BESIDE_DATABASE } from "../storage/migrate/places.ts";
 import { type Provider, StorageFailure, StorageHeld } from "../storage/contract.ts";
-import { refuseForeignLog } from "../storage/sqlite/log_file.ts";
+import { refuseForeignLog } from "../storage/sqlite/foreign_log.ts";
 import { REVISION } from "../version.ts";
 import type { ImportCommand } from "./import_arguments.ts";
 import type { Dependencies } from "./main.ts";

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, runToEnd } from "../support/broker_process.ts";
 import { subscribed } from "../support/clients.ts";
+import { openDatabase } from "../support/database.ts";
 import { WireClient } from "../support/wire.ts";
 import { COUNT, fill, foldersIn, salvaging, topicsIn } from "./on_damage.ts";
 
@@ -77,6 +78,53 @@ Deno.test("S340 a copied backup does not adopt a log without commits, and keeps 
   await broker.kill();
   await broker.startAgain();
   assert.equal(topicsIn(database, "records", "events").length, COUNT);
+});
+
+/** Does what release 0.4.0 did: SQLite goes on with the log that it finds, and leaves the header. */
+async function commitAndDie(database: string, sql: string): Promise<void> {
+  const program = `import { DatabaseSync } from "node:sqlite";
+    new DatabaseSync(Deno.args[0]).exec("PRAGMA journal_mode=WAL;" + Deno.args[1]);
+    Deno.kill(Deno.pid, "SIGKILL");`;
+  const args = ["eval", "--no-config", program, database, sql];
+  assert.equal((await new Deno.Command(Deno.execPath(), { args }).output()).signal, "SIGKILL");
+}
+
+for (const sign of ["its time", "its first page"]) {
+  Deno.test(`S340 a log that an older release went on with is kept, and known by ${sign}`, async () => {
+    await using broker = await BrokerProcess.start(salvaging());
+    const { database, directory } = broker;
+    await broker.stop();
+    assert.equal((await runToEnd(["--backup", database, `${directory}/backup.db`])).code, 0);
+    // A page that the backup lacks makes the log hold the first page too.
+    const stale = sign === "its time" ? "CREATE TABLE stale (n)" : "UPDATE meta SET created_at = 1";
+    await commitAndDie(database, stale);
+    Deno.copyFileSync(`${directory}/backup.db`, database);
+    await commitAndDie(database, "CREATE TABLE own (n); INSERT INTO own VALUES (7)");
+    const written = new Date(Date.now() + (sign === "its time" ? 60_000 : -60_000));
+    Deno.utimeSync(`${database}-wal`, written, written);
+
+    assert.equal((await runToEnd(["--check-storage", database])).code, 0);
+    await broker.startAgain();
+    await broker.kill();
+    assert.deepEqual([...Deno.readFileSync(database).subarray(18, 20)], [2, 2]);
+    assert.deepEqual(foldersIn(directory), []);
+    using kept = openDatabase(database, { readOnly: true });
+    assert.equal(kept.prepare("SELECT n FROM own").get()!.n, 7);
+  });
+}
+
+Deno.test("S340 a log that does not fit a copied backup is set aside, whatever its time says", async () => {
+  await using broker = await BrokerProcess.start(salvaging());
+  const { database, directory } = broker;
+  assert.equal((await runToEnd(["--backup", database, `${directory}/backup.db`])).code, 0);
+  await fill(broker, "events");
+  await broker.stop();
+  await commitAndDie(database, "CREATE TABLE stale (n)");
+  Deno.copyFileSync(`${directory}/backup.db`, database);
+  const later = new Date(Date.now() + 60_000);
+  Deno.utimeSync(`${database}-wal`, later, later);
+  await broker.startAgain();
+  assert.deepEqual(foldersIn(directory), ["broker.db.damaged-1"]);
 });
 
 Deno.test("S342 an unreadable database is set aside, unless it kept users", async () => {

@@ -6,7 +6,7 @@ import type { CheckedCounts, CheckReport } from "../../storage/check/report.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Target } from "../../storage/postgresql/connection.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
-import { refuseForeignLog } from "../../storage/sqlite/log_file.ts";
+import { refuseForeignLog } from "../../storage/sqlite/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";

@@ -1,9 +1,5 @@
 /** Reads a write-ahead log outside SQLite, which holds no lock on that file. */
-import { behindLinks } from "../../platform/files.ts";
-import { isLocked } from "../../platform/locked_files.ts";
 import { StorageFailure } from "../contract.ts";
-import { inodeAt } from "../lock.ts";
-import { SALVAGING } from "../unfinished.ts";
 
 /** The header of a write-ahead log has the page size, and salts that each of its frames repeats. */
 export const LOG = { headerBytes: 32, pageSizeAt: 8, saltsAt: 16, checksumAt: 24 };
@@ -48,49 +44,24 @@ export function isEmptied(path: string): boolean {
 }
 
 /**
- * Returns true if a log that is not empty lies beside `path`, and is not that database's. SQLite
- * would delete it if the database is missing, and otherwise apply it. Even if no commit is left in
- * it, SQLite would go on using it, and never note that in the database's header. Call this only on
- * the main thread, which knows the files that must not be opened.
- */
-export function hasForeignLog(path: string): boolean {
-  try {
-    if (isLocked(path) || Deno.statSync(`${path}-wal`).size === 0) return false;
-    if (inodeAt(path) !== undefined) return neverHadLog(path);
-    // A salvage moves the database away before its log, and the next start finishes that.
-    return inodeAt(path + SALVAGING) === undefined;
-  } catch (error) {
-    if (isLeftToSqlite(error)) return false;
-    throw error;
-  }
-}
-
-/** Whoever opens the database next reports these errors, if they matter. */
-function isLeftToSqlite(error: unknown): boolean {
-  const { NotFound, PermissionDenied, IsADirectory, NotADirectory } = Deno.errors;
-  return [NotFound, PermissionDenied, IsADirectory, NotADirectory].some((kind) =>
-    error instanceof kind
-  ) ||
-    Object(error).code === "EIO";
-}
-
-/** @throws StorageFailure if reading the database would mix it with another one's commits */
-export function refuseForeignLog(name: string): void {
-  const path = behindLinks(name);
-  if (!hasForeignLog(path)) return;
-  throw new StorageFailure(
-    "failed",
-    `${path}-wal belongs to another database; move it away, or start the broker, which sets it aside`,
-  );
-}
-
-/**
  * Returns true for a backup, or a copy by `VACUUM INTO`, that no broker has opened yet. SQLite flushes
  * the changed header before it creates a log. This process must have no connection to the database.
  */
 export function neverHadLog(path: string): boolean {
   using file = Deno.openSync(path);
-  const header = bytesOf(file, 0, DATABASE.usesLogAt + 2);
+  return deniesLog(file, 0);
+}
+
+/** Returns true if a log holds a first page which says, like a backup's, that there is no log. */
+export function holdsHeaderOfCopy(path: string): boolean {
+  using log = Deno.openSync(path);
+  return framesOf(log, 0).some(({ at, header, isOfThisLog }) =>
+    isOfThisLog && numberAt(header, 0) === 1 && deniesLog(log, at + FRAME.headerBytes)
+  );
+}
+
+function deniesLog(file: Deno.FsFile, at: number): boolean {
+  const header = bytesOf(file, at, DATABASE.usesLogAt + 2);
   return new TextDecoder().decode(header).startsWith(DATABASE.magic) &&
     header.subarray(DATABASE.usesLogAt).every((byte) => byte === 1);
 }

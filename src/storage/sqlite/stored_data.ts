@@ -22,7 +22,8 @@ import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/openin
 import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema.ts";
 import { iterate } from "./workers/statements.ts";
 import { hasTable, openPart } from "./workers/upgrade.ts";
-import { refuseEmptied, refuseForeignLog } from "./log_file.ts";
+import { refuseForeignLog } from "./foreign_log.ts";
+import { refuseEmptied } from "./log_file.ts";
 
 const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 

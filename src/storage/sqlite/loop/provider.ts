@@ -30,7 +30,7 @@ import { isLocked } from "../../../platform/locked_files.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
 import { warnOfDamagedLog } from "../../salvage/damaged_file.ts";
 import { setLogAside, settleSwap } from "../../recovery/swap.ts";
-import { hasForeignLog } from "../log_file.ts";
+import { foldAdoptedLog, hasForeignLog } from "../foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../unfinished.ts";
 import type { Recovery } from "../../recovery/recovery.ts";
 
@@ -152,6 +152,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       refuseUnfinishedDatabase(filePath);
       if (hasForeignLog(filePath)) this.#setForeignLogAside();
       const ignored = warnOfDamagedLog(filePath, name, log);
+      if (ignored !== "lost") foldAdoptedLog(filePath);
       if (recovery === undefined) await this.#openLocked(specs, lock);
       else await recovery.open(() => this.#openLocked(specs, lock), ignored);
     } catch (error) {

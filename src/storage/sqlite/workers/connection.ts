@@ -111,7 +111,7 @@ export function openToInspect(path: string): DatabaseSync {
  * The query also makes SQLite open the write-ahead log. Returns the error if the query fails, or
  * else undefined.
  */
-function firstReadFailure(database: DatabaseSync): unknown {
+export function firstReadFailure(database: DatabaseSync): unknown {
   try {
     pragma(database, "user_version");
     return undefined;
