@@ -6,6 +6,7 @@
  * 3. `withHiddenRestarts` finds the restarts whose zeros were among those outliers.
  * 4. `judgeOfZeros` tells restarts from dropouts, by the declared kind or by the evidence.
  * 5. `useBetween` counts the rise to each reading.
+ * 6. `withoutThinGuesses` takes back what goes against two simple rules without strong evidence.
  */
 import { withHiddenRestarts } from "./counters/hidden_restarts.ts";
 import type { CounterGuess, IncreaseFigure } from "./counters/kinds.ts";
@@ -13,12 +14,14 @@ import { type CounterNeed, needOf } from "./counters/needs.ts";
 import { LONGEST_OUTLIER, withoutOutliers } from "./counters/outliers.ts";
 import {
   type CounterReading,
+  type CounterStep,
   hasFallen,
   MOST_STEPS,
   risesBelowZero,
   useBetween,
 } from "./counters/readings.ts";
 import { hiddenDropouts, trustedReadings } from "./counters/rollup_extremes.ts";
+import { withoutThinGuesses } from "./counters/thin_evidence.ts";
 import { ZeroRuns, type ZerosVerdict } from "./counters/zero_runs.ts";
 
 /**
@@ -42,6 +45,8 @@ export class Rises {
   #zeros = 0;
   #zerosSince = 0;
   #hasHiddenZero = false;
+  /** The steps of plain `increase`, which `needs` and `end` share until another reading comes. */
+  #guessed: readonly CounterStep[] | undefined;
 
   /** Readings outside the range from `from` to `to` count nothing, and only help to judge. */
   constructor(
@@ -56,6 +61,7 @@ export class Rises {
    * @param isExtreme true for the minimum or maximum of a rollup's bucket
    */
   add(at: number, value: number, isExtreme = false): boolean {
+    this.#guessed = undefined;
     const last = this.#readings.at(-1);
     if (value === 0 && isExtreme) {
       this.#hasHiddenZero = true;
@@ -75,7 +81,11 @@ export class Rises {
   /** Returns what readings from further outside the range could tell. */
   needs(): CounterNeed[] {
     const isInRange = (reading: CounterReading) => this.#isInRange(reading);
-    return this.figures.flatMap((figure) => needOf(this.#readings, figure, isInRange) ?? []);
+    const needs = this.figures.flatMap((figure) => needOf(this.#readings, figure, isInRange) ?? []);
+    if (needs.includes("evidence") || !this.figures.includes("increase")) return needs;
+    const isUnclear = this.#stepsBy("increase")
+      .some(({ reading, guess }) => guess === "unclear" && isInRange(reading));
+    return isUnclear ? [...needs, "evidence"] : needs;
   }
 
   end(): void {
@@ -114,6 +124,7 @@ export class Rises {
     for (const figure of this.figures) this.#count(figure, place - MARGIN);
     this.#uncounted = place - MARGIN;
     this.#readings = this.#readings.slice(-2 * MARGIN);
+    this.#guessed = undefined;
   }
 
   /** Counts the readings before the place `end`. */
@@ -121,35 +132,44 @@ export class Rises {
     const { listener } = this;
     const isDue = (reading: CounterReading) =>
       reading.place >= this.#uncounted && reading.place < end && this.#isInRange(reading);
-    const outliers = new Map<number, number>();
-    const plausible = withoutOutliers(
-      trustedReadings(this.#readings, figure),
-      figure,
-      (outlier) => {
-        if (!outlier.isExtreme) outliers.set(outlier.place, outlier.value);
-        if (isDue(outlier)) listener.guess("outlier");
-      },
-    );
-    const readings = figure === "increase" ? withHiddenRestarts(plausible, outliers) : plausible;
     if (figure === "increase" && hiddenDropouts(this.#readings).some(isDue)) {
       listener.guess("dropout");
     }
-    const judge = judgeOfZeros(readings, figure);
-    readings.forEach((reading, i) => {
-      if (!isDue(reading)) return;
-      let base = readings[i - 1]?.value ?? reading.value;
-      if (reading.zeros > 0) {
-        const { isRestart, guess } = judge(reading, readings[i - 1]);
-        if (isRestart) base = 0;
-        if (guess !== undefined) listener.guess(guess);
-      } else if (reading.isAfterHiddenRestart) {
-        base = 0;
-        listener.guess("restart");
-      }
-      const use = useBetween(base, reading.value);
+    for (const { reading, use, guess } of this.#stepsBy(figure)) {
+      if (!isDue(reading)) continue;
+      if (guess !== undefined) listener.guess(guess);
       if (use > 0) listener.count(figure, reading.at - 1, use);
-    });
+    }
   }
+
+  #stepsBy(figure: IncreaseFigure): readonly CounterStep[] {
+    if (figure !== "increase") return stepsOf(this.#readings, figure);
+    return this.#guessed ??= withoutThinGuesses(this.#readings, stepsOf(this.#readings, figure));
+  }
+}
+
+/** Returns a step for each reading. */
+function stepsOf(all: readonly CounterReading[], figure: IncreaseFigure): CounterStep[] {
+  const steps = all.map((reading): CounterStep => ({ reading, use: 0, isSkipped: true }));
+  const set = (step: CounterStep) => steps[step.reading.place - all[0].place] = step;
+  const outliers = new Map<number, number>();
+  const plausible = withoutOutliers(trustedReadings(all, figure), figure, (reading) => {
+    if (!reading.isExtreme) outliers.set(reading.place, reading.value);
+    set({ reading, use: 0, guess: "outlier", isSkipped: true });
+  });
+  const readings = figure === "increase" ? withHiddenRestarts(plausible, outliers) : plausible;
+  const judge = judgeOfZeros(readings, figure);
+  readings.forEach((reading, i) => {
+    const before = readings[i - 1];
+    const { isRestart, guess }: ZerosVerdict = reading.zeros > 0
+      ? judge(reading, before)
+      : reading.isAfterHiddenRestart
+      ? { isRestart: true, guess: "restart" }
+      : { isRestart: false };
+    const base = isRestart ? 0 : (before ?? reading).value;
+    set({ reading, use: useBetween(base, reading.value), guess });
+  });
+  return steps;
 }
 
 /** Returns a function that judges the zeros between two readings, or before the first. */

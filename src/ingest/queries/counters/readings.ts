@@ -1,4 +1,5 @@
 /** The readings of one counter, and what can be said of one of them from its neighbours alone. */
+import type { CounterGuess } from "./kinds.ts";
 
 /** A counter that falls to this share of its value, or lower, has restarted or was misread. */
 const RESTART_SHARE = 0.9;
@@ -7,7 +8,7 @@ const RESTART_SHARE = 0.9;
 export const MOST_STEPS = 10;
 
 /** A counter that lately jumped by this share of its value may do so from zero, up to more steps. */
-const JUMP_SHARE = 0.25;
+export const JUMP_SHARE = 0.25;
 export const MOST_JUMPED_STEPS = 100;
 
 /** After a dropout, a counter is usually between these shares of its former value. */
@@ -33,6 +34,15 @@ export interface CounterReading {
   readonly isAfterHiddenZero: boolean;
   /** True if wild values just before this reading are taken to have hidden a restart. */
   readonly isAfterHiddenRestart?: boolean;
+}
+
+/** The use that a reading shows, and the guess on which that rests. */
+export interface CounterStep {
+  readonly reading: CounterReading;
+  readonly use: number;
+  readonly guess?: CounterGuess;
+  /** True if the reading was left out, so that the next step begins before it. */
+  readonly isSkipped?: boolean;
 }
 
 export function hasFallen(from: number, to: number): boolean {

@@ -15,14 +15,14 @@ import {
   MOST_STEPS,
 } from "./readings.ts";
 
-const HOUR_MS = 3_600_000;
-const DAY_MS = 24 * HOUR_MS;
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 24 * HOUR_MS;
 
 /** This many runs that agree are a habit of the counter, and no accident. */
-const HABIT = 3;
+export const HABIT = 3;
 
 /** More runs than this would hardly change a verdict. */
-const PLENTY = 14;
+export const PLENTY = 14;
 
 /**
  * A counter that jumps from zero lands below its last value about every second time, and less often
@@ -150,6 +150,19 @@ export class ZeroRuns {
     if (after.value < before.value || 2 * this.#highestStart >= after.value) return true;
     const isSpikeInRise = after.place === before.place + 2 && before.zeros === 0;
     return !isSpikeInRise && !this.#climbsLikeTotal;
+  }
+
+  /** Returns true if the counter restarts daily, at a time between these readings. */
+  hasNightBetween(before: CounterReading, after: CounterReading): boolean {
+    if (!this.#isDaily) return false;
+    const isRestart = nearest(this.#restarts, after.since) === after;
+    return isRestart || this.#hasUsualTime(before.at, after.at, after);
+  }
+
+  /** Returns true if the counter restarts daily, and its time is not between these readings. */
+  areOfOneDay(before: CounterReading, after: CounterReading): boolean {
+    return this.#isDaily && after.at - before.at < DAY_MS / 2 &&
+      !this.hasNightBetween(before, after);
   }
 
   #isRestart(run: ZeroRun): boolean {
