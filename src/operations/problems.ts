@@ -2,10 +2,13 @@ import type { Configuration } from "../config/configuration.ts";
 import { memory } from "../platform/memory/account.ts";
 import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";
 import { Recurrence } from "../platform/time/recurrence.ts";
-import type { Provider } from "../storage/contract.ts";
+import type { FailedChecksums, Provider } from "../storage/contract.ts";
 import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
+
+/** A failed checksum is a problem for so long after its message was last read. */
+const FAILED_CHECKSUM_MS = 86_400_000;
 
 /** This matches the Prometheus alert in `fixtures/prometheus`. */
 const NEARLY_FULL = 0.85;
@@ -23,6 +26,7 @@ const UNTRIED_MS = 60_000;
 export class ProblemList {
   readonly disks: Disks;
   readonly #failures = new Map<string, { errors: number; recurrence: Recurrence }>();
+  readonly #failedReads = new Map<string, { reads: number; at: number }>();
   readonly #startedAt: number;
 
   /** @param ofServices returns what the parts around the core have found */
@@ -51,7 +55,7 @@ export class ProblemList {
 
   *#ofFailures(provider: Provider, now: number): Iterable<Problem> {
     const { name, unconfirmed, failing } = provider;
-    const { errors, file } = provider.statistics();
+    const { errors, file, failedChecksums } = provider.statistics();
     const { errors: before = 0, recurrence = new Recurrence() } = this.#failures.get(name) ?? {};
     this.#failures.set(name, { errors, recurrence });
     // A failing disk refuses some reads or writes, while others succeed in between.
@@ -67,7 +71,21 @@ export class ProblemList {
       );
     } else if (recurrence.lasts(now)) {
       yield says(`Storage ${name} fails to write or read. Check its disk or server, and the log`);
+    } else yield* this.#ofChecksums(name, failedChecksums, now);
+  }
+
+  *#ofChecksums(name: string, failed: FailedChecksums | undefined, now: number): Iterable<Problem> {
+    if (failed === undefined || failed.count === 0) return;
+    let last = this.#failedReads.get(name);
+    if (last?.reads !== failed.reads) {
+      this.#failedReads.set(name, last = { reads: failed.reads, at: now });
     }
+    if (now - last.at >= FAILED_CHECKSUM_MS) return;
+    const more = failed.count - failed.newest.length;
+    const places = failed.newest.join(", ") + (more > 0 ? ` and ${more} more` : "");
+    const text = `Storage ${name} has lost messages that fail their checksum: ${places}. ` +
+      `Check its disk. ${SALVAGE_ADVICE}`;
+    yield { ...critical("storage", name, text), alert: { atOnce: true } };
   }
 
   *#ofSpace(provider: Provider): Iterable<Problem | Doubt> {

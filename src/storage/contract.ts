@@ -544,6 +544,8 @@ export interface ProviderStatistics {
    * because of `max_bytes` are not counted.
    */
   readonly errors: number;
+  /** Only SQLite keeps checksums of messages. */
+  readonly failedChecksums?: FailedChecksums;
   /** Undefined for a memory provider. */
   readonly file: FileStatistics | undefined;
   /** The publishes that were submitted and still wait for their result. */
@@ -552,6 +554,15 @@ export interface ProviderStatistics {
   /** The transactions committed since the start. `entries` counts their publishes. */
   readonly commits: number;
   readonly entries: number;
+}
+
+/** The stored messages that have failed their checksum since the start. */
+export interface FailedChecksums {
+  readonly count: number;
+  /** Also rises when such a message is read again. */
+  readonly reads: number;
+  /** Says where the last few are stored. */
+  readonly newest: readonly string[];
 }
 
 export interface Provider {

@@ -28,7 +28,7 @@ export function erased(message: Message): Message {
 }
 
 /** Stands in `bridge`, which adds nothing to the size and is empty in an erased record. */
-const LOST_MARK = "$lost";
+export const LOST_MARK = "$lost";
 
 /**
  * Returns the placeholder for a lost record, of `ERASED_SIZE`. Readers find it by its topic, so the

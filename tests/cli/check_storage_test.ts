@@ -10,7 +10,7 @@ import {
   STAMP,
   writeSnapshots,
 } from "../storage/migrate/support.ts";
-import { openDatabase } from "../support/database.ts";
+import { forgetChecksums, openDatabase } from "../support/database.ts";
 
 async function run(path: string) {
   const outcome = { stdout: "", stderr: "" };
@@ -50,6 +50,7 @@ Deno.test("--check-storage says ok with 0, every finding with 1, and notes besid
       stderr: `note: ${snapshots}/x.tmp was never finished; the next start removes it\n`,
     });
     const database = openDatabase(file);
+    forgetChecksums(database);
     database.exec("UPDATE channels SET bytes = -1, name = 'a\nb'; DELETE FROM positions");
     database.exec("UPDATE records SET channel = 'a\nb'");
     database.close();

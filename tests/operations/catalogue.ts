@@ -73,6 +73,7 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_provider_estimated_memory_bytes", "gauge", "provider"],
   ["saguin_provider_max_bytes", "gauge", "provider"],
   ["saguin_storage_errors_total", "counter", "provider"],
+  ["saguin_storage_failed_checksums_total", "counter", "provider"],
   ["saguin_storage_commits_total", "counter", "provider", "closed_by"],
   ["saguin_storage_committed_records_total", "counter", "provider"],
   ["saguin_provider_publish_commit_max_records", "gauge", "provider"],
@@ -175,6 +176,7 @@ export const ON_EVENT: readonly string[] = [
   "saguin_group_lag_seconds",
   "saguin_group_members",
   "saguin_storage_errors_total",
+  "saguin_storage_failed_checksums_total",
   "saguin_problems",
 ];
 

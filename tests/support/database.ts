@@ -6,6 +6,14 @@ export function openDatabase(path: string, options: DatabaseSyncOptions = {}): D
   return new DatabaseSync(path, { timeout: ANSWER_MS, ...options });
 }
 
+/** Makes the messages look as if release 0.4.0 had stored them, so that a test can change them. */
+export function forgetChecksums(database: DatabaseSync): void {
+  const tables = database.prepare(
+    "SELECT t.name FROM sqlite_schema t, pragma_table_info(t.name) c WHERE c.name = 'checksum'",
+  ).all();
+  for (const { name } of tables) database.exec(`UPDATE ${name} SET checksum = NULL`);
+}
+
 /** Zeroes the middle one of a table's leaf pages, or of the pages that its long rows continue on. */
 export function zeroPage(path: string, table: string, kind: "leaf" | "overflow" = "leaf"): void {
   const database = openDatabase(path);

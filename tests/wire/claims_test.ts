@@ -85,7 +85,8 @@ overBoth("02b 12 of a channel's value and a retained one the newer stays", {
   const database = openDatabase(house.database);
   database.prepare(
     "INSERT INTO latest_values SELECT ?, topic, offset, message_id, timestamp, headers, props, " +
-      "CAST('twice' AS BLOB), retain, bridge, client, qos FROM latest_values WHERE channel = 'state'",
+      "CAST('twice' AS BLOB), retain, bridge, client, qos, NULL, NULL FROM latest_values " +
+      "WHERE channel = 'state'",
   ).run(RETAINED);
   database.close();
   await house.restart();

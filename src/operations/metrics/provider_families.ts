@@ -58,6 +58,12 @@ export const PROVIDER_FAMILIES: readonly Family<Scrape>[] = [
     "Storage calls that failed.",
     ({ statistics: { errors } }) => errors === 0 ? undefined : errors,
   ),
+  perProvider(
+    "saguin_storage_failed_checksums_total",
+    "counter",
+    "Stored messages that failed their checksum and were left out.",
+    ({ statistics }) => statistics.failedChecksums?.count || undefined,
+  ),
   {
     name: "saguin_storage_commits_total",
     type: "counter",

@@ -212,5 +212,7 @@ function check(
     note() {},
     progress: (part) => progress.checking(part),
   };
-  return kind === "pages" && checkFilePages(partial, report) ? {} : checkDatabase(partial, report);
+  if (kind === "pages" && checkFilePages(partial, report)) return {};
+  // One garbled message must not stop all backups. It fails its checksum in the copy too.
+  return checkDatabase(partial, report, { checksums: false });
 }

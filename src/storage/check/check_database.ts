@@ -5,7 +5,7 @@ import { sqliteCode } from "../lock.ts";
 import type { Offset } from "../record.ts";
 import { openToInspect } from "../sqlite/workers/connection.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
-import { storedSize } from "../sqlite/workers/opening.ts";
+import { exactSize } from "../sqlite/workers/opening.ts";
 import { rangesColumn, schemaFault, schemaVersion, tableNames } from "../sqlite/workers/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partFault } from "../sqlite/workers/upgrade.ts";
@@ -18,6 +18,7 @@ import { SegmentCheck } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../sqlite/damage.ts";
+import { checkChecksums } from "./checksums.ts";
 
 const SQLITE_NOTADB = 26;
 const MOST_PAGE_FAULTS = 20;
@@ -35,10 +36,14 @@ export const TABLES: Record<StoreKind, string> = {
  *
  * @throws Error if the file cannot be opened
  */
-export function checkDatabase(path: string, report: CheckReport): CheckedCounts {
+export function checkDatabase(
+  path: string,
+  report: CheckReport,
+  { checksums = true } = {},
+): CheckedCounts {
   const database = openToInspect(path);
   try {
-    return new DatabaseCheck(database, path, report).run();
+    return new DatabaseCheck(database, path, report).run(checksums);
   } catch (error) {
     const code = sqliteCode(error);
     const tooLarge = (error as { code?: unknown }).code === "ERR_OUT_OF_RANGE";
@@ -65,7 +70,7 @@ class DatabaseCheck {
     private readonly report: CheckReport,
   ) {}
 
-  run(): CheckedCounts {
+  run(checksums: boolean): CheckedCounts {
     const fault = schemaFault(this.database) ?? partFault(this.database, AMQP_TABLES);
     const none = { channels: 0, entries: 0, sessions: 0 };
     if (fault === "new") return none;
@@ -80,12 +85,13 @@ class DatabaseCheck {
     for (const table of [...Object.values(TABLES), "positions", "held_publishes"]) {
       this.#checkOwners(table);
     }
+    const hasFailed = checksums && checkChecksums(this.database, this.report);
     this.#checkDeadLetters(channels);
     checkAmqpTables(this.database, this.report);
     this.#entries += checkIngestTables(this.database, this.#pagesDamaged, this.report);
     this.report.progress("sessions");
     const sessions = checkSessionRows(this.database, this.#log, this.report);
-    if (this.#pagesDamaged) this.report.note(SALVAGE_ADVICE);
+    if (this.#pagesDamaged || hasFailed) this.report.note(SALVAGE_ADVICE);
     const names = channels.map(({ name }) => name);
     return { channels: countChannels(names), entries: this.#entries, sessions };
   }
@@ -146,7 +152,7 @@ class DatabaseCheck {
         this.report.progress(`channel ${name}, ${this.#entries} entries so far`);
       }
       try {
-        bytes += storedSize({ topic, messageId, headers, payloadBytes: Number(length) });
+        bytes += exactSize({ topic, messageId, headers, payloadBytes: Number(length) });
         parseProperties(props ?? "");
       } catch (error) {
         if (!(error instanceof SyntaxError)) throw error;

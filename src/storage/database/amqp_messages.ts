@@ -56,6 +56,7 @@ export type AmqpMessageRow = [
   props: Uint8Array,
   body: Uint8Array,
   bodyId: number | null,
+  checksum?: number | null,
 ];
 
 export function packMessages(taken: readonly AmqpMessageRow[]): AmqpMessagesAnswer {

@@ -40,6 +40,7 @@ import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_table
 import { tablesHaveUserData } from "./user_data.ts";
 import { readRanges } from "../acknowledged_ranges.ts";
 import { advisedText } from "../sqlite/damage.ts";
+import { failedMessages, failureInMigration } from "../sqlite/checksums/tables.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -71,6 +72,8 @@ type HoldRow = [...MessageRow, packetId: number, heldAt: string];
  * removed afterwards.
  */
 export class DatabaseExport implements StorageExport {
+  /** For each channel that has one, a message that fails its checksum. */
+  #failed: Map<unknown, string> | undefined;
   /** The channels in use, grouped by the snapshot file that each would be written to. */
   readonly files: readonly ChannelsFile[];
   readonly names: readonly string[];
@@ -217,6 +220,12 @@ export class DatabaseExport implements StorageExport {
       if (other === kind || this.#countOf(TABLES[other], name) === 0) continue;
       throw new Error(`channel ${name} is of type ${kind} and has rows in ${TABLES[other]}`);
     }
+    this.#failed ??= new Map(
+      failedMessages(this.database).map((
+        { table, owner, name },
+      ) => [table === "amqp_msg" ? undefined : owner, name]),
+    );
+    if (this.#failed.has(name)) throw failureInMigration(this.#failed.get(name)!);
     const nothing: Listed<never> = [];
     const entries = listed(this.#countOf(TABLES[kind], name), () => this.#entries(channel));
     return {

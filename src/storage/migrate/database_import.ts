@@ -15,6 +15,7 @@ import { atomically } from "../sqlite/workers/upgrade.ts";
 import type { DatabaseDraft } from "./database_draft.ts";
 import type { MigrationStamp } from "./report.ts";
 import { rangesText } from "../acknowledged_ranges.ts";
+import { insertWithChecksum } from "../sqlite/checksums/tables.ts";
 
 type ImportValue = string | number | bigint | null | Uint8Array;
 
@@ -55,8 +56,9 @@ class NewDatabase {
 
   constructor(private readonly database: DatabaseSync) {
     const insert = (table: string, columns: string, verb = "INSERT") => {
-      const slots = columns.split(",").map(() => "?").join(", ");
-      return database.prepare(`${verb} INTO ${table} (${columns}) VALUES (${slots})`);
+      return database.prepare(
+        `${verb} ${insertWithChecksum(database, table, columns.split(", "))}`,
+      );
     };
     this.#findChannel = database.prepare("SELECT 1 FROM channels WHERE name = ?");
     this.#insertChannel = insert("channels", "name, kind, next, floor, bytes");

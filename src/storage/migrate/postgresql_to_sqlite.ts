@@ -18,6 +18,7 @@ import { refusal } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
 import { tablesHaveUserData } from "./user_data.ts";
+import { insertWithChecksum, sumBodies } from "../sqlite/checksums/tables.ts";
 
 const ROWS_A_PIECE = 4_000;
 const BYTES_A_PIECE = 64 * 1024 * 1024;
@@ -68,6 +69,7 @@ async function move(server: Runner, file: DatabaseSync, report: TableReport): Pr
   await rowsOf(server, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
   openPart(file, AMQP_TABLES);
   for (const table of Object.keys(TABLES)) await copy(server, file, table, report);
+  sumBodies(file);
   // The SQLite provider does not store the size of a queue. It counts the bytes at each start.
   file.prepare("UPDATE channels SET bytes = 0 WHERE kind = 'queue'").run();
   for (const name of await ingestTablesIn(server)) {
@@ -125,11 +127,8 @@ async function copy(
     `SELECT count(*), coalesce(max(greatest(${[1, ...lengths]})), 1) FROM ${quoted(table)}`,
   );
   const piece = Math.min(ROWS_A_PIECE, Math.ceil(BYTES_A_PIECE / longest));
-  const insert = file.prepare(
-    `INSERT INTO ${quoted(table)} (${columns.map(({ name }) => quoted(name))}) VALUES (${
-      columns.map(() => "?")
-    })`,
-  );
+  const names = columns.map(({ name }) => name);
+  const insert = file.prepare(`INSERT ${insertWithChecksum(file, table, names)}`);
   let copied = 0;
   for await (const rows of piecesOf(server, piece, `SELECT ${sources} FROM ${quoted(table)}`)) {
     atomically(file, () => rows.forEach((row) => insert.run(...row)));

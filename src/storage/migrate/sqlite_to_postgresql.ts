@@ -50,6 +50,7 @@ import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
 import { tablesHaveUserData } from "./user_data.ts";
 import { advisedText } from "../sqlite/damage.ts";
+import { failedMessages, failureInMigration } from "../sqlite/checksums/tables.ts";
 
 const ROWS_A_STATEMENT = 4_000;
 const BYTES_A_STATEMENT = 4 * 1024 * 1024;
@@ -85,6 +86,7 @@ export async function sqliteToPostgresql(
   try {
     file = openNewest(path, report);
     if (!await hasUserData(file, path)) return false;
+    refuseFailedMessages(file, path);
     let wasMarked = false;
     await asOwner(
       target,
@@ -123,6 +125,14 @@ async function hasUserData(file: DatabaseSync, path: string): Promise<boolean> {
     // A user's virtual table may need an extension that only the user's program has.
     const tables = select("SELECT name FROM sqlite_schema WHERE type = 'table' AND rootpage > 0");
     return await tablesHaveUserData(tables.map(({ name }) => name as string), select);
+  } catch (error) {
+    throw refusal(`${path}: ${advisedText(error)}`, error);
+  }
+}
+
+function refuseFailedMessages(file: DatabaseSync, path: string): void {
+  try {
+    for (const { name } of failedMessages(file)) throw failureInMigration(name);
   } catch (error) {
     throw refusal(`${path}: ${advisedText(error)}`, error);
   }

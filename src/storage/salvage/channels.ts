@@ -12,6 +12,7 @@ import { cached, iterate } from "../sqlite/workers/statements.ts";
 import { unlessUnreadable } from "./key_ranges.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
+import { insertWithChecksum } from "../sqlite/checksums/tables.ts";
 
 /** No record with its index entry is smaller, which bounds the length of a log. */
 const LEAST_RECORD_BYTES = 32;
@@ -157,11 +158,8 @@ function fillGaps(salvaging: Salvaging, name: string, floor: Offset, next: Offse
       "bigints",
     ).get(name, from) as { offset: bigint; timestamp: bigint } | undefined;
   const endsRun = "NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 AND offset = r.offset + 1)";
-  const insert = cached(
-    target,
-    `INSERT INTO records (channel, offset, topic, ${MESSAGE_COLUMNS}, group_copy) ` +
-      `VALUES (?, ?, ?, ${MESSAGE_COLUMNS.replace(/\w+/g, "?")}, 0)`,
-  );
+  const names = `channel, offset, topic, ${MESSAGE_COLUMNS}, group_copy`.split(", ");
+  const insert = cached(target, `INSERT ${insertWithChecksum(target, "records", names)}`);
   let timeBefore = BigInt(Date.now()) * 1_000_000n;
   for (let at = floor; at < next;) {
     const after = first("offset >= ?2 ORDER BY offset", at);
@@ -169,7 +167,7 @@ function fillGaps(salvaging: Salvaging, name: string, floor: Offset, next: Offse
     const placeholder = lost(after?.timestamp ?? timeBefore);
     if (at < end) losses.addRecords(name, end - at, at);
     losses.placeholders += end - at;
-    for (; at < end; at++) insert.run(name, at, placeholder.topic, ...columns(placeholder));
+    for (; at < end; at++) insert.run(name, at, placeholder.topic, ...columns(placeholder), 0);
     const last = first(`offset >= ?2 AND ${endsRun} ORDER BY offset`, at);
     if (last === undefined) return;
     at = Number(last.offset) + 1;

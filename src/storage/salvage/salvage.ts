@@ -18,6 +18,8 @@ import { raiseSequences, removeOrphans, setRollupsAside } from "./dependents.ts"
 import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
 import { removeGarbledUsers, rightsAtRisk } from "./rights.ts";
 import { copyTable, CREATE_MISSING, MISSING, type Salvaging } from "./table_copy.ts";
+import { MESSAGE_TABLES } from "../sqlite/checksums/columns.ts";
+import { failedMessages } from "../sqlite/checksums/tables.ts";
 
 const CACHE_KIB = 16 * 1024;
 /** After so many bytes, progress is reported and the rows' buffers are freed. */
@@ -75,6 +77,18 @@ function counting(progress: CopyProgress, total: number): (bytes: number) => voi
   };
 }
 
+/** They are reported as rows are that could not be read. */
+function removeFailedMessages({ target }: Salvaging): void {
+  const note = target.prepare(`REPLACE INTO ${MISSING} VALUES (?, ?, ?, ?)`);
+  for (const { table, rowid, owner, key } of failedMessages(target)) {
+    note.run(table, rowid, owner, key);
+  }
+  for (const table of MESSAGE_TABLES.filter((table) => hasTable(target, table))) {
+    target.prepare(`DELETE FROM ${table} WHERE rowid IN (SELECT id FROM ${MISSING} WHERE of = ?)`)
+      .run(table);
+  }
+}
+
 function fill(salvaging: Salvaging): RightAtRisk[] {
   const { file, target, losses } = salvaging;
   if (file.lostCommits) {
@@ -91,6 +105,7 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
   target.prepare(CREATE_MISSING).run();
   for (const table of tables) copyTable(salvaging, table, ownTables.has(table));
   if (file.version === OLDEST_SCHEMA) upgradeSchema(target, OLDEST_SCHEMA, undefined);
+  removeFailedMessages(salvaging);
   if (hasTable(target, AMQP_TABLES.knownBy)) {
     target.prepare("INSERT INTO saguin_parts VALUES (?, ?)")
       .run(AMQP_TABLES.name, versionAfter(1, AMQP_TABLES.steps));

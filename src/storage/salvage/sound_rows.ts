@@ -1,4 +1,4 @@
-/** Tells garbled rows from sound ones, as far as that is possible without checksums. */
+/** Tells garbled rows from sound ones by their form. Checksums are tested after the copy. */
 import { Buffer } from "node:buffer";
 import { quoted } from "../../config/ingest/names.ts";
 import { checkedRows } from "../check/each_row.ts";

@@ -17,7 +17,7 @@ import { inDirectory } from "../migrate/support.ts";
 import { session } from "../snapshot/fixture.ts";
 import { testProvider } from "../sqlite/support/provider.ts";
 import { check } from "./support.ts";
-import { openDatabase } from "../../support/database.ts";
+import { forgetChecksums, openDatabase } from "../../support/database.ts";
 
 const SEEDS = 8;
 const STEPS = 300;
@@ -261,6 +261,7 @@ for (const [name, sql, ...findings] of BROKEN) {
       await filled(file);
       assert.deepEqual((await check(file)).findings, []);
       const database = openDatabase(file);
+      forgetChecksums(database);
       database.exec(sql);
       database.close();
       const before = Deno.readFileSync(file);

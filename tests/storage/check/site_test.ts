@@ -1,6 +1,6 @@
 /** The checker on a log's index, on tables with rollups and on the AMQP tables. */
 import assert from "node:assert/strict";
-import { openDatabase } from "../../support/database.ts";
+import { forgetChecksums, openDatabase } from "../../support/database.ts";
 import { STORES } from "../conformance/subject.ts";
 import { inDirectory } from "../migrate/support.ts";
 import { withProvider } from "../sqlite/support/provider.ts";
@@ -143,6 +143,7 @@ Deno.test("the checker on a site's database", (t) =>
         Deno.copyFileSync(sound, broken);
         {
           using database = openDatabase(broken, { enableForeignKeyConstraints: false });
+          forgetChecksums(database);
           database.exec(sql);
         }
         assert.deepEqual(await said(broken), says);

@@ -98,7 +98,9 @@ Deno.test("S310 damaged indexes and free pages cost nothing, and the user's obje
   enlarge(site.damaged);
   const contents = (path: string) =>
     [
-      "SELECT sql FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*' ORDER BY name",
+      // A salvage adds the columns for checksums to the broker's tables.
+      `SELECT name, iif(sql GLOB '*qos INTEGER*' OR name = 'amqp_msg', '', sql) FROM sqlite_schema
+        WHERE name NOT GLOB 'sqlite_*' ORDER BY name`,
       "SELECT typeof(constructor) || hex(constructor) FROM odd",
       "SELECT text FROM words('pump')",
       "SELECT name FROM high",

@@ -2,6 +2,7 @@ import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import {
   type AppendStore,
   type BelowFloor,
+  BROADCAST_LOG,
   type Position,
   type Priority,
   type RecordPage,
@@ -15,6 +16,7 @@ import type { RecordPack } from "../packing.ts";
 import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { clientOfReader, GROUP_START } from "../../readers.ts";
+import { isLost } from "../../erased.ts";
 
 const OFFSETS_PER_REMOVAL = 500;
 
@@ -50,7 +52,11 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     if (records === undefined) return { belowFloor: true, floor };
     const all = records.leftOut === undefined ? this.unpack(records) : await this.#whole(records);
     if (all === undefined) return this.readFrom(offset, max, maxBytes);
-    return { belowFloor: false, floor, records: all };
+    if (this.channel !== BROADCAST_LOG) return { belowFloor: false, floor, records: all };
+    // This log has gaps of its own, and its readers know no placeholders.
+    const sound = all.filter(({ message }) => !isLost(message));
+    if (sound.length > 0 || all.length === 0) return { belowFloor: false, floor, records: sound };
+    return this.readFrom(all.at(-1)!.offset + 1, max, maxBytes);
   }
 
   /**
@@ -58,16 +64,21 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
    * caller must then repeat the read.
    */
   async #whole(pack: RecordPack): Promise<StoredRecord[] | undefined> {
-    const records = await this.withLargePayloads(
-      this.unpack(pack),
+    const page = this.unpack(pack);
+    const lost = new Map<Offset, StoredRecord>();
+    const found = await this.withLargePayloads(
+      page,
       pack.leftOut!,
       async (large) => {
         const offsets = large.map(({ offset }) => offset);
-        return this.unpack(
+        const whole = this.unpack(
           await this.deps.reads.read({ op: "records", store: this.state.index, offsets }),
         );
+        for (const record of whole) if (isLost(record.message)) lost.set(record.offset, record);
+        return whole;
       },
     );
+    const records = found.map((record, i) => record ?? lost.get(page[i].offset));
     return records.every((record) => record !== undefined) ? records : undefined;
   }
 

@@ -9,7 +9,7 @@ import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
-import { StorageFailure, type StoreSpec } from "../../contract.ts";
+import { type ProviderStatistics, StorageFailure, type StoreSpec } from "../../contract.ts";
 import { inodeAt, ProviderLock } from "../../lock.ts";
 import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
@@ -33,6 +33,7 @@ import { setLogAside, settleSwap } from "../../recovery/swap.ts";
 import { foldAdoptedLog, hasForeignLog } from "../foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../unfinished.ts";
 import type { Recovery } from "../../recovery/recovery.ts";
+import { ChecksumFailures } from "./failed_checksums.ts";
 
 /**
  * An index usually keeps the new entries of one device together on one page. A transaction writes
@@ -110,6 +111,7 @@ interface OpenSqlite extends OpenDatabase {
 export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   readonly kind = "sqlite";
   damaged = false;
+  readonly #failedChecksums: ChecksumFailures;
   #awaitedLock: ProviderLock | undefined;
   #pages = 0;
   #freePages = 0;
@@ -123,11 +125,13 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
 
   constructor(private readonly options: SqliteProviderOptions) {
     super(options.name, options.log);
+    this.#failedChecksums = new ChecksumFailures(options.name, options.log);
     this.#threads = new Threads(
       options,
       () => this.deps?.watch,
       (cause) => this.#died(cause),
       (error) => this.foundDamage(error),
+      (message) => this.#failedChecksums.add(message),
     );
     if (options.publishCommit.kind === "interval") this.hurry = () => this.opened().writes.hurry();
   }
@@ -398,6 +402,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   override get errors(): number {
     return super.errors + (this.deps?.flusher.failures ?? 0) +
       (this.deps?.queryPool.failures ?? 0);
+  }
+
+  override statistics(): ProviderStatistics {
+    return { ...super.statistics(), failedChecksums: this.#failedChecksums };
   }
 
   protected measure(): Measured {

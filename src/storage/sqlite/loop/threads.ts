@@ -27,6 +27,7 @@ export class Threads {
     private readonly watch: () => Pick<FileWatch, "missing" | "opened"> | undefined,
     private readonly died: (cause: Error) => void,
     private readonly damaged?: (error: string) => void,
+    private readonly failedChecksum?: (message: string) => void,
   ) {}
 
   get count(): number {
@@ -40,6 +41,7 @@ export class Threads {
       this.died,
       (said, fields) => log.info(said, { provider, path, ...fields }),
       this.damaged,
+      this.failedChecksum,
     );
     this.#links.push(link);
     if (role === "reader") this.#readers.push(link as WorkerLink<unknown>);

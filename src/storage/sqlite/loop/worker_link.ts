@@ -45,10 +45,12 @@ export class WorkerLink<Request> {
     died: (cause: Error) => void,
     say?: Say,
     damaged?: (error: string) => void,
+    failedChecksum?: (message: string) => void,
   ) {
     worker.onmessage = ({ data }) => {
       if (data.said !== undefined) say?.(data.said, data.fields);
       else if (data.damage !== undefined) damaged?.(data.damage);
+      else if (data.failedChecksum !== undefined) failedChecksum?.(data.failedChecksum);
       else if (data.mailbox !== undefined) this.#mailbox = new Mailbox(data.mailbox);
       else this.#waiting.shift()?.(data, undefined);
     };

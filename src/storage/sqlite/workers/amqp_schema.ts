@@ -1,4 +1,5 @@
 import type { SchemaPart } from "./upgrade.ts";
+import { addChecksumColumns } from "../checksums/columns.ts";
 
 /**
  * The statements that create the AMQP tables in schema version 1. A new database runs these first,
@@ -43,6 +44,7 @@ export const AMQP_TABLES: SchemaPart = {
   name: "amqp",
   knownBy: "amqp_queue",
   tables: TABLES,
+  complete: (database) => addChecksumColumns(database, ["amqp_msg"]),
   steps: [{
     to: 2,
     changes: [{

@@ -22,6 +22,7 @@ import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 import { iterate } from "./statements.ts";
 import { unlessDamaged } from "../damage.ts";
 import { refuseEmptied } from "../log_file.ts";
+import { addChecksumColumns } from "../checksums/columns.ts";
 
 const SEGMENTS_A_TRANSACTION = 64;
 /**
@@ -137,6 +138,7 @@ export function upgradeAndLoad(
   const began = performance.now();
   const channels = atomically(database, () => {
     if (from < SCHEMA_VERSION) upgradeSchema(database, from, { filePath, say });
+    addChecksumColumns(database);
     const channels = new StoredChannels(database);
     channels.load(database, stores);
     return channels;
@@ -263,7 +265,17 @@ export interface SizedRow {
   readonly payloadBytes: number;
 }
 
+/** The size of a garbled row is an estimate, so that the row stops no start and no retention. */
 export function storedSize(row: SizedRow): number {
+  try {
+    return exactSize(row);
+  } catch {
+    return row.payloadBytes;
+  }
+}
+
+/** @throws SyntaxError or TypeError if the row is garbled */
+export function exactSize(row: SizedRow): number {
   return recordSize(
     {
       topic: row.topic,

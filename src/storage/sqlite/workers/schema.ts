@@ -3,6 +3,7 @@ import type { StoreKind } from "../../contract.ts";
 import { groupStartMark } from "../../readers.ts";
 import { SCHEMA_STEPS } from "./schema_steps.ts";
 import { atomically, runSteps, type Upgrading, versionAfter } from "./upgrade.ts";
+import { addChecksumColumns } from "../checksums/columns.ts";
 
 /** The schema version of the first release, which is the oldest that this broker reads. */
 export const OLDEST_SCHEMA = 20;
@@ -143,6 +144,7 @@ export function createSchema(database: DatabaseSync, revision: string, now: bigi
     createOldestTables(database);
     database.prepare("INSERT INTO meta VALUES (?, ?)").run(revision, now);
     upgradeSchema(database, OLDEST_SCHEMA, undefined);
+    addChecksumColumns(database);
   });
 }
 

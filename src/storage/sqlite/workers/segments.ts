@@ -4,6 +4,10 @@ import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
 import type { TimeAnswer } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
+import { LARGE_PAYLOAD_BYTES } from "../../database/packing.ts";
+import { ERASED_TOPIC } from "../../erased.ts";
+import { topicPasses } from "../checksums/checksum.ts";
+import { RECORD_CHECKSUM } from "../checksums/columns.ts";
 
 /**
  * Each connection caches the topic index, which finds stored messages by topic. This is the size
@@ -13,12 +17,16 @@ const CACHED_BYTES = 16 * 1024 * 1024;
 
 const STRETCH = "FROM records WHERE channel = ? AND offset >= ? AND offset < ?";
 
+/** The checksum lies behind the payload, and the index is not worth reading a large one. */
+const NEAR_CHECKSUM = `iif(length(payload) < ${LARGE_PAYLOAD_BYTES}, ${RECORD_CHECKSUM}, NULL)`;
+
 const SQL = {
   // The result is a single row of JSON arrays, because one row per message costs five times as
   // much.
   topics: "SELECT json_group_array(offset) AS offsets, json_group_array(topic) AS topics, " +
-    "CAST(coalesce(max(timestamp), 0) AS TEXT) AS newest " +
-    `FROM (SELECT offset, topic, timestamp ${STRETCH} ORDER BY offset)`,
+    "json_group_array(checksum) AS checksums, CAST(coalesce(max(timestamp), 0) AS TEXT) AS newest " +
+    "FROM (SELECT offset, CAST(topic AS TEXT) AS topic, timestamp, " +
+    `CAST(${NEAR_CHECKSUM} AS INTEGER) AS checksum ${STRETCH} ORDER BY offset)`,
   firstAtOrAfter: `SELECT offset ${STRETCH} AND timestamp >= ? ORDER BY offset LIMIT 1`,
   select: "SELECT levels FROM saguin_segments WHERE channel = ? AND segment = ?",
   unsealed:
@@ -160,7 +168,12 @@ export class SqliteSegments {
     const row = this.#sql.topics.get(channel, segment.end, end) as Record<string, string>;
     const offsets: Offset[] = JSON.parse(row.offsets);
     const topics: string[] = JSON.parse(row.topics);
-    for (let i = 0; i < offsets.length; i++) segment.add(offsets[i], topics[i]);
+    const checksums: (number | null)[] = JSON.parse(row.checksums);
+    for (let i = 0; i < offsets.length; i++) {
+      // Every reader looks for lost records, so none passes a garbled topic in silence.
+      const isSound = checksums[i] === null || topicPasses(topics[i], checksums[i]!);
+      segment.add(offsets[i], isSound ? topics[i] : ERASED_TOPIC);
+    }
     segment.end = end;
     return BigInt(row.newest);
   }

@@ -107,6 +107,8 @@ export interface SchemaPart {
   /** The SQL statements that create this group of tables at schema version 1. */
   readonly tables: readonly string[];
   readonly steps: readonly Step[];
+  /** Adds what belongs to no version, after the steps. */
+  complete?(database: DatabaseSync): void;
 }
 
 /** Returns 0 if the database does not have the part's tables. */
@@ -132,6 +134,7 @@ export function openPart(database: DatabaseSync, part: SchemaPart, upgrading?: U
     const found = partVersion(database, part);
     if (found === 0) { for (const statement of part.tables) database.prepare(statement).run(); }
     runSteps(database, part.steps, found, found === 0 ? undefined : upgrading);
+    part.complete?.(database);
     database.prepare(
       "INSERT INTO saguin_parts VALUES (?1, ?2) " +
         "ON CONFLICT DO UPDATE SET version = ?2 WHERE version <> ?2",

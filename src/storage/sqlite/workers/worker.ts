@@ -8,6 +8,7 @@ import { SqliteWriter } from "./writes/writer.ts";
 import type { PublishAnswer } from "../../database/messages.ts";
 import { bufferCollector, collectGarbage } from "../../../platform/memory/garbage.ts";
 import { onFirstDamage } from "../damage.ts";
+import { onFailedChecksum } from "../checksums/rows.ts";
 
 /**
  * How long the writer thread blocks while it waits for the next batch of publishes in shared
@@ -33,6 +34,7 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const role = roleOf(scope.name);
   const say: Say = (said, fields) => scope.postMessage({ said, fields });
   onFirstDamage((damage) => scope.postMessage({ damage }));
+  onFailedChecksum((failedChecksum) => scope.postMessage({ failedChecksum }));
   const part = role === "writer"
     ? new SqliteWriter(undefined, say)
     : role === "reader"

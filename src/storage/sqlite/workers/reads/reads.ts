@@ -40,6 +40,16 @@ import {
   SKETCH_COLUMNS,
   sketchOf,
 } from "../../../database/row_mappers.ts";
+import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../../checksums/columns.ts";
+import {
+  isSoundValue,
+  nameOfHold,
+  recordOrLost,
+  reportFailedChecksum,
+  rowPasses,
+  soundJobs,
+  soundRecords,
+} from "../../checksums/rows.ts";
 
 /**
  * The maximum number of topics that one read of latest values examines, including topics that its
@@ -54,9 +64,12 @@ const ROWS_PER_PAGE = 1024;
 const FEWEST_WALKED = 16;
 
 const MESSAGE = messageColumns(FLAGS_SQL);
-const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
-const PAGE_RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for", PAGE_PAYLOAD_SQLITE);
-const JOB = `${MESSAGE}, attempts, CAST(first_delivered AS TEXT), CAST(last_delivered AS TEXT)`;
+const recordColumns = (payload: string) =>
+  `${messageColumns(RECORD_FLAGS_SQL, "client", "only_for", payload)}, ${RECORD_CHECKSUM}`;
+const RECORD = recordColumns("payload");
+const PAGE_RECORD = recordColumns(PAGE_PAYLOAD_SQLITE);
+const JOB =
+  `${MESSAGE}, attempts, CAST(first_delivered AS TEXT), CAST(last_delivered AS TEXT), checksum`;
 const POSITIONS = `SELECT ${POSITION_COLUMNS} FROM positions`;
 
 const SQL = {
@@ -76,8 +89,10 @@ const SQL = {
 const MESSAGES_SQL = {
   records: `SELECT offset, ${RECORD} FROM records WHERE channel = ? ` +
     "AND offset IN (SELECT value FROM json_each(?))",
-  hold: `SELECT 0, ${MESSAGE} FROM held_publishes WHERE channel = ? AND client = ? AND packet = ?`,
-  value: `SELECT offset, ${MESSAGE} FROM latest_values WHERE channel = ? AND topic = ?`,
+  hold: `SELECT 0, ${MESSAGE}, checksum FROM held_publishes ` +
+    "WHERE channel = ? AND client = ? AND packet = ?",
+  value: `SELECT offset, ${MESSAGE}, ${VALUE_CHECKSUM} FROM latest_values ` +
+    "WHERE channel = ? AND topic = ?",
   overdueJobs:
     `SELECT offset, ${JOB} FROM queue_items WHERE channel = ? AND offset >= ? AND offset < ? ` +
     "AND (timestamp > 0 AND timestamp < ? OR attempts >= ?) ORDER BY offset LIMIT ?",
@@ -147,10 +162,11 @@ export class SqliteReads {
         return readIngested(this.database, read.read);
       case "window":
         return this.#inTransaction(() => this.#readWindow(read));
-      case "records":
-        return packRows(
-          rowsOf(this.#sql.records, this.channels[read.store], JSON.stringify(read.offsets)),
-        );
+      case "records": {
+        const channel = this.channels[read.store];
+        const rows = rowsOf<MessageRow>(this.#sql.records, channel, JSON.stringify(read.offsets));
+        return packRows(rows.map((row) => recordOrLost(channel, row)));
+      }
       case "matching":
         return this.#inTransaction(() => this.#readMatching(read));
       case "firstAtOrAfter":
@@ -166,14 +182,15 @@ export class SqliteReads {
           positionOf,
         );
       case "hold":
-        return packRows(
-          rowsOf(this.#sql.hold, this.channels[read.store], read.clientId, read.packetId),
-        );
+        return packRows(this.#readHold(read));
       case "oldest":
         // A damaged record passes for old here, so that the writer decides on it.
         return unlessDamaged(() => this.#sql.oldest.get(this.channels[read.store])?.[0], () => 1n);
-      case "value":
-        return packRows(rowsOf(this.#sql.value, this.channels[read.store], read.topic));
+      case "value": {
+        const channel = this.channels[read.store];
+        const rows = rowsOf<MessageRow>(this.#sql.value, channel, read.topic);
+        return packRows(rows.filter((row) => isSoundValue(channel, row)));
+      }
       case "values":
         return this.#inTransaction(() => this.#values.matching(this.channels[read.store], read));
       case "valueSets":
@@ -185,23 +202,22 @@ export class SqliteReads {
       case "jobs": {
         const { store, from, max, maxBytes } = read;
         return this.#inTransaction(() => {
-          const rows = this.#jobs.read(this.channels[store], from, Infinity, max, maxBytes);
+          const channel = this.channels[store];
+          const rows = soundJobs(
+            channel,
+            from,
+            max,
+            (from, max) => this.#jobs.read(channel, from, Infinity, max, maxBytes),
+          );
           return jobsOf(this.#take(rows, maxBytes));
         });
       }
       case "overdueJobs": {
         const { store, from, end, before, spentAttempts, max } = read;
-        return jobsOf(
-          rowsOf(
-            this.#sql.overdueJobs,
-            this.channels[store],
-            from,
-            end,
-            before,
-            spentAttempts,
-            max,
-          ),
-        );
+        const channel = this.channels[store];
+        const overdue = (from: Offset, max: number) =>
+          rowsOf<MessageRow>(this.#sql.overdueJobs, channel, from, end, before, spentAttempts, max);
+        return jobsOf([...soundJobs(channel, from, max, overdue)]);
       }
       case "jobSummary": {
         const row = this.#sql.jobSummary.get(this.channels[read.store], read.from, read.end)!;
@@ -232,10 +248,21 @@ export class SqliteReads {
     const floor = this.#sql.floor.get(channel)!.floor as Offset;
     if (read.from < floor) return { floor };
     const rows = this.#take(
-      this.#records.read(channel, read.from, Infinity, read.max, read.maxBytes),
+      soundRecords(
+        channel,
+        this.#records.read(channel, read.from, Infinity, read.max, read.maxBytes),
+      ),
       read.maxBytes,
     );
     return { floor, records: packRows(rows) };
+  }
+
+  #readHold({ store, clientId, packetId }: Extract<Read, { op: "hold" }>): MessageRow[] {
+    const channel = this.channels[store];
+    const rows = rowsOf<MessageRow>(this.#sql.hold, channel, clientId, packetId);
+    if (rows.every((row) => rowPasses(channel, row))) return rows;
+    reportFailedChecksum(nameOfHold(channel, clientId));
+    return [];
   }
 
   /** The first row is always included. */
@@ -263,9 +290,8 @@ export class SqliteReads {
       walk: (from, end, visit) => {
         const step = Math.max(max, FEWEST_WALKED);
         for (let at = from; at < end; at += step) {
-          for (
-            const row of this.#records.read(channel, at, Math.min(at + step, end), step, maxBytes)
-          ) {
+          const rows = this.#records.read(channel, at, Math.min(at + step, end), step, maxBytes);
+          for (const row of soundRecords(channel, rows)) {
             if (!visit(row, row[0], row[TOPIC_COLUMN], payloadLength(row))) return;
           }
         }

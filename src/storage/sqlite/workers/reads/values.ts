@@ -21,6 +21,8 @@ import {
 import type { SelectedRow } from "../../../database/row_mappers.ts";
 import { prepareAll, type Statements } from "../connection.ts";
 import { arraysOf, iterate } from "../statements.ts";
+import { VALUE_CHECKSUM } from "../../checksums/columns.ts";
+import { isSoundValue } from "../../checksums/rows.ts";
 
 /**
  * The length of the longest topic filter that is converted to a GLOB pattern. SQLite refuses very
@@ -59,8 +61,8 @@ const COLUMNS = messageColumns(FLAGS_SQL, "client", "NULL", PAGE_PAYLOAD_SQLITE)
 
 // The pattern is bound inside an expression, because SQLite would otherwise prepare the
 // statement again for each pattern.
-const MATCHING = `SELECT offset, ${COLUMNS} ${IN_RANGE} AND topic GLOB (? || '') ` +
-  "AND offset >= ? AND length(payload) >= ? ORDER BY topic";
+const MATCHING = `SELECT offset, ${COLUMNS}, ${VALUE_CHECKSUM} ${IN_RANGE} ` +
+  "AND topic GLOB (? || '') AND offset >= ? AND length(payload) >= ? ORDER BY topic";
 
 const SQL = {
   nth: `SELECT topic ${IN_RANGE} ORDER BY topic LIMIT 1 OFFSET ?`,
@@ -115,7 +117,7 @@ export class ValueReads {
       const values = [channel, start, end, pattern, from, deletions ? 0 : 1];
       for (const row of iterate<MessageRow>(this.database, MATCHING, values, "arrays")) {
         const topic = row[TOPIC_COLUMN];
-        if (!matches(filter, topic)) continue;
+        if (!matches(filter, topic) || !isSoundValue(channel, row)) continue;
         bytes += payloadLength(row);
         if (found.length > 0 && bytes > maxBytes) return topic;
         if (found.push(row) >= max) return after(topic);

@@ -1,28 +1,33 @@
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import type { AmqpCopy } from "../../../amqp.ts";
 import { ALONE_BYTES, prepareAll, type Statements } from "../connection.ts";
+import { amqpChecksum, bodyChecksum } from "../../checksums/checksum.ts";
+import { bodyChecksumOf } from "../../checksums/columns.ts";
 
 const ROWS_AT_ONCE = 16;
 const LARGE_BYTES = 4 * 1024 * 1024;
+const NO_BODY = new Uint8Array(0);
 
-const INTO = "INSERT INTO amqp_msg (queue_id, exchange, rkey, seq, props, body";
+const INTO = "INSERT INTO amqp_msg (queue_id, exchange, rkey, seq, checksum, props, body";
 
 // The INSERT statements select from `amqp_queue`, so a message for a deleted queue is skipped and
 // does not fail the transaction.
 const SQL = {
   any: `${INTO}, priority, ttl_ms, enqueued_at)
-    SELECT id, ?, ?, ?, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
-  shared: `${INTO}, priority, ttl_ms, enqueued_at, body_id)
-    SELECT id, ?, ?, ?, ?, zeroblob(0), ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
+    SELECT id, ?, ?, ?, ?, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
+  shared: `${INTO}, priority, ttl_ms, enqueued_at, body_id, body_checksum)
+    SELECT id, ?, ?, ?, ?, ?, zeroblob(0), ?, ?, ?, ?, ${bodyChecksumOf("?")}
+    FROM amqp_queue WHERE id = ?`,
+  sumBody: "UPDATE amqp_msg SET body_checksum = ? WHERE body_id = ?",
   // A body is not stored if the queues of all its messages have been deleted.
   body: `INSERT INTO saguin_amqp_body SELECT ?1, ?2
     WHERE EXISTS (SELECT 1 FROM amqp_msg WHERE body_id = ?1) ON CONFLICT DO NOTHING`,
   // The INSERT for a message without a priority or TTL. Most messages have neither, and binding
   // those values would slow every insert.
-  plain: `${INTO}) SELECT id, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
+  plain: `${INTO}) SELECT id, ?, ?, ?, ?, ?, ? FROM amqp_queue WHERE id = ?`,
   run: `${INTO}) SELECT id, ?, ?, own.*
     FROM (VALUES ${
-    new Array(ROWS_AT_ONCE).fill("(?, ?, ?)")
+    new Array(ROWS_AT_ONCE).fill("(?, ?, ?, ?)")
   }) own CROSS JOIN amqp_queue WHERE id = ?`,
 };
 
@@ -86,16 +91,19 @@ export class AmqpInserts {
       exchange,
       routingKey,
       seq,
+      amqpChecksum(seq, exchange, routingKey, props, NO_BODY, bodyId),
       props,
       priority,
       ttlMs,
       enqueuedAt,
       bodyId,
+      bodyId,
       queue,
     );
-    if (content.length > propertyBytes) {
-      this.#forBody("body", copy).run(bodyId, content.subarray(propertyBytes));
-    }
+    if (content.length === propertyBytes) return;
+    const body = content.subarray(propertyBytes);
+    const isNew = this.#forBody("body", copy).run(bodyId, body).changes > 0;
+    if (isNew) this.#sql.sumBody.run(bodyChecksum(bodyId, body), bodyId);
   }
 
   #insertPlain(copy: AmqpCopy): void {
@@ -108,8 +116,9 @@ export class AmqpInserts {
 
 function withOwn(
   values: SQLInputValue[],
-  { seq, content, propertyBytes }: AmqpCopy,
+  { seq, exchange, routingKey, content, propertyBytes }: AmqpCopy,
 ): SQLInputValue[] {
-  values.push(seq, content.subarray(0, propertyBytes), content.subarray(propertyBytes));
+  const [props, body] = [content.subarray(0, propertyBytes), content.subarray(propertyBytes)];
+  values.push(seq, amqpChecksum(seq, exchange, routingKey, props, body, null), props, body);
   return values;
 }

@@ -5,6 +5,7 @@ import { RowKind } from "../../../database/messages.ts";
 import type { Unpacker } from "../../../database/packing.ts";
 import { RecordInserts } from "./record_inserts.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
+import { messageChecksum, valuesHaveChecksums } from "../../checksums/checksum.ts";
 
 type RowValue = string | number | bigint | null | Uint8Array;
 
@@ -29,28 +30,30 @@ export class PublishRows {
     const slots = (count: number) => "(" + new Array(count).fill("?").join(", ") + ")";
     this.#records = new RecordInserts(database);
     const update = "UPDATE latest_values SET offset = ?, message_id = ?, timestamp = ?, " +
-      "headers = ?, props = ?, payload = ?, retain = ?, bridge = ?, client = ?, qos = ? " +
-      "WHERE channel = ? AND topic = ?";
+      "headers = ?, props = ?, payload = ?, retain = ?, bridge = ?, client = ?, qos = ?, " +
+      "checksum = ?, checksum_offset = ? WHERE channel = ? AND topic = ?";
     this.#updateValue = database.prepare(update);
     this.#storeDeletion = database.prepare(update + " AND length(payload) > 0");
     this.#insertValue = database.prepare(
       "INSERT INTO latest_values (offset, message_id, timestamp, headers, props, payload, " +
-        `retain, bridge, client, qos, channel, topic) VALUES ${slots(12)}`,
+        `retain, bridge, client, qos, checksum, checksum_offset, channel, topic) VALUES ${
+          slots(14)
+        }`,
     );
     this.#deleteValue = database.prepare(
       "DELETE FROM latest_values WHERE channel = ? AND topic = ?",
     );
     this.#insertJob = database.prepare(
       "INSERT INTO queue_items (channel, offset, attempts, first_delivered, last_delivered, " +
-        "topic, message_id, timestamp, headers, props, payload, retain, bridge, client, qos) " +
-        `VALUES (?, ?, 0, 0, 0, ${new Array(11 - 1).fill("?").join(", ")})`,
+        "topic, message_id, timestamp, headers, props, payload, retain, bridge, client, qos, " +
+        `checksum) VALUES (?, ?, 0, 0, 0, ${new Array(11).fill("?").join(", ")})`,
     );
     this.#deleteHold = database.prepare(
       "DELETE FROM held_publishes WHERE channel = ? AND client = ? AND packet = ?",
     );
     this.#insertHold = database.prepare(
       "INSERT INTO held_publishes (channel, client, packet, held_at, topic, message_id, " +
-        `timestamp, headers, props, payload, retain, bridge, qos) VALUES ${slots(13)}`,
+        `timestamp, headers, props, payload, retain, bridge, qos, checksum) VALUES ${slots(14)}`,
     );
   }
 
@@ -91,6 +94,7 @@ export class PublishRows {
           row.retain,
           row.bridge,
           row.qos,
+          checksumOf(channel, 0, row),
         );
         return 0;
       default:
@@ -111,7 +115,7 @@ export class PublishRows {
     const offset = channel.next++;
     channel.bytes += row.size;
     if (channel.segmented) channel.forming.add(offset, row.topic, row.timestamp);
-    this.#records.add(channel.name, offset, row);
+    this.#records.add(channel.name, offset, row, checksumOf(channel, offset, row, row.onlyFor));
     return offset;
   }
 
@@ -142,6 +146,8 @@ export class PublishRows {
       row.bridge,
       row.client,
       row.qos,
+      valuesHaveChecksums(channel.name) ? checksumOf(channel, channel.next, row) : null,
+      channel.next,
       channel.name,
       row.topic,
     ];
@@ -175,6 +181,7 @@ export class PublishRows {
       row.bridge,
       row.client,
       row.qos,
+      checksumOf(channel, offset, row),
     );
     return offset;
   }
@@ -191,4 +198,14 @@ export class PublishRows {
     this.ingest?.drop();
     this.#records.drop();
   }
+}
+
+function checksumOf(
+  { name }: StoredChannel,
+  offset: number,
+  row: Unpacker,
+  onlyFor: string | null = null,
+): number {
+  const { topic, messageId, headers, props, payload } = row;
+  return messageChecksum(name, offset, topic, messageId, headers, props, payload, onlyFor);
 }

@@ -6,7 +6,7 @@ import { ALONE_BYTES } from "../connection.ts";
 /** The columns that are most often equal in consecutive messages come first. */
 const COLUMNS = [
   ...["channel", "headers", "props", "retain", "bridge", "qos", "group_copy", "only_for"],
-  ...["timestamp", "client", "topic", "offset", "message_id", "payload"],
+  ...["timestamp", "client", "topic", "offset", "message_id", "payload", "checksum"],
 ];
 const WIDTH = COLUMNS.length;
 const USUALLY_COMMON = COLUMNS.indexOf("timestamp");
@@ -27,12 +27,13 @@ export class RecordInserts {
 
   constructor(private readonly database: DatabaseSync) {}
 
-  add(channel: string, offset: Offset, row: Unpacker): void {
+  add(channel: string, offset: Offset, row: Unpacker, checksum: number): void {
     const { headers, props, retain, bridge, qos, groupCopy, onlyFor } = row;
     const alone = row.size > ALONE_BYTES;
     if (alone) this.flush();
     this.#values.push(channel, headers, props, retain, bridge, qos, groupCopy, onlyFor);
     this.#values.push(row.timestamp, row.client, row.topic, offset, row.messageId, row.payload);
+    this.#values.push(checksum);
     if (alone || this.#values.length === ROWS_AT_ONCE * WIDTH) this.flush();
   }
 

@@ -44,7 +44,8 @@ const SQL = {
   lowestRecord:
     "SELECT offset FROM records WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT 1",
   selectValue: `SELECT ${SIZED} FROM latest_values WHERE channel = ? AND topic = ?`,
-  rewriteValue: "UPDATE latest_values SET payload = ? WHERE channel = ? AND topic = ?",
+  rewriteValue:
+    "UPDATE latest_values SET payload = ?, checksum = NULL WHERE channel = ? AND topic = ?",
   deleteValue: "DELETE FROM latest_values WHERE channel = ? AND topic = ?",
 };
 

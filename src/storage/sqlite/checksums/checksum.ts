@@ -1,0 +1,101 @@
+/**
+ * Computes the checksums of stored messages. They are part of the stored format, so never change
+ * what these functions return.
+ *
+ * Texts and short payloads go through 32-bit FNV-1a, and long payloads through zlib's CRC-32. Both
+ * detect every change of a single byte. Loading zlib costs each thread 2.7 MB, and a call of it
+ * costs as much as hashing a hundred bytes here.
+ */
+import { RETAINED } from "../../contract.ts";
+import type { Offset } from "../../record.ts";
+
+const FNV_BASIS = 0x811c9dc5;
+const FNV_PRIME = 0x01000193;
+const LONG_BYTES = 512;
+const SMALL_LETTER = /[a-z]/;
+
+/** Above its 32 bits, a checksum has 15 for the topic alone. SQLite stores the sum in six bytes. */
+const TOPIC_SHIFT = 2 ** 32;
+const TOPIC_MASK = 0x7fff;
+
+let zlib: typeof import("node:zlib") | undefined;
+
+/**
+ * Returns the checksum of a record, value, job or held publish. Its place is included, because a
+ * damaged index can lead to another sound row. Its time is not, since a step of the clock changes it.
+ *
+ * @param offset 0 for a held publish
+ * @param onlyFor null unless it is a record
+ */
+export function messageChecksum(
+  channel: string,
+  offset: Offset,
+  topic: string,
+  messageId: string,
+  headers: string | null,
+  props: string | null,
+  payload: Uint8Array,
+  onlyFor: string | null,
+): number {
+  const ofTopic = withText(FNV_BASIS, topic);
+  let hash = withText(withNumber(ofTopic, offset), channel);
+  // An id is usually a UUID, which is the same one in capitals.
+  hash = withText(hash, SMALL_LETTER.test(messageId) ? messageId : messageId.toLowerCase());
+  hash = withText(withText(withText(hash, headers ?? ""), props ?? ""), onlyFor ?? "");
+  return (ofTopic & TOPIC_MASK) * TOPIC_SHIFT + (withBytes(hash, payload) >>> 0);
+}
+
+/** Tests a topic without the rest of its message. */
+export function topicPasses(topic: unknown, checksum: number): boolean {
+  return typeof topic === "string" &&
+    (withText(FNV_BASIS, topic) & TOPIC_MASK) === Math.floor(checksum / TOPIC_SHIFT);
+}
+
+/** `body` is empty if the message shares a body, which has a checksum of its own. */
+export function amqpChecksum(
+  seq: number,
+  exchange: string,
+  routingKey: string,
+  props: Uint8Array,
+  body: Uint8Array,
+  bodyId: number | null,
+): number {
+  const ofPlace = withNumber(withNumber(FNV_BASIS, seq), bodyId ?? 0);
+  return withBytes(withBytes(withText(withText(ofPlace, exchange), routingKey), props), body);
+}
+
+export function bodyChecksum(id: number, body: Uint8Array): number {
+  return withBytes(withNumber(FNV_BASIS, id), body);
+}
+
+/**
+ * The broker's notes have no checksum, and their store has its own rule for a garbled one. Release
+ * 0.4.0 rewrites a note in place, which would look like damage after a return to this version.
+ */
+export function valuesHaveChecksums(channel: string): boolean {
+  return channel === RETAINED || !channel.startsWith("$");
+}
+
+function withNumber(hash: number, number: number): number {
+  return Math.imul(hash ^ number, FNV_PRIME);
+}
+
+/** Hashes the UTF-16 units of a text as the driver reads it back: well formed, and up to a NUL. */
+function withText(hash: number, given: string): number {
+  const text = given.toWellFormed();
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i);
+    if (unit === 0) break;
+    hash = withNumber(hash, unit);
+  }
+  return withNumber(hash, 0);
+}
+
+function withBytes(hash: number, bytes: Uint8Array): number {
+  if (bytes.length >= LONG_BYTES) {
+    zlib ??= globalThis.process.getBuiltinModule("node:zlib");
+    return zlib.crc32(bytes, hash >>> 0) | 0;
+  }
+  for (let i = 0; i < bytes.length; i++) hash = withNumber(hash, bytes[i]);
+  return withNumber(hash, bytes.length);
+}

@@ -1,0 +1,58 @@
+/**
+ * The columns that hold checksums. They belong to no schema version, so that release 0.4.0 can open
+ * the file again. It leaves them NULL, which means that a message is served unchecked.
+ */
+import type { DatabaseSync } from "node:sqlite";
+import { ERASED_TOPIC } from "../../erased.ts";
+import { rewriteTables } from "../tables/appended_columns.ts";
+
+const COLUMNS = {
+  records: ["checksum"],
+  latest_values: ["checksum", "checksum_offset"],
+  queue_items: ["checksum"],
+  held_publishes: ["checksum"],
+  // Release 0.4.0 could not insert into a table of bodies that has another column.
+  amqp_msg: ["checksum", "body_checksum"],
+};
+
+export type MessageTable = keyof typeof COLUMNS;
+
+export const MESSAGE_TABLES = Object.keys(COLUMNS) as MessageTable[];
+
+/** An erased record keeps the checksum of the message that it was. */
+export const RECORD_CHECKSUM =
+  `iif(topic = '${ERASED_TOPIC}' AND length(payload) = 0, NULL, checksum)`;
+
+/** Release 0.4.0 leaves the checksum in place when it replaces a value, but changes the offset. */
+export const VALUE_CHECKSUM = "iif(checksum_offset = offset, checksum, NULL)";
+
+/** Returns SQL for the checksum of the shared AMQP body with the given id. */
+export function bodyChecksumOf(id: string): string {
+  return `(SELECT body_checksum FROM amqp_msg WHERE body_id = ${id} LIMIT 1)`;
+}
+
+const TABLE_KEY = /,\s*PRIMARY KEY \(/;
+
+export function hasChecksums(database: DatabaseSync, table: string): boolean {
+  const select = "SELECT 1 FROM pragma_table_info(?) WHERE name = 'checksum'";
+  return Object.hasOwn(COLUMNS, table) && database.prepare(select).get(table) !== undefined;
+}
+
+/**
+ * Adds the columns to those tables that lack them, in the caller's transaction. It changes only the
+ * CREATE statements, because ALTER TABLE would read every row of a STRICT table.
+ */
+export function addChecksumColumns(
+  database: DatabaseSync,
+  tables: readonly MessageTable[] = MESSAGE_TABLES.filter((table) => table !== "amqp_msg"),
+): void {
+  const select = database.prepare(
+    "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ?",
+  );
+  const statements = tables.filter((table) => !hasChecksums(database, table)).flatMap((table) => {
+    const sql = select.get(table)?.sql as string | undefined;
+    const added = COLUMNS[table].map((column) => `, ${column} INTEGER`).join("");
+    return sql === undefined ? [] : { table, sql: sql.replace(TABLE_KEY, `${added}$&`) };
+  });
+  rewriteTables(database, statements);
+}

@@ -1,0 +1,123 @@
+/** Tests the rows that a storage thread has read, and tells the main thread of those that fail. */
+import type { AmqpMessageRow } from "../../database/amqp_messages.ts";
+import { parseHeaders, parseProperties } from "../../database/message_text.ts";
+import type { MessageRow } from "../../database/packing.ts";
+import { ERASED_TOPIC, LOST_MARK } from "../../erased.ts";
+import { amqpChecksum, bodyChecksum, messageChecksum, topicPasses } from "./checksum.ts";
+import type { Offset } from "../../record.ts";
+
+/** The packed flags of a message at QoS 1. */
+const LOST_FLAGS = 2;
+
+let listener: ((name: string) => void) | undefined;
+
+/** `tell` hears the name of each message that fails on this thread, whenever it is read. */
+export function onFailedChecksum(tell: (name: string) => void): void {
+  listener = tell;
+}
+
+export function reportFailedChecksum(name: string): void {
+  listener?.(name);
+}
+
+export function nameOfMessage(channel: unknown, offset: unknown): string {
+  return `offset ${offset} of channel ${channel}`;
+}
+
+export function nameOfValue(channel: unknown, topic: unknown): string {
+  return `topic ${topic} of channel ${channel}`;
+}
+
+export function nameOfHold(channel: unknown, client: unknown): string {
+  return `a QoS 2 publish of client ${client} to channel ${channel}`;
+}
+
+export function nameOfAmqpMessage(queue: unknown, seq: unknown): string {
+  return `position ${seq} of AMQP queue ${queue}`;
+}
+
+/**
+ * `row` ends with its checksum. Damage can give a cell any type. A row whose large payload was left
+ * out is tested fully when it is read again with that payload.
+ */
+export function rowPasses(channel: string, row: MessageRow): boolean {
+  const checksum = row[row.length - 1];
+  if (checksum === null) return true;
+  const [offset, topic, id, , , headers, props, payload, , bridge, client, onlyFor] = row;
+  if (!areTexts(topic, id, headers ?? "", props ?? "")) return false;
+  if (!areTexts(bridge ?? "", client ?? "", onlyFor ?? "")) return false;
+  if (typeof payload === "number") {
+    return topicPasses(topic, checksum as number) && canParse(headers, props);
+  }
+  return payload instanceof Uint8Array &&
+    checksum === messageChecksum(channel, offset, topic, id, headers, props, payload, onlyFor);
+}
+
+/** `row` ends with its checksum. */
+export function amqpRowPasses(row: AmqpMessageRow): boolean {
+  const [seq, exchange, key, props, body, bodyId, checksum] = row;
+  return checksum === null ||
+    areTexts(exchange, key) && props instanceof Uint8Array && body instanceof Uint8Array &&
+      checksum === amqpChecksum(seq, exchange, key, props, body, bodyId);
+}
+
+export function bodyPasses(id: number, body: unknown, checksum: unknown): boolean {
+  return checksum === null || body instanceof Uint8Array && checksum === bodyChecksum(id, body);
+}
+
+/** Returns the record, or else the placeholder that a salvage would leave in its place. */
+export function recordOrLost(channel: string, row: MessageRow): MessageRow {
+  if (isSoundMessage(channel, row)) return row;
+  const [offset, , , high, low] = row;
+  const none = new Uint8Array(0);
+  return [offset, ERASED_TOPIC, "", high, low, null, null, none, LOST_FLAGS, LOST_MARK, null, null];
+}
+
+export function soundRecords(channel: string, rows: Iterable<MessageRow>): Iterable<MessageRow> {
+  return Iterator.from(rows).map((row) => recordOrLost(channel, row));
+}
+
+/** Yields up to `max` sound jobs. It reads on behind those that fail, or they would end the queue. */
+export function* soundJobs(
+  channel: string,
+  from: Offset,
+  max: number,
+  read: (from: Offset, max: number) => Iterable<MessageRow>,
+): Generator<MessageRow> {
+  while (max > 0) {
+    let failed = 0;
+    for (const row of read(from, max)) {
+      from = row[0] + 1;
+      if (isSoundMessage(channel, row)) yield row;
+      else failed++;
+    }
+    max = failed;
+  }
+}
+
+function isSoundMessage(channel: string, row: MessageRow): boolean {
+  if (rowPasses(channel, row)) return true;
+  reportFailedChecksum(nameOfMessage(channel, row[0]));
+  return false;
+}
+
+export function isSoundValue(channel: string, row: MessageRow): boolean {
+  if (rowPasses(channel, row)) return true;
+  reportFailedChecksum(nameOfValue(channel, row[1]));
+  return false;
+}
+
+function areTexts(one: unknown, two: unknown, three: unknown = "", four: unknown = ""): boolean {
+  return typeof one === "string" && typeof two === "string" && typeof three === "string" &&
+    typeof four === "string";
+}
+
+function canParse(headers: string | null, props: string | null): boolean {
+  try {
+    parseHeaders(headers ?? "");
+    parseProperties(props ?? "");
+    return true;
+  } catch {
+    return false;
+  }
+}

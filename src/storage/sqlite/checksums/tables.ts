@@ -1,0 +1,138 @@
+/** Tests or fills in the checksums of whole tables, for a check, a salvage or a migration. */
+import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
+import type { AmqpMessageRow } from "../../database/amqp_messages.ts";
+import type { MessageRow } from "../../database/packing.ts";
+import { iterate } from "../workers/statements.ts";
+import { amqpChecksum, bodyChecksum, messageChecksum, valuesHaveChecksums } from "./checksum.ts";
+import {
+  bodyChecksumOf,
+  hasChecksums,
+  MESSAGE_TABLES,
+  type MessageTable,
+  RECORD_CHECKSUM,
+  VALUE_CHECKSUM,
+} from "./columns.ts";
+import {
+  amqpRowPasses,
+  bodyPasses,
+  nameOfAmqpMessage,
+  nameOfHold,
+  nameOfMessage,
+  nameOfValue,
+  rowPasses,
+} from "./rows.ts";
+import { quoted } from "../../../config/ingest/names.ts";
+import { SALVAGE_ADVICE } from "../damage.ts";
+
+const fails = (offset: string, checksum: string, onlyFor = "NULL") =>
+  `saguin_fails(channel, ${offset}, topic, message_id, 0, 0, headers, props, payload, 0, ` +
+  `bridge, client, ${onlyFor}, ${checksum})`;
+
+const AMQP_FAILS = `saguin_amqp_fails(seq, exchange, rkey, props, body, body_id, checksum)
+  OR body_id IN (SELECT id FROM saguin_amqp_body b
+    WHERE saguin_body_fails(id, b.body, ${bodyChecksumOf("b.id")}))`;
+
+const QUEUE_NAME = "(SELECT name FROM amqp_queue WHERE id = queue_id)";
+
+/** For each table: the condition of a failed row, the two cells that name it, and their wording. */
+const TESTS: Record<MessageTable, [string, string, string, typeof nameOfMessage]> = {
+  records: [fails("offset", RECORD_CHECKSUM, "only_for"), "channel", "offset", nameOfMessage],
+  latest_values: [fails("offset", VALUE_CHECKSUM), "channel", "topic", nameOfValue],
+  queue_items: [fails("offset", "checksum"), "channel", "offset", nameOfMessage],
+  held_publishes: [fails("0", "checksum"), "channel", "client", nameOfHold],
+  amqp_msg: [AMQP_FAILS, QUEUE_NAME, "seq", nameOfAmqpMessage],
+};
+
+export interface FailedMessage {
+  readonly table: MessageTable;
+  readonly rowid: bigint;
+  /** The channel or queue, and the message's offset or other key in it. */
+  readonly owner: SQLOutputValue;
+  readonly key: SQLOutputValue;
+  readonly name: string;
+}
+
+/** Reads every message. It tests the tables and not their indexes, which SQLite can check itself. */
+export function* failedMessages(database: DatabaseSync): Generator<FailedMessage> {
+  defineTests(database);
+  for (const table of MESSAGE_TABLES.filter((table) => hasChecksums(database, table))) {
+    const [condition, ownerSql, keySql, nameOf] = TESTS[table];
+    const select = `SELECT rowid, ${ownerSql}, ${keySql} FROM ${table} WHERE ${condition}`;
+    type Row = [bigint, SQLOutputValue, SQLOutputValue];
+    for (const [rowid, owner, key] of iterate<Row>(database, select, [], "bigint arrays")) {
+      yield { table, rowid, owner, key, name: nameOf(owner, key) };
+    }
+  }
+}
+
+export function failureInMigration(name: string): Error {
+  return new Error(`a message fails its checksum: ${name}; ${SALVAGE_ADVICE}`);
+}
+
+/**
+ * Returns an INSERT without its verb, which stores `columns` and the checksum, if the table has
+ * one. After the bodies of AMQP messages are inserted too, call `sumBodies`.
+ */
+export function insertWithChecksum(
+  database: DatabaseSync,
+  table: string,
+  columns: readonly string[],
+): string {
+  const slot = (column: string) => `?${columns.indexOf(column) + 1}`;
+  const slots = (...names: string[]) =>
+    names.map((name) => columns.includes(name) ? slot(name) : "NULL");
+  const cells = new Map(columns.map((column) => [column, slot(column)]));
+  if (table === "amqp_msg") {
+    define(database, "saguin_amqp_sum", amqpChecksum);
+    const given = slots("seq", "exchange", "rkey", "props", "body", "body_id");
+    cells.set("checksum", `saguin_amqp_sum(${given})`);
+  } else if (hasChecksums(database, table)) {
+    define(database, "saguin_sum", messageChecksum);
+    define(database, "saguin_has_sums", valuesHaveChecksums);
+    const offset = table === "held_publishes" ? "0" : slot("offset");
+    const given = slots("topic", "message_id", "headers", "props", "payload", "only_for");
+    const sum = `saguin_sum(${slot("channel")}, ${offset}, ${given})`;
+    if (table !== "latest_values") cells.set("checksum", sum);
+    else {
+      cells.set("checksum", `iif(saguin_has_sums(${slot("channel")}), ${sum}, NULL)`);
+      cells.set("checksum_offset", offset);
+    }
+  }
+  const names = Array.from(cells.keys(), quoted);
+  return `INTO ${quoted(table)} (${names}) VALUES (${[...cells.values()]})`;
+}
+
+export function sumBodies(database: DatabaseSync): void {
+  define(database, "saguin_body_sum", bodyChecksum);
+  database.prepare(
+    `WITH sums AS MATERIALIZED (SELECT id, saguin_body_sum(id, body) AS sum FROM saguin_amqp_body)
+     UPDATE amqp_msg SET body_checksum = sum FROM sums WHERE body_id = id`,
+  ).run();
+}
+
+function defineTests(database: DatabaseSync): void {
+  define(database, "saguin_fails", (channel: unknown, ...row: MessageRow) => {
+    // In such a row, a number would stand for a payload that was left out.
+    const isWhole = typeof channel === "string" && typeof row[7] !== "number";
+    return row.at(-1) !== null && !(isWhole && rowPasses(channel, row));
+  });
+  define(database, "saguin_amqp_fails", (...row: AmqpMessageRow) => !amqpRowPasses(row));
+  define(
+    database,
+    "saguin_body_fails",
+    (...cells: Parameters<typeof bodyPasses>) => !bodyPasses(...cells),
+  );
+}
+
+const defined = new WeakMap<DatabaseSync, Set<string>>();
+
+/** Integers arrive as BigInts first, because the runtime would throw at a garbled large one. */
+function define(database: DatabaseSync, name: string, run: (...cells: never) => number | boolean) {
+  const names = defined.get(database) ?? new Set();
+  if (names.has(name)) return;
+  defined.set(database, names.add(name));
+  database.function(name, { varargs: true, useBigIntArguments: true }, (...cells) => {
+    const plain = cells.map((cell) => typeof cell === "bigint" ? Number(cell) : cell);
+    return BigInt(run(...plain as never));
+  });
+}

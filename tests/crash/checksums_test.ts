@@ -1,0 +1,229 @@
+/** A bit flips inside a stored message, where SQLite does not notice it. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import * as amqp from "../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../amqp/support/client.ts";
+import { declareAll, persistent } from "../amqp/support/shortcuts.ts";
+import { Ear, lineOf, numbered, type Plan, publish, rule, Site, to } from "../bridge/sites.ts";
+import { runToEnd } from "../support/broker_process.ts";
+import { left, subscribed, taken } from "../support/clients.ts";
+import { openDatabase } from "../support/database.ts";
+import { freePort } from "../support/ports.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+
+const CHANNELS = "log: {type: append}\nstate: {type: latest}\njobs: {type: queue}";
+const RESUMED = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
+const FAILED = /a stored message fails its checksum and is left out/;
+
+/** Stops the site, and flips a bit in the last letter of each `GARBLE` in its file. */
+async function garble({ broker }: Site): Promise<void> {
+  await broker.stop();
+  const bytes = Buffer.from(Deno.readFileSync(broker.database));
+  assert.ok(bytes.includes("GARBLE"));
+  for (let at; (at = bytes.indexOf("GARBLE")) >= 0;) bytes[at + 5] ^= 1;
+  Deno.writeFileSync(broker.database, bytes);
+}
+
+/** Waits until so many messages are counted, and returns the text of the problem. */
+async function told(site: Site, count: number): Promise<string> {
+  const counted = new RegExp(`^saguin_storage_failed_checksums_total\\S* ${count}$`, "m");
+  await until(`${counted}`, async () => counted.test(await site.get("/metrics")));
+  assert.equal(await site.said(FAILED), count);
+  const problem = await until("the problem", async () => {
+    const { problems } = JSON.parse(await site.get("/v1/operations/overview/status"));
+    return problems.find(({ text }: { text: string }) => text.includes("checksum"));
+  });
+  assert.equal(problem.severity, "critical");
+  return problem.text;
+}
+
+function plan(more: Plan = {}): Plan {
+  return { channels: CHANNELS, ...more };
+}
+
+function withAmqp(port: number): Plan {
+  return plan({ broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}` });
+}
+
+async function fillQueues(port: number): Promise<void> {
+  using client = await AmqpClient.connected(port);
+  await client.call(amqp.confirmSelect(1), "select-ok");
+  await declareAll(client, { one: {}, two: {} });
+  for (const queue of ["one", "two"]) {
+    await client.call(amqp.queueBind(1, queue, "amq.fanout"), "bind-ok");
+  }
+  const toBoth = (body: string) =>
+    amqp.publish(1, "amq.fanout", "", body, { properties: amqp.PERSISTENT });
+  const messages = [
+    persistent("one", "first"),
+    persistent("one", "GARBLE"),
+    persistent("one", "properties", { contentType: "GARBLE" }),
+    toBoth("GARBLE".padEnd(5_000)),
+    toBoth("shared".padEnd(5_000)),
+    toBoth("last"),
+  ];
+  for (const message of messages) await client.call(message, "ack");
+}
+
+Deno.test("S343 every reader goes past a record with a garbled topic, payload or property", async () => {
+  await using centre = await Site.start();
+  await using site = await Site.start();
+  await publish(
+    site,
+    "log/a=first",
+    "log/a=GARBLE",
+    "log/GARBLE=topic",
+    { topic: "log/a", payload: "type", properties: { contentType: "GARBLE" } },
+    { topic: "log/a", payload: "user", properties: { userProperties: [["unit", "GARBLE"]] } },
+    `log/a=${"GARBLE".padEnd(1_000)}`,
+    `log/a=${"GARBLE".padEnd(100_000)}`,
+    `log/GARBLE=${"large".padEnd(100_000)}`,
+    "log/a=last",
+  );
+  await garble(site);
+  await site.crash({ bridges: { up: to(centre, [rule("out", "log/#")]) } });
+  const sound = ["log/a=first", "log/a=last"];
+  for (const [place, filter] of [[site, "#"], [site, "$share/g/log/+"], [centre, "#"]] as const) {
+    using ear = await Ear.at(place, filter, 1);
+    assert.deepEqual(await ear.upTo(sound), sound);
+  }
+  assert.match(await told(site, 7), /offset \d of channel log.* and 4 more/);
+  const { readers } = JSON.parse(await site.get("/v1/operations/position-lost"));
+  assert.deepEqual(
+    readers.map((row: Record<string, unknown>) => [row.kind, row.records_missed, row.cause]).sort(),
+    ["bridge", "consumer", "group"].map((kind) => [kind, 7, "damage"]),
+  );
+});
+
+Deno.test("S343 a reader with a filter does not pass its garbled topic in silence", async () => {
+  await using site = await Site.start();
+  await publish(site, "log/GARBLE=1", ...numbered(50, (n) => `log/other=${n}`));
+  await garble(site);
+  await site.crash();
+  await publish(site, "log/GARBLE=2");
+  using ear = await Ear.at(site, "log/GARBLE", 1);
+  assert.deepEqual(await ear.upTo(["log/GARBLE=2"]), ["log/GARBLE=2"]);
+  assert.match(await told(site, 1), /offset 1 of channel log/);
+});
+
+Deno.test("S343 a garbled value or retained message is left out until it is replaced", async () => {
+  await using site = await Site.start();
+  const retained = (topic: string, payload: string) => ({ topic, payload, retain: true });
+  await publish(site, "state/a=GARBLE", `state/b=${"GARBLE".padEnd(100_000)}`, "state/c=sound");
+  await publish(site, retained("plain/a", "GARBLE"), retained("plain/c", "sound"));
+  await garble(site);
+  await site.crash();
+  for (const prefix of ["state", "plain"]) {
+    using ear = await Ear.at(site, `${prefix}/#`, 1);
+    await ear.upTo([`${prefix}/c=sound`]);
+    await publish(site, retained(`${prefix}/a`, "new"));
+    assert.deepEqual(await ear.upTo([`${prefix}/a=new`]), [`${prefix}/c=sound`, `${prefix}/a=new`]);
+    using later = await Ear.at(site, `${prefix}/a`, 1);
+    assert.equal(lineOf(await later.next()), `${prefix}/a=new`);
+  }
+  assert.match(await told(site, 3), /topic state\/a of channel state/);
+});
+
+Deno.test("S343 a session, a worker and a QoS 2 release go past a garbled message", async () => {
+  await using site = await Site.start(plan());
+  const away = await WireClient.connected(site.port, { clientId: "away", ...RESUMED });
+  await subscribed(away, "plain/#");
+  await left(away);
+  const holder = await WireClient.connected(site.port, { clientId: "holder", ...RESUMED });
+  await holder.publish({ topic: "log/a", payload: "GARBLE", qos: 2, packetId: 7 });
+  await holder.expectPubrec(7);
+  await left(holder);
+  for (const topic of ["plain/a", "jobs/a"]) {
+    await publish(
+      site,
+      `${topic}=GARBLE`,
+      `${topic}=${"GARBLE".padEnd(100_000)}`,
+      `${topic}=sound`,
+    );
+  }
+  await garble(site);
+  await site.crash();
+
+  using back = await WireClient.connected(site.port, { clientId: "away", ...RESUMED });
+  await taken(back, "plain/a", "sound");
+  using worker = await WireClient.connected(site.port, { clientId: "worker" });
+  await subscribed(worker, "$saguin/queue/jobs");
+  await taken(worker, "jobs/a", "sound");
+  using releaser = await WireClient.connected(site.port, { clientId: "holder", ...RESUMED });
+  await releaser.pubrel(7);
+  assert.equal((await releaser.next()).type, "pubcomp");
+  await publish(site, "log/a=sound");
+  using ear = await Ear.at(site, "log/#", 1);
+  assert.equal(lineOf(await ear.next()), "log/a=sound");
+  assert.match(await told(site, 5), /a QoS 2 publish of client holder/);
+});
+
+Deno.test("S343 an AMQP queue goes past garbled messages and a garbled shared body", async () => {
+  const port = freePort();
+  await using site = await Site.start(withAmqp(port));
+  await fillQueues(port);
+  await garble(site);
+  await site.crash();
+  using client = await AmqpClient.connected(port);
+  const shared = "shared".padEnd(5_000);
+  assert.deepEqual(await client.drain("one"), ["first", shared, "last"]);
+  await client.call(amqp.consume(1, "two"), "consume-ok");
+  for (const body of [shared, "last"]) {
+    assert.equal(new TextDecoder().decode((await client.expect("deliver")).body), body);
+  }
+  assert.match(await told(site, 4), /of AMQP queue two/);
+});
+
+Deno.test("S344 a check finds garbled messages, a migration refuses, and a salvage lists them", async () => {
+  const port = freePort();
+  await using site = await Site.start(withAmqp(port));
+  await fillQueues(port);
+  await publish(site, "log/a=1", "log/a=GARBLE", "log/a=3", "state/a=GARBLE", "jobs/a=GARBLE");
+  await garble(site);
+  const { database, directory } = site.broker;
+
+  const checked = await runToEnd(["--check-storage", database]);
+  assert.equal(checked.code, 1);
+  const places = ["offset 2 of channel log", "topic state/a", "1 of channel jobs", "queue one"];
+  for (const place of places) assert.match(checked.stdout, new RegExp(`checksum: .*${place}`));
+
+  const migrated = await runToEnd(["--sqlite-to-snapshots", database, `${directory}/snapshots`]);
+  assert.equal(migrated.code, 1);
+  assert.match(migrated.stderr, /fails its checksum.*--salvage/);
+
+  const copy = `${directory}/backup.db`;
+  assert.equal((await runToEnd(["--backup", database, copy])).code, 0);
+  assert.match((await runToEnd(["--check-storage", copy])).stdout, /fails its checksum/);
+
+  const salvaged = `${directory}/salvaged.db`;
+  const { stdout, stderr } = await runToEnd(["--salvage", database, salvaged]);
+  for (const loss of [/channel log.*offset 2/, /state\/a/, /channel jobs/, /queue one/]) {
+    assert.match(stdout + stderr, loss);
+  }
+  assert.equal((await runToEnd(["--check-storage", salvaged])).code, 0);
+  assert.ok(!Buffer.from(Deno.readFileSync(salvaged)).includes("GARBLD"));
+});
+
+Deno.test("S345 what release 0.4.0 inserts, replaces or erases is served without a report", async () => {
+  await using site = await Site.start();
+  await publish(site, "log/a=1", "log/a=2", "log/a=3", "state/a=old");
+  await site.broker.stop();
+  {
+    // These are the effects of that release's statements, which know no checksums.
+    using database = openDatabase(site.broker.database);
+    database.exec(`
+      UPDATE records SET checksum = NULL, payload = CAST('x' AS BLOB) WHERE offset = 1;
+      UPDATE records SET topic = '$', message_id = '', payload = x'' WHERE offset = 2;
+      UPDATE latest_values SET payload = CAST('new' AS BLOB), offset = 2 WHERE channel = 'state';
+      UPDATE channels SET next = 3 WHERE name = 'state'`);
+  }
+  await site.crash();
+  using ear = await Ear.at(site, "#", 1);
+  const all = ["log/a=3", "log/a=x", "state/a=new"];
+  assert.deepEqual((await ear.upTo(all)).sort(), all);
+  await site.broker.stop();
+  assert.deepEqual(site.broker.lines.filter((line) => FAILED.test(line)), []);
+  const { stdout } = await runToEnd(["--check-storage", site.broker.database]);
+  assert.doesNotMatch(stdout, /checksum/);
+});
