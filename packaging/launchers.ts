@@ -28,6 +28,7 @@ const FLAGS = [
 ];
 
 const SOURCES = [
+  "analysis.c",
   "cache.c",
   "cgroup.c",
   "inflate.c",

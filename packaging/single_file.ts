@@ -76,7 +76,8 @@ function commandLine(files: readonly PackedFile[], flags: readonly string[]): st
   return [
     `@/${files[0].path}`,
     ...["run", "--quiet", "--no-config", "--no-lock", "--no-remote", "--no-npm", "--cached-only"],
-    ...flags,
+    // V8 would otherwise run cached bytecode without testing it.
+    ...flags.map((flag) => flag.replace(/^--v8-flags=.*/, "$&,--verify-snapshot-checksum")),
     `@/${entry.path}`,
   ];
 }

@@ -2,6 +2,7 @@
  * The beginning of the portable single file: unpacks the runtime and the program behind it into a
  * directory, once, and becomes the runtime. rfcs/0008-one-file.md tells why it is done so.
  */
+#include "analysis.h"
 #include "cache.h"
 #include "cgroup.h"
 #include "package.h"
@@ -151,6 +152,13 @@ static const char *compiled_code(const char *base, char *const environment[]) {
   return service != NULL && *service == '/' ? service : base;
 }
 
+/* No directory can be made below /dev/null, so the runtime then works without a cache. */
+static const char *runtime_cache(const struct package *package, const char *base,
+                                 char *const environment[]) {
+  const char *directory = joined(compiled_code(base, environment), "/compiled");
+  return analysis_prepare(package, directory) ? directory : "/dev/null/compiled";
+}
+
 static _Noreturn void execute(const struct package *package, const char *base, char *const given[],
                               char *const environment[]) {
   const size_t own = package->arguments;
@@ -173,7 +181,7 @@ static _Noreturn void execute(const struct package *package, const char *base, c
   for (size_t i = 0; environment[i] != NULL; i++) {
     if (kept(environment[i])) variables[kept_count++] = environment[i];
   }
-  variables[kept_count++] = joined(joined("DENO_DIR=", compiled_code(base, environment)), "/compiled");
+  variables[kept_count++] = joined("DENO_DIR=", runtime_cache(package, base, environment));
   variables[kept_count++] = "DENO_NO_UPDATE_CHECK=1";
   variables[kept_count++] = "DENO_NO_PACKAGE_JSON=1";
   variables[kept_count++] = "DENO_TOKIO_EVENT_INTERVAL=1";

@@ -129,6 +129,13 @@ for name in $(env | sed -n 's/^\(DENO_[A-Z0-9_]*\|NODE_[A-Z0-9_]*\|OTEL_[A-Z0-9_
   if [ "$name" != DENO_V8_FLAGS ] || [ -z "$DENO_V8_FLAGS" ]; then unset "$name"; fi
 done
 export DENO_DIR="$base/compiled" DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1 DENO_TOKIO_EVENT_INTERVAL=1
+# An analysis of more than one page has rows without a checksum, and two versions do not fit its log;
+# see analysis.c.
+analysis=$DENO_DIR/dep_analysis_cache_v2
+first_start() { (umask 022 && set -C && mkdir -p -- "$DENO_DIR" && : >"$DENO_DIR/${entry%/*}") 2>/dev/null; }
+if first_start || [ -n "$(find "$analysis" -size +4096c 2>/dev/null)" ]; then
+  rm -f -- "$analysis-wal" "$analysis-shm" "$analysis" 2>/dev/null || DENO_DIR=/dev/null/compiled
+fi
 trap - EXIT HUP INT TERM
 # shellcheck disable=SC2086 # one word an argument
 exec "$base/$runtime" @ARGUMENTS@ "$base/$entry" "$@"

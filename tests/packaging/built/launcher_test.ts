@@ -177,6 +177,23 @@ for (const launcher of LAUNCHERS) {
     assert.equal(unpackedIn(cache).length, 2);
   });
 
+  test("removes the runtime's analysis of another version, and one without checksums", async () => {
+    using file = rig(launcher);
+    const env = { SAGUIN_CACHE: file.path("cache") };
+    const directory = file.path("cache/compiled");
+    const leftOf = async (bytes: number) => {
+      for (const suffix of ["", "-wal", "-shm"]) {
+        Deno.writeFileSync(`${directory}/dep_analysis_cache_v2${suffix}`, new Uint8Array(bytes));
+      }
+      assert.equal((await file.start({ env })).code, 7);
+      return [...Deno.readDirSync(directory)].filter(({ name }) => name.startsWith("dep_")).length;
+    };
+    Deno.mkdirSync(directory, { recursive: true, mode: 0o755 });
+    assert.equal(await leftOf(4096), 0);
+    assert.equal(await leftOf(4096), 3);
+    assert.equal(await leftOf(8192), 0);
+  });
+
   test("keeps variables that change the runtime from it, and says where it may keep code", async () => {
     using file = rig(launcher);
     const cache = file.path("cache");
