@@ -19,6 +19,9 @@ const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
 /** For this long after a start, what fails only when it is used is not known to be well. */
 const UNTRIED_MS = 60_000;
 
+/** A position that was pulled back is shown for as long as a salvage is. */
+const PULLED_BACK_MS = 86_400_000;
+
 /**
  * The broker's problems, for the page, the metric and `alerts.broker`. It is read every few seconds,
  * so it never waits, uses no storage and visits no sessions.
@@ -27,6 +30,7 @@ export class ProblemList {
   readonly disks: Disks;
   readonly #failures = new Map<string, { errors: number; recurrence: Recurrence }>();
   readonly #failedReads = new Map<string, { reads: number; at: number }>();
+  readonly #pulledBack = new Map<string, { count: number; since: number }>();
   readonly #startedAt: number;
 
   /** @param ofServices returns what the parts around the core have found */
@@ -45,6 +49,7 @@ export class ProblemList {
     return [
       ...providers.values().flatMap((provider) => this.#ofFailures(provider, now)),
       ...providers.values().flatMap((provider) => this.#ofSpace(provider)),
+      ...providers.values().flatMap((provider) => this.#ofPositions(provider, now)),
       ...ofMemory(),
       ...this.ofServices(),
       ...ofReaders(this.broker),
@@ -86,6 +91,21 @@ export class ProblemList {
     const text = `Storage ${name} has lost messages that fail their checksum: ${places}. ` +
       `Check its disk. ${SALVAGE_ADVICE}`;
     yield { ...critical("storage", name, text), alert: { atOnce: true } };
+  }
+
+  *#ofPositions({ name, pulledBack = [] }: Provider, now: number): Iterable<Problem> {
+    const count = pulledBack.length;
+    if (count === 0) return;
+    if (this.#pulledBack.get(name)?.count !== count) {
+      this.#pulledBack.set(name, { count, since: now });
+    }
+    if (now - this.#pulledBack.get(name)!.since >= PULLED_BACK_MS) return;
+    const { channel, reader, position, end } = pulledBack[count - 1];
+    const others = count === 1 ? "" : `, and so were ${count - 1} more`;
+    const text =
+      `The position of ${reader} in ${channel} was pulled back from ${position} to the ` +
+      `end at ${end}${others}. Storage ${name} may have lost records, so check its disk`;
+    yield { ...warning("position_past_end", name, text), alert: { atOnce: true } };
   }
 
   *#ofSpace(provider: Provider): Iterable<Problem | Doubt> {

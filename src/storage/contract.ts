@@ -264,7 +264,10 @@ export interface AppendStore extends RecordStore {
    * age limit. Records from the offset `below` on are kept in any case.
    */
   trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<Removed>;
-  /** The offsets can be anywhere in the log. The lowest remaining offset becomes the floor. */
+  /**
+   * The lowest remaining offset becomes the floor. Only the logs that `ownGapsOf` names may be left
+   * with a gap, since in any other it counts as damage.
+   */
   removeMany(offsets: readonly Offset[]): Promise<Removed>;
   /**
    * `listener` gets the offsets of messages that were deleted to make space in full storage. Only
@@ -284,6 +287,13 @@ export interface AppendStore extends RecordStore {
   savePosition(position: Position, priority: Priority): Promise<void>;
   /** Returns true if the position existed. */
   dropPosition(reader: string, priority: Priority): Promise<boolean>;
+}
+
+export interface PulledBackPosition {
+  readonly channel: string;
+  readonly reader: string;
+  readonly position: Offset;
+  readonly end: Offset;
 }
 
 /** Values that are set during the scan may or may not appear. */
@@ -586,6 +596,8 @@ export interface Provider {
   readonly failing?: boolean;
   /** True once SQLite has reported damage in the open file. */
   readonly damaged?: boolean;
+  /** The positions that lay past the end of their channel when it was opened. */
+  readonly pulledBack?: readonly PulledBackPosition[];
   /** Takes the news of damage, also from a connection that is not the provider's. */
   foundDamage?(error: string): void;
   /** Rises when the provider as a whole refuses a write, also at its `max_bytes`. */

@@ -11,10 +11,15 @@ const NO_LOCK_FILE = "is not a lock file; if nothing uses it, remove it";
 
 const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
-const SQLITE_CORRUPT = 11;
+export const SQLITE_CORRUPT = 11;
 const SQLITE_FULL = 13;
 const SQLITE_CANTOPEN = 14;
 export const SQLITE_NOTADB = 26;
+/**
+ * SQLite takes EIO for damage. It gives this extended code to other failed reads, such as the EBADMSG
+ * of a file system that has found a wrong checksum.
+ */
+const SQLITE_IOERR_READ = 266;
 
 /**
  * A file lock which ensures that only one broker at a time uses a database file or snapshot
@@ -211,5 +216,5 @@ export function sqliteCode(error: unknown): number | undefined {
 }
 
 export function isDamaged(error: unknown): boolean {
-  return sqliteCode(error) === SQLITE_CORRUPT;
+  return sqliteCode(error) === SQLITE_CORRUPT || Object(error).errcode === SQLITE_IOERR_READ;
 }

@@ -28,3 +28,25 @@ export function zeroPage(path: string, table: string, kind: "leaf" | "overflow" 
   file.seekSync((pageno - 1) * pgsize, Deno.SeekMode.Start);
   file.writeSync(new Uint8Array(pgsize));
 }
+
+interface StoredPage {
+  readonly at: number;
+  readonly length: number;
+}
+
+/** Returns the pages of a table or index, its root first. */
+export function pagesOf(path: string, tree: string): StoredPage[] {
+  using database = openDatabase(path);
+  return database.prepare(
+    "SELECT pgoffset AS at, pgsize AS length FROM dbstat WHERE name = ? ORDER BY path",
+  ).all(tree) as unknown as StoredPage[];
+}
+
+/** Gives a page the content that it has in `older`. Returns false if that changes nothing. */
+export function putBack(path: string, older: Uint8Array, { at, length }: StoredPage): boolean {
+  const [bytes, page] = [Deno.readFileSync(path), older.subarray(at, at + length)];
+  if (page.every((byte, i) => byte === bytes[at + i])) return false;
+  bytes.set(page, at);
+  Deno.writeFileSync(path, bytes);
+  return true;
+}

@@ -62,6 +62,7 @@ export function checkDatabase(
 class DatabaseCheck {
   #entries = 0;
   #pagesDamaged = false;
+  #offsetsBroken = false;
   #log: CheckedLog | undefined;
 
   constructor(
@@ -91,7 +92,7 @@ class DatabaseCheck {
     this.#entries += checkIngestTables(this.database, this.#pagesDamaged, this.report);
     this.report.progress("sessions");
     const sessions = checkSessionRows(this.database, this.#log, this.report);
-    if (this.#pagesDamaged || hasFailed) this.report.note(SALVAGE_ADVICE);
+    if (this.#pagesDamaged || this.#offsetsBroken || hasFailed) this.report.note(SALVAGE_ADVICE);
     const names = channels.map(({ name }) => name);
     return { channels: countChannels(names), entries: this.#entries, sessions };
   }
@@ -167,6 +168,7 @@ class DatabaseCheck {
     });
     if (stopped) this.report.note(`channel ${name} was not checked to its end: ${stopped}`);
     offsets.end();
+    this.#offsetsBroken ||= offsets.areBroken;
     const stored = this.#all("SELECT bytes FROM channels WHERE name = ?", name)[0].bytes as number;
     const counted = kind === "append" ? bytes : 0;
     if (stored !== counted) findings.add("counts its bytes wrongly", `${stored}, not ${counted}`);

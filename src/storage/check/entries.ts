@@ -1,4 +1,5 @@
-import { BROADCAST_LOG, type StoreKind } from "../contract.ts";
+import type { StoreKind } from "../contract.ts";
+import { ownGapsOf } from "../gaps.ts";
 import type { Headers, Offset } from "../record.ts";
 import type { CheckFindings } from "./report.ts";
 
@@ -45,6 +46,13 @@ export class OffsetCheck {
     this.#count++;
   }
 
+  /** True if the broker would take the offsets for damage, which a salvage mends. */
+  get areBroken(): boolean {
+    const { name, kind, next, floor } = this.channel;
+    const hasGap = kind === "append" && ownGapsOf(name) === "nowhere" && this.#count < next - floor;
+    return hasGap || this.#last >= next;
+  }
+
   end(): void {
     checkWhole(this.channel, this.#count, this.#first, this.findings);
   }
@@ -54,8 +62,8 @@ export class OffsetCheck {
  * Checks that no records are missing from an `append` channel. It deletes only its oldest records,
  * so a gap in its offsets means damage.
  *
- * The exception is the broadcast log, where gaps are normal. For that log, the check only compares
- * the first record with the log's stored start offset.
+ * The broadcast log and the buffers of bridges have gaps of their own. For them, this only compares
+ * the first record with the floor. A lost record shows in their count of bytes.
  *
  * @param count the number of records in the log
  * @param first the offset of the first record
@@ -67,7 +75,7 @@ export function checkWhole(
   findings: CheckFindings,
 ): void {
   if (kind !== "append" || floor > next) return;
-  if (name === BROADCAST_LOG) {
+  if (ownGapsOf(name) !== "nowhere") {
     const lowest = count === 0 ? next : first;
     if (lowest > floor) {
       findings.add("has a floor that is not its lowest record", `${floor}, not ${lowest}`);

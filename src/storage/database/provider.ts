@@ -13,6 +13,7 @@ import {
   type Provider,
   type ProviderStatistics,
   type PublishEntry,
+  type PulledBackPosition,
   type QueueStore,
   type SessionStore,
   StorageFailure,
@@ -98,6 +99,8 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   refusedWrites = 0;
   readonly #additions = new Serial();
 
+  readonly pulledBack: PulledBackPosition[] = [];
+
   constructor(readonly name: string, private readonly log: Log) {}
 
   abstract open(stores: readonly StoreSpec[]): Promise<void>;
@@ -135,6 +138,13 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     for (const state of states) open.states.push(state);
     putStores(open.stores, open, states, found);
     open.restamping.addLogs(states);
+    await this.#pullBack(added.map(({ channel }) => open.stores.get(channel)));
+  }
+
+  async #pullBack(stores: Iterable<unknown>): Promise<void> {
+    for (const position of await pullBackPositions(stores, this.log)) {
+      this.pulledBack.push(position);
+    }
   }
 
   async addTables(tables: readonly IngestTable[]): Promise<void> {
@@ -257,7 +267,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     now: Nanoseconds,
     maxExpiry = Infinity,
   ): Promise<number> {
-    await pullBackPositions(this.opened(), this.log);
+    await this.#pullBack(this.opened().stores.values());
     return await sweepPositions(this.opened(), held, now, maxExpiry);
   }
 

@@ -1,6 +1,6 @@
 import type { Log } from "../../platform/log/log.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { BROADCAST_LOG, type Hold } from "../contract.ts";
+import { BROADCAST_LOG, type Hold, type PulledBackPosition } from "../contract.ts";
 import { readerEnded } from "../readers.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import type { ChannelPosition, StoredHold } from "./messages.ts";
@@ -69,12 +69,17 @@ export async function recoverHolds(
 }
 
 /**
- * An edited or merged database can contain positions past the end of their channel, whose consumers
- * would skip new messages.
+ * An edited, merged or damaged database can contain positions past the end of their channel, whose
+ * consumers would skip new messages.
  */
-export async function pullBackPositions({ stores }: SweepDependencies, log: Log): Promise<void> {
-  for (const [channel, store] of stores) {
-    if (!(store instanceof DatabaseAppend) || channel === BROADCAST_LOG) continue;
+export async function pullBackPositions(
+  stores: Iterable<unknown>,
+  log: Log,
+): Promise<PulledBackPosition[]> {
+  const pulledBack: PulledBackPosition[] = [];
+  for (const store of stores) {
+    if (!(store instanceof DatabaseAppend) || store.channel === BROADCAST_LOG) continue;
+    const { channel } = store;
     const end = store.next();
     for (const [reader, position] of store.positions) {
       if (position <= end) continue;
@@ -86,6 +91,8 @@ export async function pullBackPositions({ stores }: SweepDependencies, log: Log)
       });
       const { expiry, lastSeen } = (await store.position(reader))!;
       await store.savePosition({ reader, offset: end, expiry, lastSeen }, "departed");
+      pulledBack.push({ channel, reader, position, end });
     }
   }
+  return pulledBack;
 }

@@ -38,6 +38,7 @@ import { pageSizeNote } from "./page_size_note.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";
 import { tablesHaveUserData } from "./user_data.ts";
+import { demandWholeLog } from "./whole_logs.ts";
 import { readRanges } from "../acknowledged_ranges.ts";
 import { advisedText } from "../sqlite/damage.ts";
 import { failedMessages, failureInMigration } from "../sqlite/checksums/tables.ts";
@@ -243,7 +244,9 @@ export class DatabaseExport implements StorageExport {
   *#entries(channel: SourceChannel): Generator<StoredRecord | Job> {
     const { name, next, floor } = channel;
     let last = 0;
+    let found = 0;
     for (const batch of batches(this.#rows(channel))) {
+      found += batch.length;
       const history = batch as unknown as ExportedJobRow[];
       const decoded = decode(name, batch);
       for (let i = 0; i < decoded.length; i++) {
@@ -268,6 +271,7 @@ export class DatabaseExport implements StorageExport {
         }
       }
     }
+    if (channel.kind === "append") demandWholeLog(name, next - floor, found);
   }
 
   *#rows({ name, kind }: SourceChannel): Iterable<MessageRow> {

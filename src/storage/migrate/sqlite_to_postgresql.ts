@@ -30,6 +30,7 @@ import { IS_MARKED, MARK_FINISHED, MARK_UNFINISHED } from "../postgresql/unfinis
 import { isMadeHere } from "../sqlite/tables/column_sql.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { openCopy, openForWriting, openToInspect } from "../sqlite/workers/connection.ts";
+import { demandCounters } from "../sqlite/workers/counters.ts";
 import { iterate } from "../sqlite/workers/statements.ts";
 import {
   SCHEMA_VERSION,
@@ -49,6 +50,7 @@ import { refusal, sourceDatabase } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
 import { tablesHaveUserData } from "./user_data.ts";
+import { demandWholeLog, LOG_COUNTS } from "./whole_logs.ts";
 import { advisedText } from "../sqlite/damage.ts";
 import { failedMessages, failureInMigration } from "../sqlite/checksums/tables.ts";
 
@@ -191,9 +193,14 @@ class PostgresqlImport {
 
   async run(): Promise<void> {
     const { file, server } = this;
+    demandCounters(file);
     await rowsOf(server, "BEGIN");
     for (const table of Object.keys(TABLES).filter((table) => hasTable(file, table))) {
       await this.#copy(table);
+    }
+    // The copy is counted, because the file's index may know of rows that its table has lost.
+    for (const [name, owed, found] of await rowsOf(server, LOG_COUNTS)) {
+      demandWholeLog(name, Number(owed), Number(found));
     }
     const rollups = hasTable(file, "saguin_rollups")
       ? this.#all("SELECT * FROM saguin_rollups")

@@ -3,10 +3,12 @@ import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { BROADCAST_LOG, type StoreKind } from "../contract.ts";
 import { lost } from "../erased.ts";
+import { ownGapsOf } from "../gaps.ts";
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { TABLES } from "../check/check_database.ts";
 import { columns } from "../migrate/database_import.ts";
 import { FIRST_OFFSET, type Offset } from "../record.ts";
+import { FURTHEST_READER, LOG_BYTES } from "../sqlite/workers/missing_records.ts";
 import { MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
 import { cached, iterate } from "../sqlite/workers/statements.ts";
 import { unlessUnreadable } from "./key_ranges.ts";
@@ -39,10 +41,6 @@ const DEAD_JOBS =
 const DELETE_PASSED = `DELETE FROM records WHERE channel = ?1 AND offset < (
   SELECT floor FROM channels WHERE name = ?1 AND floor <= next
   AND NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 AND offset = floor - 1))`;
-
-const BYTES = `SELECT total(length(payload) + octet_length(topic) + octet_length(message_id) +
-  iif(headers IS NULL, 0, (SELECT total(octet_length(atom)) FROM json_tree(headers))))
-  FROM records WHERE channel = ?1`;
 
 export function repairChannels(salvaging: Salvaging): void {
   const { target, losses } = salvaging;
@@ -113,10 +111,19 @@ function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): voi
   if (counted.length === 0) losses.withoutCounters.push(name);
   const missing = counted.length === 0 ? [MISSING_OFFSETS] : [];
   const next = Math.max(0, ...counted, ...find("max", [rows, USED, ...missing, ...dead])) + 1;
-  const floors = name === BROADCAST_LOG ? [rows] : [rows, counter("floor"), ...missing];
+  const hasAllRows = isLog && !losses.unsure.has(table) &&
+    !cached(target, MISSING_OFFSETS).get(name);
+  // Counters that went back have an older floor too, and retention has deleted what lay above it.
+  const wentBack = hasAllRows && counted.length > 0 && find("max", [rows])[0] > counted[0];
+  const sent = hasAllRows && ownGapsOf(name) === "behind readers"
+    ? find("max", [FURTHEST_READER])
+    : [];
+  const stored = wentBack ? [] : find("min", [counter("floor"), ...missing]);
+  const lowest = Math.min(next, ...find("min", [rows]));
+  const floors = name === BROADCAST_LOG ? [] : stored.map((floor) => Math.max(floor, ...sent));
   const unknown = kind !== "append" && counted.length === 0;
-  const floor = unknown ? FIRST_OFFSET : Math.min(next, ...find("min", floors));
-  if (isLog) fillGaps(salvaging, name, floor, next);
+  const floor = unknown ? FIRST_OFFSET : Math.min(lowest, ...floors);
+  if (isLog) fillGaps(salvaging, name, Math.max(floor, ...sent), next);
   else if (kind === "latest") {
     const select = `SELECT 1 FROM ${MISSING} WHERE of = ? AND a = ?`;
     for (const _ of iterate(target, select, [table, name])) losses.addRecords(name, 1);
@@ -128,7 +135,7 @@ function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): voi
   const wasUsed = next > FIRST_OFFSET || counted.length === 0;
   if (!isLog && wasUsed && losses.unsure.has(table)) losses.doubtChannel(name);
   cached(target, `DELETE FROM ${MISSING} WHERE of = ? AND a = ?`).run(table, name);
-  const bytes = kind === "append" ? BYTES : 0;
+  const bytes = kind === "append" ? LOG_BYTES : 0;
   cached(target, `REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, (${bytes}))`)
     .run(name, kind, next, floor);
 }

@@ -29,6 +29,8 @@ const HEADER_PAGES_AT = 28;
 const SHM_FRAMES_AT = 16;
 const SHM_COMMITS_AT = 8;
 const COPIED_BYTES = 4096;
+/** EIO, EBADMSG and EUCLEAN. The runtime gives only the first a code. */
+const UNREADABLE_SECTOR = /\(os error (5|74|117)\)/;
 
 /** The suffix of the copy that `keepDamagedLog` makes. */
 export const KEPT_LOG = ".damaged-wal";
@@ -161,7 +163,7 @@ function readAt(file: Deno.FsFile, at: number, bytes: Uint8Array): void {
     file.seekSync(at, Deno.SeekMode.Start);
     file.readSync(bytes.fill(0));
   } catch (error) {
-    if (Object(error).code !== "EIO") throw error;
+    if (!UNREADABLE_SECTOR.test(String(error))) throw error;
   }
 }
 

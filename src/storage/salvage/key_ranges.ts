@@ -1,6 +1,6 @@
 /** Reads a damaged table or index by ranges of its key. Behind each damage it tries further keys. */
 import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
-import { sqliteCode } from "../lock.ts";
+import { isDamaged, sqliteCode } from "../lock.ts";
 import { cached } from "../sqlite/workers/statements.ts";
 
 export type RowCells = SQLOutputValue[];
@@ -18,15 +18,15 @@ interface RangeEnd {
   readonly last?: RowCells;
 }
 
-/** SQLite's codes for a table that it could not define, a damaged page, and a wild length. */
-const UNREADABLE = [1, 11, 18];
+/** SQLite's codes for a table that it could not define, and for a wild length. */
+const UNREADABLE = [1, 18];
 
 /** So many keys are tried one by one. The steps then grow, so a lost range costs its logarithm. */
 const SINGLE_STEPS = 256;
 const VARIED_CHARACTERS = 64;
 
 export function isUnreadable(error: unknown): boolean {
-  return UNREADABLE.includes(sqliteCode(error)!);
+  return isDamaged(error) || UNREADABLE.includes(sqliteCode(error)!);
 }
 
 export function unlessUnreadable<T>(read: () => T): T | undefined {

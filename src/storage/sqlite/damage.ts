@@ -1,7 +1,7 @@
 /** Recognises a damaged database by SQLite's code, and tells the main thread of it. */
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
-import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
+import { isDamaged, SQLITE_CORRUPT, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
 
 export const SALVAGE_ADVICE = "saguin --salvage DAMAGED NEW copies what can still be read";
 
@@ -10,6 +10,11 @@ export class StorageDamaged extends StorageFailure {
   constructor(readonly reason: string) {
     super("failed", `${reason}; ${SALVAGE_ADVICE}`);
   }
+}
+
+/** Damage that SQLite does not notice. It has SQLite's code, so that it takes the same path. */
+export class BrokenInvariant extends Error {
+  readonly errcode = SQLITE_CORRUPT;
 }
 
 let listener: ((error: string) => void) | undefined;

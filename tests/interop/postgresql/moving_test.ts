@@ -4,6 +4,7 @@ import { gunzipSync } from "node:zlib";
 import type { Provider } from "../../../src/storage/contract.ts";
 import { example } from "../../manual/pages.ts";
 import { expectNoFindingWhileBusy } from "../../storage/check/busy_sessions.ts";
+import { change } from "../../storage/salvage/support.ts";
 import { check } from "../../storage/check/support.ts";
 import { Dice, draw, everything } from "../../storage/conformance/random_steps.ts";
 import { appended, enqueued, message, submit } from "../../storage/conformance/subject.ts";
@@ -120,6 +121,18 @@ Deno.test("Q8 a file that the first release left at a kill moves in, and stays a
   // Where new groups begin has come through both moves.
   const mark = "SELECT offset FROM positions WHERE reader = 'group:$start'";
   assert.deepEqual(query(`${path}.back`, mark), [2_102]);
+});
+
+Deno.test("S360 a channel with a gap does not move in as a sound one", async () => {
+  const [schema, path] = [server.schema(), `${server.folder}/gap.db`];
+  const packed = new URL(
+    "../../../fixtures/stored/schema-22/stopped/broker.db.gz",
+    import.meta.url,
+  );
+  Deno.writeFileSync(path, gunzipSync(Deno.readFileSync(packed)));
+  change(path, "DELETE FROM records WHERE channel = 'log' AND offset = 7");
+  const refusal = /gap.db: channel log misses 1 of its \d+ records; saguin --salvage/;
+  await says(1, refusal, schema, "--sqlite-to-postgresql", path, url);
 });
 
 Deno.test("Q8 S233 the check finds nothing beside busy sessions", async () => {

@@ -21,6 +21,7 @@ import type { StoreSpec } from "../../contract.ts";
 import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 import { iterate } from "./statements.ts";
 import { unlessDamaged } from "../damage.ts";
+import { demandCounters } from "./counters.ts";
 import { refuseEmptied } from "../log_file.ts";
 import { addChecksumColumns } from "../checksums/columns.ts";
 
@@ -82,6 +83,7 @@ export function contentsOf(
   channels: StoredChannels,
   stores: readonly StoreSpec[],
 ): Pick<Opened, "counters" | "positions" | "unclaimed"> {
+  demandCounters(database);
   countEntries(database, channels.all());
   return {
     counters: countersOf(channels.all()),
@@ -102,6 +104,7 @@ export function addStores(
   stores: readonly StoreSpec[],
 ): AddedStores {
   const first = channels.all().length;
+  demandCounters(database, stores);
   try {
     return atomically(database, () => {
       channels.load(database, stores);

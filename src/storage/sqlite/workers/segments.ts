@@ -8,6 +8,7 @@ import { LARGE_PAYLOAD_BYTES } from "../../database/packing.ts";
 import { ERASED_TOPIC } from "../../erased.ts";
 import { topicPasses } from "../checksums/checksum.ts";
 import { RECORD_CHECKSUM } from "../checksums/columns.ts";
+import { LogGaps } from "./missing_records.ts";
 
 /**
  * Each connection caches the topic index, which finds stored messages by topic. This is the size
@@ -28,6 +29,7 @@ const SQL = {
     "FROM (SELECT offset, CAST(topic AS TEXT) AS topic, timestamp, " +
     `CAST(${NEAR_CHECKSUM} AS INTEGER) AS checksum ${STRETCH} ORDER BY offset)`,
   firstAtOrAfter: `SELECT offset ${STRETCH} AND timestamp >= ? ORDER BY offset LIMIT 1`,
+  last: `SELECT max(offset) AS offset ${STRETCH}`,
   select: "SELECT levels FROM saguin_segments WHERE channel = ? AND segment = ?",
   unsealed:
     "SELECT coalesce(max(segment) + 1, 0) AS segment FROM saguin_segments WHERE channel = ?",
@@ -85,7 +87,7 @@ export class SqliteSegments {
   readonly #cache = new Map<string, Segment>();
   #cachedBytes = 0;
 
-  constructor(database: DatabaseSync) {
+  constructor(database: DatabaseSync, private readonly gaps = new LogGaps(database)) {
     this.#sql = prepareAll(database, SQL);
   }
 
@@ -156,7 +158,11 @@ export class SqliteSegments {
     const start = Math.max(from, Number(reaching ?? this.#unsealed(channel)) * SEGMENT_RECORDS);
     const end = (segmentOf(start) + 1) * SEGMENT_RECORDS;
     const row = this.#sql.firstAtOrAfter.get(channel, start, end, time);
-    return { offset: Number(row?.offset ?? end), found: row !== undefined };
+    const offset = Number(row?.offset ?? end);
+    // The message that is sought could be missing just before this one.
+    const before = this.#sql.last.get(channel, start, offset)!.offset as Offset | null;
+    this.gaps.demand(channel, before === null ? start : before + 1, offset);
+    return { offset, found: row !== undefined };
   }
 
   #unsealed(channel: string): number {
@@ -168,6 +174,7 @@ export class SqliteSegments {
     const row = this.#sql.topics.get(channel, segment.end, end) as Record<string, string>;
     const offsets: Offset[] = JSON.parse(row.offsets);
     const topics: string[] = JSON.parse(row.topics);
+    this.gaps.demandAll(channel, segment.end, end, offsets);
     const checksums: (number | null)[] = JSON.parse(row.checksums);
     for (let i = 0; i < offsets.length; i++) {
       // Every reader looks for lost records, so none passes a garbled topic in silence.

@@ -27,6 +27,8 @@ import {
   RECORD_FLAGS_SQL,
   TOPIC_COLUMN,
 } from "../../../database/packing.ts";
+import { CounterBehind, demandCounterOfLog, ValueOffsets } from "../counters.ts";
+import { LogGaps, upToGap } from "../missing_records.ts";
 import { SqliteSegments } from "../segments.ts";
 import { ValueReads } from "./values.ts";
 import {
@@ -121,7 +123,9 @@ export class SqliteReads {
   readonly #records: MessageRows;
   readonly #jobs: MessageRows;
   readonly #segments: SqliteSegments;
+  readonly #gaps: LogGaps;
   readonly #values: ValueReads;
+  readonly #valueOffsets: ValueOffsets;
   #amqp: AmqpReads | undefined;
 
   constructor(
@@ -135,8 +139,10 @@ export class SqliteReads {
     };
     this.#records = new MessageRows(database, "records", PAGE_RECORD);
     this.#jobs = new MessageRows(database, "queue_items", JOB);
-    this.#segments = new SqliteSegments(database);
-    this.#values = new ValueReads(database);
+    this.#gaps = new LogGaps(database);
+    this.#segments = new SqliteSegments(database, this.#gaps);
+    this.#valueOffsets = new ValueOffsets(database);
+    this.#values = new ValueReads(database, this.#valueOffsets);
   }
 
   read(read: Read): unknown {
@@ -189,7 +195,8 @@ export class SqliteReads {
       case "value": {
         const channel = this.channels[read.store];
         const rows = rowsOf<MessageRow>(this.#sql.value, channel, read.topic);
-        return packRows(rows.filter((row) => isSoundValue(channel, row)));
+        const sound = rows.filter((row) => isSoundValue(channel, row));
+        return packRows(this.#valueOffsets.see(channel, sound));
       }
       case "values":
         return this.#inTransaction(() => this.#values.matching(this.channels[read.store], read));
@@ -245,15 +252,19 @@ export class SqliteReads {
 
   #readWindow(read: Extract<Read, { op: "window" }>): WindowAnswer {
     const channel = this.channels[read.store];
-    const floor = this.#sql.floor.get(channel)!.floor as Offset;
-    if (read.from < floor) return { floor };
-    const rows = this.#take(
-      soundRecords(
-        channel,
-        this.#records.read(channel, read.from, Infinity, read.max, read.maxBytes),
-      ),
-      read.maxBytes,
-    );
+    const { from, max, maxBytes } = read;
+    const { floor, next } = this.#sql.floor.get(channel) as Record<string, Offset>;
+    if (from < floor) return { floor };
+    const rows = upToGap(from, Infinity, (end) => {
+      const stored = this.#records.read(channel, from, end, max, maxBytes);
+      const rows = this.#take(soundRecords(channel, stored), maxBytes);
+      // A page may end anywhere, but it has a record if the log has one.
+      const reaches = rows.length === 0 && max > 0 ? next : from;
+      this.#gaps.demandAll(channel, from, reaches, rows.map((row) => row[0]));
+      return rows;
+    });
+    const last = rows.at(-1)?.[0] ?? 0;
+    if (last >= next) throw new CounterBehind(channel, next, last);
     return { floor, records: packRows(rows) };
   }
 
@@ -279,8 +290,8 @@ export class SqliteReads {
 
   #readMatching(read: Extract<Read, { op: "matching" }>): MatchingAnswer {
     const channel = this.channels[read.store];
-    const { floor, next: end } = this.#sql.floor.get(channel) as Record<string, Offset>;
-    const log = ({ from, max, maxBytes }: Wanted): IndexedLog<MessageRow> => ({
+    const { floor, next } = this.#sql.floor.get(channel) as Record<string, Offset>;
+    const log = ({ from, max, maxBytes }: Wanted, end: Offset): IndexedLog<MessageRow> => ({
       end,
       segment: (number, end) =>
         unlessDamaged(
@@ -289,21 +300,26 @@ export class SqliteReads {
         ),
       walk: (from, end, visit) => {
         const step = Math.max(max, FEWEST_WALKED);
+        let expected = from;
         for (let at = from; at < end; at += step) {
           const rows = this.#records.read(channel, at, Math.min(at + step, end), step, maxBytes);
           for (const row of soundRecords(channel, rows)) {
+            this.#gaps.demand(channel, expected, row[0]);
+            expected = row[0] + 1;
             if (!visit(row, row[0], row[TOPIC_COLUMN], payloadLength(row))) return;
           }
         }
+        if (expected < end) this.#gaps.demand(channel, expected, end);
       },
     });
     const rows: MessageRow[][] = [];
     const nexts: Offset[] = [];
     let work = 0;
     for (const wanted of read.reads) {
+      if (wanted.from >= next) demandCounterOfLog(this.database, channel, next);
       const found = wanted.from < floor
         ? { rows: [], next: floor, work: 0 }
-        : select(log(wanted), wanted);
+        : upToGap(wanted.from, next, (end) => select(log(wanted, end), wanted));
       rows.push(found.rows);
       nexts.push(found.next);
       if ((work += found.work) >= WORK_A_READ) break;

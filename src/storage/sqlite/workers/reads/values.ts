@@ -20,6 +20,7 @@ import {
 } from "../../../database/packing.ts";
 import type { SelectedRow } from "../../../database/row_mappers.ts";
 import { prepareAll, type Statements } from "../connection.ts";
+import type { ValueOffsets } from "../counters.ts";
 import { arraysOf, iterate } from "../statements.ts";
 import { VALUE_CHECKSUM } from "../../checksums/columns.ts";
 import { isSoundValue } from "../../checksums/rows.ts";
@@ -77,7 +78,7 @@ const SQL = {
 export class ValueReads {
   readonly #sql: Statements<typeof SQL>;
 
-  constructor(private readonly database: DatabaseSync) {
+  constructor(private readonly database: DatabaseSync, private readonly offsets: ValueOffsets) {
     this.#sql = prepareAll(database, SQL, arraysOf);
   }
 
@@ -123,7 +124,7 @@ export class ValueReads {
         if (found.push(row) >= max) return after(topic);
       }
     });
-    return { found, left };
+    return { found: this.offsets.see(channel, found), left };
   }
 
   due(channel: string, read: Extract<Read, { op: "dueValues" }>): DueAnswer {

@@ -10,6 +10,7 @@ import {
   isFull,
   pragma,
 } from "../connection.ts";
+import { withTakenOffsetAsDamage } from "../counters.ts";
 import { DiskSpace, withRoomToOpen } from "../space/disk_space.ts";
 import { SqliteTransactions } from "./transactions.ts";
 import {
@@ -378,7 +379,8 @@ export class SqliteWriter {
     this.#rollback();
     if (!isFull(error) && error !== STARVED) {
       const passed = error === INDEX_GIVEN_UP;
-      return { failure: failureOf(error, this.#filePath), atBound: false, noSpace: false, passed };
+      const failure = failureOf(withTakenOffsetAsDamage(error), this.#filePath);
+      return { failure, atBound: false, noSpace: false, passed };
     }
     const noSpace = committing || cannotGrowLogIndex(error) ||
       bytes >= CACHED_BYTES && this.#disk.exhausted;

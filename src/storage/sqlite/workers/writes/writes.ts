@@ -1,5 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../../erased.ts";
+import { ownGapsOf } from "../../../gaps.ts";
+import { BrokenInvariant, reportDamage } from "../../damage.ts";
 import { Stamps } from "./stamps.ts";
 import type { Offset } from "../../../record.ts";
 import type { ChannelPosition, StoredHold, Write } from "../../../database/messages.ts";
@@ -189,7 +191,7 @@ export class Writes {
     const { offsets, freed, more } = dueRecords(oldest, channel.bytes, write);
     if (offsets.length > 0) {
       this.#sql.deleteRecords.run(channel.name, offsets[0], offsets.at(-1)!);
-      this.#raiseFloor(channel, freed);
+      this.#raiseFloor(channel, offsets.length, offsets.at(-1)!, freed);
     }
     return { removed: offsets.length, freed, more };
   }
@@ -206,13 +208,15 @@ export class Writes {
   ): { removed: number; freed: number } {
     let removed = 0;
     let freed = 0;
+    let highest = 0;
     for (const [first, last] of runsOf(offsets.filter((offset) => offset >= channel.floor))) {
       const rows = this.#sql.selectRecordSizes.all(channel.name, first, last);
       this.#sql.deleteRecords.run(channel.name, first, last);
       removed += rows.length;
+      highest = Math.max(highest, last);
       for (const row of rows) freed += storedSize(row as unknown as SizedRow);
     }
-    if (removed > 0) this.#raiseFloor(channel, freed);
+    if (removed > 0) this.#raiseFloor(channel, removed, highest, freed);
     return { removed, freed };
   }
 
@@ -226,9 +230,16 @@ export class Writes {
     }
   }
 
-  #raiseFloor(channel: StoredChannel, freed: number): void {
-    const lowest = this.#sql.lowestRecord.get(channel.name, channel.floor)?.offset;
-    this.#setFloor(channel, Number(lowest ?? channel.next), freed);
+  /** @param highest the highest offset that was due */
+  #raiseFloor(channel: StoredChannel, removed: number, highest: Offset, freed: number): void {
+    const { name, floor: before, next } = channel;
+    let floor = Number(this.#sql.lowestRecord.get(name, before)?.offset ?? next);
+    if (ownGapsOf(name) === "nowhere" && floor - before > removed) {
+      reportDamage(new BrokenInvariant(`channel "${name}" misses records below offset ${floor}`));
+      // Retention passes damage, but a salvage may still find the records that are not due.
+      floor = Math.min(floor, highest + 1);
+    }
+    this.#setFloor(channel, floor, freed);
   }
 
   #setFloor(channel: StoredChannel, floor: Offset, freed: number): void {
