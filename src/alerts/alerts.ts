@@ -14,10 +14,10 @@ import type { Provider } from "../storage/contract.ts";
 import { ALERTS } from "../topics/filter.ts";
 import { deviceBytes, type DeviceNote, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
-import { AlertJournal } from "./journal.ts";
+import { AlertJournal, type StoredAlerts, TIME_NOTE } from "./journal.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
 import { removeResolved, retainAgain, retainedFiring } from "./retained.ts";
-import { CHECKPOINT_MS, RunningTime, type TimeNote } from "./running_time.ts";
+import { CHECKPOINT_MS, RunningTime } from "./running_time.ts";
 import { Senders } from "./senders.ts";
 import { ALERTS_HOLDER } from "./table_rule.ts";
 import { TableRules } from "./table_rules.ts";
@@ -25,8 +25,6 @@ import { RuleWatch, type WatchDependencies } from "./watch.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
 
 const TICK_MS = 1_000;
-
-const TIME_NOTE = "time";
 
 const SWEEP_MS = 3_600_000;
 
@@ -84,21 +82,20 @@ export class Alerts {
     readonly journal: AlertJournal,
     provider: Provider,
     ingest: () => Ingest | undefined,
-    notes: ReadonlyMap<string, unknown>,
+    notes: StoredAlerts,
     brokerId: string,
   ) {
     const { context, context: { clock, log } } = core;
     this.#hearing = new Hearing(context, core.providers, provider);
-    this.time = new RunningTime(clock, notes.get(TIME_NOTE) as TimeNote | undefined);
+    this.time = new RunningTime(clock, notes.time);
     this.#checkpointAt = this.time.running();
-    this.#hasTimeNote = notes.has(TIME_NOTE);
+    this.#hasTimeNote = notes.time !== undefined;
     const deps = { journal, time: this.time, log, brokerId };
     this.#deps = deps;
     const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));
     const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);
-    this.tables = new TableRules(context, deps, senders, store, notes);
-    this.#stored = [...notes].filter(([key, note]) => key.startsWith("device/") && note)
-      .map(([, note]) => note as DeviceNote);
+    this.tables = new TableRules(context, deps, senders, store, notes.signatures);
+    this.#stored = notes.devices;
   }
 
   /**

@@ -1,19 +1,23 @@
 import type { Context } from "../broker/context.ts";
 import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
-import { messagesOf } from "../storage/value_pages.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
 import { errorText } from "../platform/log/log.ts";
 import type { LatestStore, Provider } from "../storage/contract.ts";
+import { type MessageRecordRow, retainedText, storeRows } from "../storage/notes.ts";
+import type { NoteOf } from "../storage/notes/kind.ts";
+import { NoteStore, type WrittenNote } from "../storage/notes/store.ts";
 import {
-  ALERT_NOTES,
-  type MessageRecordRow,
-  noted,
-  retainedText,
-  storeRows,
-} from "../storage/notes.ts";
+  ALERT_CHANGE,
+  ALERT_DEVICE,
+  ALERT_PROBE,
+  ALERT_SIGNATURE,
+  ALERT_TIME,
+} from "../storage/notes/table_kinds.ts";
 import { NO_PROPERTIES } from "../storage/record.ts";
+import type { TimeNote } from "./running_time.ts";
 import { ALERTS } from "../topics/filter.ts";
+import type { DeviceNote } from "./device.ts";
 import { type AlertMessage, alertPayloadOf, alertTopicOf } from "./messages.ts";
 
 /** While this many changes wait, alerts stay as they were last announced, and catch up later. */
@@ -22,13 +26,25 @@ const MOST_WAITING = 10_000;
 /** The most notes in one transaction, and the most publishes that wait for storage at once. */
 const AT_ONCE = 256;
 
-/** A note without meaning. Only a write can show that storage has room again. */
 const PROBE = "probe";
+export const TIME_NOTE = "time";
 
 /** Storage counts as away when it has taken none of the waiting changes for so many seconds. */
 const TIMEOUT_TICKS = 4;
 
 const OF_STORAGE = `${ALERTS}${BROKER_RULE}/storage/`;
+
+/** What earlier runs have left. */
+export interface StoredAlerts {
+  readonly time: TimeNote | undefined;
+  readonly devices: DeviceNote[];
+  /** By the key of the note. */
+  readonly signatures: Map<string, string>;
+}
+
+type AlertNote = WrittenNote<
+  NoteOf<typeof ALERT_DEVICE | typeof ALERT_SIGNATURE | typeof ALERT_TIME | typeof ALERT_PROBE>
+>;
 
 interface AlertChange {
   readonly key: string;
@@ -81,25 +97,31 @@ export class AlertJournal {
   ) {}
 
   /**
-   * Returns the journal, and the notes that earlier runs have left, by key.
+   * Returns the journal, and the notes that earlier runs have left.
    * @throws StorageFailure
    */
   static async open(context: Context, publisher: Publisher, provider: Provider, atomic: boolean) {
-    await provider.addStores([{ channel: ALERT_NOTES, kind: "latest" }]);
-    const store = provider.latest(ALERT_NOTES);
-    const journal = new AlertJournal(context, publisher, provider, store, atomic);
-    const notes = new Map<string, unknown>();
-    const changes: [number, AlertMessage][] = [];
-    for await (const message of messagesOf(store, "#", false)) {
-      const [, number] = /^change\/(\d+)$/.exec(message.topic) ?? [];
-      const note = noted(message);
-      if (number === undefined) notes.set(message.topic, note);
-      else if (note) changes.push([Number(number), note as AlertMessage]);
+    const unpublished = await NoteStore.open(provider, ALERT_CHANGE);
+    const journal = new AlertJournal(context, publisher, provider, unpublished.values, atomic);
+    const changes = await Array.fromAsync(
+      unpublished.sound("change/+"),
+      ({ topic, note }) => [Number(topic.split("/")[1]), note] as const,
+    );
+    const devices = new NoteStore(provider, ALERT_DEVICE).sound("device/#");
+    const notes: StoredAlerts = {
+      time: await new NoteStore(provider, ALERT_TIME).read(TIME_NOTE),
+      devices: await Array.fromAsync(devices, ({ note }) => note),
+      signatures: new Map(),
+    };
+    for (const filter of ["rule/#", "matched/#"]) {
+      for await (const { topic, note } of new NoteStore(provider, ALERT_SIGNATURE).sound(filter)) {
+        notes.signatures.set(topic, note);
+      }
     }
     for (const [number, message] of changes.sort(([a], [b]) => a - b)) {
       journal.#queue(number, message).noted = true;
     }
-    if (notes.has(PROBE)) journal.note(PROBE, undefined);
+    if (await new NoteStore(provider, ALERT_PROBE).find(PROBE)) journal.note(PROBE, undefined);
     return { journal, notes };
   }
 
@@ -122,7 +144,7 @@ export class AlertJournal {
    * @param content what the note says, or undefined to delete it
    * @param message a change to publish once it is stored together with the note
    */
-  note(key: string, content: unknown, message?: AlertMessage): void {
+  note(key: string, content: AlertNote | undefined, message?: AlertMessage): void {
     this.#due.add(key);
     this.#newest.set(key, { content });
     if (message === undefined) return;

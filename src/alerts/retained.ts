@@ -3,7 +3,10 @@ import { messagesOf } from "../storage/value_pages.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
 import type { LatestStore } from "../storage/contract.ts";
-import { noted, retainedText, storeRows } from "../storage/notes.ts";
+import { retainedText, storeRows } from "../storage/notes.ts";
+import { jsonIn } from "../storage/notes/kind.ts";
+import { ALERT_MESSAGE } from "../storage/notes/table_kinds.ts";
+import type { Message } from "../storage/record.ts";
 import { ALERTS } from "../topics/filter.ts";
 import { type AlertMessage, alertPayloadOf } from "./messages.ts";
 
@@ -21,7 +24,7 @@ export async function removeResolved(store: LatestStore, now: Nanoseconds): Prom
   for (let page; (page = await scan.next(PAGE)).length > 0;) {
     const old = page.filter(({ message }) =>
       toMilliseconds(ageOf(message.timestamp, now)) > RESOLVED_KEPT_MS &&
-      (noted(message) as AlertMessage | undefined)?.state === "resolved"
+      Object(jsonIn(message.payload)).state === "resolved"
     ).map(({ offset, message: { topic } }) => ({ topic, offset }));
     if (old.length > 0) await store.removeMany(old);
   }
@@ -34,7 +37,7 @@ export async function removeResolved(store: LatestStore, now: Nanoseconds): Prom
 export async function retainedFiring(store: LatestStore, now: Nanoseconds) {
   const found = new Map<string, { message: AlertMessage; ageMs: number }>();
   for await (const stored of messagesOf(store, `${ALERTS}#`, false)) {
-    const message = noted(stored) as AlertMessage | undefined;
+    const message = alertIn(stored);
     const ageMs = toMilliseconds(ageOf(stored.timestamp, now));
     if (message?.state === "firing") found.set(stored.topic, { message, ageMs });
   }
@@ -54,4 +57,9 @@ export function retainAgain(
   const store = publisher.destinations.retained;
   const message = { ...retainedText(topic, "", now), payload: alertPayloadOf(alert) };
   return storeRows(publisher.homeOf(store), [{ kind: "retain", store, message, offset: 0 }]);
+}
+
+function alertIn({ payload }: Message): AlertMessage | undefined {
+  const alert = jsonIn(payload);
+  return ALERT_MESSAGE(alert) ? alert : undefined;
 }

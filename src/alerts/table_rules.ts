@@ -27,7 +27,7 @@ const RULE_NOTE = /^(?:rule|matched)\/(.*)/;
 export class TableRules {
   #rules = new Map<string, TableRule>();
   #byTable = new Map<string, TableRule[]>();
-  readonly #signatures: Map<string, unknown>;
+  readonly #signatures: Map<string, string>;
   /** A deletion must not overlap a search, which would bring its devices back. */
   readonly #reading = new Serial();
   #stopped = false;
@@ -38,9 +38,9 @@ export class TableRules {
     private readonly senders: Senders,
     /** Resolves to the store once it has the rows that were waiting for a commit. */
     private readonly store: () => Promise<IngestStore>,
-    notes: ReadonlyMap<string, unknown>,
+    signatures: ReadonlyMap<string, string>,
   ) {
-    this.#signatures = new Map(notes.entries().filter(([key]) => RULE_NOTE.test(key)));
+    this.#signatures = new Map(signatures.entries().filter(([key]) => RULE_NOTE.test(key)));
   }
 
   get all(): Iterable<TableRule> {

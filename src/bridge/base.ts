@@ -1,6 +1,7 @@
 import type { Copying } from "../broker/publishing/copies.ts";
 import { BRIDGE_NOTES, type BridgeConfiguration } from "../config/resolve/bridges.ts";
 import type { Provider } from "../storage/contract.ts";
+import { RETRY_BUDGET } from "../storage/notes/bridge_kinds.ts";
 import { isSystem } from "../topics/filter.ts";
 import { BridgeContext } from "./context.ts";
 import { Note } from "./notes.ts";
@@ -76,7 +77,7 @@ export abstract class BridgeBase {
     await this.home.addStores([{ channel: BRIDGE_NOTES, kind: "latest" }]);
     await this.load();
     await this.outbox.parking.budget.load(
-      new Note(this.home, this.deps.settings.name, "parked", "budget"),
+      new Note(this.home, RETRY_BUDGET, this.deps.settings.name, "parked", "budget"),
     );
     const history = await RuleHistory.load(this.deps, this.broker, this.home);
     for (const settings of this.deps.settings.rules) {

@@ -1,41 +1,45 @@
-/** Keeps small JSON values of a bridge, such as its list of subscriptions, in an internal store. */
-import { BRIDGE_NOTES, type BridgeConfiguration } from "../config/resolve/bridges.ts";
+/** Names the notes of a bridge, such as its list of subscriptions. */
+import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import type { Provider } from "../storage/contract.ts";
-import { noteRow, storeRows } from "../storage/notes.ts";
+import type { NoteKind } from "../storage/notes/kind.ts";
+import { NoteStore, type WrittenNote } from "../storage/notes/store.ts";
 
 export { retainedText } from "../storage/notes.ts";
 
 export class Note<T> {
+  /** True if the last read found the note garbled. */
+  garbled = false;
+  readonly #notes: NoteStore<T>;
   readonly #topic: string;
   #exists = false;
 
-  constructor(private readonly provider: Provider, ...name: string[]) {
+  constructor(provider: Provider, kind: NoteKind<T>, ...name: string[]) {
+    this.#notes = new NoteStore(provider, kind);
     this.#topic = name.map(encodeURIComponent).join("/");
   }
 
   /**
-   * Returns the stored value, or undefined if there is none.
+   * Returns the stored value, or undefined if there is none or it is garbled.
    * @throws StorageFailure
    */
   async read(): Promise<T | undefined> {
-    const record = await this.provider.latest(BRIDGE_NOTES).get(this.#topic);
-    this.#exists = record !== undefined;
-    return record && JSON.parse(new TextDecoder().decode(record.message.payload));
+    const found = await this.#notes.find(this.#topic);
+    this.#exists = found?.note !== undefined;
+    this.garbled = found !== undefined && !this.#exists;
+    return found?.note;
   }
 
   /** @throws StorageFailure */
-  write(value: T): Promise<void> {
-    return storeRows(this.provider, [
-      noteRow(this.provider.latest(BRIDGE_NOTES), this.#topic, value),
-    ]);
+  write(value: WrittenNote<T>): Promise<void> {
+    return this.#notes.write(this.#topic, value);
   }
 
   /**
    * Like `write`, but shares the commit of a position once the note exists.
    * @throws StorageFailure
    */
-  async rewrite(value: T): Promise<void> {
-    const store = this.provider.latest(BRIDGE_NOTES);
+  async rewrite(value: WrittenNote<T>): Promise<void> {
+    const store = this.#notes.values;
     if (!this.#exists || store.rewrite === undefined) await this.write(value);
     else await store.rewrite(this.#topic, new TextEncoder().encode(JSON.stringify(value)));
     this.#exists = true;
@@ -46,11 +50,22 @@ export class Note<T> {
 export class PeerNote<T> {
   readonly #copies: readonly Note<T>[];
 
-  constructor(provider: Provider, bridge: BridgeConfiguration, prefix = "", ...more: string[]) {
+  constructor(
+    provider: Provider,
+    kind: NoteKind<T>,
+    bridge: BridgeConfiguration,
+    prefix = "",
+    ...more: string[]
+  ) {
     const { name, peers, clientId } = bridge;
     this.#copies = peers.map(({ text }) =>
-      new Note(provider, name, prefix + text, clientId, ...more)
+      new Note(provider, kind, name, prefix + text, clientId, ...more)
     );
+  }
+
+  /** True if the last read found a garbled copy. */
+  get garbled(): boolean {
+    return this.#copies.some(({ garbled }) => garbled);
   }
 
   /** @throws StorageFailure */
@@ -60,7 +75,7 @@ export class PeerNote<T> {
   }
 
   /** @throws StorageFailure */
-  async write(value: T): Promise<void> {
+  async write(value: WrittenNote<T>): Promise<void> {
     await Promise.all(this.#copies.map((copy) => copy.write(value)));
   }
 }

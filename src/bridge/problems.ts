@@ -1,5 +1,6 @@
 import { critical, type Doubt, doubt, type Problem, warning } from "../platform/problem.ts";
 import { some } from "../platform/text/some.ts";
+import { jsonIn } from "../storage/notes/kind.ts";
 import { ALERTS } from "../topics/filter.ts";
 import type { BridgeBase } from "./base.ts";
 import { report } from "./report.ts";
@@ -49,7 +50,6 @@ function owesRecovery({ rules }: BridgeBase): boolean {
   return rules.flatMap(({ sources }) => sources).some(({ lane: { first } }) =>
     first !== undefined &&
     (first.localTopic ?? first.topic).startsWith(`${ALERTS}broker/bridge/`) &&
-    first.payload.length > 0 &&
-    JSON.parse(new TextDecoder().decode(first.payload)).state === "resolved"
+    Object(jsonIn(first.payload)).state === "resolved"
   );
 }

@@ -11,21 +11,14 @@ import {
   type Nanoseconds,
 } from "../platform/time/clock.ts";
 import type { AppendStore, LatestStore, Provider, Removed } from "../storage/contract.ts";
-import { noted, noteRow, storeRows } from "../storage/notes.ts";
+import { storeRows } from "../storage/notes.ts";
+import { RETENTION_MARKS, UNDATED_DELETION } from "../storage/notes/broker_kinds.ts";
+import { NoteStore } from "../storage/notes/store.ts";
 import type { Offset } from "../storage/record.ts";
 import type { Context } from "./context.ts";
 
-/** The internal store of the marks. It is made only if something is undated. */
-const MARKS = "$saguin/undated";
-
-/** Rollups outlive the undated rows that they lack, so this internal store remembers those. */
-const DELETIONS = "$saguin/undated-deletions";
-
 /** A further mark replaces the newest one, which only delays a deletion. */
 const MOST_MARKS = 32;
-
-/** Says that everything below an offset or row id was stored by a time, which is in nanoseconds. */
-type RetentionMark = readonly [below: number, at: string];
 
 export class UndatedRetention {
   constructor(private readonly provider: Provider, private readonly context: Context) {}
@@ -38,17 +31,14 @@ export class UndatedRetention {
     const { provider } = this;
     const now = this.context.clock.wall();
     try {
-      await provider.addStores([{ channel: MARKS, kind: "latest" }]);
-      const store = provider.latest(MARKS);
-      const note = await store.get(name);
-      const marks = ((note && noted(note.message) as RetentionMark[]) ?? [])
-        .filter(([, at]) => !isUndated(BigInt(at), now));
+      const notes = await NoteStore.open(provider, RETENTION_MARKS);
+      const marks = (await notes.read(name) ?? []).filter(([, at]) => !isUndated(BigInt(at), now));
       const over = marks.findLastIndex(([, at]) =>
         ageOf(BigInt(at), now) > fromMilliseconds(periodMs)
       );
       if (end > (marks.at(-1)?.[0] ?? 0)) {
         const kept = marks.slice(Math.max(0, over)).slice(0, MOST_MARKS - 1);
-        const row = { ...noteRow(store, name, [...kept, [end, `${now}`]]), usesReserve: true };
+        const row = { ...notes.row(name, [...kept, [end, `${now}`]]), usesReserve: true };
         // A full disk must not prevent the deletion that frees it.
         await storeRows(provider, [row]).catch((error) => this.#failed(name, error));
       }
@@ -62,7 +52,7 @@ export class UndatedRetention {
   /** Notes that undated rows are deleted, which arrived before `ms`. A failure is logged. */
   async noteDeleted(table: string, ms: number): Promise<void> {
     try {
-      const row = { ...noteRow(await this.#deletions(), table, ms), usesReserve: true };
+      const row = { ...(await this.#deletions()).row(table, ms), usesReserve: true };
       await storeRows(this.provider, [row]);
     } catch (error) {
       this.#failed(table, error);
@@ -70,20 +60,19 @@ export class UndatedRetention {
   }
 
   async deletedBefore(table: string): Promise<number> {
-    const note = await (await this.#deletions()).get(table);
-    return note === undefined ? -Infinity : Number(noted(note.message));
+    return await (await this.#deletions()).read(table) ?? -Infinity;
   }
 
-  async #deletions(): Promise<LatestStore> {
-    await this.provider.addStores([{ channel: DELETIONS, kind: "latest" }]);
-    return this.provider.latest(DELETIONS);
+  /** Rollups outlive the undated rows that they lack, so these notes remember those. */
+  #deletions(): Promise<NoteStore<number>> {
+    return NoteStore.open(this.provider, UNDATED_DELETION);
   }
 
   /** Removes the marks that `expiredBelow` has read, so that the ids may be used again. */
   async forget(name: string): Promise<void> {
-    const store = this.provider.latest(MARKS);
-    const note = await store.get(name);
-    if (note !== undefined) await store.removeMany([{ topic: name, offset: note.offset }]);
+    const notes = new NoteStore(this.provider, RETENTION_MARKS);
+    const found = await notes.find(name);
+    if (found !== undefined) await notes.remove([found]);
   }
 
   /** Returns the offset of the first record that must not be deleted for its age. */

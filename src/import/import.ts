@@ -2,7 +2,6 @@
 import type { IngestRoute, IngestTableConfiguration } from "../config/configuration.ts";
 import { pruneExpired } from "../ingest/maintenance/expired_imports.ts";
 import {
-  importNotes,
   type ImportPass,
   notedFromKey,
   oldestImported,
@@ -12,7 +11,9 @@ import { KeptRollup } from "../ingest/rollups/rollup.ts";
 import { fromMilliseconds } from "../platform/time/clock.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";
 import { IMPORTED_ID } from "../storage/ingest.ts";
-import { noteRow, retainedText, storeRows } from "../storage/notes.ts";
+import { retainedText, storeRows } from "../storage/notes.ts";
+import { NoteStore } from "../storage/notes/store.ts";
+import { EXPIRY_NOTED_FROM, IMPORT_PASSES, OLDEST_IMPORTED } from "../storage/notes/table_kinds.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import { topicFault } from "../topics/filter.ts";
 import { withColumns } from "./columns.ts";
@@ -164,7 +165,9 @@ export class TableImport {
   async #resume(provider: Provider) {
     const { table, report } = this;
     const store = provider.ingest();
-    const notes = await importNotes(provider);
+    const notes = await NoteStore.open(provider, IMPORT_PASSES);
+    const times = new NoteStore(provider, OLDEST_IMPORTED);
+    const marks = new NoteStore(provider, EXPIRY_NOTED_FROM);
     let oldest = await oldestImported(provider, table.name);
     const tableKey = table.name.toLowerCase();
     const key = `${tableKey}/${this.#hash}`;
@@ -176,7 +179,7 @@ export class TableImport {
     }
     const repeats = new Repeats(store, table, this.#documents);
     const index = store.tables.findIndex(({ name }) => name === table.name);
-    const passRow = () => noteRow(notes, key, [...passes, this.#pass]);
+    const passRow = () => notes.row(key, [...passes, this.#pass!]);
     const earlier = new EarlierPasses(
       passes,
       files.flatMap(({ topic, items }) => topic === key ? [] : items),
@@ -210,15 +213,15 @@ export class TableImport {
           read: { flags: earlier.flags, checksum, lines },
         };
         oldest = Math.min(oldest, ...read.map(({ at }) => at));
-        await storeRows(provider, [passRow(), noteRow(notes, tableKey, oldest), ...rows]);
+        await storeRows(provider, [passRow(), times.row(tableKey, oldest), ...rows]);
         report.committed(fresh, read.length - fresh.length);
         // Only the database knows where the ids begin, and it may skip some.
         const [last] = await store.lastIds([table.name]);
         if (last === ids?.[1]) return;
         const first = ids && report.stored > rows.length ? ids[0] : last - rows.length + 1;
         this.#pass = { ...this.#pass, ids: [first, last] };
-        const mark = noteRow(notes, notedFromKey(table.name), isFirstImport ? 0 : first);
-        const hasMark = await notes.get(mark.message.topic) !== undefined;
+        const mark = marks.row(notedFromKey(table.name), isFirstImport ? 0 : first);
+        const hasMark = await marks.read(mark.message.topic) !== undefined;
         await storeRows(provider, hasMark ? [passRow()] : [passRow(), mark]);
       },
     };

@@ -15,6 +15,7 @@ import type { SessionStore } from "./contract/sessions.ts";
 import type { Priority } from "./contract/priority.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "./record.ts";
 import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
+import type { Log } from "../platform/log/log.ts";
 
 export type * from "./contract/sessions.ts";
 export type * from "./contract/transfer.ts";
@@ -578,6 +579,8 @@ export interface FailedChecksums {
 export interface Provider {
   readonly name: string;
   readonly kind: "memory" | "sqlite" | "postgresql";
+  /** The log to which the provider reports, also for those who judge what it has stored. */
+  readonly log: Log;
   /**
    * Waits until no other broker is using this storage. Call it before opening the storage.
    * @param stores the stores that will be opened, so that they can be checked during the wait

@@ -1,6 +1,7 @@
 /**
- * Stores small JSON values, called notes, that the broker keeps for its own use. Each note is the
- * value of one topic in an internal key-value store.
+ * Notes are small JSON values that the broker keeps for its own use. Each is the value of one topic
+ * in an internal store. This file has the rows that store them; `notes/` has their kinds, and the
+ * typed store through which they are read.
  */
 import type { Nanoseconds } from "../platform/time/clock.ts";
 import type { LatestStore, Provider, RecordRow } from "./contract.ts";
@@ -51,15 +52,6 @@ export function noteRow(
   at?: Nanoseconds,
 ): MessageRecordRow {
   return { kind: "set", store, message: retainedText(topic, JSON.stringify(value), at), offset: 0 };
-}
-
-/** Returns undefined if the payload is not valid JSON. */
-export function noted({ payload }: Pick<Message, "payload">): unknown {
-  try {
-    return JSON.parse(new TextDecoder().decode(payload));
-  } catch {
-    return undefined;
-  }
 }
 
 /**

@@ -9,7 +9,9 @@ import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { noted, noteRow, storeRows, TOKEN_KEY_NOTES } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes.ts";
+import { TOKEN_KEYS } from "../../storage/notes/broker_kinds.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
 import {
   keysOfSet,
   logSkippedKey,
@@ -82,11 +84,8 @@ export class KeyServer {
    * @throws StorageFailure
    */
   async load(): Promise<void> {
-    const { provider } = this.host;
-    await provider.addStores([{ channel: TOKEN_KEY_NOTES, kind: "latest" }]);
-    const record = await provider.latest(TOKEN_KEY_NOTES).get(NOTE);
-    const note = Object(record && noted(record.message));
-    const keys = note.origin === this.#origin ? keysOfSet(note) : [];
+    const note = await (await NoteStore.open(this.host.provider, TOKEN_KEYS)).read(NOTE);
+    const keys = note?.origin === this.#origin ? keysOfSet(note) : [];
     if (typeof keys !== "string") this.keys = keys;
   }
 
@@ -175,9 +174,9 @@ export class KeyServer {
     const { provider, clock, log } = this.host;
     const note = { origin: this.#origin, ...setOfKeys(this.keys) };
     try {
-      const store = provider.latest(TOKEN_KEY_NOTES);
+      const notes = new NoteStore(provider, TOKEN_KEYS);
       // A provider fills up during an outage, which is when a restart needs the right keys.
-      const row = { ...noteRow(store, NOTE, note, clock.wall()), usesReserve: true };
+      const row = { ...notes.row(NOTE, note, clock.wall()), usesReserve: true };
       const stored = storeRows(provider, [row]);
       provider.hurry?.();
       await stored;

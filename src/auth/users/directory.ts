@@ -10,7 +10,8 @@ import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
 import { retryLater } from "../../platform/async/retry.ts";
 import type { Timers } from "../../platform/time/timers.ts";
 import type { UserStore } from "./store.ts";
-import { type StoredUser, userFault, type UserRecord, withNewId } from "./user.ts";
+import { userFault } from "../../passwords/user_fault.ts";
+import { type StoredUser, type UserRecord, withNewId } from "./user.ts";
 
 const HOLDER = "users";
 

@@ -2,46 +2,30 @@
  * Keeps the run-time users in an internal `latest` store, one value for each user. It does not
  * serialise changes or decide whether they are allowed; `directory.ts` does.
  */
-import { createHash } from "node:crypto";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import type { ChannelImage, LatestStore, Provider } from "../../storage/contract.ts";
-import { noted, noteRow, retainedText, storeRows, USER_NOTES } from "../../storage/notes.ts";
+import type { ChannelImage, Provider } from "../../storage/contract.ts";
+import { retainedText, storeRows, USER_NOTES } from "../../storage/notes.ts";
+import { RUN_TIME_USER, userTopicOf } from "../../storage/notes/broker_kinds.ts";
+import { NoteStore, parseRights } from "../../storage/notes/store.ts";
 import { FIRST_OFFSET, type Message } from "../../storage/record.ts";
-import { type StoredUser, userFault, type UserRecord, withNewId } from "./user.ts";
-
-const USERS_PER_BATCH = 500;
-
-/**
- * Returns the topic under which a user is stored. It is a digest, because a name may hold wildcards
- * and slashes, and may be longer than a key of the database.
- */
-function topicOf(name: string): string {
-  return createHash("sha256").update(name).digest("base64url");
-}
+import { userFault } from "../../passwords/user_fault.ts";
+import { type StoredUser, type UserRecord, withNewId } from "./user.ts";
 
 export class UserStore {
-  private constructor(readonly provider: Provider, private readonly values: LatestStore) {}
+  private constructor(readonly provider: Provider, private readonly notes: NoteStore<StoredUser>) {}
 
   /** @throws StorageFailure */
   static async open(provider: Provider): Promise<UserStore> {
-    await provider.addStores([{ channel: USER_NOTES, kind: "latest" }]);
-    return new UserStore(provider, provider.latest(USER_NOTES));
+    return new UserStore(provider, await NoteStore.open<StoredUser>(provider, RUN_TIME_USER));
   }
 
-  /**
-   * @throws Error if a record is damaged. Skipping it would free the name of a disabled user for
-   *   other sources of logins.
-   */
+  /** @throws Error if a record is damaged */
   async *all(): AsyncGenerator<StoredUser> {
-    const scan = this.values.scan("#", 0, false);
-    for (let page; (page = await scan.next(USERS_PER_BATCH)).length > 0;) {
-      for (const { message } of page) yield parseUser(message, this.provider.name);
-    }
+    for await (const { note } of this.notes.sound("#")) yield note;
   }
 
-  async get(name: string): Promise<StoredUser | undefined> {
-    const record = await this.values.get(topicOf(name));
-    return record && parseUser(record.message, this.provider.name);
+  get(name: string): Promise<StoredUser | undefined> {
+    return this.notes.read(userTopicOf(name));
   }
 
   /**
@@ -51,7 +35,7 @@ export class UserStore {
    */
   async put(users: readonly StoredUser[], now: Nanoseconds, usesReserve = false): Promise<void> {
     const rows = users.map((user) => ({
-      ...noteRow(this.values, topicOf(user.name), user, now),
+      ...this.notes.row(userTopicOf(user.name), user, now),
       usesReserve,
     }));
     const stored = storeRows(this.provider, rows);
@@ -65,28 +49,18 @@ export class UserStore {
    * @throws StorageFailure. If only the flush failed, the transaction has been committed.
    */
   async remove(name: string): Promise<void> {
-    const topic = topicOf(name);
-    const record = await this.values.get(topic);
-    if (record !== undefined) await this.values.removeMany([{ topic, offset: record.offset }]);
+    const topic = userTopicOf(name);
+    const record = await this.notes.values.get(topic);
+    if (record !== undefined) {
+      await this.notes.values.removeMany([{ topic, offset: record.offset }]);
+    }
     await this.provider.flush?.();
   }
 }
 
 /** @throws Error if the stored value is not a user */
 export function parseUser(value: Pick<Message, "topic" | "payload">, provider: string): StoredUser {
-  const user = noted(value);
-  if (isUser(user) && userFault(user) === undefined) return user;
-  throw new Error(
-    `storage provider ${provider} holds a damaged user in ${USER_NOTES}, under ${value.topic}; ` +
-      "restore a backup",
-  );
-}
-
-function isUser(value: unknown): value is StoredUser {
-  const { name, id, hash, disabled, roles, clientId } = Object(value);
-  const isText = (text: unknown) => typeof text === "string";
-  return [name, id, hash ?? "", clientId ?? ""].every(isText) && typeof disabled === "boolean" &&
-    (roles === null || Array.isArray(roles) && roles.every(isText));
+  return parseRights(RUN_TIME_USER, value, provider);
 }
 
 /**
@@ -96,7 +70,7 @@ function isUser(value: unknown): value is StoredUser {
 export function usersImage(users: readonly UserRecord[], now: Nanoseconds): ChannelImage {
   const records = users.map(checkedUser).map((user, i) => ({
     offset: FIRST_OFFSET + i,
-    message: retainedText(topicOf(user.name), JSON.stringify(user), now),
+    message: retainedText(userTopicOf(user.name), JSON.stringify(user), now),
   }));
   return {
     name: USER_NOTES,

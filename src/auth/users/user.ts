@@ -1,7 +1,5 @@
 import { Buffer } from "node:buffer";
 import type { LoginRights } from "../source.ts";
-import { readHash } from "../../passwords/hash.ts";
-import { hasControlCharacter } from "../../passwords/lines.ts";
 
 export interface UserRecord {
   readonly name: string;
@@ -30,11 +28,6 @@ export interface StoredUser extends UserRecord {
   readonly id: string;
 }
 
-/** The longest user name, client id, role name and password, in UTF-8 bytes. */
-export const LONGEST_NAME_BYTES = 1_024;
-export const LONGEST_PASSWORD_BYTES = 4_096;
-export const MOST_ROLES = 256;
-
 export function withNewId(user: UserRecord): StoredUser {
   const id = Buffer.from(crypto.getRandomValues(new Uint8Array(9))).toString("base64url");
   return { ...user, id };
@@ -54,25 +47,4 @@ export function hasIgnoredRoles({ askedNoRoles, roles, disabled }: UserRecord): 
 export function ignoredRolesWarning(who: string): string {
   return `roles: [] has no effect without an ACL file, so ${who} may do everything; ` +
     "set broker.mqtt.acl_file and then the roles, or disable the user, or accept it with roles: null";
-}
-
-/** Returns why a record cannot be stored, as a sentence that shows no part of the hash. */
-export function userFault({ name, hash, roles, clientId }: UserRecord): string | undefined {
-  roles ??= [];
-  if (roles.length > MOST_ROLES) return `a user can have at most ${MOST_ROLES} roles`;
-  const read = hash === undefined ? undefined : readHash(hash);
-  if (read !== undefined && "fault" in read) return `the user ${read.fault.split(";")[0]}`;
-  return nameFault("the user name", name) ??
-    (clientId === undefined ? undefined : nameFault("the client id", clientId)) ??
-    roles.map((role) => nameFault("a role name", role)).find((fault) => fault !== undefined);
-}
-
-function nameFault(what: string, text: string): string | undefined {
-  if (text === "") return `${what} is empty`;
-  if (hasControlCharacter(text)) return `${what} holds a control character`;
-  if (!text.isWellFormed()) return `${what} is not valid Unicode`;
-  if (Buffer.byteLength(text) > LONGEST_NAME_BYTES) {
-    return `${what} is longer than ${LONGEST_NAME_BYTES} bytes`;
-  }
-  return undefined;
 }

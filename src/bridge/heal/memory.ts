@@ -2,6 +2,7 @@ import type { LogPlace } from "../../broker/peers/places.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { HEALING } from "../../storage/notes/bridge_kinds.ts";
 import { matches } from "../../topics/filter.ts";
 import type { BridgeContext } from "../context.ts";
 import { PeerNote } from "../notes.ts";
@@ -50,7 +51,7 @@ export class HealingMemory {
   #failing = false;
 
   constructor(private readonly deps: BridgeContext, home: Provider) {
-    this.#note = new PeerNote(home, deps.settings, "", "healing");
+    this.#note = new PeerNote<HealingNote>(home, HEALING, deps.settings, "", "healing");
   }
 
   /**
@@ -75,6 +76,9 @@ export class HealingMemory {
       this.#owesValues ||= start === 0;
       this.#dirty = true;
     }
+    this.#dirty ||= this.#note.garbled;
+    // The note may have said that values are owed.
+    if (this.#note.garbled && stored === undefined) this.oweAll();
     await this.save();
   }
 

@@ -4,6 +4,7 @@ import { leavesValue } from "../../broker/peers/values.ts";
 import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { RETAINED_HASH } from "../../storage/notes/bridge_kinds.ts";
 import type { Incoming } from "../client/server_packets.ts";
 import type { BridgeContext } from "../context.ts";
 import type { Healer } from "../heal/healer.ts";
@@ -170,6 +171,7 @@ export class Screening {
   #noteOf({ topic }: Incoming): Note<string> {
     return new Note(
       this.home,
+      RETAINED_HASH,
       this.deps.settings.name,
       "retained",
       payloadHash(encoder.encode(topic)),

@@ -1,6 +1,7 @@
 import { PacketType } from "../../mqtt/packet.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { PEER_FILTERS } from "../../storage/notes/bridge_kinds.ts";
 import { utf8Length } from "../../storage/record.ts";
 import { covers, matches } from "../../topics/filter.ts";
 import { subscribePacket, unsubscribePacket } from "../client/client_packets.ts";
@@ -66,9 +67,9 @@ export class PeerSubscriptions {
       const most = Math.max(...same.map(({ maxQos }) => maxQos ?? Infinity));
       if (most < Infinity) this.#limits.set(filter, most);
     }
-    this.#limitedNote = new PeerNote(home, deps.settings, "max_qos ");
-    this.#note = new PeerNote(home, deps.settings);
-    this.#asBridgeNote = new PeerNote(home, deps.settings, "try_private ");
+    this.#limitedNote = new PeerNote(home, PEER_FILTERS, deps.settings, "max_qos ");
+    this.#note = new PeerNote(home, PEER_FILTERS, deps.settings);
+    this.#asBridgeNote = new PeerNote(home, PEER_FILTERS, deps.settings, "try_private ");
     this.retry = new Retry(deps.settings, deps.context.timers, () => {
       for (const filter of this.refused.keys()) this.#settled.delete(filter);
       this.#ask();

@@ -10,15 +10,14 @@
  *
  * A held presence event also holds the same client's other event topic.
  */
-import { createHash } from "node:crypto";
-import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
 import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/time/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { ERASED_TOPIC, isLost } from "../../storage/erased.ts";
-import { noted, noteRow, retainedText, storeRows } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { otherEventOf } from "../../topics/presence_order.ts";
+import { HeldNotes } from "./held_notes.ts";
 import { BRIDGE_MEMORY, type BridgeLane, HOLD_BYTES, type Parcel } from "./lane.ts";
 import type { Readable } from "./log_source.ts";
 import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.ts";
@@ -80,7 +79,7 @@ export class HeldTopics {
   readonly #resumed = new Set<HeldTopic>();
   readonly #catchingUp = new Set<HeldTopic>();
   readonly #writes = new Serial();
-  readonly #prefix: string;
+  readonly #notes: HeldNotes;
   /** The offset below which `removeDelivered` has already deleted the delivered records. */
   #cleaned: Offset = 0;
 
@@ -90,26 +89,17 @@ export class HeldTopics {
     private readonly lane: BridgeLane,
     private readonly stream: SentStream,
   ) {
-    // The name leaves out the rule, so that a held topic survives an edit of its rule.
-    const names = [rule.deps.settings.name, log.channel.store.channel];
-    this.#prefix = `held/${names.map(encodeURIComponent).join("/")}/`;
+    this.#notes = new HeldNotes(rule, log);
   }
 
+  /** @throws StorageFailure */
   async load(position: Offset): Promise<void> {
-    const scan = this.log.provider.latest(BRIDGE_NOTES).scan(`${this.#prefix}+`, 0, false);
-    for (let page; (page = await scan.next(SCAN_PAGE)).length > 0;) {
-      for (const { message } of page) {
-        const note = noted(message) as HeldNote;
-        if (!this.rule.carries(note.topic)) continue;
-        const held = this.#add({ ...note, last: Math.max(note.last, position - 1) });
-        if (note.hold === undefined) this.#resumed.add(held);
-        else {held.hold = this.lane.parking.restore(
-            this.lane,
-            held.topic,
-            this.#of(held),
-            note.hold,
-          );}
-      }
+    const { lane } = this;
+    for await (const { hold, ...note } of this.#notes.all()) {
+      if (!this.rule.carries(note.topic)) continue;
+      const held = this.#add({ ...note, hold, last: Math.max(note.last, position - 1) });
+      if (hold === undefined) this.#resumed.add(held);
+      else held.hold = lane.parking.restore(lane, held.topic, this.#of(held), hold);
     }
   }
 
@@ -443,16 +433,13 @@ export class HeldTopics {
   }
 
   #row(topic: string) {
-    const store = this.log.provider.latest(BRIDGE_NOTES);
-    const name = this.#prefix + createHash("sha256").update(topic).digest("base64url").slice(0, 22);
+    const [{ store }, name] = [this.#notes, this.#notes.nameOf(topic)];
     const held = this.#topics.get(topic);
-    if (held === undefined) {
-      return { kind: "set" as const, store, message: retainedText(name, ""), offset: 0 };
-    }
+    if (held === undefined) return store.deletion(name);
     const { offset, last, accepted, records, publishedMs, hold: state } = held;
     const hold = state &&
       { refusal: state.refusal, tries: state.tries, parked: state.parked, sinceMs: state.sinceMs };
     const note: HeldNote = { topic, offset, last, accepted, records, publishedMs, hold };
-    return noteRow(store, name, note);
+    return store.row(name, note);
   }
 }

@@ -2,6 +2,8 @@ import type { LatestChannel } from "../../broker/channels/latest/channel.ts";
 import { BRIDGE_NOTES, type BridgeRule, keptStore } from "../../config/resolve/bridges.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
+import { decodedLevel, RULE_LIST, VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
 import type { Offset } from "../../storage/record.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { intersection } from "../../topics/intersection.ts";
@@ -12,7 +14,7 @@ import type { LogSource } from "./log_source.ts";
 import { type OutboundRule, readerOf } from "./rule.ts";
 import type { BridgeCore } from "../core.ts";
 
-type RuleShape = Pick<BridgeRule, "filter" | "topic">;
+type RuleShape = Pick<BridgeRule, "filter"> & Partial<Pick<BridgeRule, "topic">>;
 
 interface HistoryNote {
   readonly rules: readonly RuleShape[];
@@ -47,7 +49,7 @@ export class RuleHistory {
     for (const provider of broker.providers.values()) {
       await provider.addStores([{ channel: BRIDGE_NOTES, kind: "latest" }]);
     }
-    const stored = await new Note<HistoryNote>(home, name, "rules", "list").read();
+    const stored = await new Note(home, RULE_LIST, name, "rules", "list").read();
     const names = new Set([
       ...stored?.buffers ?? home.unopened?.filter((each) => each.startsWith(`$bridge/${name}/`)) ??
         [],
@@ -83,7 +85,8 @@ export class RuleHistory {
         .map(({ channel }) => channel),
     };
     if (JSON.stringify(note) === JSON.stringify(this.stored)) return;
-    await new Note(this.home, this.deps.settings.name, "rules", "list").write(note).catch((error) =>
+    const list = new Note(this.home, RULE_LIST, this.deps.settings.name, "rules", "list");
+    await list.write(note).catch((error) =>
       this.deps.warn("a bridge cannot store its list of rules", { error: errorText(error) })
     );
   }
@@ -108,10 +111,17 @@ export class RuleHistory {
    * @throws StorageFailure
    */
   startInLatest(channel: LatestChannel, rule: OutboundRule): Promise<Offset | undefined> {
-    return this.#start(
-      rule,
-      (reader) => new Note<Offset>(channel.provider, reader, channel.name).read(),
-    );
+    return this.#start(rule, async (reader) => {
+      const note = new Note(channel.provider, VALUE_POSITION, reader, channel.name);
+      const offset = await note.read();
+      const isBeyondEnd = offset !== undefined && offset > channel.store.next();
+      if (isBeyondEnd) {
+        const fields = { channel: channel.name, offset };
+        this.deps.warn("a bridge has lost its place in a channel, and sends all values", fields);
+      }
+      // Without a true position, any value may be unsent.
+      return note.garbled || isBeyondEnd ? 0 : offset;
+    });
   }
 
   async #start(
@@ -173,9 +183,9 @@ async function rulesWithPositions(
   }
   for (const { kind, name, provider } of channels) {
     if (kind !== "latest") continue;
-    const scan = provider.latest(BRIDGE_NOTES).scan(`+/${encodeURIComponent(name)}`, 0, false);
-    for (let page; (page = await scan.next(256)).length > 0;) {
-      for (const { message } of page) readers.add(decodeURIComponent(message.topic.split("/")[0]));
+    const notes = new NoteStore(provider, VALUE_POSITION);
+    for await (const { message } of notes.records(`+/${encodeURIComponent(name)}`)) {
+      readers.add(decodedLevel(message.topic, 0) ?? "");
     }
   }
   const prefix = `bridge:${bridge} `;

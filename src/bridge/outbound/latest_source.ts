@@ -8,6 +8,7 @@ import {
   type Offset,
   ownedMessage,
 } from "../../storage/record.ts";
+import { VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
 import { Note } from "../notes.ts";
 import type { BridgeLane } from "./lane.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
@@ -73,7 +74,7 @@ export class LatestSource implements BridgeSource {
     inherited: Offset | undefined,
     waits: () => boolean,
   ): Promise<LatestSource> {
-    const note = new Note<Offset>(channel.provider, rule.reader, channel.name);
+    const note = new Note(channel.provider, VALUE_POSITION, rule.reader, channel.name);
     const stored = await note.read();
     const source = new LatestSource(rule, channel, lane, note, stored ?? 0, waits);
     // After a reload, values may change during the scan. These changes are queued after the scan.

@@ -33,7 +33,7 @@ export interface BridgeSource {
 }
 
 /** Returns the name under which channels store the read position of a rule. */
-export function readerOf(bridge: string, { filter, topic }: Pick<BridgeRule, "filter" | "topic">) {
+export function readerOf(bridge: string, { filter, topic }: { filter: string; topic?: string }) {
   return `bridge:${bridge} ${filter}${topic ? " " + topic : ""}`;
 }
 

@@ -18,6 +18,7 @@ import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { critical, type Problem, warning } from "../../platform/problem.ts";
 import { some } from "../../platform/text/some.ts";
+import { SENT_STREAM } from "../../storage/notes/bridge_kinds.ts";
 import type { Offset } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import { Note } from "../notes.ts";
@@ -66,13 +67,16 @@ export class SentStream {
   /** The rule has read on from here without a seek. */
   #start: Offset;
   #shownSince: number;
+  /** Set for a while if the note was garbled. It may have named lost records below this offset. */
+  #forgottenBelow: Offset | undefined;
 
   constructor(
     private readonly rule: OutboundRule,
     private readonly log: Readable,
     private readonly reader: LogSource,
   ) {
-    this.#note = new Note(log.provider, rule.reader, log.channel.store.channel, "sent");
+    const { channel } = log.channel.store;
+    this.#note = new Note<StreamNote>(log.provider, SENT_STREAM, rule.reader, channel, "sent");
     this.#start = reader.position;
     this.#shownSince = rule.deps.context.clock.monotonic();
   }
@@ -81,6 +85,7 @@ export class SentStream {
   async load(): Promise<void> {
     this.#state = await this.#note.read() ?? this.#state;
     this.#saved = JSON.stringify(this.#state);
+    if (this.#note.garbled && !this.log.perishable) this.#forgottenBelow = this.reader.position;
   }
 
   /** Shares its commit with a position that is saved in the same turn. `tick` repeats a failure. */
@@ -248,7 +253,7 @@ export class SentStream {
     const shownMs = this.rule.deps.context.clock.monotonic() - this.#shownSince;
     if (shownMs > SHOWN_MS) {
       state.deleted = 0;
-      state.unknownBelow = undefined;
+      state.unknownBelow = this.#forgottenBelow = undefined;
     }
     // Otherwise the next write of the position takes the note along.
     if (this.reader.position === this.reader.stored) void this.save();
@@ -312,6 +317,12 @@ export class SentStream {
       const remedy =
         `It may also lack some below offset ${unknownBelow}, which only seek-bridge sends`;
       yield critical("bridge", bridge, lost("records", remedy));
+    }
+    if (this.#forgottenBelow !== undefined) {
+      const text = `Bridge ${bridge} has lost its note of what the peer has of ` +
+        `${this.#names.channel}. If the peer has lost records below offset ` +
+        `${this.#forgottenBelow}, only seek-bridge sends them`;
+      yield { ...warning("bridge", bridge, text), alert: {} };
     }
     if (deleted === 0) return;
     const why = "They cannot be sent again, because retention has deleted them here";

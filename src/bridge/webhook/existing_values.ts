@@ -1,6 +1,6 @@
 import { leavesValue } from "../../broker/peers/values.ts";
 import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
-import { noted } from "../../storage/notes.ts";
+import { jsonIn } from "../../storage/notes/kind.ts";
 import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
 import { isAlert } from "../../topics/filter.ts";
 import type { BridgeCore } from "../core.ts";
@@ -82,5 +82,5 @@ export class ExistingValues implements BridgeSource {
 }
 
 function isResolved(value: Message): boolean {
-  return isAlert(value.topic) && (noted(value) as { state?: string })?.state === "resolved";
+  return isAlert(value.topic) && Object(jsonIn(value.payload)).state === "resolved";
 }

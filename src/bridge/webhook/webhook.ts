@@ -4,6 +4,7 @@ import { BRIDGE_NOTES, type BridgeConfiguration } from "../../config/resolve/bri
 import type { WebhookConfiguration } from "../../config/resolve/webhooks.ts";
 import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { VALUES_RECEIVER } from "../../storage/notes/bridge_kinds.ts";
 import { BridgeBase } from "../base.ts";
 import { Note } from "../notes.ts";
 import type { TopicHold } from "../outbound/parking.ts";
@@ -114,7 +115,7 @@ export class Webhook extends BridgeBase {
   }
 
   #valuesNote({ reader }: OutboundRule): Note<string> {
-    return new Note(this.home, reader, "values", "receiver");
+    return new Note(this.home, VALUES_RECEIVER, reader, "values", "receiver");
   }
 
   override get isRateLimited(): boolean {

@@ -4,7 +4,8 @@
  */
 import { coalesced } from "../../platform/async/coalesced.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { noted, noteRow } from "../../storage/notes.ts";
+import { STREAM_PROGRESS } from "../../storage/notes/bridge_kinds.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
 import { recordSize } from "../../storage/record.ts";
 import { type ControlRequest, reply, utf8 } from "../control/request.ts";
 import type { ClientLink } from "../session/link.ts";
@@ -21,7 +22,6 @@ import {
   type StreamVerdict,
 } from "./progress_format.ts";
 
-const PROGRESS = "$bridge/progress";
 const MOST_NOTES = 100_000;
 const MOST_OWED_TOPICS = 1_000;
 
@@ -52,13 +52,13 @@ export class ReceivedStreams {
       const notes = stored.map((each) => each[stream]);
       const verdict = { sender, ...reconcile(claim, notes) };
       streams.push(this.#databases.map((provider, at) => {
-        const [note, store] = [notes[at], provider.latest(PROGRESS)];
+        const [note, store] = [notes[at], new NoteStore(provider, STREAM_PROGRESS)];
         // This microtask is queued before the record is submitted, so it runs before the commit.
         const write = coalesced(queueMicrotask, () => {
           if (this.#links.get(clientId)?.streams !== streams) return;
-          if (note.version === 0 && store.size() >= MOST_NOTES) return;
+          if (note.version === 0 && store.values.size() >= MOST_NOTES) return;
           note.version = Math.max(note.version, verdict.base) + 1;
-          const row = noteRow(store, keys[stream], note);
+          const row = store.row(keys[stream], note);
           const payload = utf8(`${stream} ${at} ${note.version - verdict.base}`);
           const report = { topic: PROGRESS_TOPIC, payload, correlationData: undefined };
           provider.submit({
@@ -88,18 +88,14 @@ export class ReceivedStreams {
 
 /** Also removes the oldest of the notes that the sender no longer asks for. */
 async function load(provider: Provider, sender: string, keys: string[]): Promise<ProgressNote[]> {
-  await provider.addStores([{ channel: PROGRESS, kind: "latest" }]);
-  const store = provider.latest(PROGRESS);
+  const store = await NoteStore.open(provider, STREAM_PROGRESS);
   const notes = keys.map(() => ({ provider: provider.name, version: 0, has: [], owed: {} }));
   const unused = [];
-  const scan = store.scan(`${sender}/+`, 0, false);
-  for (let page; (page = await scan.next(MOST_STREAMS)).length > 0;) {
-    for (const { offset, message, message: { topic } } of page) {
-      if (keys.includes(topic)) Object.assign(notes[keys.indexOf(topic)], noted(message));
-      else unused.push({ topic, offset });
-    }
+  for await (const { topic, offset, note } of store.sound(`${sender}/+`)) {
+    if (keys.includes(topic)) Object.assign(notes[keys.indexOf(topic)], note);
+    else unused.push({ topic, offset });
   }
-  await store.removeMany(unused.sort((a, b) => b.offset - a.offset).slice(MOST_STREAMS));
+  await store.remove(unused.sort((a, b) => b.offset - a.offset).slice(MOST_STREAMS));
   return notes;
 }
 

@@ -13,7 +13,10 @@ import { createHash } from "node:crypto";
 import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
-import { type MessageRecordRow, noted, noteRow, storeRows } from "../../storage/notes.ts";
+import { type MessageRecordRow, storeRows } from "../../storage/notes.ts";
+import { CLOCK_SETBACKS, KNOWN_REPORTS } from "../../storage/notes/bridge_kinds.ts";
+import type { NoteOf } from "../../storage/notes/kind.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
 import {
   type BorrowedMessage,
   type Message,
@@ -47,7 +50,6 @@ import { messagesOf } from "../../storage/value_pages.ts";
  */
 type Novelty = "new" | "repeated" | "outdated";
 
-const REPORTS = "$bridge/reports";
 /** The entry with the setbacks of the clock. It also shows that the store has been filled. */
 const CLOCK = "clock";
 const MOST_ENTRIES = 100_000;
@@ -70,7 +72,10 @@ const SLOTS: readonly Slot[] = ["in", "row", "erased"];
 
 export class KnownReports {
   #times = new OwnTimes();
+  /** Set once the store is open and filled. */
   #store: LatestStore | undefined;
+  readonly #entries: NoteStore<ReportEntry[]>;
+  readonly #clock: NoteStore<NoteOf<typeof CLOCK_SETBACKS>>;
   #opening: Promise<void> | undefined;
   #trimmedAt = -Infinity;
   #failing = false;
@@ -85,7 +90,10 @@ export class KnownReports {
     private readonly context: Context,
     private readonly alone: boolean,
     private readonly hasTables: boolean,
-  ) {}
+  ) {
+    this.#entries = new NoteStore<ReportEntry[]>(room.provider, KNOWN_REPORTS);
+    this.#clock = new NoteStore(room.provider, CLOCK_SETBACKS);
+  }
 
   /** A storage failure is logged, and the next call tries again. */
   start(): Promise<void> {
@@ -96,13 +104,11 @@ export class KnownReports {
   }
 
   async #open(): Promise<void> {
-    const { provider } = this.room;
-    await provider.addStores([{ channel: REPORTS, kind: "latest" }]);
-    const store = provider.latest(REPORTS);
-    const clock = await store.get(CLOCK);
-    const setbacks = clock && noted(clock.message) as Setback[];
-    this.#times = new OwnTimes(setbacks, await this.values.newestMs());
+    const { values: store } = await NoteStore.open(this.room.provider, KNOWN_REPORTS);
+    const clock = await this.#clock.find(CLOCK);
+    this.#times = new OwnTimes(clock?.note, await this.values.newestMs());
     if (clock === undefined) await this.#fill(store);
+    else if (clock.note === undefined) this.#write([this.#clockRow()]);
     this.#store = store;
     this.watchClock();
   }
@@ -112,18 +118,18 @@ export class KnownReports {
     const rows: MessageRecordRow[] = [];
     for await (const value of this.values.scan("#", false)) {
       if (store.size() >= this.#most) break;
-      if (value.bridge !== "") rows.push(entryRow(store, "in", value));
-      else if (this.hasTables) rows.push(entryRow(store, "row", value));
+      if (value.bridge !== "") rows.push(this.#entryRow("in", value));
+      else if (this.hasTables) rows.push(this.#entryRow("row", value));
       if (rows.length === ROWS_A_WRITE) await storeRows(this.room.provider, rows.splice(0));
     }
-    await storeRows(this.room.provider, [...rows, this.#clockRow(store)]);
+    await storeRows(this.room.provider, [...rows, this.#clockRow()]);
   }
 
   /** Notes it if the clock has gone back. Call it before a value is stored, and after a step. */
   watchClock(): void {
     const store = this.#store;
     if (store === undefined || !this.#times.read(toMilliseconds(this.context.clock.wall()))) return;
-    this.#write([this.#clockRow(store)]);
+    this.#write([this.#clockRow()]);
   }
 
   copies(message: BorrowedMessage, hasRows: boolean, current: boolean): Copies | undefined {
@@ -132,7 +138,7 @@ export class KnownReports {
     this.watchClock();
     const slot = current && message.bridge !== "" ? "in" : "row";
     if (slot === "row" && !hasRows) return undefined;
-    const rows = [entryRow(store, slot, message)];
+    const rows = [this.#entryRow(slot, message)];
     // A QoS 0 value that needs no other write is delivered during an outage of the storage.
     const written = message.qos > 0 || hasRows;
     // A full provider takes a deletion or a replacement, so the entry must not make it refuse one.
@@ -164,10 +170,10 @@ export class KnownReports {
   /** @throws StorageFailure */
   async read(topic: string): Promise<Remembered> {
     const found = await Promise.all(SLOTS.map(async (slot) => {
-      const message = (await this.#store?.get(keyOf(slot, topic)))?.message;
-      if (message === undefined) return [];
-      const storedMs = toMilliseconds(adjustForClockStep(message.timestamp));
-      return (noted(message) as ReportEntry[]).map((entry) => ({ ...entry, slot, storedMs }));
+      const stored = this.#store && await this.#entries.find(keyOf(slot, topic));
+      if (stored?.note === undefined) return [];
+      const storedMs = toMilliseconds(adjustForClockStep(stored.timestamp));
+      return stored.note.map((entry) => ({ ...entry, slot, storedMs }));
     }));
     return found.flat();
   }
@@ -256,7 +262,7 @@ export class KnownReports {
           id,
           from,
         }));
-      rows.set(topic, noteRow(store, keyOf("erased", topic), entries, clock.wall()));
+      rows.set(topic, this.#entries.row(keyOf("erased", topic), entries, clock.wall()));
       if (rows.size === ROWS_A_WRITE) await this.#noteErased(rows);
     };
     for await (const { topic } of values.scan(filter, false)) await note(topic);
@@ -283,8 +289,12 @@ export class KnownReports {
     return Math.min(MOST_ENTRIES, Math.floor(this.room.reserve / ENTRY_BYTES));
   }
 
-  #clockRow(store: LatestStore): MessageRecordRow {
-    return noteRow(store, CLOCK, this.#times.setbacks, this.context.clock.wall());
+  #entryRow(slot: Slot, value: BorrowedMessage): MessageRecordRow {
+    return this.#entries.row(keyOf(slot, value.topic), [entryOf(value)], value.timestamp);
+  }
+
+  #clockRow(): MessageRecordRow {
+    return this.#clock.row(CLOCK, this.#times.setbacks, this.context.clock.wall());
   }
 
   /** Removes the entries that are too old, and then the oldest until the rest fits. */
@@ -300,7 +310,7 @@ export class KnownReports {
         if (before > 0n) await store.trim(before, 0n);
         ageMs = Math.floor(ageMs / 2);
       } while (store.size() > this.#most && ageMs > 0);
-      if (await store.get(CLOCK) === undefined) this.#write([this.#clockRow(store)]);
+      if (await store.get(CLOCK) === undefined) this.#write([this.#clockRow()]);
     } finally {
       // Entries from the future cannot be removed by their age, so the next try waits too.
       this.#trimmedAt = clock.monotonic() + (store.size() > 2 * this.#most ? TRIM_EVERY_MS : 0);
@@ -336,8 +346,4 @@ function entryOf(value: BorrowedMessage): ReportEntry {
     id: lastingPartOf(messageId),
     from: isFirstHand(mark) ? clientId : undefined,
   };
-}
-
-function entryRow(store: LatestStore, slot: Slot, value: BorrowedMessage): MessageRecordRow {
-  return noteRow(store, keyOf(slot, value.topic), [entryOf(value)], value.timestamp);
 }

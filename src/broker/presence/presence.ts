@@ -4,7 +4,6 @@ import { toMilliseconds } from "../../platform/time/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { LatestStore } from "../../storage/contract.ts";
-import { noted } from "../../storage/notes.ts";
 import type { Message } from "../../storage/record.ts";
 import { matches, PRESENCE_STATES } from "../../topics/filter.ts";
 import type { Context } from "../context.ts";
@@ -24,7 +23,6 @@ import {
   isOnline,
   type PresenceReport,
   reportBytes,
-  reportIn,
   statePayloadOf,
   stateTopicOf,
   timeOf,
@@ -79,10 +77,9 @@ export class Presence {
    */
   async load(): Promise<void> {
     const { writer, storage: { notes, publisher } } = this;
-    for await (const message of messagesIn(notes)) {
-      const record = writer.recordOf(message.topic);
-      record.newest = reportIn(noted(message));
-      record.noted = record.newest ?? OUTDATED;
+    for await (const { topic, note } of notes.sound(`${PRESENCE_STATES}#`)) {
+      const record = writer.recordOf(topic);
+      record.noted = record.newest = note;
     }
     for await (const { topic, payload } of messagesIn(publisher.destinations.retained)) {
       const record = writer.recordOf(topic);

@@ -90,16 +90,6 @@ export function statePayloadOf(report: PresenceReport): Uint8Array {
   return encoder.encode(JSON.stringify(state));
 }
 
-/** Returns the report that a parsed note holds, or undefined if the note is damaged. */
-export function reportIn(note: unknown): PresenceReport | undefined {
-  const { node, connection, change } = (note ?? {}) as Partial<PresenceReport>;
-  const whole = typeof node === "string" && typeof connection?.clientid === "string" &&
-    typeof change === "object" && change !== null;
-  return whole && Number.isFinite(timeOf(note as PresenceReport))
-    ? note as PresenceReport
-    : undefined;
-}
-
 export function reportBytes({ connection: { clientid, username } }: PresenceReport): number {
   return 600 + 2 * (clientid.length + username.length);
 }

@@ -1,8 +1,10 @@
 import { errorText } from "../../platform/log/log.ts";
 import { retryLater } from "../../platform/async/retry.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import { type LatestStore, type Provider, StorageFailure } from "../../storage/contract.ts";
-import { retainedText } from "../../storage/notes.ts";
+import { type Provider, StorageFailure } from "../../storage/contract.ts";
+import type { CLIENT_PRESENCE } from "../../storage/notes/broker_kinds.ts";
+import type { NoteOf } from "../../storage/notes/kind.ts";
+import type { NoteStore } from "../../storage/notes/store.ts";
 import { NO_PROPERTIES } from "../../storage/record.ts";
 import { otherEventOf } from "../../topics/presence_order.ts";
 import { eraseValues } from "../channels/erasing.ts";
@@ -60,7 +62,7 @@ export class ClientRecord {
 export interface PresenceStorage {
   readonly publisher: Publisher;
   readonly provider: Provider;
-  readonly notes: LatestStore;
+  readonly notes: NoteStore<NoteOf<typeof CLIENT_PRESENCE>>;
   /** True if one transaction can hold a note together with everything that an event writes. */
   readonly atomic: boolean;
 }
@@ -312,11 +314,9 @@ export class PresenceWriter {
   }
 
   #noteOf({ topic }: ClientRecord, report: PresenceReport | undefined): AttachedNote {
-    const { provider, notes: store } = this.storage;
-    const text = report === undefined ? "" : JSON.stringify(report);
-    const message = retainedText(topic, text, this.context.clock.wall());
-    // Unlike `set`, `retain` leaves no marker behind when it deletes.
-    return { provider, row: { kind: "retain", store, message, offset: 0 } };
+    const { provider, notes } = this.storage;
+    if (report === undefined) return { provider, row: notes.deletion(topic) };
+    return { provider, row: notes.row(topic, report, this.context.clock.wall()) };
   }
 
   #countDropped(cause: keyof PresenceWriter["dropped"], events: number, reason: string): void {

@@ -1,11 +1,13 @@
 /** Notes how many expired rows of imports each bucket counts, so that an undo can still judge it. */
 import { type Provider, StorageFailure } from "../../storage/contract.ts";
 import { type Cell, IMPORTED_ID, type ScannedRow } from "../../storage/ingest.ts";
-import { noted, noteRow, storeRows } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
+import { EXPIRED_ROWS, EXPIRING_IDS, EXPIRY_NOTED_FROM } from "../../storage/notes/table_kinds.ts";
 import { Groups } from "../queries/tally.ts";
 import type { KeptRollup } from "../rollups/rollup.ts";
 import { isCounted } from "../rollups/source.ts";
-import { importNotes, listsIn, notedFromKey } from "./imported.ts";
+import { listsIn, notedFromKey } from "./imported.ts";
 import { EVERY_ROW, removeAll } from "./removal.ts";
 
 const ROWS_A_NOTE = 5_000;
@@ -18,7 +20,7 @@ type ExpiredRows = [
 ];
 
 export function expiredIn(provider: Provider, { rollup }: KeptRollup) {
-  return listsIn<ExpiredRows>(provider, `${rollup.name.toLowerCase()}/expired/+`);
+  return listsIn<ExpiredRows>(provider, EXPIRED_ROWS, `${rollup.name.toLowerCase()}/expired/+`);
 }
 
 /** Deletes the imported rows from before `to`, and notes them for each of the table's rollups. */
@@ -52,14 +54,15 @@ async function expire(
   rows: readonly ScannedRow[],
 ): Promise<number> {
   const [store, table] = [provider.ingest(), rollups[0].table.name];
-  const notes = await importNotes(provider);
+  const expiring = await NoteStore.open(provider, EXPIRING_IDS);
+  const expired = new NoteStore(provider, EXPIRED_ROWS);
+  const marks = new NoteStore(provider, EXPIRY_NOTED_FROM);
   // After a kill, some noted rows are still there, and must not be noted twice.
   const key = `${table.toLowerCase()}/expiring/ids`;
-  const last = await notes.get(key);
-  const pending = new Set(last && noted(last.message) as number[]);
+  const pending = new Set(await expiring.read(key));
   const fresh = rows.filter(([id]) => !pending.has(id));
   const ids = rows.map(([id]) => id);
-  const writes = [noteRow(notes, key, [...pending.union(new Set(ids))])];
+  const writes = [expiring.row(key, [...pending.union(new Set(ids))])];
   for (const kept of rollups) {
     const { name, by, values } = kept.rollup;
     const { upTo, since } = await kept.reading((state) => Promise.resolve(state));
@@ -78,17 +81,17 @@ async function expire(
     }
     const all = groups.sorted().flatMap(([, buckets]) => [...buckets.values()]);
     const topic = `${name.toLowerCase()}/expired/${fresh[0]?.[0]}`;
-    if (all.length > 0) writes.push(noteRow(notes, topic, all));
+    if (all.length > 0) writes.push(expired.row(topic, all));
   }
   const isNoted = await storeRows(provider, writes).then(() => true, unlessFull);
   // A full storage can still delete the mark. It returns with the notes, if the rows make room.
-  const mark = isNoted ? undefined : await notes.get(notedFromKey(table));
-  if (mark !== undefined) {
-    await notes.removeMany([{ topic: mark.message.topic, offset: mark.offset }]);
-    writes.push(noteRow(notes, mark.message.topic, noted(mark.message)));
+  const mark = isNoted ? undefined : await marks.find(notedFromKey(table));
+  if (mark?.note !== undefined) {
+    await marks.remove([mark]);
+    writes.push(marks.row(mark.topic, mark.note));
   }
   const removed = await removeAll(store, table, ids);
-  const rest = noteRow(notes, key, [...pending.difference(new Set(ids))]);
+  const rest = expiring.row(key, [...pending.difference(new Set(ids))]);
   await storeRows(provider, isNoted ? [rest] : [rest, ...writes.slice(1)]).catch(unlessFull);
   return removed;
 }

@@ -1,24 +1,19 @@
 /** What `--import` notes about the tables that it fills. */
-import type { LatestStore, Provider } from "../../storage/contract.ts";
-import { noted, noteRow, storeRows } from "../../storage/notes.ts";
-
-/** Has the oldest imported time under `table`, and the progress in a file under `table/hash`. */
-const IMPORTS = "$saguin/imports";
+import type { Provider } from "../../storage/contract.ts";
+import type { NoteKind } from "../../storage/notes/kind.ts";
+import { NoteStore, type WrittenNote } from "../../storage/notes/store.ts";
+import { IMPORT_PASSES, OLDEST_IMPORTED } from "../../storage/notes/table_kinds.ts";
 
 /** Reads and writes nothing. No import can run while the broker has the storage open. */
 export function hadImportsAtStart({ unopened = [] }: Provider): boolean {
-  return unopened.includes(IMPORTS);
-}
-
-export async function importNotes(provider: Provider): Promise<LatestStore> {
-  await provider.addStores([{ channel: IMPORTS, kind: "latest" }]);
-  return provider.latest(IMPORTS);
+  return unopened.includes(OLDEST_IMPORTED.store);
 }
 
 /** Returns Infinity if nothing was imported into the table. */
 export async function oldestImported(provider: Provider, table: string): Promise<number> {
-  const note = await (await importNotes(provider)).get(table.toLowerCase());
-  return note === undefined ? Infinity : Number(noted(note.message));
+  const notes = await NoteStore.open(provider, OLDEST_IMPORTED);
+  const oldest = await notes.read(table.toLowerCase());
+  return oldest === undefined ? Infinity : Number(oldest);
 }
 
 /**
@@ -36,7 +31,7 @@ export interface ImportPass {
 }
 
 export function passesIn(provider: Provider, table: string) {
-  return listsIn<ImportPass>(provider, `${table.toLowerCase()}/+`);
+  return listsIn<ImportPass>(provider, IMPORT_PASSES, `${table.toLowerCase()}/+`);
 }
 
 /** Names the note with the id from which no imported row has expired unnoted. It may be absent. */
@@ -47,16 +42,15 @@ export function notedFromKey(table: string): string {
 /** Yields the notes that match a filter. Each is a list. */
 export async function* listsIn<T>(
   provider: Provider,
+  kind: NoteKind<T[]>,
   filter: string,
 ): AsyncIterable<{ topic: string; items: T[]; keep(items: T[]): Promise<void> }> {
-  const notes = await importNotes(provider);
-  const scan = notes.scan(filter, 0, false);
-  for (let page = await scan.next(1); page.length > 0; page = await scan.next(1)) {
-    const [{ message, message: { topic }, offset }] = page;
-    const items = noted(message) as T[];
+  const notes = await NoteStore.open(provider, kind);
+  for await (const found of notes.sound(filter, 1)) {
+    const { topic, note: items } = found;
     const keep = async (some: T[]) => {
-      if (some.length === 0) await notes.removeMany([{ topic, offset }]);
-      else if (some.length < items.length) await storeRows(provider, [noteRow(notes, topic, some)]);
+      if (some.length === 0) await notes.remove([found]);
+      else if (some.length < items.length) await notes.write(topic, some as WrittenNote<T[]>);
     };
     yield { topic, items, keep };
   }

@@ -7,11 +7,12 @@ import {
   type IngestCondition,
   type RowChoice,
 } from "../../storage/ingest.ts";
-import { noted } from "../../storage/notes.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
+import { EXPIRY_NOTED_FROM } from "../../storage/notes/table_kinds.ts";
 import { Groups } from "../queries/tally.ts";
 import type { BucketCounts, KeptRollup } from "../rollups/rollup.ts";
 import { expiredIn } from "./expired_imports.ts";
-import { importNotes, notedFromKey, oldestImported, passesIn } from "./imported.ts";
+import { notedFromKey, oldestImported, passesIn } from "./imported.ts";
 import { EVERY_ROW } from "./removal.ts";
 
 /** Adjacent buckets of one group that may still count imported rows. `to` is excluded. */
@@ -46,8 +47,8 @@ export async function expiredOf(
   const inTime = (bucket: number) => endsMeeting(ofTime, [bucket, buckets.end(bucket) - 1]);
   const found: BucketCounts = new Groups(() => new Map());
   // An older broker or a full storage lets rows expire without a note.
-  const mark = await (await importNotes(provider)).get(notedFromKey(table.name));
-  const notedFrom = mark === undefined ? Infinity : Number(noted(mark.message));
+  const marks = await NoteStore.open(provider, EXPIRY_NOTED_FROM);
+  const notedFrom = await marks.read(notedFromKey(table.name)) ?? Infinity;
   const mayBeUnnoted = notedFrom > 0 && endsMeeting(ofId, [0, notedFrom - 1]) > 0;
   const oldest = await oldestImported(provider, table.name);
   for (const [group, starts] of mayBeUnnoted ? stored.sorted() : []) {

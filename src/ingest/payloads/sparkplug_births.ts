@@ -9,19 +9,24 @@
 import { Buffer } from "node:buffer";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
-import type { LatestStore, Provider } from "../../storage/contract.ts";
+import type { Provider } from "../../storage/contract.ts";
 import type { IngestStore } from "../../storage/ingest.ts";
-import { type MessageRecordRow, noteRow, retainedText, storeRows } from "../../storage/notes.ts";
+import { type MessageRecordRow, retainedText, storeRows } from "../../storage/notes.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
+import {
+  BIRTHS_RECALLED,
+  type PackedMetric,
+  SPARKPLUG_BIRTH,
+} from "../../storage/notes/table_kinds.ts";
 import { Declarations, packDeclarations } from "./sparkplug_declarations.ts";
 import { readSparkplugTopic } from "./sparkplug_topic.ts";
 
 /**
- * The name of the internal store for Sparkplug birth messages. It has two kinds of entries:
+ * The internal store for Sparkplug birth messages has two kinds of entries:
  * - `birth/<topic>` holds one birth message.
  * - `recalled/<table>` marks an SQL table as migrated: the birth messages that earlier saguin
  *   versions kept in it have been copied into this store.
  */
-const BIRTHS = "$saguin/births";
 const BIRTH = "birth/";
 
 /** Above this total size of the compressed births, the least recently used one is deleted. */
@@ -67,21 +72,18 @@ export class Births {
 
   private constructor(
     private readonly provider: Provider,
-    private readonly store: LatestStore,
+    private readonly notes: NoteStore<PackedMetric[]>,
     private readonly log: Log,
     private readonly mostBytes: number,
   ) {}
 
   static async open(provider: Provider, log: Log, mostBytes = MOST_BYTES): Promise<Births> {
-    await provider.addStores([{ channel: BIRTHS, kind: "latest" }]);
-    const births = new Births(provider, provider.latest(BIRTHS), log, mostBytes);
+    const notes = await NoteStore.open(provider, SPARKPLUG_BIRTH);
+    const births = new Births(provider, notes, log, mostBytes);
     const stored: [offset: number, birth: Birth][] = [];
-    const scan = births.store.scan(`${BIRTH}#`, 0, false);
-    for (let page; (page = await scan.next(BIRTHS_AT_ONCE)).length > 0;) {
-      for (const { offset, message: { topic, payload } } of page) {
-        const packed = new Uint8Array(payload);
-        stored.push([offset, { topic: topic.slice(BIRTH.length), packed, saved: true }]);
-      }
+    for await (const { offset, message: { topic, payload } } of notes.records(`${BIRTH}#`)) {
+      const packed = new Uint8Array(payload);
+      stored.push([offset, { topic: topic.slice(BIRTH.length), packed, saved: true }]);
     }
     for (const [, birth] of stored.sort(([a], [b]) => a - b)) births.#add(birth);
     return births;
@@ -94,7 +96,8 @@ export class Births {
   async recall(tables: IngestStore, table: number): Promise<void> {
     const { name } = tables.tables[table];
     const note = `recalled/${name}`;
-    if (await this.store.get(note) !== undefined) return;
+    const marks = new NoteStore(this.provider, BIRTHS_RECALLED);
+    if (await marks.read(note)) return;
     const scan = tables.scan({
       table: name,
       time: "_received_at",
@@ -119,7 +122,7 @@ export class Births {
       this.remember(topic, packDeclarations(metrics));
       senders.push(sender);
     }
-    await this.#save(senders, noteRow(this.store, note, true));
+    await this.#save(senders, marks.row(note, true));
   }
 
   /**
@@ -159,7 +162,13 @@ export class Births {
     this.#births.set(sender, birth);
     const cached = this.#cache.get(sender);
     if (cached !== undefined) return cached;
-    const declarations = Declarations.unpack(birth.packed);
+    const metrics = this.notes.parse({ topic: BIRTH + birth.topic, payload: birth.packed });
+    if (metrics === undefined) {
+      this.#remove(sender);
+      this.#dropped.add(birth.topic);
+      return undefined;
+    }
+    const declarations = new Declarations(metrics);
     memory.grew(declarations.bytes);
     const most = memory.short ? MOST_CACHED_BYTES / 8 : MOST_CACHED_BYTES;
     for (const oldest of this.#cache.keys()) {
@@ -211,7 +220,7 @@ export class Births {
   /** If `packed` is omitted, the write deletes the stored birth. */
   #row(topic: string, packed: Uint8Array = new Uint8Array(0)): MessageRecordRow {
     const message = { ...retainedText(BIRTH + topic, ""), payload: packed };
-    return { kind: "retain", store: this.store, message, offset: 0 };
+    return { kind: "retain", store: this.notes.values, message, offset: 0 };
   }
 
   #add(birth: Birth): void {

@@ -2,18 +2,10 @@
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { jsonText } from "./json_text.ts";
 import type { SparkplugMetric } from "./sparkplug_schema.ts";
+import type { PackedMetric } from "../../storage/notes/table_kinds.ts";
 
 /** An estimate. The metric's name is counted separately. */
 const BYTES_OF_A_METRIC = 200;
-
-/** A birth message is stored as a compressed JSON array of these. */
-type PackedMetric = [
-  name: string,
-  alias: string | null,
-  datatype: number,
-  template?: PackedTemplate,
-];
-type PackedTemplate = [ref: string | null, members: PackedMetric[], parameters: PackedMetric[]];
 
 type Declaring = Pick<SparkplugMetric, "name" | "alias" | "datatype" | "template">;
 
@@ -33,7 +25,7 @@ export class Declarations {
   #byName: Map<string, Declared> | undefined;
   #byAlias: Map<string, Declared> | undefined;
 
-  private constructor(entries: readonly PackedMetric[]) {
+  constructor(entries: readonly PackedMetric[]) {
     for (const [name, alias, datatype, template] of entries) {
       const declared: Declared = template === undefined ? { name, datatype } : {
         name,
@@ -49,6 +41,7 @@ export class Declarations {
     }
   }
 
+  /** Takes what `packDeclarations` has just returned. A stored birth may be garbled. */
   static unpack(packed: Uint8Array): Declarations {
     return new Declarations(JSON.parse(new TextDecoder().decode(inflateRawSync(packed))));
   }

@@ -3,12 +3,14 @@ import type { Context } from "../../broker/context.ts";
 import { columnsOf, indexesOf, type IngestTable } from "../../config/ingest/table.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import type { LatestStore, Provider } from "../../storage/contract.ts";
+import type { Provider } from "../../storage/contract.ts";
 import type { IngestScan, IngestStore } from "../../storage/ingest.ts";
-import { noted, noteRow, storeRows, UNDATED_ROW_NOTES } from "../../storage/notes.ts";
+import { UNDATED_ROW_NOTES } from "../../storage/notes.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
+import { UNDATED_SPANS } from "../../storage/notes/table_kinds.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
-import type { StoredSpan, UndatedSpans } from "./undated_spans.ts";
+import type { UndatedSpans } from "./undated_spans.ts";
 
 /** A device that never has a clock changes the spans with each reading. */
 const SAVE_EVERY_MS = 600_000;
@@ -80,7 +82,7 @@ export class UndatedRows {
       await this.#restore();
       const notes = await this.#notes();
       this.#isUnsaved = false;
-      await storeRows(this.provider, [noteRow(notes, this.#key, this.spans.stored)]);
+      await notes.write(this.#key, this.spans.stored);
     } catch (error) {
       this.#isUnsaved = true;
       this.#failed(error);
@@ -97,16 +99,12 @@ export class UndatedRows {
   async #readNote(): Promise<void> {
     // A query creates no store.
     if (!this.provider.unopened?.includes(UNDATED_ROW_NOTES)) return;
-    const note = await (await this.#notes()).get(this.#key);
-    if (note === undefined) return;
-    const stored = noted(note.message);
-    if (Array.isArray(stored) && stored.every(isStoredSpan)) this.spans.restore(stored);
-    else this.#failed(new Error("the stored note is garbled"));
+    const stored = await (await this.#notes()).read(this.#key);
+    if (stored !== undefined) this.spans.restore(stored);
   }
 
-  async #notes(): Promise<LatestStore> {
-    await this.provider.addStores([{ channel: UNDATED_ROW_NOTES, kind: "latest" }]);
-    return this.provider.latest(UNDATED_ROW_NOTES);
+  #notes() {
+    return NoteStore.open(this.provider, UNDATED_SPANS);
   }
 
   get #key(): string {
@@ -164,9 +162,4 @@ function keysBefore(table: IngestTable, time: string): readonly string[] | undef
   return indexesOf(table).filter(({ columns }) => columns.includes(time))
     .map(({ columns }) => columns.slice(0, columns.indexOf(time)))
     .find((keys) => keys.every((key) => key === "_topic" || texts.includes(key)));
-}
-
-function isStoredSpan(value: unknown): value is StoredSpan {
-  return Array.isArray(value) && value.length === 4 && typeof value[0] === "string" &&
-    value.slice(1).every(Number.isSafeInteger);
 }

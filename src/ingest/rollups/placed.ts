@@ -1,8 +1,6 @@
 import type { Provider } from "../../storage/contract.ts";
-import { noteRow, storeRows } from "../../storage/notes.ts";
-
-/** The internal store that has a value for each rollup whose early rows are placed. */
-const PLACED = "$saguin/rollups";
+import { NoteStore } from "../../storage/notes/store.ts";
+import { ROLLUP_PLACED } from "../../storage/notes/table_kinds.ts";
 
 /**
  * Runs `place` unless it has succeeded for this rollup at an earlier start. It may read the whole
@@ -13,9 +11,8 @@ export async function placeOnce(
   rollup: string,
   place: () => Promise<void>,
 ): Promise<void> {
-  await provider.addStores([{ channel: PLACED, kind: "latest" }]);
-  const store = provider.latest(PLACED);
-  if (await store.get(rollup) !== undefined) return;
+  const notes = await NoteStore.open(provider, ROLLUP_PLACED);
+  if (await notes.read(rollup)) return;
   await place();
-  await storeRows(provider, [noteRow(store, rollup, true)]);
+  await notes.write(rollup, true);
 }

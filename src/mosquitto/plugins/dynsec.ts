@@ -6,7 +6,8 @@
  * no password, and its ACL file where the plugin has no matching rule and no default that allows.
  */
 import { readHash } from "../../passwords/hash.ts";
-import { type StoredUser, userFault, withNewId } from "../../auth/users/user.ts";
+import { userFault } from "../../passwords/user_fault.ts";
+import { type StoredUser, withNewId } from "../../auth/users/user.ts";
 import { quoted } from "../../platform/text/visible.ts";
 import { AclFile, type AclLine, isEntryName } from "../acl_file.ts";
 import type { MosquittoListener } from "../listeners.ts";

@@ -5,7 +5,7 @@
  * group whose rules all hold for it. Of another one it gets the rules that do hold, as a role such as
  * `sensor-in-part`. What follows only from several together is a role such as `sensor+group-hall`.
  */
-import { LONGEST_NAME_BYTES, MOST_ROLES } from "../../auth/users/user.ts";
+import { LONGEST_NAME_BYTES, MOST_ROLES } from "../../passwords/user_fault.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { covers } from "../../topics/filter.ts";
 import type { AclRoles } from "../roles.ts";

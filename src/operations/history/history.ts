@@ -8,7 +8,9 @@ import { adjustForClockStep, type Nanoseconds, toMilliseconds } from "../../plat
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { noted, noteRow, OPERATIONS_NOTES, storeRows } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes.ts";
+import { METRIC_HISTORY } from "../../storage/notes/broker_kinds.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
 
 const STEP_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -67,7 +69,7 @@ export class History {
   ) {}
 
   get #store() {
-    return this.provider.latest(OPERATIONS_NOTES);
+    return new NoteStore<Columns>(this.provider, METRIC_HISTORY);
   }
 
   start(): void {
@@ -137,34 +139,33 @@ export class History {
     this.#pieces.push(piece);
     const topic = `history/${this.context.ids.messageId()}`;
     const { stamp, ...columns } = piece;
-    const row = noteRow(this.#store, topic, columns, stamp);
+    const row = this.#store.row(topic, columns, stamp);
     await storeRows(this.provider, [row]);
     piece.stored = { topic, offset: row.offset };
   }
 
-  /** If loading fails, the charts show only the time since the broker started. */
+  /** After a failure the next sample tries again. Until then, the charts begin at the start. */
   #load(): Promise<void> {
     return this.#loaded ??= this.#readPieces().then(
       (pieces) => void this.#pieces.unshift(...pieces),
-      (error) => this.#stopped ? undefined : this.#failed(error),
+      (error) => {
+        this.#loaded = undefined;
+        if (!this.#stopped) this.#failed(error);
+      },
     );
   }
 
   async #readPieces(): Promise<HistoryChunk[]> {
     const pieces: Required<HistoryChunk>[] = [];
-    const scan = this.#store.scan("history/+", 0, false);
-    for (let records; (records = await scan.next(32)).length > 0;) {
-      for (const { offset, message } of records) {
-        const { agesMs = [], series = {} } = noted(message) as Partial<Columns> ?? {};
-        pieces.push({
-          agesMs,
-          series,
-          stamp: message.timestamp,
-          stored: { topic: message.topic, offset },
-        });
-      }
+    for await (const { topic, offset, timestamp, note } of this.#store.sound("history/+", 32)) {
+      const { agesMs, series } = note;
+      pieces.push({ agesMs, series, stamp: timestamp, stored: { topic, offset } });
     }
-    return pieces.sort((a, b) => a.stored.offset - b.stored.offset);
+    // A read that is repeated also finds what this run has written meanwhile.
+    const known = new Set(this.#pieces.map(({ stored }) => stored?.topic));
+    return pieces.filter(({ stored }) => !known.has(stored.topic)).sort((a, b) =>
+      a.stored.offset - b.stored.offset
+    );
   }
 
   async #prune(): Promise<void> {
@@ -175,7 +176,7 @@ export class History {
     );
     this.#pieces = kept;
     if (old.length > 0 && !this.#stopped) {
-      await this.#store.removeMany(old.flatMap(({ stored }) => stored ?? []));
+      await this.#store.remove(old.flatMap(({ stored }) => stored ?? []));
     }
   }
 

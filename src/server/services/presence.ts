@@ -6,9 +6,8 @@ import type { Configuration, PresenceConfiguration } from "../../config/configur
 import type { Problem } from "../../platform/problem.ts";
 import { type Family, type MetricType, single } from "../../platform/exposition.ts";
 import type { Scrape } from "../../operations/stats.ts";
-
-/** The internal store that has the last connect or disconnect of each client. */
-const PRESENCE_NOTES = "$saguin/presence";
+import { CLIENT_PRESENCE } from "../../storage/notes/broker_kinds.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
 
 /** How long the page shows that events were dropped. */
 const DROP_SHOWN_MS = 3_600_000;
@@ -31,8 +30,7 @@ export class PresenceService {
     const ofStates = providers.get(retained.storage)!;
     const all = [...providers.keys()].sort().map((name) => providers.get(name)!);
     const provider = [ofStates, ...all].find(({ kind }) => kind !== "memory") ?? ofStates;
-    await provider.addStores([{ channel: PRESENCE_NOTES, kind: "latest" }]);
-    const notes = provider.latest(PRESENCE_NOTES);
+    const notes = await NoteStore.open(provider, CLIENT_PRESENCE);
     const storage = { publisher, provider, notes, atomic: providers.size === 1 };
     const presence = new Presence(context, storage, settings, bound);
     await presence.load();

@@ -208,6 +208,8 @@ function check(
           `run saguin --check-storage ${source}`,
       );
     },
+    // A copy with a garbled note can be restored, and is better than none.
+    survivable() {},
     // A note is no damage. The broker logs the same warning when it opens the database.
     note() {},
     progress: (part) => progress.checking(part),

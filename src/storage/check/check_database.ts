@@ -13,6 +13,7 @@ import { type CheckedChannel, type CheckedLog, movedMessageOf, OffsetCheck } fro
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkedRows, eachRow } from "./each_row.ts";
 import { checkIngestTables } from "./ingest_tables.ts";
+import { checkNoteRows } from "./notes.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";
 import { SegmentCheck } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
@@ -88,6 +89,7 @@ class DatabaseCheck {
     }
     const hasFailed = checksums && checkChecksums(this.database, this.report);
     this.#checkDeadLetters(channels);
+    checkNoteRows(this.database, this.report);
     checkAmqpTables(this.database, this.report);
     this.#entries += checkIngestTables(this.database, this.#pagesDamaged, this.report);
     this.report.progress("sessions");

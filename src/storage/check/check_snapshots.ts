@@ -18,6 +18,7 @@ import { FileKind, SnapshotFault } from "../snapshot/format.ts";
 import { contradictions, joinSessions } from "../snapshot/consistency.ts";
 import { unfinishedSnapshots } from "../unfinished.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
+import { NoteCheck } from "./notes.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";
 import { checkReference } from "./shared_payloads.ts";
 
@@ -156,6 +157,9 @@ class SnapshotCheck {
           findings.add("holds a value that says nothing", `of topic ${message.topic}`);
         }
       }
+      const notes = new NoteCheck(this.report, this.#path(file));
+      for (const { message } of records) notes.see(channel.name, message);
+      notes.end();
       if (channel.name === BROADCAST_LOG) this.#log = channel;
       findings.end();
     }

@@ -3,10 +3,12 @@
  *
  * - `finding` reports damage: data that the broker would never write, or that stops it from
  *   starting.
+ * - `survivable` reports damage that a broker gets over by itself. Without it, that is a finding.
  * - `note` reports a lesser problem, as a warning. The broker can still start.
  */
 export interface CheckReport {
   finding(sentence: string): void;
+  survivable?(sentence: string): void;
   note(sentence: string): void;
   /** Reports what is currently being checked. It is called often. */
   progress(text: string): void;
@@ -36,7 +38,10 @@ const MOST_NAMED = 5;
 export class CheckFindings {
   #counts = new Map<string, number>();
 
-  constructor(private readonly report: CheckReport, private readonly about: string) {}
+  constructor(
+    private readonly report: Pick<CheckReport, "finding">,
+    private readonly about: string,
+  ) {}
 
   add(kind: string, detail: string): void {
     const count = (this.#counts.get(kind) ?? 0) + 1;

@@ -101,7 +101,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
 
   readonly pulledBack: PulledBackPosition[] = [];
 
-  constructor(readonly name: string, private readonly log: Log) {}
+  constructor(readonly name: string, readonly log: Log) {}
 
   abstract open(stores: readonly StoreSpec[]): Promise<void>;
   abstract close(): Promise<void>;

@@ -54,6 +54,7 @@ export class MemoryProvider implements Provider {
   readonly kind = "memory";
   refusedWrites = 0;
   readonly name: string;
+  readonly log: Log;
   readonly accepting = true;
   /** The progress of writing snapshots at shutdown. It is undefined at other times. */
   saving: { written: number; readonly stores: number } | undefined;
@@ -71,6 +72,7 @@ export class MemoryProvider implements Provider {
 
   constructor(private readonly options: MemoryProviderOptions) {
     this.name = options.name;
+    this.log = options.log;
     const { maxBytes, reserveBytes } = options;
     this.#count = new ByteCount(maxBytes, reserveBytes, (bytes) => this.#takeFromLog(bytes));
     this.#sessions = new MemorySessionStore(

@@ -9,6 +9,7 @@ import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
+import { NoteCheck } from "../check/notes.ts";
 import { FAULT, type Fault, faultSql, IN_LOG, none } from "../check/faults.ts";
 import {
   type CheckedCounts,
@@ -23,6 +24,7 @@ import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { parseWill, storedLogin } from "../database/session_text.ts";
 import { ERASED_TOPIC } from "../erased.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
+import { SELECT_NOTES } from "../notes/catalogue.ts";
 import { recordSize } from "../record.ts";
 import { findServer, placeOf, type Target } from "./connection.ts";
 import { storageFailure } from "./failures.ts";
@@ -32,6 +34,7 @@ import { ingestTablesIn } from "./tables/schema.ts";
 import { REFUSE_UNFINISHED } from "./unfinished.ts";
 
 const PIECE = 5_000;
+const NOTES_A_PIECE = 256;
 
 const LOG_NEXT = `(SELECT next FROM channels WHERE name = '${BROADCAST_LOG}')`;
 const noExchange = (column: string) =>
@@ -196,8 +199,17 @@ async function check(runner: Runner, report: CheckReport): Promise<CheckedCounts
     findings.end();
   }
   await checkSharedPayloads(runner, tampered, report);
+  await checkNotes(runner, report);
   const names = channels.map(([name]) => String(name));
   return { channels: countChannels(names), entries, sessions: await count("sessions") };
+}
+
+async function checkNotes(runner: Runner, report: CheckReport): Promise<void> {
+  const check = new NoteCheck(report, "table latest_values");
+  for await (const rows of piecesOf(runner, NOTES_A_PIECE, SELECT_NOTES)) {
+    for (const [store, topic, payload] of rows) check.see(store, { topic, payload });
+  }
+  check.end();
 }
 
 async function checkSharedPayloads(

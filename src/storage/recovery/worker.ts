@@ -42,6 +42,8 @@ export async function answerSalvage(
       finding(sentence) {
         throw new Error(sentence);
       },
+      // The start gets over a garbled note by itself, so it is no reason for a salvage.
+      survivable() {},
       note() {},
       progress: (part) => step(`checking ${part}`),
     });

@@ -2,8 +2,7 @@
  * Finds the losses that could give somebody a right. A session or an AMQP queue is none of them: it
  * has its owner in its own row, and all that it held is removed with it.
  */
-import { noted, TOKEN_KEY_NOTES, USER_NOTES } from "../notes.ts";
-import { iterate } from "../sqlite/workers/statements.ts";
+import { TOKEN_KEY_NOTES, USER_NOTES } from "../notes.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { type DamagedFile, KEPT_LOG } from "./damaged_file.ts";
 import { unlessUnreadable } from "./key_ranges.ts";
@@ -14,16 +13,6 @@ const DEFINITIONS = "saguin_amqp_definition";
 const USERS = `FROM latest_values WHERE channel = '${USER_NOTES}'`;
 const RESTRICTING = "('vhost', 'topic_permission')";
 const RESTRICTED = '"restricted":true';
-
-/** A garbled user would stop the start. */
-export function removeGarbledUsers({ target, losses }: Salvaging): void {
-  type Row = { topic: string; payload: Uint8Array };
-  for (const row of iterate<Row>(target, `SELECT topic, payload ${USERS}`)) {
-    if (typeof Object(noted(row)).name === "string") continue;
-    target.prepare(`DELETE ${USERS} AND topic = ?`).run(row.topic);
-    losses.addRecords(USER_NOTES, 1);
-  }
-}
 
 /** Call it before the counters are repaired. */
 export function rightsAtRisk(salvaging: Salvaging, schemaIsWhole: boolean): RightAtRisk[] {

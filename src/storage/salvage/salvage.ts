@@ -15,8 +15,9 @@ import { repairChannels } from "./channels.ts";
 import { DamagedFile, NothingReadable } from "./damaged_file.ts";
 import { SalvagedSchema } from "./definitions.ts";
 import { raiseSequences, removeOrphans, setRollupsAside } from "./dependents.ts";
+import { repairNotes } from "./notes.ts";
 import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
-import { removeGarbledUsers, rightsAtRisk } from "./rights.ts";
+import { rightsAtRisk } from "./rights.ts";
 import { copyTable, CREATE_MISSING, MISSING, type Salvaging } from "./table_copy.ts";
 import { MESSAGE_TABLES } from "../sqlite/checksums/columns.ts";
 import { failedMessages } from "../sqlite/checksums/tables.ts";
@@ -110,7 +111,7 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
     target.prepare("INSERT INTO saguin_parts VALUES (?, ?)")
       .run(AMQP_TABLES.name, versionAfter(1, AMQP_TABLES.steps));
   }
-  removeGarbledUsers(salvaging);
+  repairNotes(salvaging);
   const rights = rightsAtRisk(salvaging, whole);
   if (losses.unsure.has("positions")) {
     losses.notes.push("a reader whose position is lost begins where a new one would");

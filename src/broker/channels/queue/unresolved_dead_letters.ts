@@ -2,17 +2,13 @@ import type { Clock } from "../../../platform/time/clock.ts";
 import { Pace } from "../../../platform/async/pace.ts";
 import { Serial } from "../../../platform/async/serial.ts";
 import { type QueueStore, StorageFailure } from "../../../storage/contract.ts";
-import {
-  type MessageRecordRow,
-  noted,
-  noteRow,
-  OPERATIONS_NOTES,
-  storeRows,
-} from "../../../storage/notes.ts";
+import { type MessageRecordRow, storeRows } from "../../../storage/notes.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import { jobTopic } from "../../../topics/dead_letter.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { ERASED_TOPIC } from "../../../storage/erased.ts";
+import { CLOSED_DEAD_LETTERS } from "../../../storage/notes/broker_kinds.ts";
+import { NoteStore } from "../../../storage/notes/store.ts";
 
 const BATCH = 256;
 const BATCH_BYTES = 256 * 1024;
@@ -52,7 +48,7 @@ export class UnresolvedDeadLetters {
   ) {}
 
   get #notes() {
-    return this.log.provider.latest(OPERATIONS_NOTES);
+    return new NoteStore(this.log.provider, CLOSED_DEAD_LETTERS);
   }
 
   get #topic(): string {
@@ -60,17 +56,14 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * If the stored list contains invalid offsets, it is deleted and ignored.
+   * If the stored list reaches beyond the log, it is deleted and ignored.
    * @throws StorageFailure
    */
   async load(): Promise<void> {
-    const record = await this.#notes.get(this.#topic);
-    if (record === undefined) return;
-    const ranges = noted(record.message);
-    const fits = (range: OffsetRange) =>
-      range?.[0] < range?.[1] && range[1] <= this.log.store.next();
-    if (Array.isArray(ranges) && ranges.every(fits)) this.#closed = ranges;
-    else await this.#notes.removeMany([{ topic: this.#topic, offset: record.offset }]);
+    const found = await this.#notes.find(this.#topic);
+    if (found?.note === undefined) return;
+    if (found.note.every(([, end]) => end <= this.log.store.next())) this.#closed = found.note;
+    else await this.#notes.remove([found]);
   }
 
   count(from = 0, end = Infinity): number {
@@ -186,7 +179,7 @@ export class UnresolvedDeadLetters {
 
   async #store(closed: readonly OffsetRange[], jobs: readonly MessageRecordRow[]): Promise<void> {
     const { provider } = this.log;
-    const stored = storeRows(provider, [...jobs, noteRow(this.#notes, this.#topic, closed)]);
+    const stored = storeRows(provider, [...jobs, this.#notes.row(this.#topic, closed)]);
     provider.hurry?.();
     await stored;
     this.#closed = closed;

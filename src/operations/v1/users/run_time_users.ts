@@ -5,12 +5,8 @@
 import { scopesAllow, USERS } from "../../../auth/scopes.ts";
 import { LockedOutOnly, type UserChange, UserRefused } from "../../../auth/users/directory.ts";
 import type { UserSource } from "../../../auth/users/source.ts";
-import {
-  ignoredRolesWarning,
-  LONGEST_PASSWORD_BYTES,
-  MOST_ROLES,
-  type StoredUser,
-} from "../../../auth/users/user.ts";
+import { LONGEST_PASSWORD_BYTES, MOST_ROLES } from "../../../passwords/user_fault.ts";
+import { ignoredRolesWarning, type StoredUser } from "../../../auth/users/user.ts";
 import {
   failureResponse,
   HttpError,

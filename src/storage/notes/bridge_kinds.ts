@@ -1,0 +1,173 @@
+/** The notes of a bridge, and those of a broker that receives from one. */
+import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
+import { filterFault } from "../../topics/filter.ts";
+import { templateFault } from "../../topics/template.ts";
+import { noteKind } from "./kind.ts";
+import {
+  count,
+  fields,
+  figure,
+  flag,
+  integer,
+  listOf,
+  mapOf,
+  oneOf,
+  text,
+  tuple,
+  where,
+} from "./shapes.ts";
+
+/**
+ * Returns a level of a note's topic as it was before it was encoded, or undefined if it is garbled.
+ */
+export function decodedLevel(topic: string, level: number): string | undefined {
+  try {
+    return decodeURIComponent(topic.split("/")[level]);
+  } catch {
+    return undefined;
+  }
+}
+
+const filter = where(text, (written) => filterFault(written) === undefined);
+const earlierRule = where(
+  fields({ filter }, { topic: text }),
+  ({ filter, topic }) => !topic || templateFault(filter, topic) === undefined,
+);
+const ranges = listOf(tuple(integer, integer));
+
+/** The lowest unsent offset of a rule in a `latest` channel. */
+export const VALUE_POSITION = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^bridge%3A[^/]*\/[^/]+$/,
+  shape: count,
+  guards: "unsent",
+  effect: "the bridge sends all values of the channel again",
+});
+
+export const HELD_TOPIC = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^held\/[^/]+\/[^/]+\/[\w-]{22}$/,
+  shape: fields({
+    topic: text,
+    offset: count,
+    last: count,
+    accepted: listOf(count),
+    records: count,
+    publishedMs: integer,
+  }, {
+    hold: fields({
+      refusal: fields(
+        { kind: oneOf("denied", "busy", "hangup"), reason: text, bytes: figure },
+        { timedOut: flag },
+      ),
+      tries: figure,
+      parked: flag,
+      sinceMs: figure,
+    }),
+  }),
+  guards: "unsent",
+  effect: "the bridge sends all stored records of a refused topic again",
+});
+
+export const HEALING = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^[^/]+\/[^/]+\/[^/]*\/healing$/,
+  shape: fields({
+    met: flag,
+    owesValues: flag,
+    starts: listOf(tuple(text, figure)),
+    handled: listOf(tuple(text, fields({ offset: figure, firstMs: figure, lastMs: figure }))),
+  }, { aheadMs: figure, address: text }),
+  guards: "unsent",
+  effect: "the bridge sends its values again",
+});
+
+export const SENT_STREAM = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^bridge%3A[^/]*\/[^/]+\/sent$/,
+  shape: fields({
+    id: where(text, (id) => /^[\w-]{16}$/.test(id)),
+    peer: text,
+    sent: ranges,
+    top: count,
+    versions: listOf(tuple(text, count)),
+    highest: count,
+    deleted: count,
+  }, {
+    loss: fields(
+      { ranges, owed: mapOf(integer), until: count, held: mapOf(integer), end: count },
+      { resending: oneOf("rule", "operator") },
+    ),
+    unknownBelow: count,
+  }),
+  effect:
+    "the bridge cannot tell whether its peer has lost earlier records; seek-bridge sends them",
+});
+
+/** The hash of the receiver that has had a webhook's existing values. */
+export const VALUES_RECEIVER = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^bridge%3A[^/]*\/values\/receiver$/,
+  shape: text,
+  effect: "the webhook sends the existing values again",
+});
+
+const ruleList = fields({ rules: listOf(earlierRule), buffers: listOf(text) });
+
+export const RULE_LIST = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^[^/]+\/rules\/list$/,
+  shape: ruleList,
+  belongs: ({ buffers }, topic) =>
+    buffers.every((name) => name.startsWith(`$bridge/${decodedLevel(topic, 0)}/`)),
+  effect: "the bridge finds its earlier rules by their positions",
+});
+
+export const RETRY_BUDGET = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^[^/]+\/parked\/budget$/,
+  shape: fields({ bytes: figure, ms: figure }),
+  effect: "the bridge starts with a full budget for retries",
+});
+
+/** The hash of a retained message that went into a log or a queue. */
+export const RETAINED_HASH = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^[^/]+\/retained\/(?!sent$)[^/]+$/,
+  shape: text,
+  effect: "the bridge may store one retained message twice",
+});
+
+/** The middle level names the peer, whose address has a colon. The first is no rule's reader. */
+export const PEER_FILTERS = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^(?!bridge%3A)[^/]+\/[^/]*%3A[^/]*\/[^/]*$/,
+  shape: listOf(filter),
+  effect: "the bridge subscribes again, and cannot unsubscribe from the filters of removed rules",
+});
+
+export const STREAM_PROGRESS = noteKind({
+  store: "$bridge/progress",
+  topics: /^/,
+  shape: fields({
+    provider: text,
+    version: count,
+    has: ranges,
+    owed: mapOf(tuple(integer, integer)),
+  }),
+  effect: "the sending bridge takes its records for lost, and resends or reports them",
+});
+
+export const CLOCK_SETBACKS = noteKind({
+  store: "$bridge/reports",
+  topics: /^clock$/,
+  shape: listOf(tuple(figure, figure)),
+  effect: "bridges no longer know that this broker's clock has gone back",
+});
+
+export const KNOWN_REPORTS = noteKind({
+  store: CLOCK_SETBACKS.store,
+  topics: /^(in|row|erased)[/ ]/,
+  shape: listOf(fields({ hash: text, ms: figure }, { id: text, from: text })),
+  effect: "a value that comes over a bridge again is taken for new",
+});

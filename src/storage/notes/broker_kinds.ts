@@ -1,0 +1,121 @@
+/** The notes about logins, clients, retention and what operators see. */
+import { createHash } from "node:crypto";
+import { userFault } from "../../passwords/user_fault.ts";
+import { OPERATIONS_NOTES, TOKEN_KEY_NOTES, USER_NOTES } from "../notes.ts";
+import { noteKind } from "./kind.ts";
+import {
+  count,
+  either,
+  fields,
+  figure,
+  flag,
+  type JsonShape,
+  listOf,
+  mapOf,
+  oneOf,
+  text,
+  tuple,
+  where,
+} from "./shapes.ts";
+
+/**
+ * Returns the topic under which a user is stored. It is a digest, because a name may hold wildcards
+ * and slashes, and may be longer than a key of the database.
+ */
+export function userTopicOf(name: string): string {
+  return createHash("sha256").update(name).digest("base64url");
+}
+
+const userFields = fields(
+  { name: text, id: text, disabled: flag, roles: either(listOf(text), oneOf(null)) },
+  { hash: text, clientId: text, askedNoRoles: oneOf(true) },
+);
+const validUser = where(userFields, (user) => userFault(user) === undefined);
+
+/** Going on without a user would free the name of a disabled one for other sources of logins. */
+export const RUN_TIME_USER = noteKind({
+  store: USER_NOTES,
+  topics: /^/,
+  shape: validUser,
+  belongs: ({ name }, topic) => userTopicOf(name) === topic,
+  guards: "rights",
+  effect: "the broker does not start with run-time users",
+});
+
+const jsonWebKey: JsonShape<object> = fields({ kty: text }, { kid: text, alg: text });
+
+/** Without keys no token is valid, so their loss gives nobody a right. */
+export const TOKEN_KEYS = noteKind({
+  store: TOKEN_KEY_NOTES,
+  topics: /^/,
+  shape: fields({ origin: text, keys: listOf(jsonWebKey) }),
+  effect: "tokens are refused until the keys are fetched",
+});
+
+/** The last connect or disconnect of a client. */
+export const CLIENT_PRESENCE = noteKind({
+  store: "$saguin/presence",
+  topics: /^/,
+  shape: fields({
+    node: text,
+    singleUse: flag,
+    connection: fields({
+      clientid: text,
+      username: text,
+      ipaddress: text,
+      sockport: figure,
+      protocol: oneOf("mqtt", "amqp"),
+      proto_name: text,
+      proto_ver: figure,
+      connected_at: figure,
+    }, { vhost: text, connection_name: text }),
+    change: either(
+      fields({ keepalive: figure, clean_start: flag, expiry_interval: figure }),
+      fields({
+        disconnected_at: figure,
+        reason: oneOf(
+          "normal",
+          "kicked",
+          "keepalive_timeout",
+          "not_authorized",
+          "tcp_closed",
+          "discarded",
+          "takenover",
+          "internal_error",
+        ),
+      }, { detail: text }),
+    ),
+  }),
+  effect: "the client has no presence until it connects again",
+});
+
+/** Each mark says that all below an offset or row id was stored by a time, in nanoseconds. */
+export const RETENTION_MARKS = noteKind({
+  store: "$saguin/undated",
+  topics: /^/,
+  shape: listOf(tuple(figure, where(text, (time) => /^-?\d+$/.test(time)))),
+  effect: "the retention of undated data begins again",
+});
+
+/** The Unix time in ms before which the deleted undated rows of a table had arrived. */
+export const UNDATED_DELETION = noteKind({
+  store: "$saguin/undated-deletions",
+  topics: /^/,
+  shape: figure,
+  effect: "an answer may not say that a rollup lacks undated rows",
+});
+
+/** The ranges of the dead letters that an operator has retried or purged. */
+export const CLOSED_DEAD_LETTERS = noteKind({
+  store: OPERATIONS_NOTES,
+  topics: /^closed\//,
+  shape: listOf(where(tuple(count, count), ([from, end]) => from < end)),
+  effect: "dead letters that were retried or purged are shown again",
+});
+
+export const METRIC_HISTORY = noteKind({
+  store: OPERATIONS_NOTES,
+  topics: /^history\//,
+  shape: fields({ agesMs: listOf(figure), series: mapOf(listOf(figure)) }),
+  effect: "the charts have a gap",
+});

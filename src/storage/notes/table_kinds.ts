@@ -1,0 +1,188 @@
+/** The notes about tables, their imports and their alerts. */
+import { inflateRawSync } from "node:zlib";
+import { ALERT_NOTES, UNDATED_ROW_NOTES } from "../notes.ts";
+import { noteKind } from "./kind.ts";
+import {
+  count,
+  either,
+  fields,
+  figure,
+  flag,
+  integer,
+  listOf,
+  mapOf,
+  oneOf,
+  text,
+  tuple,
+} from "./shapes.ts";
+
+const IMPORTS = "$saguin/imports";
+const BIRTHS = "$saguin/births";
+
+const ids = tuple(figure, figure);
+
+/** Says that the early rows of a rollup are placed. */
+export const ROLLUP_PLACED = noteKind({
+  store: "$saguin/rollups",
+  topics: /^/,
+  shape: oneOf(true),
+  effect: "the early rows of the rollup are placed again",
+});
+
+export const UNDATED_SPANS = noteKind({
+  store: UNDATED_ROW_NOTES,
+  topics: /^/,
+  shape: listOf(tuple(text, integer, integer, integer)),
+  effect: "an answer may not say that readings of 1970 are missing",
+});
+
+export const OLDEST_IMPORTED = noteKind({
+  store: IMPORTS,
+  topics: /^[^/]+$/,
+  shape: figure,
+  effect: "the imported rows of the table count as ordinary ones",
+});
+
+export const IMPORT_PASSES = noteKind({
+  store: IMPORTS,
+  topics: /^[^/]+\/[^/]+$/,
+  shape: listOf(fields(
+    { templates: listOf(text), filters: listOf(text), line: figure },
+    { read: fields({ flags: text, checksum: figure, lines: figure }), ids },
+  )),
+  effect: "an import of that file begins at its first line",
+});
+
+/** The id from which no imported row has expired without a note. */
+export const EXPIRY_NOTED_FROM = noteKind({
+  store: IMPORTS,
+  topics: /^[^/]+\/expiring\/from$/,
+  shape: figure,
+  effect: "undoing an import keeps the buckets that may count expired rows",
+});
+
+export const EXPIRING_IDS = noteKind({
+  store: IMPORTS,
+  topics: /^[^/]+\/expiring\/ids$/,
+  shape: listOf(count),
+  effect: "expired rows of an import may be noted twice",
+});
+
+export const EXPIRED_ROWS = noteKind({
+  store: IMPORTS,
+  topics: /^[^/]+\/expired\/[^/]+$/,
+  shape: listOf(tuple(listOf(either(text, figure, oneOf(null))), figure, ids, mapOf(figure))),
+  effect: "undoing an import leaves some of its expired rows in a rollup",
+});
+
+export type PackedMetric = [
+  name: string,
+  alias: string | null,
+  datatype: number,
+  template?: PackedTemplate,
+];
+type PackedTemplate = [ref: string | null, members: PackedMetric[], parameters: PackedMetric[]];
+
+const nameOrNull = either(text, oneOf(null));
+const metrics = listOf(isMetric);
+const template = tuple(nameOrNull, metrics, metrics);
+/** A birth that was recalled from a table's row has its alias and type as that row had them. */
+const recalled = either(text, figure);
+const metric = either(tuple(text, recalled, recalled), tuple(text, recalled, recalled, template));
+
+function isMetric(value: unknown): value is PackedMetric {
+  return metric(value);
+}
+
+/** The names, aliases and types that a Sparkplug birth declares, compressed. */
+export const SPARKPLUG_BIRTH = noteKind({
+  store: BIRTHS,
+  topics: /^birth\//,
+  shape: metrics,
+  unpack: (payload) => inflateRawSync(payload),
+  effect: "the device's aliases are unknown until its next birth",
+});
+
+/** Says that the births in a table's rows were copied into the store. */
+export const BIRTHS_RECALLED = noteKind({
+  store: BIRTHS,
+  topics: /^recalled\//,
+  shape: oneOf(true),
+  effect: "the table is searched for births again",
+});
+
+const reading = either(text, figure, flag);
+
+export const ALERT_MESSAGE = fields({
+  state: oneOf("firing", "resolved"),
+  rule: text,
+  topic: text,
+  value: either(reading, oneOf(null)),
+  since: text,
+  text,
+}, { by: text, broker: text, time: text });
+
+export const ALERT_CHANGE = noteKind({
+  store: ALERT_NOTES,
+  topics: /^change\//,
+  shape: ALERT_MESSAGE,
+  belongs: (_, topic) => /^change\/\d+$/.test(topic),
+  effect: "one change of an alert is lost, and is not published",
+});
+
+export const ALERT_DEVICE = noteKind({
+  store: ALERT_NOTES,
+  topics: /^device\//,
+  shape: fields({
+    rule: text,
+    subject: text,
+    topic: text,
+    time: figure,
+    holds: flag,
+    active: flag,
+    dismissed: flag,
+    since: figure,
+  }, {
+    by: text,
+    value: reading,
+    dated: figure,
+    measuredAt: figure,
+    origin: figure,
+    receivedAt: figure,
+    checksum: figure,
+    waitHasEnded: flag,
+    changedAtOrigin: figure,
+    announced: ALERT_MESSAGE,
+    aliases: listOf(text),
+    periods: fields({}, {
+      heardAt: figure,
+      changedAt: figure,
+      beganAt: figure,
+      announcedAt: figure,
+    }),
+  }),
+  effect: "the device's alert begins anew",
+});
+
+/** The signature with which a rule has read its table, or has had a reading. */
+export const ALERT_SIGNATURE = noteKind({
+  store: ALERT_NOTES,
+  topics: /^(rule|matched)\//,
+  shape: text,
+  effect: "the rule reads its table again",
+});
+
+export const ALERT_TIME = noteKind({
+  store: ALERT_NOTES,
+  topics: /^time$/,
+  shape: fields({ running: figure, listening: figure, wall: figure, unbrokenMs: figure }),
+  effect: "the periods of alerts count from this start",
+});
+
+/** A note without meaning. Only a write can show that storage has room again. */
+export const ALERT_PROBE = noteKind({
+  store: ALERT_NOTES,
+  topics: /^probe$/,
+  shape: figure,
+  effect: "nothing is lost",
+});
