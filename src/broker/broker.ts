@@ -2,7 +2,6 @@ import { isDeepStrictEqual } from "node:util";
 import { withoutStep } from "../platform/time/clock.ts";
 import { AccessControl } from "../auth/acl/access.ts";
 import { PublishBudgets } from "../auth/publish_rates.ts";
-import { BRIDGE_NOTES } from "../config/resolve/bridges.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
 import {
   BROADCAST_LOG,
@@ -41,7 +40,7 @@ import { ConsumerGroups } from "./channels/groups/consumer_groups.ts";
 import { OptionalSpace } from "./publishing/optional_space.ts";
 import { SystemTopics } from "./broadcast/system_topics.ts";
 import type { Presence } from "./presence/presence.ts";
-import { OPERATIONS_NOTES } from "../storage/notes.ts";
+import { BRIDGE_NOTES, OPERATIONS_NOTES } from "../storage/notes.ts";
 import { Peers } from "./peers/peers.ts";
 import { ClientRequests } from "./client_requests.ts";
 import { WaitingRows } from "./publishing/waiting_rows.ts";

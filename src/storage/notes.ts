@@ -11,6 +11,9 @@ import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts
 /** The history of the metrics, and which dead letters an operator has already handled. */
 export const OPERATIONS_NOTES = "$saguin/operations";
 
+/** What the bridges know of their peers, and what they have sent. */
+export const BRIDGE_NOTES = "$saguin/bridges";
+
 /** The states of alerts, and the changes that are not yet published. */
 export const ALERT_NOTES = "$saguin/alerts";
 

@@ -1,9 +1,10 @@
 import { createHash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { BRIDGE_NOTES, type BridgeConfiguration } from "../../config/resolve/bridges.ts";
+import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { WebhookConfiguration } from "../../config/resolve/webhooks.ts";
 import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { BRIDGE_NOTES } from "../../storage/notes.ts";
 import { VALUES_RECEIVER } from "../../storage/notes/bridge_kinds.ts";
 import { BridgeBase } from "../base.ts";
 import { Note } from "../notes.ts";

@@ -11,9 +11,6 @@ import {
   webhookPeer,
 } from "./webhooks.ts";
 
-/** The name of the store in which bridges save their internal state. */
-export const BRIDGE_NOTES = "$saguin/bridges";
-
 /**
  * The default size limit and age limit of the buffer that holds a bridge's outgoing messages while
  * it is disconnected.

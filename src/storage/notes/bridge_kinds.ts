@@ -1,5 +1,5 @@
 /** The notes of a bridge, and those of a broker that receives from one. */
-import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
+import { BRIDGE_NOTES } from "../notes.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { templateFault } from "../../topics/template.ts";
 import { noteKind } from "./kind.ts";

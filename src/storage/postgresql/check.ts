@@ -5,7 +5,6 @@
 import { VHOST_PREFIX } from "../amqp.ts";
 import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest/names.ts";
-import { BRIDGE_NOTES } from "../../config/resolve/bridges.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
 import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
@@ -20,6 +19,7 @@ import {
 import { type CountedBucket, RollupCheck, rollupScans, STORED_ROLLUPS } from "../check/rollups.ts";
 import { checkReference, referenceIn, referencesSql } from "../check/shared_payloads.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
+import { BRIDGE_NOTES } from "../notes.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { parseWill, storedLogin } from "../database/session_text.ts";
 import { ERASED_TOPIC } from "../erased.ts";
