@@ -198,7 +198,9 @@ Deno.test("S344 a check finds garbled messages, a migration refuses, and a salva
 
   const salvaged = `${directory}/salvaged.db`;
   const { stdout, stderr } = await runToEnd(["--salvage", database, salvaged]);
-  for (const loss of [/channel log.*offset 2/, /state\/a/, /channel jobs/, /queue one/]) {
+  for (
+    const loss of [/log: lost 1 record, offsets 2/, /state: lost 1/, /jobs: lost 1/, /lost 4 rows/]
+  ) {
     assert.match(stdout + stderr, loss);
   }
   assert.equal((await runToEnd(["--check-storage", salvaged])).code, 0);
