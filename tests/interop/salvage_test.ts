@@ -42,7 +42,9 @@ function items(path: string, where: Record<string, string> = {}): Set<string> {
   const tables = column("SELECT name FROM sqlite_schema WHERE type = 'table'");
   return new Set(
     tables.filter((table) => !DERIVED.test(table)).flatMap((table) => {
+      // A salvage adds the columns for checksums to the tables of an older release.
       const cells = column(`SELECT name FROM pragma_table_info('${table}')`)
+        .filter((name) => !name.includes("checksum"))
         .map((name) => `typeof("${name}") || hex("${name}")`);
       return column(
         `SELECT concat_ws('|', '${table.replace("_salvaged", "")}', ${cells}) AS name ` +
