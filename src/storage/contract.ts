@@ -244,12 +244,14 @@ export interface AppendStore extends RecordStore {
    * Reads a page of the records that match any of the topic filters, starting at `offset`. Each
    * call searches only a limited part of the log, so a page can be empty although more matches
    * follow. Pass at most `MOST_FILTERS` filters.
+   * @param toErase only offsets and topics are needed, also of messages that fail their checksum
    */
   readMatching(
     offset: Offset,
     filters: readonly string[],
     max: number,
     maxBytes: number,
+    toErase?: boolean,
   ): Promise<Selection | BelowFloor>;
   /**
    * Finds the first record whose timestamp is at or after `time`. The search runs in offset order,
@@ -353,8 +355,11 @@ export interface LatestStore extends RecordStore {
   rewrite?(topic: string, payload: Uint8Array): Promise<void>;
   /** False if no value matches, as far as a database can tell without a read. */
   mayMatch?(filter: string): boolean;
-  /** Skips offsets below `from`. Deletion markers are included only if `deletions` is true. */
-  scan(filter: string, from: Offset, deletions: boolean): Scan;
+  /**
+   * Skips offsets below `from`. Deletion markers are included only if `deletions` is true.
+   * @param toErase as in `AppendStore.readMatching`
+   */
+  scan(filter: string, from: Offset, deletions: boolean, toErase?: boolean): Scan;
   /**
    * Returns one list of values for each filter, from one consistent view of the store. The result
    * ends before a list that would exceed `maxBytes` or the provider's own limits for a request.

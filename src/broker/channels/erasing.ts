@@ -10,6 +10,7 @@ import type { Channel } from "./channel.ts";
 
 const RECORDS_A_WRITE = 250;
 const BYTES_A_WRITE = 1024 * 1024;
+const TO_ERASE = true;
 
 /**
  * Erases the stored messages whose topic matches `filter`. Messages in work queues and messages
@@ -35,7 +36,7 @@ async function eraseRecords({ store, tail }: AppendChannel, filter: string): Pro
   const end = store.next();
   let erased = 0;
   for (let from = store.floor(); from < end; await nextTurn()) {
-    const read = await store.readMatching(from, [filter], RECORDS_A_WRITE, BYTES_A_WRITE);
+    const read = await store.readMatching(from, [filter], RECORDS_A_WRITE, BYTES_A_WRITE, TO_ERASE);
     from = read.belowFloor ? read.floor : read.next;
     if (read.belowFloor || read.records.length === 0) continue;
     await store.erase(read.records.map(({ offset }) => offset));
@@ -52,7 +53,7 @@ async function eraseRecords({ store, tail }: AppendChannel, filter: string): Pro
  */
 export async function eraseValues(store: LatestStore, filter: string): Promise<number> {
   await store.deferred?.commit();
-  const scan = store.scan(filter, 0, true);
+  const scan = store.scan(filter, 0, true, TO_ERASE);
   for (let erased = 0;; await nextTurn()) {
     const values = await scan.next(RECORDS_A_WRITE);
     if (values.length === 0) return erased;

@@ -208,6 +208,7 @@ export type Read =
     readonly filter: string;
     readonly from: Offset;
     readonly deletions: boolean;
+    readonly toErase?: boolean;
     readonly max: number;
     readonly maxBytes: number;
   }

@@ -34,6 +34,7 @@ export interface Wanted {
   readonly filters: readonly string[];
   readonly max: number;
   readonly maxBytes: number;
+  readonly toErase?: boolean;
 }
 
 const marks = new Uint8Array(SEGMENT_RECORDS);

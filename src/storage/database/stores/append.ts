@@ -87,8 +87,9 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     filters: readonly string[],
     max: number,
     maxBytes: number,
+    toErase?: boolean,
   ): Promise<Selection | BelowFloor> {
-    return this.#matching.read({ from, filters, max, maxBytes });
+    return this.#matching.read({ from, filters, max, maxBytes, toErase });
   }
 
   async #readTogether(reads: readonly Wanted[]): Promise<(Selection | BelowFloor)[]> {

@@ -84,7 +84,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
     return this.deps.writes.write("answering", write);
   }
 
-  scan(filter: string, from: Offset, deletions: boolean): Scan {
+  scan(filter: string, from: Offset, deletions: boolean, toErase?: boolean): Scan {
     const { reads } = this.deps;
     const sought = from > FIRST_OFFSET || LITERAL_AFTER_WILDCARD.test(filter)
       ? { filter, from }
@@ -99,6 +99,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
             filter,
             from,
             deletions,
+            toErase,
             max,
             maxBytes,
           });

@@ -6,8 +6,7 @@ import { ERASED_TOPIC, LOST_MARK } from "../../erased.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, topicPasses } from "./checksum.ts";
 import type { Offset } from "../../record.ts";
 
-/** The packed flags of a message at QoS 1. */
-const LOST_FLAGS = 2;
+const QOS_1_FLAGS = 2;
 
 let listener: ((name: string) => void) | undefined;
 
@@ -70,7 +69,26 @@ export function recordOrLost(channel: string, row: MessageRow): MessageRow {
   if (isSoundMessage(channel, row)) return row;
   const [offset, , , high, low] = row;
   const none = new Uint8Array(0);
-  return [offset, ERASED_TOPIC, "", high, low, null, null, none, LOST_FLAGS, LOST_MARK, null, null];
+  return [
+    offset,
+    ERASED_TOPIC,
+    "",
+    high,
+    low,
+    null,
+    null,
+    none,
+    QOS_1_FLAGS,
+    LOST_MARK,
+    null,
+    null,
+  ];
+}
+
+/** Leaves what an erasure needs, which must also find the messages that fail. */
+export function withoutContent([offset, topic, , high, low]: MessageRow): MessageRow {
+  const none = new Uint8Array(0);
+  return [offset, `${topic}`, "", high, low, null, null, none, QOS_1_FLAGS, null, null, null];
 }
 
 export function soundRecords(channel: string, rows: Iterable<MessageRow>): Iterable<MessageRow> {

@@ -51,6 +51,7 @@ import {
   rowPasses,
   soundJobs,
   soundRecords,
+  withoutContent,
 } from "../../checksums/rows.ts";
 
 /**
@@ -291,7 +292,10 @@ export class SqliteReads {
   #readMatching(read: Extract<Read, { op: "matching" }>): MatchingAnswer {
     const channel = this.channels[read.store];
     const { floor, next } = this.#sql.floor.get(channel) as Record<string, Offset>;
-    const log = ({ from, max, maxBytes }: Wanted, end: Offset): IndexedLog<MessageRow> => ({
+    const log = (
+      { from, max, maxBytes, toErase }: Wanted,
+      end: Offset,
+    ): IndexedLog<MessageRow> => ({
       end,
       segment: (number, end) =>
         unlessDamaged(
@@ -303,10 +307,11 @@ export class SqliteReads {
         let expected = from;
         for (let at = from; at < end; at += step) {
           const rows = this.#records.read(channel, at, Math.min(at + step, end), step, maxBytes);
-          for (const row of soundRecords(channel, rows)) {
+          for (const row of toErase ? rows : soundRecords(channel, rows)) {
             this.#gaps.demand(channel, expected, row[0]);
             expected = row[0] + 1;
-            if (!visit(row, row[0], row[TOPIC_COLUMN], payloadLength(row))) return;
+            const found = toErase ? withoutContent(row) : row;
+            if (!visit(found, row[0], found[TOPIC_COLUMN], payloadLength(row))) return;
           }
         }
         if (expected < end) this.#gaps.demand(channel, expected, end);

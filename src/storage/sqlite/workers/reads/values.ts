@@ -23,7 +23,7 @@ import { prepareAll, type Statements } from "../connection.ts";
 import type { ValueOffsets } from "../counters.ts";
 import { arraysOf, iterate } from "../statements.ts";
 import { VALUE_CHECKSUM } from "../../checksums/columns.ts";
-import { isSoundValue } from "../../checksums/rows.ts";
+import { isSoundValue, withoutContent } from "../../checksums/rows.ts";
 
 /**
  * The length of the longest topic filter that is converted to a GLOB pattern. SQLite refuses very
@@ -110,7 +110,7 @@ export class ValueReads {
     channel: string,
     read: Omit<Extract<Read, { op: "values" }>, "op" | "store">,
   ): { found: MessageRow[]; left: TopicRange[] } {
-    const { filter, from, deletions, max, maxBytes } = read;
+    const { filter, from, deletions, toErase, max, maxBytes } = read;
     const pattern = patternOf(filter);
     const found: MessageRow[] = [];
     let bytes = 0;
@@ -118,10 +118,10 @@ export class ValueReads {
       const values = [channel, start, end, pattern, from, deletions ? 0 : 1];
       for (const row of iterate<MessageRow>(this.database, MATCHING, values, "arrays")) {
         const topic = row[TOPIC_COLUMN];
-        if (!matches(filter, topic) || !isSoundValue(channel, row)) continue;
+        if (!matches(filter, topic) || !toErase && !isSoundValue(channel, row)) continue;
         bytes += payloadLength(row);
         if (found.length > 0 && bytes > maxBytes) return topic;
-        if (found.push(row) >= max) return after(topic);
+        if (found.push(toErase ? withoutContent(row) : row) >= max) return after(topic);
       }
     });
     return { found: this.offsets.see(channel, found), left };
