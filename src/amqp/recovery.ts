@@ -1,5 +1,6 @@
 import { toMilliseconds } from "../platform/time/clock.ts";
 import { INDEX_NUMBERS, type StoredDefinition } from "../storage/amqp.ts";
+import { StorageFailure } from "../storage/contract.ts";
 import type { DefinitionTable } from "./definitions/table.ts";
 import { demandExchangeType, demandOtherHost } from "./stored_names.ts";
 import { FORMER_EXCHANGE } from "./former_bindings.ts";
@@ -9,8 +10,9 @@ import { QueueEntry } from "./queues/entry.ts";
 import type { AmqpQueue } from "./queues/queue.ts";
 import { applyRights } from "./revocation.ts";
 import type { VirtualHost } from "./virtual_host.ts";
+import { WireFault } from "./wire/fault.ts";
 import { readerOf } from "./wire/reader.ts";
-import { readTable } from "./wire/table.ts";
+import { type FieldTable, readTable } from "./wire/table.ts";
 
 const INDEX_PAGE = 20_000;
 
@@ -32,7 +34,12 @@ export async function recover(hosts: VirtualHosts): Promise<Recovered> {
   for (const { name: uniqueName, type, args, ...rest } of stored.exchanges) {
     const { host, name } = place(uniqueName);
     demandExchangeType(name, type);
-    host.addExchange(name, { ...rest, type, durable: true, args: readTable(readerOf(args)) });
+    host.addExchange(name, {
+      ...rest,
+      type,
+      durable: true,
+      args: storedArguments(args, `exchange '${name}'`),
+    });
   }
   const byId = new Map<number, AmqpQueue>();
   const { shared } = hosts;
@@ -46,7 +53,12 @@ export async function recover(hosts: VirtualHosts): Promise<Recovered> {
       });
       continue;
     }
-    const options = { ...rest, durable: true, args: readTable(readerOf(args)), owner: undefined };
+    const options = {
+      ...rest,
+      durable: true,
+      args: storedArguments(args, `queue '${name}'`),
+      owner: undefined,
+    };
     const queue = host.addQueue(name, options);
     queue.dropped = dropped;
     byId.set(queue.id, queue);
@@ -61,7 +73,7 @@ export async function recover(hosts: VirtualHosts): Promise<Recovered> {
       host.formerBindings.restore(byId.get(Number(to))!, { ...binding, destination: to });
     }
     if (exchange === undefined || destination === undefined) continue;
-    const args = readTable(readerOf(binding.args));
+    const args = storedArguments(binding.args, `binding of '${name}'`);
     // Nothing says which binding a stored message has come through.
     const routedUpTo = stored.lastSeq;
     host.addBinding({ ...binding, exchange, destination, args, suspended: false, routedUpTo });
@@ -75,6 +87,16 @@ export async function recover(hosts: VirtualHosts): Promise<Recovered> {
     hosts.default.formerBindings.of(queue);
   }
   return { queues: byId.size, messages, orphans: stored.orphans };
+}
+
+function storedArguments(bytes: Uint8Array, owner: string): FieldTable {
+  try {
+    return readTable(readerOf(bytes));
+  } catch (error) {
+    if (!(error instanceof WireFault)) throw error;
+    const says = `the stored arguments of the AMQP ${owner} are damaged: ${error.message}`;
+    throw new StorageFailure("failed", `${says}; restore a backup`);
+  }
 }
 
 /** A host that this creates is closed to all users until its stored settings are restored. */

@@ -2,7 +2,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { VHOST_PREFIX } from "../amqp.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { partVersion } from "../sqlite/workers/upgrade.ts";
-import { FAULT, type Fault, faultSql, none } from "./faults.ts";
+import { FAULT, type Fault, faultSql, garbledArguments, none } from "./faults.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
 import { checkedRows } from "./each_row.ts";
 
@@ -17,12 +17,12 @@ const unknown = (column: string) =>
 type AmqpFinding = readonly [sinceVersion: number, kind: string, shown: string, fault: Fault];
 
 const FINDINGS: readonly AmqpFinding[] = [
+  [1, "has garbled arguments", "'exchange ' || name", garbledArguments("amqp_exchange")],
+  [1, "has garbled arguments", "'queue ' || name", garbledArguments("amqp_queue")],
+  [1, "has garbled arguments", "'binding of ' || exchange", garbledArguments("amqp_bind")],
   [1, "has messages of no queue", MESSAGE, FAULT.messageOfNoQueue],
   [1, "has messages without property flags", MESSAGE, ["amqp_msg", "length(props) < 2"]],
-  [1, "has exchanges of no known type", "name", [
-    "amqp_exchange",
-    "type NOT IN ('direct', 'fanout', 'topic', 'headers')",
-  ]],
+  [1, "has exchanges of no known type", "name", FAULT.exchangeOfNoType],
   [1, "has bindings without an end", "exchange || ' to queue ' || queue_id", [
     "amqp_bind",
     `${unknown("exchange")} OR ${none("amqp_queue WHERE id = queue_id")}`,

@@ -2,6 +2,7 @@ import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { BROADCAST_LOG } from "../contract.ts";
 import type { Offset } from "../record.ts";
 import type { CheckedLog } from "./entries.ts";
+import { defineSessionTests, FAILED_FILTER, FAILED_WILL } from "../sqlite/checksums/sessions.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { FAULT, faultSql } from "./faults.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
@@ -60,6 +61,19 @@ export function checkSessionRows(
     },
   );
   if (schemaVersion(database) > 20) {
+    each(
+      faultSql(FAULT.subscriptionOfNoSession, "DISTINCT client"),
+      ({ client }) => sessions.add("have left subscriptions", `${client}`),
+    );
+    defineSessionTests(database);
+    each(
+      `${faultSql(FAILED_WILL, "client")} AND json_valid(will)`,
+      ({ client }) => sessions.add("have a Will that fails its checksum", `${client}`),
+    );
+    each(
+      `${faultSql(FAILED_FILTER, "client")} AND json_valid(options)`,
+      ({ client }) => sessions.add("have a subscription that fails its checksum", `${client}`),
+    );
     each("SELECT client, login FROM sessions WHERE login IS NOT NULL", ({ client, login }) => {
       if (parseLogin(`${login}`) === undefined) sessions.add("have a damaged login", `${client}`);
     });

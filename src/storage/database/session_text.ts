@@ -22,7 +22,7 @@ export function willText(will: StoredWill): string {
 
 export function parseWill(text: string | null): StoredWill | undefined {
   if (text === null) return undefined;
-  const will = JSON.parse(text);
+  const will = withoutChecksum(text);
   const { correlationData } = will.properties;
   return {
     ...will,
@@ -31,6 +31,16 @@ export function parseWill(text: string | null): StoredWill | undefined {
       ? will.properties
       : { ...will.properties, correlationData: decodeBase64(correlationData) },
   };
+}
+
+export function parseSubscription(filter: string, options: string): StoredSubscription {
+  return { filter, ...withoutChecksum(options) };
+}
+
+/** Only SQLite writes and tests a checksum, but a migration takes it along. */
+function withoutChecksum(json: string) {
+  const { checksum: _, ...stored } = JSON.parse(json);
+  return stored;
 }
 
 export function optionsOf(subscription: StoredSubscription): string {

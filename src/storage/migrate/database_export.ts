@@ -41,7 +41,11 @@ import { tablesHaveUserData } from "./user_data.ts";
 import { demandWholeLog } from "./whole_logs.ts";
 import { readRanges } from "../acknowledged_ranges.ts";
 import { advisedText } from "../sqlite/damage.ts";
-import { failedMessages, failureInMigration } from "../sqlite/checksums/tables.ts";
+import {
+  failedMessages,
+  failureInMigration,
+  refuseFailedWills,
+} from "../sqlite/checksums/tables.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -142,6 +146,7 @@ export class DatabaseExport implements StorageExport {
    * tables are upgraded separately, and the channels can still be exported.
    */
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
+    refuseFailedWills(this.database);
     if (this.#current === this.database) return storedSessions(this.database);
     const upgraded = upgradedTables(this.database, SESSION_TABLES);
     try {

@@ -52,7 +52,11 @@ import type { MigrationStamp } from "./report.ts";
 import { tablesHaveUserData } from "./user_data.ts";
 import { demandWholeLog, LOG_COUNTS } from "./whole_logs.ts";
 import { advisedText } from "../sqlite/damage.ts";
-import { failedMessages, failureInMigration } from "../sqlite/checksums/tables.ts";
+import {
+  failedMessages,
+  failureInMigration,
+  refuseFailedWills,
+} from "../sqlite/checksums/tables.ts";
 
 const ROWS_A_STATEMENT = 4_000;
 const BYTES_A_STATEMENT = 4 * 1024 * 1024;
@@ -135,6 +139,7 @@ async function hasUserData(file: DatabaseSync, path: string): Promise<boolean> {
 function refuseFailedMessages(file: DatabaseSync, path: string): void {
   try {
     for (const { name } of failedMessages(file)) throw failureInMigration(name);
+    refuseFailedWills(file);
   } catch (error) {
     throw refusal(`${path}: ${advisedText(error)}`, error);
   }

@@ -59,6 +59,7 @@ export class Recovery {
   #remembered: SalvageHistory | undefined;
   #isOpen = false;
   #sawDamage = false;
+  #hasTried = false;
   /** Why the damaged file is still in use. */
   #obstacle: string | undefined;
 
@@ -98,16 +99,23 @@ export class Recovery {
       this.#saveOrWarn({ damaged: -1, failure: "" });
     }
     const isKnown = this.#history.damaged !== -1 || isEmptied(path) && this.#wouldReset();
-    if (isKnown) await this.#salvage();
+    if (isKnown) await this.salvageOnce();
     try {
       await attempt();
     } catch (error) {
-      if (isKnown || !this.#sawDamage || !await this.#salvage()) throw error;
+      if (!this.#sawDamage || !await this.salvageOnce()) throw error;
       await attempt();
     }
     this.#isOpen = true;
     if (this.#sawDamage) this.#restartIfUseful();
     this.#reviewLater();
+  }
+
+  /** Returns true if the file was replaced. Call it within `open`, while no connection has the file. */
+  async salvageOnce(): Promise<boolean> {
+    if (this.options.keeps || this.#hasTried) return false;
+    this.#hasTried = true;
+    return await this.#salvage();
   }
 
   /** Somebody may have copied a sound database over the one in which damage was met. */

@@ -5,7 +5,12 @@ import { refusal } from "../migrate/places.ts";
 import { SCAFFOLD } from "../sqlite/tables/index_building.ts";
 import { isInSchema } from "../sqlite/tables/index_list.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
-import { createOldestTables, OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
+import {
+  createOldestTables,
+  isGarbledDefinition,
+  OLDEST_SCHEMA,
+  upgradeSchema,
+} from "../sqlite/workers/schema.ts";
 import { hasTable, partFault, runSteps } from "../sqlite/workers/upgrade.ts";
 import {
   addToSchema,
@@ -49,8 +54,16 @@ export class SalvagedSchema {
     const own = objectsOf(target).objects;
     this.ownTables = new Set(own.map(({ table }) => table));
     this.whole = whole;
-    this.#objects = objects.filter(({ name }) => !name.startsWith(SCAFFOLD));
-    if (!whole) this.#redefine(file, own);
+    const ownSql = new Map(own.map(({ name, sql }) => [name, sql ?? undefined]));
+    const isGarbled = ({ name, sql }: SchemaObject) =>
+      sql !== null && isGarbledDefinition(sql, ownSql.get(name));
+    this.#objects = objects.filter(({ name }) => !name.startsWith(SCAFFOLD))
+      .map((object) => isGarbled(object) ? { ...object, sql: ownSql.get(object.name)! } : object);
+    if (!whole) this.#findLost(own);
+    if (!whole || objects.some(isGarbled)) {
+      const ofType = (wanted: string) => this.#objects.filter(({ type }) => type === wanted);
+      file.redefine([...ofType("table"), ...ofType("index")]);
+    }
     this.#create("table");
     this.#create("index");
     // The rows of sqlite_sequence are merged with the new ones later.
@@ -87,7 +100,7 @@ export class SalvagedSchema {
    * Looks for the broker's tables where a new database has them. That is certain only if the next
    * surviving object is in its place too. Rows of another table fail the STRICT types.
    */
-  #redefine(file: DamagedFile, own: readonly SchemaObject[]): void {
+  #findLost(own: readonly SchemaObject[]): void {
     this.losses.notes.push(
       "the list of tables is damaged: cannot tell whether whole tables, indexes or views are lost",
     );
@@ -105,8 +118,6 @@ export class SalvagedSchema {
         this.losses.unsure.add(table);
       }
     }
-    const ofType = (wanted: string) => this.#objects.filter(({ type }) => type === wanted);
-    file.redefine([...ofType("table"), ...ofType("index")]);
   }
 }
 

@@ -5,6 +5,7 @@ import { TABLES } from "../check/check_database.ts";
 import { FAULT, type Fault, faultSql, IN_LOG, none } from "../check/faults.ts";
 import { columnsOf, isIngestTable, ROW_FAULTS } from "../check/ingest_tables.ts";
 import { BROADCAST_LOG } from "../contract.ts";
+import { defineSessionTests, FAILED_FILTER, FAILED_WILL } from "../sqlite/checksums/sessions.ts";
 import { isInSchema } from "../sqlite/tables/index_list.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { BUCKET } from "../tables/figures.ts";
@@ -16,7 +17,7 @@ const noChannel = (condition: string) => none(`channels WHERE name = t.channel A
 
 /** A removal comes before those that it makes necessary. */
 const ORPHANS: readonly Fault[] = [
-  ["channels", "kind NOT IN ('append', 'latest', 'queue')"],
+  FAULT.channelOfNoType,
   ...Object.entries(TABLES).map(([kind, table]): Fault => [table, noChannel(`kind = '${kind}'`)]),
   ["queue_items", "(attempts > 0, attempts > 0) <> (first_delivered > 0, last_delivered > 0)"],
   ["held_publishes", noChannel("true")],
@@ -30,8 +31,9 @@ const ORPHANS: readonly Fault[] = [
     none(`records WHERE ${IN_LOG} AND offset = t.offset`) +
     ` AND offset < (SELECT offset FROM positions WHERE ${IN_LOG} AND reader = 'mqtt:' || t.client)`,
   ],
-  ["saguin_subscriptions", none("sessions WHERE client = t.client")],
-  ["share_groups", "name NOT IN (SELECT filter FROM saguin_subscriptions)"],
+  FAULT.subscriptionOfNoSession,
+  FAILED_FILTER,
+  FAULT.groupWithoutMember,
   ["share_returned", none("share_groups WHERE name = share_group")],
   ["saguin_rollups", "NOT json_valid(definition) OR typeof(up_to) <> 'integer'"],
   ...AMQP_FAULTS,
@@ -46,6 +48,10 @@ export function removeOrphans(salvaging: Salvaging, tables: readonly string[]): 
     losses.addRows(table, Number(changes));
     return changes;
   };
+  defineSessionTests(target);
+  const { changes: wills } = target
+    .prepare(`UPDATE sessions SET will = NULL, will_due = 0 WHERE ${FAILED_WILL[1]}`).run();
+  if (wills > 0) losses.notes.push(`table sessions: lost ${wills} Will${wills > 1 ? "s" : ""}`);
   ORPHANS.forEach(remove);
   for (const table of tables.filter((table) => isIngestTable(target, table))) {
     remove([table, ROW_FAULTS.map(([, where]) => where).join(" OR ")]);

@@ -29,6 +29,8 @@ export interface OpenWriter {
    * writing sessions, it then commits early.
    */
   readonly publishWaits: SharedArrayBuffer;
+  /** If the check of a start finds damage, the answer is its text, and the file is not opened. */
+  readonly checks?: boolean;
   readonly amqp?: boolean;
   readonly ingest?: readonly IngestTable[];
 }

@@ -40,7 +40,7 @@ const ROWS = [
   "queue_items: channel, offset, attempts, topic",
   "positions: channel, reader, offset",
   "sessions: client, expiry, window",
-  "saguin_subscriptions: client, filter, options",
+  "saguin_subscriptions: client, filter, json_remove(options, '$.checksum')",
   "session_inflight: client, offset, qos, state, share_group",
   "share_groups: name",
   "share_returned: share_group, offset",

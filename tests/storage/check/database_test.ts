@@ -202,6 +202,7 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
   [
     "S42 S101 what an ended session left",
     "DELETE FROM sessions",
+    "sessions have left subscriptions: c",
     "sessions have left a cursor in the broadcast log: mqtt:c",
     "sessions have left messages in flight: 1 of c",
     `shared groups have no member: ${FILTER}`,

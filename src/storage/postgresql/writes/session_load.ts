@@ -1,6 +1,7 @@
 import { BROADCAST_LOG, type SessionPage } from "../../contract.ts";
 import type { LoadedSessions } from "../../database/messages.ts";
 import { inFlightOf, sessionOf } from "../../database/row_mappers.ts";
+import { parseSubscription } from "../../database/session_text.ts";
 import { IN_BROADCAST_LOG } from "../../in_flight.ts";
 import { Raised, type Rows, type Statement } from "../statement.ts";
 import type { Plan } from "./plan.ts";
@@ -81,10 +82,9 @@ function loaded([sessions, subscriptions, inFlight, groups]: Rows[], now: bigint
     sessions: sessions.map(([client, expiry, awaySince, ...rest]) =>
       sessionOf(
         [client, expiry, awaySince || now, ...rest],
-        (filters.get(client) ?? []).map(([, filter, options]) => ({
-          filter,
-          ...JSON.parse(options),
-        })),
+        (filters.get(client) ?? []).map(([, filter, options]) =>
+          parseSubscription(filter, options)
+        ),
         (wires.get(client) ?? []).map(inFlightOf),
       )
     ),

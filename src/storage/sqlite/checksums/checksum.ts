@@ -68,6 +68,10 @@ export function bodyChecksum(id: number, body: Uint8Array): number {
   return withBytes(withNumber(FNV_BASIS, id), body);
 }
 
+export function textChecksum(text: string): number {
+  return withText(FNV_BASIS, text) >>> 0;
+}
+
 /**
  * The broker's notes have no checksum, and their store has its own rule for a garbled one. Release
  * 0.4.0 rewrites a note in place, which would look like damage after a return to this version.

@@ -21,6 +21,8 @@ import {
   nameOfValue,
   rowPasses,
 } from "./rows.ts";
+import { defineSessionTests, FAILED_WILL, nameOfWill } from "./sessions.ts";
+import { faultSql } from "../../check/faults.ts";
 import { quoted } from "../../../config/ingest/names.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
 
@@ -67,6 +69,13 @@ export function* failedMessages(database: DatabaseSync): Generator<FailedMessage
 
 export function failureInMigration(name: string): Error {
   return new Error(`a message fails its checksum: ${name}; ${SALVAGE_ADVICE}`);
+}
+
+/** @throws Error, so that a migration passes on no garbled Will as a sound one */
+export function refuseFailedWills(database: DatabaseSync): void {
+  defineSessionTests(database);
+  const failed = database.prepare(faultSql(FAILED_WILL, "client")).get();
+  if (failed !== undefined) throw failureInMigration(nameOfWill(failed.client));
 }
 
 /**

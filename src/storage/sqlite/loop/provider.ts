@@ -16,7 +16,7 @@ import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
 import { CheckpointScheduler } from "./checkpoint_scheduler.ts";
 import type { AddedStores, Failure, WorkerReply } from "../../database/messages.ts";
-import type { Opened, WriterRequest } from "../file_messages.ts";
+import type { Opened, OpenWriter, WriterRequest } from "../file_messages.ts";
 import { ReadPool } from "../../database/read_pool.ts";
 import { sayUnclaimed } from "../../database/unclaimed.ts";
 import { LOW_SPACE_BYTES } from "../free_space.ts";
@@ -183,7 +183,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       const publishWaits = new SharedArrayBuffer(4);
       const writer = this.#threads.start<WriterRequest>("writer");
       const available = await availableBeside(filePath);
-      const opened = await this.#threads.ask(writer, {
+      const opened = await this.#checkAndOpen(writer, {
         ask: "open",
         filePath,
         revision: this.options.revision,
@@ -197,7 +197,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         publishWaits,
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
-      }) as Opened;
+      });
       for (const path of [filePath, `${filePath}-shm`]) lock.protect(path);
       grantAccess(filePath, this.options);
       this.#channels = specs.map((spec) => spec.channel);
@@ -214,6 +214,15 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       this.#threads.terminate();
       throw error;
     }
+  }
+
+  /** A salvage comes before the first write, because a start deletes what it finds no owner of. */
+  async #checkAndOpen(writer: WorkerLink<WriterRequest>, request: OpenWriter): Promise<Opened> {
+    const answer = await this.#threads.ask(writer, { ...request, checks: true });
+    if (typeof answer !== "string") return answer as Opened;
+    this.foundDamage(answer);
+    if (await this.options.recovery?.salvageOnce()) this.damaged = false;
+    return await this.#threads.ask(writer, request) as Opened;
   }
 
   foundDamage(error: string): void {

@@ -19,6 +19,7 @@ import { atomically } from "./upgrade.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./writes/stored_channels.ts";
 import type { StoreSpec } from "../../contract.ts";
 import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
+import { checkAtStart } from "./start_check.ts";
 import { iterate } from "./statements.ts";
 import { unlessDamaged } from "../damage.ts";
 import { demandCounters } from "./counters.ts";
@@ -54,7 +55,7 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
   const created = createPrivate(filePath);
   let database: DatabaseSync | undefined;
   try {
-    const isNew = created || inspect(filePath);
+    const isNew = created || inspect(request);
     const byDefault = request.maxBytes === undefined ? PAGE_SIZE : BOUNDED_PAGE_SIZE;
     database = openForWriting(filePath, request.pageSize ?? byDefault);
     if (isNew) createSchema(database, request.revision, request.now);
@@ -198,11 +199,13 @@ function freeBytes(database: DatabaseSync): number {
  * is empty. If a write-ahead log exists, the database is opened read-only so that no checkpoint
  * runs.
  */
-function inspect(filePath: string): boolean {
+function inspect({ filePath, checks }: OpenWriter): boolean {
   refuseEmptied(filePath);
   const readOnly = sizeOf(filePath + "-wal") > 0;
   using database = new DatabaseSync(filePath, { readOnly });
-  return isEmpty(database);
+  if (isEmpty(database)) return true;
+  if (checks) checkAtStart(database);
+  return false;
 }
 
 /** @throws Error if this broker cannot read the database */

@@ -138,6 +138,15 @@ export function tableNames(version: number): string[] {
 
 export const TABLE_NAMES: readonly string[] = tableNames(SCHEMA_VERSION);
 
+/**
+ * Returns true if a stored CREATE statement is the broker's `own` with changed bytes, or ends at a byte
+ * that has become zero. One of another version, or with a column of the user's, has another length.
+ */
+export function isGarbledDefinition(stored: string, own: string | undefined): boolean {
+  if (own === undefined || stored === own) return false;
+  return stored.length === own.length || own.startsWith(stored);
+}
+
 /** One transaction creates everything, so a crash cannot leave half a schema. */
 export function createSchema(database: DatabaseSync, revision: string, now: bigint): void {
   atomically(database, () => {

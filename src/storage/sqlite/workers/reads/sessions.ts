@@ -5,7 +5,12 @@ import type { LoadedSessions } from "../../../database/messages.ts";
 import { exact, inFlightOf, type SelectedRow, sessionOf } from "../../../database/row_mappers.ts";
 import type { Offset } from "../../../record.ts";
 import { SubscriptionRows } from "../writes/subscription_rows.ts";
+import { reportFailedChecksum } from "../../checksums/rows.ts";
+import { nameOfWill, willPasses } from "../../checksums/sessions.ts";
+import { BrokenInvariant } from "../../damage.ts";
 import { cached, iterate } from "../statements.ts";
+
+const [WILL, WILL_DUE] = [4, 5];
 
 /** A session that has no stored read position is invalid, and is left out. */
 export function storedSessions(
@@ -13,10 +18,15 @@ export function storedSessions(
   subscriptions = new SubscriptionRows(database),
   page?: SessionPage,
 ): LoadedSessions {
-  return {
-    sessions: sessionsOf(database, subscriptions, page),
-    groups: page?.after === undefined ? groupsOf(database) : [],
-  };
+  try {
+    return {
+      sessions: sessionsOf(database, subscriptions, page),
+      groups: page?.after === undefined ? groupsOf(database) : [],
+    };
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new BrokenInvariant(`a stored session is damaged: ${error.message}`);
+  }
 }
 
 function sessionsOf(
@@ -40,8 +50,14 @@ function sessionsOf(
   );
   return Array.from(rows, (row) => {
     const sent = inFlight.all(row[0]) as unknown as SelectedRow[];
-    return sessionOf(row, subscriptions.of(row[0]), sent.map(inFlightOf));
+    return sessionOf(withoutFailedWill(row), subscriptions.of(row[0]), sent.map(inFlightOf));
   });
+}
+
+function withoutFailedWill(row: SelectedRow): SelectedRow {
+  if (row[WILL] === null || willPasses(row[WILL])) return row;
+  reportFailedChecksum(nameOfWill(row[0]));
+  return row.with(WILL, null).with(WILL_DUE, 0n);
 }
 
 function groupsOf(database: DatabaseSync): GroupImage[] {

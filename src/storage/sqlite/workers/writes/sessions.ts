@@ -13,6 +13,8 @@ import {
 import type { Offset } from "../../../record.ts";
 import type { LoadedSessions, Write } from "../../../database/messages.ts";
 import { prepareAll, type Statements } from "../connection.ts";
+import { willWithChecksum } from "../../checksums/sessions.ts";
+import { BrokenInvariant, reportDamage } from "../../damage.ts";
 import { storedSessions } from "../reads/sessions.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { IN_BROADCAST_LOG, originText } from "../../../in_flight.ts";
@@ -282,7 +284,7 @@ export class SessionWrites {
     const first = (sql: string, ...values: number[]) => this.database.prepare(sql).get(...values);
     const any = first(`SELECT client FROM session_inflight WHERE ${IN_BROADCAST_LOG} LIMIT 1`);
     if (any !== undefined && logNext === undefined) {
-      throw new WriteRefused(
+      throw refusedAsDamage(
         `holds messages in flight for session "${any.client}" and no broadcast log`,
       );
     }
@@ -291,7 +293,7 @@ export class SessionWrites {
       logNext ?? 0,
     );
     if (ahead !== undefined) {
-      throw new WriteRefused(
+      throw refusedAsDamage(
         `session "${ahead.client}" has message ${ahead.offset} in flight, which the broadcast log ` +
           `(next ${logNext}) never held`,
       );
@@ -301,11 +303,16 @@ export class SessionWrites {
         "GROUP BY client HAVING used > window LIMIT 1",
     );
     if (over !== undefined) {
-      throw new WriteRefused(
+      throw refusedAsDamage(
         `session "${over.client}" has ${over.used} messages in flight in a window of ${over.window}`,
       );
     }
   }
+}
+
+function refusedAsDamage(why: string): WriteRefused {
+  reportDamage(new BrokenInvariant(why));
+  return new WriteRefused(why);
 }
 
 function sessionValues(record: SessionRecord): (string | number | bigint | null)[] {
@@ -313,7 +320,7 @@ function sessionValues(record: SessionRecord): (string | number | bigint | null)
     record.expiry,
     record.awaySince,
     record.window,
-    record.will === undefined ? null : willText(record.will),
+    record.will === undefined ? null : willWithChecksum(willText(record.will)),
     record.willDue,
     record.login === undefined ? null : JSON.stringify(record.login),
     record.clientId,

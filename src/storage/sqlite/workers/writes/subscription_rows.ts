@@ -1,6 +1,7 @@
-import { optionsOf } from "../../../database/session_text.ts";
+import { optionsOf, parseSubscription } from "../../../database/session_text.ts";
 import type { DatabaseSync } from "node:sqlite";
 import type { StoredSubscription } from "../../../contract.ts";
+import { optionsWithChecksum } from "../../checksums/sessions.ts";
 import { prepareAll, type Statements } from "../connection.ts";
 
 /**
@@ -24,6 +25,10 @@ const SQL = {
 
 type SubscriptionRow = { filter: string; options: string };
 
+function storedOptions(subscription: StoredSubscription): string {
+  return optionsWithChecksum(subscription.filter, optionsOf(subscription));
+}
+
 /**
  * Stores the subscriptions of sessions, one row per filter, in the order in which they were first
  * subscribed.
@@ -39,13 +44,13 @@ export class SubscriptionRows {
 
   of(clientId: string): StoredSubscription[] {
     const rows = this.#sql.select.all(clientId) as SubscriptionRow[];
-    return rows.map(({ filter, options }) => ({ filter, ...JSON.parse(options) }));
+    return rows.map(({ filter, options }) => parseSubscription(filter, options));
   }
 
   change(clientId: string, put: readonly StoredSubscription[], drop: readonly string[]): void {
     for (const filter of drop) this.#sql.drop.run(clientId, filter);
     for (const each of put) {
-      this.#sql.put.run(clientId, each.filter, ++this.#place, optionsOf(each));
+      this.#sql.put.run(clientId, each.filter, ++this.#place, storedOptions(each));
     }
   }
 
@@ -54,7 +59,8 @@ export class SubscriptionRows {
     const rows = this.#sql.select.all(clientId) as SubscriptionRow[];
     const same = rows.length === all.length &&
       rows.every(({ filter, options }, i) =>
-        filter === all[i].filter && options === optionsOf(all[i])
+        filter === all[i].filter &&
+        (options === storedOptions(all[i]) || options === optionsOf(all[i]))
       );
     if (same) return;
     this.dropAll(clientId);

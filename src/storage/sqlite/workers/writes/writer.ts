@@ -37,6 +37,7 @@ import { SqliteReads } from "../reads/reads.ts";
 import { isDamaged } from "../../../lock.ts";
 import { DamagedRemoval, type Removal } from "./damaged_removals.ts";
 import { WriteRefused } from "./refused.ts";
+import { DamageAtStart } from "../start_check.ts";
 import { openPart } from "../upgrade.ts";
 import {
   diskReserveShare,
@@ -205,9 +206,15 @@ export class SqliteWriter {
     }
   }
 
-  #open(request: OpenWriter): Opened {
+  #open(request: OpenWriter): Opened | string {
     const open = () => openStore(request, this.say);
-    const store = request.lowSpace ? withRoomToOpen(request.filePath, open) : open();
+    let store: OpenedStore;
+    try {
+      store = request.lowSpace ? withRoomToOpen(request.filePath, open) : open();
+    } catch (error) {
+      if (error instanceof DamageAtStart) return error.message;
+      throw error;
+    }
     try {
       return this.#prepare(request, store);
     } catch (error) {
