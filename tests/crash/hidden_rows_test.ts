@@ -77,7 +77,7 @@ Deno.test("damage that no read would show", async (t) => {
       ["saguin_subscriptions", "away", /no session/, /saguin_subscriptions: lost 1 row/],
       ["saguin_subscriptions", "news", /checksum/, /saguin_subscriptions: lost 1 row/],
       ["session_inflight", "crew", /in flight/, /session_inflight: lost 1 row/],
-      ["share_groups", "tasks", /no member/, /share_groups: lost 1 row/],
+      ["share_groups", "tasks", /shared subscription is garbled/, /share_groups: lost 1 row/],
     ];
     check(path);
     for (const [tree, text, found, lost] of flips) {
@@ -97,7 +97,8 @@ Deno.test("damage that no read would show", async (t) => {
       {
         using database = openDatabase(path);
         database.exec(`DELETE FROM records WHERE channel = '$saguin/broadcast';
-        DELETE FROM latest_values; DELETE FROM queue_items; ALTER TABLE meta ADD COLUMN site TEXT`);
+        DELETE FROM latest_values; DELETE FROM queue_items;
+        DELETE FROM saguin_subscriptions WHERE client = 'crew'; ALTER TABLE meta ADD COLUMN site TEXT`);
       }
       check(path);
     },
@@ -133,6 +134,17 @@ Deno.test("damage that no read would show", async (t) => {
     await assert.rejects(broker.startAgain(), /arguments of the AMQP exchange 'shop' are damaged/);
   });
 
+  await t.step("S371 a subscription that fails its checksum is named, and not used", async () => {
+    restore();
+    flip(path, "saguin_subscriptions", "news");
+    await broker.startAgain();
+    await broker.line(/fails its checksum and is left out.*a subscription of client/);
+    await publishAll(broker.port, [{ topic: "newr/1", payload: "never asked for" }]);
+    await broker.stop();
+    using database = openDatabase(path);
+    assert.equal(database.prepare("SELECT 1 FROM records WHERE topic = 'newr/1'").get(), undefined);
+  });
+
   await t.step(
     "S371 a Will that fails its checksum is neither published nor migrated",
     async () => {
@@ -140,6 +152,7 @@ Deno.test("damage that no read would show", async (t) => {
       flip(path, "sessions", '"payload":"Z29');
       assert.match(findingsOf(path).join(), /Will that fails its checksum.*dying/);
       assert.equal(await salvaged(), "table sessions: lost 1 Will");
+      assert.equal((await runToEnd(["--backup", path, `${path}.backup`])).code, 0);
       const moved = await runToEnd(["--sqlite-to-snapshots", path, `${path}.snapshots`]);
       assert.match(moved.stdout + moved.stderr, /fails its checksum: the Will of client dying/);
       await broker.startAgain();

@@ -93,7 +93,7 @@ class DatabaseCheck {
     checkAmqpTables(this.database, this.report);
     this.#entries += checkIngestTables(this.database, this.#pagesDamaged, this.report);
     this.report.progress("sessions");
-    const sessions = checkSessionRows(this.database, this.#log, this.report);
+    const sessions = checkSessionRows(this.database, this.#log, this.report, checksums);
     if (this.#pagesDamaged || this.#offsetsBroken || hasFailed) this.report.note(SALVAGE_ADVICE);
     const names = channels.map(({ name }) => name);
     return { channels: countChannels(names), entries: this.#entries, sessions };

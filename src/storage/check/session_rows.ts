@@ -36,6 +36,7 @@ export function checkSessionRows(
   database: DatabaseSync,
   log: CheckedLog | undefined,
   report: CheckReport,
+  checksums: boolean,
 ): number {
   const next = log?.next;
   const sessions = new CheckFindings(report, "sessions");
@@ -65,15 +66,17 @@ export function checkSessionRows(
       faultSql(FAULT.subscriptionOfNoSession, "DISTINCT client"),
       ({ client }) => sessions.add("have left subscriptions", `${client}`),
     );
-    defineSessionTests(database);
-    each(
-      `${faultSql(FAILED_WILL, "client")} AND json_valid(will)`,
-      ({ client }) => sessions.add("have a Will that fails its checksum", `${client}`),
-    );
-    each(
-      `${faultSql(FAILED_FILTER, "client")} AND json_valid(options)`,
-      ({ client }) => sessions.add("have a subscription that fails its checksum", `${client}`),
-    );
+    if (checksums) {
+      defineSessionTests(database);
+      each(
+        `${faultSql(FAILED_WILL, "client")} AND json_valid(will)`,
+        ({ client }) => sessions.add("have a Will that fails its checksum", `${client}`),
+      );
+      each(
+        `${faultSql(FAILED_FILTER, "client")} AND json_valid(options)`,
+        ({ client }) => sessions.add("have a subscription that fails its checksum", `${client}`),
+      );
+    }
     each("SELECT client, login FROM sessions WHERE login IS NOT NULL", ({ client, login }) => {
       if (parseLogin(`${login}`) === undefined) sessions.add("have a damaged login", `${client}`);
     });

@@ -44,7 +44,7 @@ import { advisedText } from "../sqlite/damage.ts";
 import {
   failedMessages,
   failureInMigration,
-  refuseFailedWills,
+  refuseFailedSessions,
 } from "../sqlite/checksums/tables.ts";
 
 const SQLITE_NOTADB = 26;
@@ -146,7 +146,7 @@ export class DatabaseExport implements StorageExport {
    * tables are upgraded separately, and the channels can still be exported.
    */
   #sessions(): Pick<StorageImage, "sessions" | "groups"> {
-    refuseFailedWills(this.database);
+    refuseFailedSessions(this.database);
     if (this.#current === this.database) return storedSessions(this.database);
     const upgraded = upgradedTables(this.database, SESSION_TABLES);
     try {

@@ -55,7 +55,7 @@ import { advisedText } from "../sqlite/damage.ts";
 import {
   failedMessages,
   failureInMigration,
-  refuseFailedWills,
+  refuseFailedSessions,
 } from "../sqlite/checksums/tables.ts";
 
 const ROWS_A_STATEMENT = 4_000;
@@ -139,7 +139,7 @@ async function hasUserData(file: DatabaseSync, path: string): Promise<boolean> {
 function refuseFailedMessages(file: DatabaseSync, path: string): void {
   try {
     for (const { name } of failedMessages(file)) throw failureInMigration(name);
-    refuseFailedWills(file);
+    refuseFailedSessions(file);
   } catch (error) {
     throw refusal(`${path}: ${advisedText(error)}`, error);
   }

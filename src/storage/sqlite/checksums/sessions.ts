@@ -25,18 +25,26 @@ export function willPasses(will: unknown): boolean {
   return passes(will, ofWill);
 }
 
+export function filterPasses(filter: unknown, options: unknown): boolean {
+  return passes(options, () => textChecksum(`${filter}`));
+}
+
 export function defineSessionTests(database: DatabaseSync): void {
   const options = { useBigIntArguments: true };
   database.function("saguin_will_passes", options, (will) => Number(willPasses(will)));
   database.function(
     "saguin_filter_passes",
     options,
-    (filter, text) => Number(passes(text, () => textChecksum(`${filter}`))),
+    (filter, text) => Number(filterPasses(filter, text)),
   );
 }
 
 export function nameOfWill(client: unknown): string {
   return `the Will of client ${client}`;
+}
+
+export function nameOfSubscription(client: unknown): string {
+  return `a subscription of client ${client}`;
 }
 
 function ofWill({ topic, payload, properties, headers }: Record<string, unknown>): number {

@@ -21,7 +21,13 @@ import {
   nameOfValue,
   rowPasses,
 } from "./rows.ts";
-import { defineSessionTests, FAILED_WILL, nameOfWill } from "./sessions.ts";
+import {
+  defineSessionTests,
+  FAILED_FILTER,
+  FAILED_WILL,
+  nameOfSubscription,
+  nameOfWill,
+} from "./sessions.ts";
 import { faultSql } from "../../check/faults.ts";
 import { quoted } from "../../../config/ingest/names.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
@@ -71,11 +77,13 @@ export function failureInMigration(name: string): Error {
   return new Error(`a message fails its checksum: ${name}; ${SALVAGE_ADVICE}`);
 }
 
-/** @throws Error, so that a migration passes on no garbled Will as a sound one */
-export function refuseFailedWills(database: DatabaseSync): void {
+/** @throws Error, so that a migration passes on no garbled Will or filter as a sound one */
+export function refuseFailedSessions(database: DatabaseSync): void {
   defineSessionTests(database);
   const failed = database.prepare(faultSql(FAILED_WILL, "client")).get();
   if (failed !== undefined) throw failureInMigration(nameOfWill(failed.client));
+  const filter = database.prepare(faultSql(FAILED_FILTER, "client")).get();
+  if (filter !== undefined) throw failureInMigration(nameOfSubscription(filter.client));
 }
 
 /**

@@ -32,7 +32,6 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   "a subscription has no session": FAULT.subscriptionOfNoSession,
   "a subscription fails its checksum": FAILED_FILTER,
   "a delivery in flight has no session": FAULT.inFlightOfNoSession,
-  "a shared subscription has no member": FAULT.groupWithoutMember,
   "an AMQP exchange is of no known type": FAULT.exchangeOfNoType,
   "an AMQP exchange has garbled arguments": garbledArguments("amqp_exchange"),
   "an AMQP queue has garbled arguments": garbledArguments("amqp_queue"),
@@ -66,6 +65,9 @@ function* findings(database: DatabaseSync): Generator<string> {
     if (!small.includes(fault[0])) continue;
     if (unlessFailing(() => database.prepare(faultSql(fault, "1")).get())) yield says;
   }
+  if (small.includes("share_groups") && unlessFailing(() => hasGarbledGroup(database))) {
+    yield "the name of a shared subscription is garbled";
+  }
   if (mayMissBroadcasts(database) && isReadableWithin(database, "records", SUSPECT_TABLE_BYTES)) {
     yield* integrityOf(database, "records");
   }
@@ -97,6 +99,26 @@ function integrityOf(database: DatabaseSync, table: string): string[] {
   const says = unlessFailing(() => pragma(database, `integrity_check(${table})`).integrity_check);
   if (says === undefined || says === "ok") return [];
   return [`table ${table} fails its check: ${`${says}`.replace(/^\*.*\n/, "").split("\n")[0]}`];
+}
+
+/**
+ * A sound file can have a group whose last members left at the same moment. So a group without members
+ * is damage only if a filter without a group differs from its name in one bit.
+ */
+function hasGarbledGroup(database: DatabaseSync): boolean {
+  const bytesOf = (sql: string) =>
+    database.prepare(sql).all().map(({ bytes }) => bytes as Uint8Array);
+  const names = bytesOf(faultSql(FAULT.groupWithoutMember, "CAST(name AS BLOB) AS bytes"));
+  return names.length > 0 && bytesOf(
+    "SELECT DISTINCT CAST(filter AS BLOB) AS bytes FROM saguin_subscriptions " +
+      "WHERE filter GLOB '$share/*' AND filter NOT IN (SELECT name FROM share_groups)",
+  ).some((filter) => names.some((name) => differInOneBit(name, filter)));
+}
+
+function differInOneBit(one: Uint8Array, other: Uint8Array): boolean {
+  const changes = one.map((byte, at) => byte ^ other[at]).filter((change) => change !== 0);
+  return one.length === other.length && changes.length === 1 &&
+    (changes[0] & changes[0] - 1) === 0;
 }
 
 /** The broadcast log has gaps of its own, so only its count of bytes can hint at a hidden row. */

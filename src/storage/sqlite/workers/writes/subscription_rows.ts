@@ -1,7 +1,8 @@
 import { optionsOf, parseSubscription } from "../../../database/session_text.ts";
 import type { DatabaseSync } from "node:sqlite";
 import type { StoredSubscription } from "../../../contract.ts";
-import { optionsWithChecksum } from "../../checksums/sessions.ts";
+import { reportFailedChecksum } from "../../checksums/rows.ts";
+import { filterPasses, nameOfSubscription, optionsWithChecksum } from "../../checksums/sessions.ts";
 import { prepareAll, type Statements } from "../connection.ts";
 
 /**
@@ -42,9 +43,12 @@ export class SubscriptionRows {
     this.#place = this.#sql.lastPlace.get()!.place as number;
   }
 
+  /** One that fails its checksum is left out, so that its client gets nothing it never asked for. */
   of(clientId: string): StoredSubscription[] {
     const rows = this.#sql.select.all(clientId) as SubscriptionRow[];
-    return rows.map(({ filter, options }) => parseSubscription(filter, options));
+    const sound = rows.filter(({ filter, options }) => filterPasses(filter, options));
+    if (sound.length < rows.length) reportFailedChecksum(nameOfSubscription(clientId));
+    return sound.map(({ filter, options }) => parseSubscription(filter, options));
   }
 
   change(clientId: string, put: readonly StoredSubscription[], drop: readonly string[]): void {
