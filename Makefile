@@ -49,7 +49,7 @@ VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
-.PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign build deb npm test-executable \
+.PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
 	ci check-and-build other-interop built-and-benches clean dependencies
 
@@ -116,9 +116,18 @@ bench-smoke:
 	$(MAKE) --no-print-directory bench ARGS=--smoke
 
 # The seeded campaigns (kills under load, malformed streams, fuzzing, random steps) at ten times their
-# length in CI. Their seeds are printed; SAGUIN_SEED repeats one.
+# length in CI, and the whole sweep. Their seeds are printed; SAGUIN_SEED repeats one.
+SWEEP := tests/crash/sweep/sweep_test.ts
 campaign: bin/saguin peers
-	SAGUIN_CAMPAIGN=10 $(SIDE_BY_SIDE) $(sort $(CAMPAIGNS) $(filter tests/crash/%,$(LONG_TESTS)))
+	export SAGUIN_CAMPAIGN=10; \
+	$(SIDE_BY_SIDE) $(filter-out $(SWEEP),$(sort $(CAMPAIGNS) $(filter tests/crash/%,$(LONG_TESTS)))); \
+	status=$$?; $(MAKE) --no-print-directory sweep && exit $$status
+
+# Damages each page of a gateway's database in three ways, and counts the outcomes.
+# Some pages alone: make sweep PAGES=57:flip,positions
+PAGES := all
+sweep: bin/saguin
+	SAGUIN_PAGES='$(PAGES)' $(DENO) $(TEST) $(SWEEP)
 
 build: dependencies
 	packaging/tools.sh $(subst $(comma), ,$(TARGETS))
