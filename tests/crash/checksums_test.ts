@@ -191,6 +191,39 @@ Deno.test("S343 an erasure also removes messages that fail their checksum", asyn
   }
 });
 
+Deno.test("S346 a garbled position skips no record, and one that 0.4.0 has advanced stays", async () => {
+  await using site = await Site.start();
+  const changes = {
+    garbled: "offset = offset + 2",
+    ranges: "beyond = '1 1'",
+    advanced: "offset = offset + 2, last_seen = last_seen + 1",
+  };
+  for (const clientId of Object.keys(changes)) {
+    const client = await WireClient.connected(site.port, { clientId, ...RESUMED });
+    await subscribed(client, "log/#");
+    await left(client);
+  }
+  const all = numbered(4, (n) => `log/a=${n}`);
+  await publish(site, ...all);
+  await site.broker.stop();
+  {
+    using database = openDatabase(site.broker.database);
+    const update = (change: string) =>
+      database.prepare(`UPDATE positions SET ${change} WHERE channel = 'log' AND reader = ?`);
+    for (const [id, change] of Object.entries(changes)) {
+      assert.equal(update(change).run(`mqtt:${id}`).changes, 1);
+    }
+  }
+  await site.crash();
+  await site.said(/garbled positions were restored.*restored=2/);
+  for (const clientId of Object.keys(changes)) {
+    using client = await WireClient.connected(site.port, { clientId, ...RESUMED });
+    for (const line of all.slice(clientId === "advanced" ? 2 : 0)) {
+      assert.equal(lineOf(await taken(client)), line);
+    }
+  }
+});
+
 Deno.test("S344 a check finds garbled messages, a migration refuses, and a salvage lists them", async () => {
   const port = freePort();
   await using site = await Site.start(withAmqp(port));

@@ -44,7 +44,7 @@ function items(path: string, where: Record<string, string> = {}): Set<string> {
     tables.filter((table) => !DERIVED.test(table)).flatMap((table) => {
       // A salvage adds the columns for checksums to the tables of an older release.
       const cells = column(`SELECT name FROM pragma_table_info('${table}')`)
-        .filter((name) => !name.includes("checksum"))
+        .filter((name) => !/checksum|offset_copy/.test(name))
         .map((name) => `typeof("${name}") || hex("${name}")`);
       return column(
         `SELECT concat_ws('|', '${table.replace("_salvaged", "")}', ${cells}) AS name ` +

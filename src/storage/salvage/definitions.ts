@@ -20,7 +20,7 @@ import {
 } from "./damaged_file.ts";
 import { isUnreadable, RangeReader, unlessUnreadable } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";
-import { addChecksumColumns, MESSAGE_TABLES } from "../sqlite/checksums/columns.ts";
+import { addChecksumColumns, GUARDED_TABLES } from "../sqlite/checksums/columns.ts";
 
 const AMQP_TABLE = /^(amqp_(exchange|queue|bind|msg)$|saguin_amqp_)/;
 
@@ -50,7 +50,7 @@ export class SalvagedSchema {
       for (const statement of AMQP_TABLES.tables) target.prepare(statement).run();
       runSteps(target, AMQP_TABLES.steps, 1, undefined);
     }
-    addChecksumColumns(target, MESSAGE_TABLES);
+    addChecksumColumns(target, GUARDED_TABLES);
     const own = objectsOf(target).objects;
     this.ownTables = new Set(own.map(({ table }) => table));
     this.whole = whole;

@@ -60,8 +60,9 @@ export function removeOrphans(salvaging: Salvaging, tables: readonly string[]): 
   while (references.some(remove));
   // A session that has lost its cursor gets messages twice rather than never.
   const floor = `(SELECT floor FROM channels WHERE name = '${BROADCAST_LOG}')`;
-  const cursor = `'${BROADCAST_LOG}', 'mqtt:' || client, ${floor}, expiry, away_since, NULL`;
-  target.prepare(`INSERT INTO positions ${faultSql(FAULT.sessionWithoutCursor, cursor)}`).run();
+  const cursor = `'${BROADCAST_LOG}', 'mqtt:' || client, ${floor}, expiry, away_since`;
+  const into = "positions (channel, reader, offset, expiry, last_seen)";
+  target.prepare(`INSERT INTO ${into} ${faultSql(FAULT.sessionWithoutCursor, cursor)}`).run();
 }
 
 function brokenReferences({ target }: Salvaging, table: string): Fault[] {

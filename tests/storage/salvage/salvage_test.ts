@@ -99,7 +99,7 @@ Deno.test("S310 damaged indexes and free pages cost nothing, and the user's obje
   const contents = (path: string) =>
     [
       // A salvage adds the columns for checksums to the broker's tables.
-      `SELECT name, iif(sql GLOB '*qos INTEGER*' OR name = 'amqp_msg', '', sql) FROM sqlite_schema
+      `SELECT name, iif(sql GLOB '*qos INTEGER*' OR name IN ('amqp_msg', 'positions'), '', sql) FROM sqlite_schema
         WHERE name NOT GLOB 'sqlite_*' ORDER BY name`,
       "SELECT typeof(constructor) || hex(constructor) FROM odd",
       "SELECT text FROM words('pump')",

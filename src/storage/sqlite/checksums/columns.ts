@@ -13,11 +13,14 @@ const COLUMNS = {
   held_publishes: ["checksum"],
   // Release 0.4.0 could not insert into a table of bodies that has another column.
   amqp_msg: ["checksum", "body_checksum"],
+  positions: ["checksum", "offset_copy"],
 };
 
-export type MessageTable = keyof typeof COLUMNS;
+type GuardedTable = keyof typeof COLUMNS;
+export type MessageTable = Exclude<GuardedTable, "positions">;
 
-export const MESSAGE_TABLES = Object.keys(COLUMNS) as MessageTable[];
+export const GUARDED_TABLES = Object.keys(COLUMNS) as GuardedTable[];
+export const MESSAGE_TABLES = GUARDED_TABLES.filter((table) => table !== "positions");
 
 /** An erased record keeps the checksum of the message that it was. */
 export const RECORD_CHECKSUM =
@@ -44,7 +47,7 @@ export function hasChecksums(database: DatabaseSync, table: string): boolean {
  */
 export function addChecksumColumns(
   database: DatabaseSync,
-  tables: readonly MessageTable[] = MESSAGE_TABLES.filter((table) => table !== "amqp_msg"),
+  tables: readonly GuardedTable[] = GUARDED_TABLES.filter((table) => table !== "amqp_msg"),
 ): void {
   const select = database.prepare(
     "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ?",

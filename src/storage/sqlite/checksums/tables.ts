@@ -29,6 +29,7 @@ import {
   nameOfWill,
 } from "./sessions.ts";
 import { faultSql } from "../../check/faults.ts";
+import { positionChecksum } from "./positions.ts";
 import { quoted } from "../../../config/ingest/names.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
 
@@ -103,6 +104,10 @@ export function insertWithChecksum(
     define(database, "saguin_amqp_sum", amqpChecksum);
     const given = slots("seq", "exchange", "rkey", "props", "body", "body_id");
     cells.set("checksum", `saguin_amqp_sum(${given})`);
+  } else if (table === "positions") {
+    define(database, "saguin_position_sum", positionChecksum);
+    const given = [slot("offset"), `CAST(${slot("last_seen")} AS TEXT)`, ...slots("beyond")];
+    cells.set("checksum", `saguin_position_sum(${given})`).set("offset_copy", slot("offset"));
   } else if (hasChecksums(database, table)) {
     define(database, "saguin_sum", messageChecksum);
     define(database, "saguin_has_sums", valuesHaveChecksums);

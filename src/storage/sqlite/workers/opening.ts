@@ -24,6 +24,7 @@ import { iterate } from "./statements.ts";
 import { unlessDamaged } from "../damage.ts";
 import { demandCounters } from "./counters.ts";
 import { refuseEmptied } from "../log_file.ts";
+import { restorePositions } from "../checksums/positions.ts";
 import { addChecksumColumns } from "../checksums/columns.ts";
 
 const SEGMENTS_A_TRANSACTION = 64;
@@ -143,6 +144,8 @@ export function upgradeAndLoad(
   const channels = atomically(database, () => {
     if (from < SCHEMA_VERSION) upgradeSchema(database, from, { filePath, say });
     addChecksumColumns(database);
+    const restored = unlessDamaged(() => restorePositions(database), () => 0);
+    if (restored > 0) say("garbled positions were restored from their copies", { restored });
     const channels = new StoredChannels(database);
     channels.load(database, stores);
     return channels;

@@ -7,7 +7,7 @@ import { DatabaseSync } from "node:sqlite";
 import { FAULT, type Fault, faultSql, garbledArguments } from "../../check/faults.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
 import { sqliteCode } from "../../lock.ts";
-import { addChecksumColumns, MESSAGE_TABLES } from "../checksums/columns.ts";
+import { addChecksumColumns, GUARDED_TABLES } from "../checksums/columns.ts";
 import { defineSessionTests, FAILED_FILTER } from "../checksums/sessions.ts";
 import { AMQP_TABLES } from "./amqp_schema.ts";
 import { pragma } from "./connection.ts";
@@ -82,7 +82,7 @@ function ownDefinitions(): Map<string, string> {
   using database = new DatabaseSync(":memory:");
   createSchema(database, "", 0n);
   openPart(database, AMQP_TABLES);
-  addChecksumColumns(database, MESSAGE_TABLES);
+  addChecksumColumns(database, GUARDED_TABLES);
   return definitionsIn(database);
 }
 

@@ -2,6 +2,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../../erased.ts";
 import { ownGapsOf } from "../../../gaps.ts";
 import { BrokenInvariant, reportDamage } from "../../damage.ts";
+import { positionChecksum } from "../../checksums/positions.ts";
 import { Stamps } from "./stamps.ts";
 import type { Offset } from "../../../record.ts";
 import type { ChannelPosition, StoredHold, Write } from "../../../database/messages.ts";
@@ -26,10 +27,11 @@ const JOBS = "FROM queue_items WHERE channel = ? AND offset BETWEEN ? AND ?";
 const RECORDS = "FROM records WHERE channel = ? AND offset BETWEEN ? AND ?";
 
 const SQL = {
-  updatePosition: "UPDATE positions SET offset = ?, expiry = ?, last_seen = ?, beyond = ? " +
-    "WHERE channel = ? AND reader = ?",
-  insertPosition: "INSERT INTO positions (offset, expiry, last_seen, beyond, channel, reader) " +
-    "VALUES (?, ?, ?, ?, ?, ?)",
+  updatePosition:
+    "UPDATE positions SET offset = ?1, offset_copy = ?1, expiry = ?2, last_seen = ?3, " +
+    "beyond = ?4, checksum = ?5 WHERE channel = ?6 AND reader = ?7",
+  insertPosition: "INSERT INTO positions (offset, offset_copy, expiry, last_seen, beyond, " +
+    "checksum, channel, reader) VALUES (?1, ?1, ?2, ?3, ?4, ?5, ?6, ?7)",
   deletePosition: "DELETE FROM positions WHERE channel = ? AND reader = ?",
   updateAttempts: "UPDATE queue_items SET attempts = ?1, last_delivered = ?2, first_delivered = " +
     "CASE WHEN first_delivered = 0 THEN ?2 ELSE first_delivered END " +
@@ -138,7 +140,9 @@ export class Writes {
     channel: string,
     { reader, offset, expiry, lastSeen, acknowledgedRanges }: Position,
   ): void {
-    const values = [offset, expiry, lastSeen, rangesText(acknowledgedRanges), channel, reader];
+    const ranges = rangesText(acknowledgedRanges);
+    const checksum = positionChecksum(offset, lastSeen, ranges);
+    const values = [offset, expiry, lastSeen, ranges, checksum, channel, reader];
     if (changed(this.#sql.updatePosition.run(...values)) === 0) {
       this.#sql.insertPosition.run(...values);
     }

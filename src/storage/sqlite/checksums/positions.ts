@@ -1,0 +1,44 @@
+/**
+ * Guards stored positions, because a garbled one could make its reader skip records. Each has a copy of
+ * its offset, and a checksum in two halves. The upper half covers that copy and `last_seen`, which
+ * release 0.4.0 changes whenever it advances a position. The lower half covers the acknowledged ranges.
+ */
+import type { DatabaseSync } from "node:sqlite";
+import type { Offset } from "../../record.ts";
+import { textChecksum } from "./checksum.ts";
+
+const HALF = 2 ** 23;
+
+/** A position beyond the end of its log is left to the start's pull-back, which raises a problem. */
+const RESTORE =
+  `UPDATE positions SET offset = min(offset, offset_copy), beyond = NULL, checksum = NULL
+  WHERE (offset > offset_copy OR beyond IS NOT NULL)
+    AND offset <= (SELECT next FROM channels WHERE name = channel)
+    AND saguin_is_garbled(offset, offset_copy, last_seen, beyond, checksum)`;
+
+export function positionChecksum(
+  offset: Offset,
+  lastSeen: bigint | string,
+  ranges: string | null,
+): number {
+  return textChecksum(`${offset} ${lastSeen}`) % HALF * HALF + textChecksum(ranges ?? "") % HALF;
+}
+
+/**
+ * Moves garbled positions back to their copies, and returns how many there were. Their readers may get
+ * records twice.
+ */
+export function restorePositions(database: DatabaseSync): number {
+  database.function(
+    "saguin_is_garbled",
+    { useBigIntArguments: true },
+    (offset, copy, lastSeen, ranges, checksum) => {
+      if (typeof checksum !== "bigint") return 0;
+      const stored = Number(checksum);
+      const sound = positionChecksum(Number(copy), lastSeen as bigint, `${ranges ?? ""}`);
+      const isChecked = Math.floor(stored / HALF) === Math.floor(sound / HALF);
+      return Number(isChecked && (Number(offset) > Number(copy) || stored !== sound));
+    },
+  );
+  return Number(database.prepare(RESTORE).run().changes);
+}
