@@ -1,6 +1,7 @@
 /** What crosses a migration, both ways. */
 import assert from "node:assert/strict";
 import { removeIfThere } from "../../../src/platform/files.ts";
+import { positionChecksum } from "../../../src/storage/sqlite/checksums/positions.ts";
 import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
 import type { ProviderState } from "../../../src/storage/memory/state.ts";
 import { SnapshotExport } from "../../../src/storage/migrate/snapshot_export.ts";
@@ -80,7 +81,7 @@ for (let seed = 1; seed <= 6; seed++) {
 function comparableRows(path: string) {
   const rows = rowsOf(path) as Record<string, Record<string, unknown>[]>;
   for (const row of rows.positions) {
-    if (row.channel === BROADCAST_LOG) row.expiry = row.last_seen = undefined;
+    if (row.channel === BROADCAST_LOG) row.expiry = row.last_seen = row.checksum = undefined;
   }
   rows.saguin_subscriptions = rows.saguin_subscriptions
     .toSorted((a, b) =>
@@ -288,6 +289,8 @@ Deno.test("S164 positions that a start would drop are carried", () =>
         expiry: 0n,
         last_seen: 1n,
         beyond: null,
+        checksum: BigInt(positionChecksum(1, 1n, null)),
+        offset_copy: 1n,
       }],
     );
   }));
