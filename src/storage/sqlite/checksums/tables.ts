@@ -3,6 +3,7 @@ import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
 import type { AmqpMessageRow } from "../../database/amqp_messages.ts";
 import type { MessageRow } from "../../database/packing.ts";
 import { iterate } from "../workers/statements.ts";
+import { hasTable } from "../workers/upgrade.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, valuesHaveChecksums } from "./checksum.ts";
 import {
   bodyChecksumOf,
@@ -83,6 +84,7 @@ export function refuseFailedSessions(database: DatabaseSync): void {
   defineSessionTests(database);
   const failed = database.prepare(faultSql(FAILED_WILL, "client")).get();
   if (failed !== undefined) throw failureInMigration(nameOfWill(failed.client));
+  if (!hasTable(database, "saguin_subscriptions")) return;
   const filter = database.prepare(faultSql(FAILED_FILTER, "client")).get();
   if (filter !== undefined) throw failureInMigration(nameOfSubscription(filter.client));
 }
