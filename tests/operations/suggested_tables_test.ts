@@ -244,8 +244,10 @@ Deno.test("the estimate of the disk is near what rows and hours take in SQLite",
   await hour.reload();
   using client = await WireClient.connected(hour.port, device);
   for (let i = 1; i < rows; i++) await client.publish({ topic, payload: reading(i) });
-  // A QoS 1 message commits the rows that would wait for qos0_commit_interval.
   await client.publish({ topic, payload: reading(0), qos: 1, packetId: 1 });
+  await client.expectPuback(1);
+  // A read ends the wait for qos0_commit_interval, which holds back the rollup too.
+  await read(hour, operator, "ingest/home");
   using database = openDatabase(`${hour.directory}/saguin-data/saguin.db`, { readOnly: true });
   const one = (sql: string) => Object.values(database.prepare(sql).get()!)[0] as number;
   await until("the rollup", () => one("SELECT count(*) FROM home_hourly") === rows);
