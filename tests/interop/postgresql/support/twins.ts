@@ -152,7 +152,7 @@ export async function tableAnswers(provider: Provider): Promise<unknown[]> {
 
 export async function fillAmqp(provider: Provider): Promise<void> {
   const store = provider.amqp();
-  const common = { autoDelete: true, args: Uint8Array.of(0, 92, 34), declaredBy: "ann" };
+  const common = { autoDelete: true, args: Uint8Array.of(0, 0, 0, 2, 92, 34), declaredBy: "ann" };
   const binding = (exchange: string, destination: string | number) => ({
     exchange,
     destination,
