@@ -7,8 +7,8 @@ import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
 
-/** A failed checksum is a problem for so long after its message was last read. */
-const FAILED_CHECKSUM_MS = 86_400_000;
+/** A failed checksum or a pulled-back position is a problem for so long after the last one. */
+const SHOWN_MS = 86_400_000;
 
 /** This matches the Prometheus alert in `fixtures/prometheus`. */
 const NEARLY_FULL = 0.85;
@@ -19,9 +19,6 @@ const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
 /** For this long after a start, what fails only when it is used is not known to be well. */
 const UNTRIED_MS = 60_000;
 
-/** A position that was pulled back is shown for as long as a salvage is. */
-const PULLED_BACK_MS = 86_400_000;
-
 /**
  * The broker's problems, for the page, the metric and `alerts.broker`. It is read every few seconds,
  * so it never waits, uses no storage and visits no sessions.
@@ -29,8 +26,7 @@ const PULLED_BACK_MS = 86_400_000;
 export class ProblemList {
   readonly disks: Disks;
   readonly #failures = new Map<string, { errors: number; recurrence: Recurrence }>();
-  readonly #failedReads = new Map<string, { reads: number; at: number }>();
-  readonly #pulledBack = new Map<string, { count: number; since: number }>();
+  readonly #counts = new Map<string, { count: number; since: number }>();
   readonly #startedAt: number;
 
   /** @param ofServices returns what the parts around the core have found */
@@ -81,11 +77,7 @@ export class ProblemList {
 
   *#ofChecksums(name: string, failed: FailedChecksums | undefined, now: number): Iterable<Problem> {
     if (failed === undefined || failed.count === 0) return;
-    let last = this.#failedReads.get(name);
-    if (last?.reads !== failed.reads) {
-      this.#failedReads.set(name, last = { reads: failed.reads, at: now });
-    }
-    if (now - last.at >= FAILED_CHECKSUM_MS) return;
+    if (!this.#roseLately(`checksums ${name}`, failed.reads, now)) return;
     const more = failed.count - failed.newest.length;
     const places = failed.newest.join(", ") + (more > 0 ? ` and ${more} more` : "");
     const text = `Storage ${name} has lost messages that fail their checksum: ${places}. ` +
@@ -95,17 +87,19 @@ export class ProblemList {
 
   *#ofPositions({ name, pulledBack = [] }: Provider, now: number): Iterable<Problem> {
     const count = pulledBack.length;
-    if (count === 0) return;
-    if (this.#pulledBack.get(name)?.count !== count) {
-      this.#pulledBack.set(name, { count, since: now });
-    }
-    if (now - this.#pulledBack.get(name)!.since >= PULLED_BACK_MS) return;
+    if (count === 0 || !this.#roseLately(`positions ${name}`, count, now)) return;
     const { channel, reader, position, end } = pulledBack[count - 1];
     const others = count === 1 ? "" : `, and so were ${count - 1} more`;
     const text =
       `The position of ${reader} in ${channel} was pulled back from ${position} to the ` +
       `end at ${end}${others}. Storage ${name} may have lost records, so check its disk`;
     yield { ...warning("position_past_end", name, text), alert: { atOnce: true } };
+  }
+
+  #roseLately(key: string, count: number, now: number): boolean {
+    let last = this.#counts.get(key);
+    if (last?.count !== count) this.#counts.set(key, last = { count, since: now });
+    return now - last.since < SHOWN_MS;
   }
 
   *#ofSpace(provider: Provider): Iterable<Problem | Doubt> {

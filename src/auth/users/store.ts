@@ -51,9 +51,7 @@ export class UserStore {
   async remove(name: string): Promise<void> {
     const topic = userTopicOf(name);
     const record = await this.notes.values.get(topic);
-    if (record !== undefined) {
-      await this.notes.values.removeMany([{ topic, offset: record.offset }]);
-    }
+    if (record !== undefined) await this.notes.remove([{ topic, offset: record.offset }]);
     await this.provider.flush?.();
   }
 }

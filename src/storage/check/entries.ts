@@ -46,7 +46,7 @@ export class OffsetCheck {
     this.#count++;
   }
 
-  /** True if the broker would take the offsets for damage, which a salvage mends. */
+  /** True if the broker would take the offsets for damage, which a salvage repairs. */
   get areBroken(): boolean {
     const { name, kind, next, floor } = this.channel;
     const hasGap = kind === "append" && ownGapsOf(name) === "nowhere" && this.#count < next - floor;

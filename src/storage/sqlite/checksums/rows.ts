@@ -1,7 +1,7 @@
 /** Tests the rows that a storage thread has read, and tells the main thread of those that fail. */
 import type { AmqpMessageRow } from "../../database/amqp_messages.ts";
 import { parseHeaders, parseProperties } from "../../database/message_text.ts";
-import type { MessageRow } from "../../database/packing.ts";
+import { type MessageRow, TOPIC_COLUMN } from "../../database/packing.ts";
 import { ERASED_TOPIC, LOST_MARK } from "../../erased.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, topicPasses } from "./checksum.ts";
 import type { Offset } from "../../record.ts";
@@ -66,29 +66,22 @@ export function bodyPasses(id: number, body: unknown, checksum: unknown): boolea
 
 /** Returns the record, or else the placeholder that a salvage would leave in its place. */
 export function recordOrLost(channel: string, row: MessageRow): MessageRow {
-  if (isSoundMessage(channel, row)) return row;
-  const [offset, , , high, low] = row;
-  const none = new Uint8Array(0);
-  return [
-    offset,
-    ERASED_TOPIC,
-    "",
-    high,
-    low,
-    null,
-    null,
-    none,
-    QOS_1_FLAGS,
-    LOST_MARK,
-    null,
-    null,
-  ];
+  return isSoundMessage(channel, row) ? row : emptied(row, ERASED_TOPIC, LOST_MARK);
 }
 
 /** Leaves what an erasure needs, which must also find the messages that fail. */
-export function withoutContent([offset, topic, , high, low]: MessageRow): MessageRow {
+export function withoutContent(row: MessageRow): MessageRow {
+  return emptied(row, `${row[TOPIC_COLUMN]}`, null);
+}
+
+/** Keeps only the offset and the time of a row. */
+function emptied(
+  [offset, , , high, low]: MessageRow,
+  topic: string,
+  bridge: string | null,
+): MessageRow {
   const none = new Uint8Array(0);
-  return [offset, `${topic}`, "", high, low, null, null, none, QOS_1_FLAGS, null, null, null];
+  return [offset, topic, "", high, low, null, null, none, QOS_1_FLAGS, bridge, null, null];
 }
 
 export function soundRecords(channel: string, rows: Iterable<MessageRow>): Iterable<MessageRow> {
@@ -121,7 +114,7 @@ function isSoundMessage(channel: string, row: MessageRow): boolean {
 
 export function isSoundValue(channel: string, row: MessageRow): boolean {
   if (rowPasses(channel, row)) return true;
-  reportFailedChecksum(nameOfValue(channel, row[1]));
+  reportFailedChecksum(nameOfValue(channel, row[TOPIC_COLUMN]));
   return false;
 }
 
