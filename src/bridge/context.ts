@@ -31,8 +31,12 @@ export class BridgeContext {
    * If saguin refuses one of them, it also refuses the later ones, so that they cannot overtake it.
    */
   chained = false;
+  /** True if the peer is a saguin. It then chains Sparkplug messages, even if `chained` is false. */
+  toSaguin = false;
   /** The limit on unacknowledged messages of one topic. It does not apply if `chained` is true. */
   perTopic = 1;
+  /** The limit on all unacknowledged messages, once an MQTT peer has been reached. */
+  window = Infinity;
   /**
    * True if the remote broker has skipped the acknowledgement of a publish within the last hour.
    *

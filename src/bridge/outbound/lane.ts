@@ -5,6 +5,7 @@ import { PRESENCE_EVENTS } from "../../topics/filter.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { BridgeContext } from "../context.ts";
 import type { HoldOwner, Parking, PeerRefusal, TopicHold } from "./parking.ts";
+import { isSparkplug, SparkplugOrder } from "./sparkplug_order.ts";
 import type { StreamStep } from "../../broker/peers/progress_format.ts";
 
 /** The estimated memory for tracking one refused topic. */
@@ -42,8 +43,13 @@ export interface Parcel {
    * method exists only on messages that are sent to correct a topic's value on the remote broker.
    */
   replacedBy?(later: Message): boolean;
-  /** The previous message of the same topic. It is set only if the peer is a saguin broker. */
+  /**
+   * The message without which a saguin peer must not store this one: the previous one of the same
+   * topic, or of the `SparkplugOrder`.
+   */
   ahead?: Parcel;
+  /** Its place in the `SparkplugOrder`, if it has one. */
+  rank?: number;
   /**
    * The sequence number with which the message was last sent. Only another saguin broker gets
    * sequence numbers, which it uses to keep each topic in order.
@@ -56,7 +62,7 @@ export interface Parcel {
   finished?: true;
 }
 
-/** Returns the closest earlier message of the same topic that is not finished. */
+/** Returns the closest message ahead of `parcel` that is not finished. */
 export function aheadOf(parcel: Parcel): Parcel | undefined {
   while (parcel.ahead?.finished) parcel.ahead = parcel.ahead.ahead;
   return parcel.ahead;
@@ -70,8 +76,10 @@ export function orderKeyIn({ message: { topic, localTopic = topic } }: Parcel): 
 interface TopicWindow {
   /** What `orderKeyIn` returns for these messages. */
   readonly key: string;
+  /** True if the messages leave in the lane's `SparkplugOrder` while the topic is not held. */
+  readonly ranked: boolean;
   /**
-   * The topic's messages that are ready to send or already sent, oldest first. They all have the
+   * The topic's messages that are ready to send or already sent, oldest first. They all leave at the
    * same QoS, because the remote broker keeps the order only within one QoS level.
    */
   readonly out: Fifo<Parcel>;
@@ -88,11 +96,17 @@ interface TopicWindow {
   hold: TopicHold | undefined;
 }
 
+function takesTurns({ ranked, hold }: TopicWindow): boolean {
+  return ranked && hold === undefined;
+}
+
 /**
  * A queue of messages that a bridge must send to the remote broker. The queue has no size limit, so
  * the caller must limit it.
  *
- * Messages of one topic are sent in order, and different topics are sent in parallel.
+ * Messages of one topic are sent in order, and different topics are sent in parallel. Stored
+ * Sparkplug messages also keep their order across topics. If one of them must be sent again or is
+ * refused, all wait until none is in flight, and go on from the oldest whose topic is not held.
  */
 export class BridgeLane implements HoldOwner {
   /** The messages that do not have to wait for an earlier message of their topic. */
@@ -108,6 +122,9 @@ export class BridgeLane implements HoldOwner {
   /** The rule's `max_qos`, if it has one. */
   maxQos: QoS | undefined;
   readonly #lines = new TurnoverMap<string, TopicWindow>();
+  readonly #sparkplug = new SparkplugOrder();
+  /** The rewinding topics for which the Sparkplug messages wait. */
+  readonly #draining = new Set<TopicWindow>();
   /** The messages of `addUnstored` whose stored copies are yet to come, by topic, oldest first. */
   readonly #unstored = new Map<string, { message: AddressedMessage; delivery: Promise<void> }[]>();
 
@@ -135,8 +152,23 @@ export class BridgeLane implements HoldOwner {
     return line?.out.peek()?.message;
   }
 
-  get chained(): boolean {
+  get #chained(): boolean {
     return this.stored && this.deps.chained && this.maxQos !== 0;
+  }
+
+  get #chainsSparkplug(): boolean {
+    return this.deps.toSaguin && this.maxQos !== 0;
+  }
+
+  /** Returns true if the peer is told which message is ahead of `parcel`. */
+  chains({ rank }: Parcel): boolean {
+    return rank === undefined ? this.#chained : this.#chainsSparkplug;
+  }
+
+  /** Returns true if `parcel` was sent behind a message of its topic that is still unfinished. */
+  isBehind(parcel: Parcel): boolean {
+    if (parcel.rank === undefined) return aheadOf(parcel) !== undefined;
+    return this.#lines.get(orderKeyIn(parcel))?.out.peek() !== parcel;
   }
 
   bytes(): number {
@@ -197,6 +229,8 @@ export class BridgeLane implements HoldOwner {
     if (line === undefined) {
       line = {
         key,
+        // The retry of a held topic will probably be refused, which must not disturb the others.
+        ranked: this.stored && parcel.heldFor === undefined && isSparkplug(parcel.message),
         out: new Fifo(),
         open: 0,
         waiting: undefined,
@@ -205,9 +239,10 @@ export class BridgeLane implements HoldOwner {
         hold: undefined,
       };
       this.#lines.set(key, line);
-      return this.#letOut(line, parcel);
+      if (!line.ranked) return this.#letOut(line, parcel);
     }
     (line.waiting ??= new Fifo()).push(parcel);
+    if (line.ranked) this.#sparkplug.add(parcel, line.hold !== undefined);
     if (line.hold !== undefined) this.#makeWay(line);
     this.#advance(line);
   }
@@ -224,6 +259,9 @@ export class BridgeLane implements HoldOwner {
     }
     for (const hold of this.holds) this.parking.forget(hold);
     this.#lines.clear();
+    this.#draining.clear();
+    this.#sparkplug.restart();
+    this.#refillSparkplug();
     this.#unstored.clear();
     this.ready.clear();
   }
@@ -246,9 +284,14 @@ export class BridgeLane implements HoldOwner {
     if (parcel.finished) return;
     const line = this.#lines.get(orderKeyIn(parcel))!;
     parcel.finished = true;
+    // Otherwise the newest message of a long backlog would keep all earlier ones in memory.
+    parcel.ahead = aheadOf(parcel);
     while (line.out.peek()?.finished) line.out.shift();
-    if (line.hold !== undefined) this.parking.release(line.hold, parcel.accepted === true);
-    line.hold = undefined;
+    if (line.ranked) this.#sparkplug.finished(parcel);
+    if (line.hold !== undefined) {
+      this.parking.release(line.hold, parcel.accepted === true);
+      this.#endHold(line);
+    }
     this.#closed(line);
     parcel.done();
   }
@@ -257,8 +300,7 @@ export class BridgeLane implements HoldOwner {
   resend(parcel: Parcel): void {
     if (parcel.finished) return;
     const line = this.#lines.get(orderKeyIn(parcel))!;
-    if (!line.rewinding) this.#withdraw(line);
-    line.rewinding = true;
+    if (!line.rewinding) this.#stop(line);
     this.#closed(line);
   }
 
@@ -272,16 +314,34 @@ export class BridgeLane implements HoldOwner {
   /** Pauses the topic of a message until a retry, even if the message is only in memory. */
   pause(parcel: Parcel, refusal: PeerRefusal): void {
     if (parcel.finished) return;
-    this.#lines.get(orderKeyIn(parcel))!.refused ??= { parcel, refusal };
+    const line = this.#lines.get(orderKeyIn(parcel))!;
+    line.refused ??= { parcel, refusal };
+    if (refusal.kind === "busy" && takesTurns(line) && this.#chainsSparkplug) {
+      this.#sparkplug.slowDown();
+    }
     this.resend(parcel);
   }
 
-  #withdraw(line: TopicWindow): void {
+  /** Makes a topic rewind, and with it all that share its order. */
+  #stop(line: TopicWindow): void {
+    const lines = takesTurns(line)
+      ? [...this.#lines.values()].filter((each) => takesTurns(each) && each.open > 0)
+      : [line];
+    this.#withdraw(new Map(lines.map((each) => [each.key, each])));
+    for (const each of lines) {
+      each.rewinding = true;
+      if (takesTurns(each)) this.#draining.add(each);
+    }
+    for (const each of lines) if (each.open === 0) this.#rewind(each);
+  }
+
+  #withdraw(lines: ReadonlyMap<string, TopicWindow>): void {
     for (let left = this.ready.length; left > 0; left--) {
       const parcel = this.ready.shift()!;
       // A finished message is left over from before `clear`, so `line` does not count it.
       if (parcel.finished) continue;
-      if (orderKeyIn(parcel) === line.key) line.open--;
+      const line = lines.get(orderKeyIn(parcel));
+      if (line !== undefined) line.open--;
       else this.ready.push(parcel);
     }
   }
@@ -291,7 +351,11 @@ export class BridgeLane implements HoldOwner {
     if (--line.open === 0 && line.rewinding) this.#rewind(line);
     if (line.hold !== undefined) this.#makeWay(line);
     this.#advance(line);
-    if (line.open === 0 && line.hold === undefined) this.#lines.delete(line.key);
+    this.#forgetIfIdle(line);
+  }
+
+  #forgetIfIdle({ key, open, hold, waiting }: TopicWindow): void {
+    if (open === 0 && hold === undefined && !waiting?.length) this.#lines.delete(key);
   }
 
   #rewind(line: TopicWindow): void {
@@ -313,8 +377,22 @@ export class BridgeLane implements HoldOwner {
     else if (line.hold !== undefined && !taken) this.#letOut(line, unsent.shift()!);
     else if (line.hold !== undefined) {
       this.parking.forget(line.hold);
-      line.hold = undefined;
+      this.#endHold(line);
     }
+    if (this.#draining.delete(line) && this.#draining.size === 0) {
+      this.#sparkplug.restart();
+      this.#refillSparkplug();
+    }
+  }
+
+  #endHold(line: TopicWindow): void {
+    line.hold = undefined;
+    if (line.ranked) this.#refillSparkplug();
+  }
+
+  #refillSparkplug(): void {
+    const lines = [...this.#lines.values()].filter(takesTurns);
+    this.#sparkplug.refill(lines.flatMap(({ waiting }) => [...waiting?.values() ?? []]));
   }
 
   #hold(line: TopicWindow, { message }: Parcel, refusal: PeerRefusal): void {
@@ -365,9 +443,9 @@ export class BridgeLane implements HoldOwner {
   #giveUp(line: TopicWindow, count: number): void {
     const parcels = Array.from({ length: count }, () => line.waiting!.shift()!);
     this.parking.release(line.hold!, false);
-    line.hold = undefined;
+    this.#endHold(line);
     this.#advance(line);
-    if (line.open === 0) this.#lines.delete(line.key);
+    this.#forgetIfIdle(line);
     for (const parcel of parcels) {
       parcel.finished = true;
       parcel.done();
@@ -375,6 +453,7 @@ export class BridgeLane implements HoldOwner {
   }
 
   #advance(line: TopicWindow): void {
+    if (line.ranked) return this.#advanceSparkplug();
     if (line.rewinding || line.hold !== undefined) return;
     const most = this.#mostPerTopic;
     const isMqtt = this.deps.settings.webhook === undefined;
@@ -383,6 +462,31 @@ export class BridgeLane implements HoldOwner {
       if (isMqtt && line.open > 0 && next.message.qos !== line.out.last()!.message.qos) return;
       this.#letOut(line, line.waiting!.shift()!);
     }
+  }
+
+  #advanceSparkplug(): void {
+    if (this.#draining.size > 0) return;
+    const order = this.#sparkplug;
+    const most = this.#mostPerSparkplugTopic;
+    // A saguin gets all stored messages at QoS 1, and other brokers get those of QoS 0 at QoS 1.
+    const mixes = this.deps.toSaguin || this.deps.settings.webhook !== undefined;
+    const isQos2 = ({ message }: Parcel) => message.qos === 2;
+    // No more than a window is ready, so that other topics do not queue behind a backlog.
+    for (let next; (next = order.next(this.deps.window));) {
+      const line = this.#lines.get(orderKeyIn(next))!;
+      if (line.open >= most) return;
+      if (!mixes && order.last !== undefined && isQos2(order.last) !== isQos2(next)) return;
+      order.letOut();
+      this.#letOut(line, line.waiting!.shift()!);
+    }
+  }
+
+  get #mostPerSparkplugTopic(): number {
+    const { perTopic, skipping, settings: { wholeWindow, inflightPerTopic } } = this.deps;
+    if (skipping && !this.#chainsSparkplug) return 1;
+    // A printed configuration has the default of 1, and then `whole_window` says that it is one.
+    const isWritten = !wholeWindow || inflightPerTopic > 1;
+    return isWritten ? perTopic : Infinity;
   }
 
   get #mostPerTopic(): number {
@@ -396,7 +500,7 @@ export class BridgeLane implements HoldOwner {
 
   #letOut(line: TopicWindow, parcel: Parcel): void {
     line.open++;
-    if (this.chained) parcel.ahead = line.out.last();
+    if (!line.ranked && this.#chained) parcel.ahead = line.out.last();
     line.out.push(parcel);
     this.ready.push(parcel);
     this.wake(this);

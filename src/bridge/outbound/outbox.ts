@@ -69,7 +69,7 @@ interface Flight extends OrderedPublish {
   readonly qos: QoS;
   /** True once the PUBREC has arrived. */
   received: boolean;
-  /** True if the message was sent before the previous one of its topic was acknowledged. */
+  /** True if the message was sent before the one ahead of it was acknowledged. */
   follows: boolean;
 }
 
@@ -163,6 +163,8 @@ export class BridgeOutbox {
     this.#linkedAt = this.deps.context.clock.wall();
     const { deps, deps: { settings, context } } = this;
     this.#longestBurst = terms.features.has("batch") ? BATCH_BURST : BURST;
+    deps.toSaguin = terms.relays;
+    deps.window = terms.window;
     deps.chained = terms.relays && settings.inflightPerTopic === 1;
     // A peer with MQTT 3.1.1 cannot refuse one message and accept the next.
     const ordered = connection.level === 4 && settings.wholeWindow;
@@ -174,7 +176,9 @@ export class BridgeOutbox {
     );
     this.#saidNoRetain = false;
     for (const flight of this.#flights.values()) {
-      if (this.#expiredUnseen(flight)) this.#rewind(flight);
+      if (!this.#expiredUnseen(flight)) continue;
+      if (flight.parcel.rank === undefined) this.#rewind(flight);
+      else if (!flight.received) this.#expire(flight);
     }
     this.#ids.opened(terms.sessionPresent, moved);
     const flights = [...this.#flights.values()];
@@ -245,11 +249,23 @@ export class BridgeOutbox {
     return { kind, reason, bytes: recordSize(parcel.message) + TRY_BYTES + more };
   }
 
+  /** Drops a message in flight, and leaves those behind it in their places. */
+  #expire({ packetId, qos, lane, parcel }: Flight): void {
+    this.#flights.delete(packetId);
+    if (qos === 2) this.#ids.abandoned(packetId);
+    if (!parcel.finished) this.deps.unsent.expired++;
+    lane.finish(parcel);
+  }
+
   /** Queues all in-flight messages of the topic of `first` for resending, in order. */
   #rewind(first: Flight, refusal?: PeerRefusal): void {
+    // The next connection would send the other Sparkplug topics first.
+    const withOthers = this.#link === undefined && refusal === undefined;
+    const goesBack = (flight: Flight) =>
+      sameTopic(flight, first) || withOthers && flight.qos === 1 && bothRanked(flight, first);
     const flights = [...this.#flights.values(), ...this.#early]
-      .filter((flight) => sameTopic(flight, first) && !flight.received);
-    this.#early = this.#early.filter((flight) => !sameTopic(flight, first));
+      .filter((flight) => goesBack(flight) && !flight.received);
+    this.#early = this.#early.filter((flight) => !goesBack(flight));
     for (const flight of flights) {
       const { packetId, lane, parcel } = flight;
       if (this.#flights.get(packetId) === flight) this.#flights.delete(packetId);
@@ -316,7 +332,7 @@ export class BridgeOutbox {
     parcel.accepted = true;
     if (deps.skipping) {
       deps.skipping = deps.context.clock.monotonic() - this.#skippedAt < SKIPPING_MS;
-    } else if (this.#order !== undefined) {
+    } else if (this.#order !== undefined && parcel.rank === undefined) {
       const waiting = lane.waitingOn(parcel);
       this.advice.acknowledged(waiting, this.#flights.size, this.#link!.terms.window);
     }
@@ -333,7 +349,7 @@ export class BridgeOutbox {
     if (FOR_GOOD.includes(code)) return this.#drop(flight, reason);
     // A saguin refuses a message with this code if it has not stored the message before it.
     const outOfTurn = flight.follows && code === Reason.ImplementationSpecificError;
-    if (outOfTurn || aheadOf(parcel) !== undefined) return lane.resend(parcel);
+    if (outOfTurn || lane.isBehind(parcel)) return lane.resend(parcel);
     lane.refuse(parcel, this.#refusal(flight, BUSY.includes(code) ? "busy" : "denied", reason));
   }
 
@@ -487,7 +503,7 @@ export class BridgeOutbox {
   }
 
   #turnOf(flight: Flight): SequenceNumbers | undefined {
-    if (!flight.lane.chained) return undefined;
+    if (!flight.lane.chains(flight.parcel)) return undefined;
     const ahead = aheadOf(flight.parcel);
     const own = flight.parcel.turn = ++this.#lastTurn;
     flight.follows = ahead !== undefined;
@@ -501,6 +517,10 @@ export class BridgeOutbox {
     this.deps.notSent("peer_refused", parcel.message.topic, reason);
     lane.finish(parcel);
   }
+}
+
+function bothRanked(a: Flight, b: Flight): boolean {
+  return a.lane === b.lane && a.parcel.rank !== undefined && b.parcel.rank !== undefined;
 }
 
 function sameTopic(a: Flight, b: Flight): boolean {

@@ -35,6 +35,9 @@ import { OUT_OF_TURN } from "./topic_order.ts";
 
 const UNDELIVERED = { channel: undefined, subscribers: [], groups: [] } as const;
 
+/** A client's two events are one chain, and neither may pass the other if a table refuses it. */
+const PRESENCE_EVENT = /\/(dis)?connected$/;
+
 export class PeerPublisher extends Publisher {
   /** The member of `copying` that stores messages as rows of SQL tables, if there are tables. */
   tables: Copying | undefined;
@@ -89,7 +92,7 @@ export class PeerPublisher extends Publisher {
       callback,
       relayed,
       arrival,
-      arrival.turn && newerAtArrival === undefined ? this.wayOf(relayed) : undefined,
+      arrival.turn && newerAtArrival === undefined ? this.#wayInChain(relayed) : undefined,
       (refusal) => {
         release?.();
         arrival.record?.answered(refusal === undefined);
@@ -148,6 +151,18 @@ export class PeerPublisher extends Publisher {
     const { topic, qos, retain, payload, arrival } = request;
     if (qos === 0 || this.#isCopy(request)) return undefined;
     return `${qos} ${arrival?.qos} ${retain} ${payload.length === 0} ${topic}`;
+  }
+
+  /**
+   * Like `wayOf`, for a message that names its predecessor. Sparkplug messages do so across topics, and
+   * share a write within one channel or outside all, where they are also delivered in its order.
+   */
+  #wayInChain(request: RelayedRequest): string | undefined {
+    const { topic, qos, retain, payload } = request;
+    const way = this.wayOf(request);
+    if (way === undefined || PRESENCE_EVENT.test(topic)) return way;
+    const channel = this.destinations.routes.holder(topic)?.name ?? "";
+    return `${qos} ${retain} ${payload.length === 0} ${channel}`;
   }
 
   /** A fetched copy of a value has no id, and a sent one has a new id. */

@@ -8,7 +8,7 @@
  * - `qos` is the QoS of the original publish.
  * - `trail` lists the brokers that the message has passed through, separated by commas.
  * - `own` is the message's sequence number.
- * - `after` is the sequence number of the previous message on the same topic.
+ * - `after` is the sequence number of the previous message on the same topic, or of Sparkplug.
  * - `step` has the numbers of a `StreamStep`, separated by commas.
  *
  * The broker stores the trail with the message, in a string that the code calls a "mark". The mark
@@ -224,6 +224,7 @@ export class Relays {
       way,
       answer,
       (decided, joint) => this.#once(content, arrival, decided, (told) => store(told, joint)),
+      content.topic,
     );
   }
 

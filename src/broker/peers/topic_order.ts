@@ -6,7 +6,7 @@ export interface SequenceNumbers {
   readonly own: number;
   /**
    * The sequence number of the previous message on the same topic, or 0 if all earlier messages of
-   * the topic are acknowledged.
+   * the topic are acknowledged. All Sparkplug topics count as one here.
    */
   readonly after: number;
 }
@@ -26,6 +26,7 @@ export const OUT_OF_TURN: Refusal = {
 
 /** A message that is not yet stored or refused. */
 interface OpenTurn extends SequenceNumbers {
+  readonly topic: string | undefined;
   readonly way: string | undefined;
   readonly answer: RefusalCallback;
   readonly store: (answer: RefusalCallback, joint?: JointWrite) => void;
@@ -56,8 +57,9 @@ export class TopicOrder {
     way: string | undefined,
     answer: RefusalCallback,
     store: OpenTurn["store"],
+    topic?: string,
   ): void {
-    const turn = { own, after, way, answer, store, followers: [] };
+    const turn = { own, after, topic, way, answer, store, followers: [] };
     const before = this.#open.get(after);
     this.#open.set(own, turn);
     if (before === undefined) this.#proceed(turn);
@@ -73,7 +75,10 @@ export class TopicOrder {
     if (this.#singly > 0 || joinable(first) === undefined) return this.#store(first);
     const joint = new JointWrite(() => this.#singly = SINGLY_AFTER_FAILURE);
     let turn = first;
-    while (joint.add(() => this.#store(turn, joint))) {
+    // Among Sparkplug messages, those of some topics may need no write. They must not end this one.
+    const needsNone = ({ topic, early }: OpenTurn) =>
+      topic !== first.topic && early !== undefined && early.refusal === undefined && joint.hasRoom;
+    while (joint.add(() => this.#store(turn, joint)) || needsNone(turn)) {
       const next = joinable(turn);
       if (next === undefined) break;
       next.joinedTo = turn;

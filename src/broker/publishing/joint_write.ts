@@ -33,9 +33,13 @@ export class JointWrite {
     const before = this.#count;
     this.#publishes++;
     publish();
+    return this.#count > before && this.hasRoom;
+  }
+
+  get hasRoom(): boolean {
     // A memory provider answers at once, so it has no commit to share.
-    return this.#count > before && !this.#usesMemory && this.#bytes < MOST_BYTES &&
-      this.#reach < MOST_REACH && this.#entries.size <= this.#mostProviders;
+    return !this.#usesMemory && this.#bytes < MOST_BYTES && this.#reach < MOST_REACH &&
+      this.#entries.size <= this.#mostProviders;
   }
 
   /**

@@ -202,7 +202,8 @@ export const BRIDGE_KEYS = [
     default: "1",
     doc: "The most messages of one topic in flight. Above 1, later messages can overtake one " +
       "that the peer refuses, also at a saguin, which needs no such setting. It does not apply " +
-      "to a topic with neither a channel nor a size in `keep`.",
+      "to a topic with neither a channel nor a size in `keep`. Stored Sparkplug records have " +
+      "this limit only if it is written, and then always; it does not change their order.",
   },
   {
     path: "bridges.*.whole_window",
