@@ -10,6 +10,7 @@ import { PacketType } from "../../src/mqtt/packet.ts";
 import { retainedText } from "../../src/storage/notes.ts";
 import type { Message, QoS } from "../../src/storage/record.ts";
 
+const PEERS = ["saguin", "older saguin", "MQTT 5", "MQTT 3.1.1"] as const;
 const WINDOW = 6;
 const TOPICS = [
   { topic: "spBv1.0/g/DDATA/n/guarded" },
@@ -44,7 +45,7 @@ class Model {
   readonly #outbox: BridgeOutbox;
   readonly #lane;
 
-  constructor(readonly saguin: boolean, written?: number, readonly level = 5) {
+  constructor(readonly peer: (typeof PEERS)[number], written?: number) {
     const settings = { inflightPerTopic: written ?? 1, wholeWindow: written === undefined };
     this.#deps = new BridgeContext({ ...settings, peers: [{}] } as never, {
       clock: { monotonic: () => 0, wall: () => 0n },
@@ -73,11 +74,12 @@ class Model {
       packetId: number,
     ) => this.up.push({ n: Number(message.messageId), qos, packetId, turn: labels?.turn });
     const packets = { pubrel: (packetId: number) => this.up.push(packetId) };
-    const terms = { sessionPresent, window: WINDOW, maxQos: 2, retains: true, relays: this.saguin };
+    const relays = this.peer.endsWith("saguin");
+    const terms = { sessionPresent, window: WINDOW, maxQos: 2, retains: true, relays };
     this.#outbox.lost({ kind: "resend", reason: "" });
     this.#outbox.opened(
-      { level: this.level, publish, packets, flush() {} } as never,
-      { ...terms, features: new Set() } as never,
+      { level: this.peer === "MQTT 3.1.1" ? 4 : 5, publish, packets, flush() {} } as never,
+      { ...terms, features: new Set(this.peer === "saguin" ? ["chains"] : []) } as never,
       false,
     );
   }
@@ -156,7 +158,7 @@ const steps = fc.array(
 
 Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal holds one topic", async () => {
   const cases = fc.record({
-    peer: fc.constantFrom("saguin", "MQTT 5", "MQTT 3.1.1"),
+    peer: fc.constantFrom(...PEERS),
     written: fc.constantFrom(undefined, 1, 2, 20),
     refusal: fc.constantFrom(0, Reason.NotAuthorized, Reason.QuotaExceeded),
     steps,
@@ -164,7 +166,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
   const property = fc.asyncProperty(cases, async ({ peer, written, refusal, steps }) => {
     // MQTT 3.1.1 has no code for a refusal.
     if (peer === "MQTT 3.1.1") refusal = 0;
-    const model = new Model(peer === "saguin", written, peer === "MQTT 3.1.1" ? 4 : 5);
+    const model = new Model(peer, written);
     let refusals = 0;
     // Storage may refuse one message and have room for the next.
     const passes = () => refusal === Reason.QuotaExceeded && refusals++ % 2 === 1;
@@ -190,15 +192,15 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     await model.settle();
     assert.equal(model.unfinished.size, 0);
     assert.equal(model.delivered.size, model.topics.length);
-    if (peer === "saguin") model.assertOrder(GUARDED);
+    if (peer.endsWith("saguin")) model.assertOrder(GUARDED);
   });
   await fc.assert(property, { seed: 1, numRuns: 600 });
 });
 
 Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_per_topic", async () => {
-  for (const saguin of [false, true]) {
+  for (const peer of PEERS) {
     for (const [written, count] of [[undefined, WINDOW], [20, WINDOW], [2, 3], [1, 2]]) {
-      const model = new Model(saguin, written);
+      const model = new Model(peer, written);
       model.connect(false);
       for (let n = 0; n < 20; n++) model.add(n === 1 ? NODE : VAT, n % 2 as QoS);
       assert.deepEqual(await model.send(), [...Array(count).keys()]);
@@ -208,7 +210,7 @@ Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_p
 
 Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", async () => {
   for (const written of [undefined, 1]) {
-    const model = new Model(false, written);
+    const model = new Model("MQTT 5", written);
     model.connect(false);
     for (let n = 0; n < 100; n++) model.add(VAT);
     model.add(PLAIN);
@@ -220,7 +222,7 @@ Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", asyn
 });
 
 Deno.test("D18.50 a cut after an acknowledgement out of order resends Sparkplug in order", async () => {
-  const model = new Model(false);
+  const model = new Model("MQTT 5");
   model.connect(false);
   for (const topic of [VAT, NODE, VAT, NODE]) model.add(topic);
   await model.send();
@@ -231,8 +233,18 @@ Deno.test("D18.50 a cut after an acknowledgement out of order resends Sparkplug 
   assert.deepEqual(await model.send(), [0, 1, 2, 3]);
 });
 
+Deno.test("D18.50 only a saguin that shares commits across topics gets one chain of them", async () => {
+  for (const [peer, after] of [["saguin", [0, 1, 2]], ["older saguin", [0, 0, 1]]] as const) {
+    const model = new Model(peer);
+    for (const topic of [VAT, NODE, VAT]) model.add(topic);
+    model.connect(false);
+    await model.send();
+    assert.deepEqual(model.up.map((sent) => (sent as Sent).turn!.after), after);
+  }
+});
+
 Deno.test("D18.50 a full saguin is not sent a window of Sparkplug messages for each topic", async () => {
-  const model = new Model(true);
+  const model = new Model("saguin");
   model.refuses = () => Reason.QuotaExceeded;
   model.connect(false);
   for (let n = 0; n < 40; n++) model.add(n % PLAIN);

@@ -43,11 +43,10 @@ export interface Parcel {
    * method exists only on messages that are sent to correct a topic's value on the remote broker.
    */
   replacedBy?(later: Message): boolean;
-  /**
-   * The message without which a saguin peer must not store this one: the previous one of the same
-   * topic, or of the `SparkplugOrder`.
-   */
+  /** The previous message of the same topic, if the peer is a saguin or the message has a `rank`. */
   ahead?: Parcel;
+  /** The previous message in the `SparkplugOrder`. */
+  before?: Parcel;
   /** Its place in the `SparkplugOrder`, if it has one. */
   rank?: number;
   /**
@@ -62,7 +61,7 @@ export interface Parcel {
   finished?: true;
 }
 
-/** Returns the closest message ahead of `parcel` that is not finished. */
+/** Returns the closest earlier message of the same topic that is not finished. */
 export function aheadOf(parcel: Parcel): Parcel | undefined {
   while (parcel.ahead?.finished) parcel.ahead = parcel.ahead.ahead;
   return parcel.ahead;
@@ -163,12 +162,6 @@ export class BridgeLane implements HoldOwner {
   /** Returns true if the peer is told which message is ahead of `parcel`. */
   chains({ rank }: Parcel): boolean {
     return rank === undefined ? this.#chained : this.#chainsSparkplug;
-  }
-
-  /** Returns true if `parcel` was sent behind a message of its topic that is still unfinished. */
-  isBehind(parcel: Parcel): boolean {
-    if (parcel.rank === undefined) return aheadOf(parcel) !== undefined;
-    return this.#lines.get(orderKeyIn(parcel))?.out.peek() !== parcel;
   }
 
   bytes(): number {
@@ -366,7 +359,7 @@ export class BridgeLane implements HoldOwner {
     const unsent = new Fifo<Parcel>();
     for (const queue of [out, line.waiting]) {
       for (let parcel; (parcel = queue?.shift());) {
-        parcel.ahead = parcel.turn = undefined;
+        parcel.ahead = parcel.before = parcel.turn = undefined;
         if (parcel.finished) continue;
         if (taken && (parcel === refused.parcel || parcel.takeBack?.(undefined))) continue;
         unsent.push(parcel);
@@ -500,7 +493,7 @@ export class BridgeLane implements HoldOwner {
 
   #letOut(line: TopicWindow, parcel: Parcel): void {
     line.open++;
-    if (!line.ranked && this.#chained) parcel.ahead = line.out.last();
+    if (line.ranked || this.#chained) parcel.ahead = line.out.last();
     line.out.push(parcel);
     this.ready.push(parcel);
     this.wake(this);

@@ -17,6 +17,7 @@ import { aheadOf, BRIDGE_MEMORY, BridgeLane, orderKeyIn, type Parcel } from "./l
 import { PublishIds, QOS_1_IDS } from "./packet_ids.ts";
 import { Parking, type PeerRefusal } from "./parking.ts";
 import { PublishRate } from "./publish_rate.ts";
+import { unfinishedBefore } from "./sparkplug_order.ts";
 import { coalesced } from "../../platform/async/coalesced.ts";
 
 const TURN = 16;
@@ -349,7 +350,7 @@ export class BridgeOutbox {
     if (FOR_GOOD.includes(code)) return this.#drop(flight, reason);
     // A saguin refuses a message with this code if it has not stored the message before it.
     const outOfTurn = flight.follows && code === Reason.ImplementationSpecificError;
-    if (outOfTurn || lane.isBehind(parcel)) return lane.resend(parcel);
+    if (outOfTurn || aheadOf(parcel) !== undefined) return lane.resend(parcel);
     lane.refuse(parcel, this.#refusal(flight, BUSY.includes(code) ? "busy" : "denied", reason));
   }
 
@@ -504,7 +505,9 @@ export class BridgeOutbox {
 
   #turnOf(flight: Flight): SequenceNumbers | undefined {
     if (!flight.lane.chains(flight.parcel)) return undefined;
-    const ahead = aheadOf(flight.parcel);
+    // An older saguin would need a commit for each change of topic, and might never catch up.
+    const crosses = flight.parcel.rank !== undefined && this.#link!.terms.features.has("chains");
+    const ahead = crosses ? unfinishedBefore(flight.parcel) : aheadOf(flight.parcel);
     const own = flight.parcel.turn = ++this.#lastTurn;
     flight.follows = ahead !== undefined;
     // If the previous message was never sent, name this one as its own predecessor, so that the

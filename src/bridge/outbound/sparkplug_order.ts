@@ -8,6 +8,12 @@ export function isSparkplug({ topic, localTopic }: AddressedMessage): boolean {
   return topic.startsWith(SPARKPLUG) || localTopic?.startsWith(SPARKPLUG) === true;
 }
 
+/** Returns the closest earlier message of the order that is not finished. */
+export function unfinishedBefore(parcel: Parcel): Parcel | undefined {
+  while (parcel.before?.finished) parcel.before = parcel.before.before;
+  return parcel.before;
+}
+
 /**
  * The order in which the stored Sparkplug messages of one lane leave. A node numbers its messages
  * across its topics, and a host asks for a rebirth at each break. The lane keeps held topics out of
@@ -40,12 +46,13 @@ export class SparkplugOrder {
   /** Lets out the message that `next` has returned. */
   letOut(): void {
     const parcel = this.#waiting.shift()!;
-    parcel.ahead = this.#last;
+    parcel.before = this.#last;
     this.#out.add(this.#last = parcel);
   }
 
   finished(parcel: Parcel): void {
     this.#allowed++;
+    parcel.before = unfinishedBefore(parcel);
     this.#out.delete(parcel);
     if (this.#out.size === 0) this.#last = undefined;
   }

@@ -10,12 +10,13 @@ const FEATURES_HEADER = "bridge-features";
 /**
  * The bridge protocol extensions that this broker supports.
  * - `batch`: messages are sent in compressed batches with compact properties.
+ * - `chains`: messages that name a predecessor on another topic can share its commit.
  * - `progress`: the receiver notes which records it has, so that the sender can find a loss.
  * - `received`: each message carries the time at which it first reached any broker.
  * - `values`: the two brokers can compare their stored topic values. Each message from a channel
  *   also carries its position in that channel.
  */
-const KNOWN_FEATURES = ["batch", "values", "received", "progress"] as const;
+const KNOWN_FEATURES = ["batch", "values", "received", "progress", "chains"] as const;
 
 type BridgeFeature = (typeof KNOWN_FEATURES)[number];
 export type BridgeFeatures = ReadonlySet<BridgeFeature>;
