@@ -9,7 +9,7 @@ import { behindLinks } from "../../platform/files.ts";
 import { refuseForeignLog } from "../../storage/sqlite/foreign_log.ts";
 import { ProviderLock } from "../../storage/lock.ts";
 import { sourceDatabase } from "../../storage/migrate/places.ts";
-import { describeLosses } from "../../storage/salvage/report.ts";
+import { describeLosses, describeNeeds } from "../../storage/salvage/report.ts";
 import { salvage } from "../../storage/salvage/salvage.ts";
 import type { CheckStreams } from "./check_storage.ts";
 import { counted } from "../counted.ts";
@@ -57,9 +57,10 @@ export async function backupCommand(
   try {
     // The backup's own thread cannot ask this.
     refuseForeignLog(from);
-    const summary: CopySummary & { setAside?: string; losses?: string[] } = kind === "backup"
-      ? await new RunningBackup(on.spawn!, from, to, progress).made
-      : await (kind === "restore" ? restore : salvageStopped)(from, to, progress);
+    const summary: CopySummary & { setAside?: string; losses?: string[]; needs?: string[] } =
+      kind === "backup"
+        ? await new RunningBackup(on.spawn!, from, to, progress).made
+        : await (kind === "restore" ? restore : salvageStopped)(from, to, progress);
     line.clear();
     for (const loss of summary.losses ?? []) on.stdout(`${visible(loss)}\n`);
     const says = [
@@ -70,6 +71,7 @@ export async function backupCommand(
       counted(summary.sessions!, "session", "sessions"),
     ];
     on.stdout(`${visible(to)}: ${says.join(", ")}\n`);
+    for (const need of summary.needs ?? []) on.stdout(`${visible(need)}\n`);
     const warning = kind === "salvage" ? ownerWarning(to) : undefined;
     if (warning !== undefined) on.stderr(`saguin: ${visible(warning)}\n`);
     if (summary.setAside !== undefined) {
@@ -91,12 +93,12 @@ async function salvageStopped(
   from: string,
   to: string,
   progress: CopyProgress,
-): Promise<CopySummary & { losses: string[] }> {
+): Promise<CopySummary & { losses: string[]; needs: string[] }> {
   sourceDatabase(from);
   const lock = ProviderLock.takeToRead(`${behindLinks(from)}.lock`, from);
   try {
     const report = await salvage(from, to, progress);
-    return { ...report, losses: describeLosses(report) };
+    return { ...report, losses: describeLosses(report), needs: describeNeeds(report) };
   } finally {
     lock?.abandon();
   }

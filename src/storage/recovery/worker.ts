@@ -4,12 +4,20 @@ import { inheritOwner } from "../../platform/file_owner.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { checkDatabase } from "../check/check_database.ts";
 import { NothingReadable } from "../salvage/damaged_file.ts";
-import { describeLosses, rightAgainstReset, type RightAtRisk, RISKS } from "../salvage/report.ts";
+import {
+  describeLosses,
+  describeNeeds,
+  rightAgainstReset,
+  type RightAtRisk,
+  RISKS,
+} from "../salvage/report.ts";
 import { salvage } from "../salvage/salvage.ts";
 
 /** An alert must fit into a message. The folder of the damaged file gets the whole list. */
 const MOST_RANGES = 20;
 const LONGEST_TEXT = 1_500;
+const MOST_READERS = 5;
+const LONGEST_NEEDS = 750;
 
 const ALL_LOST = "nothing could be read, so all its data is lost and it has begun empty";
 
@@ -66,9 +74,9 @@ async function salvageOrReset(
     const report = { ...found, rights: found.rights.filter((right) => rights.includes(right)) };
     const lines = describeLosses(report, MOST_RANGES);
     if (report.rights.length > 0) throw new Error(lines[0]);
-    listLosses(target, describeLosses(report));
-    const lost = lines.join("; ");
-    return lost.length > LONGEST_TEXT ? `${lost.slice(0, LONGEST_TEXT)}...` : lost;
+    listLosses(target, [...describeLosses(report), ...describeNeeds(report)]);
+    const needs = shortened(describeNeeds(report, MOST_READERS), LONGEST_NEEDS);
+    return shortened(lines, LONGEST_TEXT) + (needs && `; ${needs}`);
   } catch (error) {
     if (!resets || !(error instanceof NothingReadable)) throw error;
     const right = rightAgainstReset(rights);
@@ -77,6 +85,11 @@ async function salvageOrReset(
     listLosses(target, [ALL_LOST, error.why]);
     return ALL_LOST;
   }
+}
+
+function shortened(lines: readonly string[], most: number): string {
+  const text = lines.join("; ");
+  return text.length > most ? `${text.slice(0, most)}...` : text;
 }
 
 function listLosses(target: string, lines: readonly string[]): void {

@@ -10,6 +10,21 @@ export interface ChannelLoss {
   atLeast?: boolean;
   /** Empty for a `latest` channel, whose index does not have the offsets. */
   readonly offsets: [first: Offset, last: Offset][];
+  /** Only for an `append` channel or a bridge's buffer. */
+  needs?: LossNeeds;
+}
+
+/** The three counts add up to the lost records of a log. */
+export interface LossNeeds {
+  /** The records that some reader had not acknowledged. */
+  readonly needed: number;
+  /** Those who needed the most come first. */
+  readonly readers: readonly { readonly name: string; readonly count: number }[];
+  readonly unknown: number;
+  /** Why nothing is known of those. */
+  readonly doubts: readonly string[];
+  /** The records that every known reader had passed. */
+  readonly passed: number;
 }
 
 export interface TableLoss {
@@ -114,4 +129,28 @@ export function describeLosses(report: SalvageReport, mostRanges = Infinity): st
     ...report.uncounted,
   ];
   return lines.length > 0 ? lines : ["no loss was found"];
+}
+
+/**
+ * Returns a line for each log that says who still needed its lost records, the most needed first.
+ * Programs take the losses from `describeLosses`, so these lines avoid its "channel NAME" and "lost N".
+ */
+export function describeNeeds({ lostRecords }: SalvageReport, mostNames = Infinity): string[] {
+  const were = (count: number) => `${count} ${count === 1 ? "was" : "were"}`;
+  const list = (names: readonly string[]) =>
+    names.slice(0, mostNames).join(" and ") +
+    (names.length > mostNames ? ` and ${names.length - mostNames} others` : "");
+  return lostRecords.flatMap(({ channel, needs }) => needs ? { channel, ...needs } : [])
+    .sort((a, b) => b.needed - a.needed || b.unknown - a.unknown)
+    .map(({ channel, needed, readers, unknown, doubts, passed }) => {
+      const who = list(readers.map(({ name, count }) => `${name} (${count})`));
+      const parts = [
+        needed > 0 && `${were(needed)} still needed by ${who}`,
+        needed + unknown === 0 && "none was still needed",
+        passed > 0 && `${were(passed)} already delivered to or passed by every known reader`,
+        unknown > 0 &&
+        `for ${unknown} the salvage cannot tell who needed them, because ${list(doubts)}`,
+      ];
+      return `of the records missing from ${channel}, ${parts.filter(Boolean).join(", and ")}`;
+    });
 }

@@ -15,6 +15,7 @@ import { repairChannels } from "./channels.ts";
 import { DamagedFile, NothingReadable } from "./damaged_file.ts";
 import { SalvagedSchema } from "./definitions.ts";
 import { raiseSequences, removeOrphans, setRollupsAside } from "./dependents.ts";
+import { findNeeds } from "./needs.ts";
 import { repairNotes } from "./notes.ts";
 import { Losses, type RightAtRisk, type SalvageReport } from "./report.ts";
 import { rightsAtRisk } from "./rights.ts";
@@ -123,6 +124,7 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
   const missing = target.prepare(`SELECT of, count(*) AS n FROM ${MISSING} GROUP BY of`).all();
   for (const { of, n } of missing) losses.addRows(of as string, n as number);
   target.prepare(`DROP TABLE ${MISSING}`).run();
+  findNeeds(salvaging);
   definitions.finish();
   return rights;
 }

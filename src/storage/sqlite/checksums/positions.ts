@@ -9,12 +9,14 @@ import { textChecksum } from "./checksum.ts";
 
 const HALF = 2 ** 23;
 
+const IS_GARBLED = "saguin_is_garbled(offset, offset_copy, last_seen, beyond, checksum)";
+
 /** A position beyond the end of its log is left to the start's pull-back, which raises a problem. */
 const RESTORE =
   `UPDATE positions SET offset = min(offset, offset_copy), beyond = NULL, checksum = NULL
   WHERE (offset > offset_copy OR beyond IS NOT NULL)
     AND offset <= (SELECT next FROM channels WHERE name = channel)
-    AND saguin_is_garbled(offset, offset_copy, last_seen, beyond, checksum)`;
+    AND ${IS_GARBLED}`;
 
 export function positionChecksum(
   offset: Offset,
@@ -29,6 +31,20 @@ export function positionChecksum(
  * records twice.
  */
 export function restorePositions(database: DatabaseSync): number {
+  defineGarbledTest(database);
+  return Number(database.prepare(RESTORE).run().changes);
+}
+
+/** Returns the positions in a log as `restorePositions` would leave them. */
+export function trustedPositions(database: DatabaseSync, channel: string) {
+  defineGarbledTest(database);
+  return database.prepare(
+    `SELECT reader, iif(${IS_GARBLED}, min(offset, offset_copy), offset) AS offset,
+      iif(${IS_GARBLED}, NULL, beyond) AS beyond FROM positions WHERE channel = ?`,
+  ).all(channel) as { reader: string; offset: Offset; beyond: string | null }[];
+}
+
+function defineGarbledTest(database: DatabaseSync): void {
   database.function(
     "saguin_is_garbled",
     { useBigIntArguments: true },
@@ -40,5 +56,4 @@ export function restorePositions(database: DatabaseSync): number {
       return Number(isChecked && (Number(offset) > Number(copy) || stored !== sound));
     },
   );
-  return Number(database.prepare(RESTORE).run().changes);
 }
