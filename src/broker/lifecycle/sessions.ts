@@ -450,7 +450,7 @@ export class Sessions {
       : appendChannels.filter((channel) => passed.has(channel));
     const ended = old.ended
       ? this.teardown.pendingCleanup.settle(old.clientId)
-      : this.teardown.replaced(old, channels, replacing.rows);
+      : this.teardown.replaced(old, channels, replacing);
     replacing.done();
     return ended;
   }
@@ -484,7 +484,7 @@ export class Sessions {
   ): Promise<void> {
     if (session.durable) {
       try {
-        await this.store.begin(sessionRecord(session), this.deps.broadcastLog.end, "answering");
+        await this.#storeRecord(session, ends);
         session.lifetime.stored = true;
         return;
       } catch (error) {
@@ -494,9 +494,14 @@ export class Sessions {
         session.lifetime.unstored = session.lifetime.lackedRoom = session.durable;
       }
     }
-    if (session.will.armed !== undefined && await this.#storeWill(session)) return;
+    if (session.will.armed !== undefined && await this.#storeWill(session, ends)) return;
     if (ends === undefined) return;
     await this.store.end(session.clientId, "answering", { end: ends, returned: [] });
+  }
+
+  #storeRecord(session: Session, ends: readonly string[] | undefined): Promise<void> {
+    const cursor = this.deps.broadcastLog.end;
+    return this.store.begin(sessionRecord(session), cursor, "answering", [], undefined, ends);
   }
 
   /**
@@ -516,9 +521,9 @@ export class Sessions {
    * Returns false if the write fails. The client is still accepted, because it did not ask for
    * anything to be stored, and its Will is stored later.
    */
-  async #storeWill(session: Session): Promise<boolean> {
+  async #storeWill(session: Session, ends: readonly string[] | undefined): Promise<boolean> {
     try {
-      await this.store.begin(sessionRecord(session), this.deps.broadcastLog.end, "answering");
+      await this.#storeRecord(session, ends);
       return session.lifetime.willStored = true;
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;

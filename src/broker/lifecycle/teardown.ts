@@ -9,6 +9,7 @@ import type { Context } from "../context.ts";
 import type { WillCause } from "../diagnostics/counters.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { SessionRegistry } from "./registry.ts";
+import type { Replacing } from "./replacing.ts";
 import { PendingCleanup } from "./pending_cleanup.ts";
 import type { Session } from "../session/session.ts";
 import {
@@ -70,17 +71,17 @@ export class SessionTeardown {
    * @param channels the channels in which the old session's read position must be deleted
    * @param rows the old session's unacknowledged messages from shared subscriptions, which are
    *   already requeued in storage
+   * @param ends the groups that were deleted with its record. A member that has left since then
+   *   ends its groups itself.
    */
   replaced(
     session: Session,
     channels: readonly AppendChannel[],
-    rows: readonly Returning[],
+    { rows, ends }: Pick<Replacing, "rows" | "ends">,
   ): Promise<boolean> {
     const retired = this.#retire(session, "session_ended");
     const writes = this.#cleanupOf(session, session.lifetime.hasPositions ? channels : []);
-    // The session's record is already deleted, together with the groups whose last member it was.
-    const ended = this.deps.shares.lastOf(session, retired.groups);
-    this.#finishGroups(retired, ended, rows);
+    this.#finishGroups(retired, ends, rows);
     return this.pendingCleanup.leave(session.clientId, writes);
   }
 

@@ -185,6 +185,8 @@ export class RowWriter implements Flushable {
       log.stored(changes, change.cursor!, groupCursors);
       for (const { proceed } of changes.receipts) proceed();
     } catch (error) {
+      // The session has ended meanwhile, and its deletion may have overtaken this write.
+      if (this.#closed) return;
       const notReceived = changes.receipts.splice(0);
       // QoS 1 delivery continues while the disk is full. A crash then repeats more than one window
       // of messages, but loses none.

@@ -350,8 +350,10 @@ export class Backlog implements Flushable, Borrower {
       }, priority);
       this.cursor = cursor;
     } catch (error) {
-      this.#taken.unshift(...taken);
-      throw error;
+      if (owner.kept) this.#taken.unshift(...taken);
+      if (owner.carrier() === carrier) throw error;
+      // The deletion of the member's session may have overtaken this write.
+      this.#touch();
     }
   }
 

@@ -162,7 +162,10 @@ export interface WindowChange {
   readonly cursor?: Offset;
   /** As in `SessionImage`. A change that sets `cursor` overwrites the stored ranges with these. */
   readonly acknowledgedRanges?: AcknowledgedRanges;
-  /** A group's position advances when one of its messages is assigned to this session. */
+  /**
+   * A group's position advances when one of its messages is assigned to this session. A write of
+   * higher priority may have ended the group meanwhile, so an absent one is skipped, also in `taken`.
+   */
   readonly groups?: readonly { readonly name: string; readonly cursor: Offset }[];
   /**
    * The messages that this session takes over from members of a group who left without
@@ -213,6 +216,7 @@ export interface SessionStore {
    * Stores a new session and creates `groups`. The same transaction deletes any previous session
    * with this client id, with its deliveries and position, and the groups that lose their last
    * member in this way.
+   * @param end more groups to delete, whose other members have left but are not deleted yet
    */
   begin(
     record: SessionRecord,
@@ -220,6 +224,7 @@ export interface SessionStore {
     priority: Priority,
     groups?: readonly GroupImage[],
     room?: SessionRoom,
+    end?: readonly string[],
   ): Promise<void>;
   /**
    * Replaces the stored settings and subscriptions of an existing session. The session's

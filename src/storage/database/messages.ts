@@ -116,6 +116,7 @@ export type Write =
     readonly record: SessionRecord;
     readonly cursor: Offset;
     readonly groups: readonly GroupImage[];
+    readonly end?: readonly string[];
     readonly now: Nanoseconds;
   }
   | {

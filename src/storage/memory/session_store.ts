@@ -92,6 +92,7 @@ export class MemorySessionStore implements SessionStore {
     _priority: Priority,
     groups: readonly GroupImage[] = [],
     room?: SessionRoom,
+    end: readonly string[] = [],
   ): Promise<void> {
     if (cursor > this.logNext()) return aheadOfLog(record.clientId, cursor);
     const bytes = sessionCharge(record);
@@ -104,6 +105,7 @@ export class MemorySessionStore implements SessionStore {
     }
     this.#keep({ record, bytes, cursor, inFlight: new Map() });
     for (const group of groups) this.#found(group);
+    for (const name of end) this.#groups.delete(name);
     return Promise.resolve();
   }
 
@@ -179,9 +181,6 @@ export class MemorySessionStore implements SessionStore {
   change(change: WindowChange, _priority: Priority): Promise<void> {
     const session = this.#sessions.get(change.clientId);
     if (session === undefined) return notHeld(change.clientId);
-    for (const { name } of change.groups ?? []) {
-      if (!this.#groups.has(name)) return refused(`the shared group ${name} is not kept`);
-    }
     const next = this.logNext();
     if (change.cursor !== undefined && change.cursor > next) {
       return aheadOfLog(change.clientId, change.cursor);
@@ -217,9 +216,9 @@ export class MemorySessionStore implements SessionStore {
       session.acknowledgedRanges = change.acknowledgedRanges;
     }
     for (const { name, cursor } of change.groups ?? []) {
-      const group = this.#groups.get(name)!;
+      const group = this.#groups.get(name);
       // The members' writes can arrive in any order, so never move the cursor backwards.
-      group.cursor = Math.max(group.cursor, cursor);
+      if (group !== undefined) group.cursor = Math.max(group.cursor, cursor);
     }
     for (const { group, offset } of change.taken ?? []) {
       this.#groups.get(group)?.returned.delete(offset);

@@ -185,7 +185,7 @@ export function sessionsScript(subject: Subject): void {
       undefined,
       "failed",
       undefined,
-      "failed",
+      undefined,
       "failed",
       undefined,
       undefined,
@@ -319,6 +319,22 @@ export function sessionsScript(subject: Subject): void {
       end: [],
     });
     await store.end("c", "departed", { end: [GROUP], returned: [] });
+    assert.equal(await groupsOf(store), "");
+    // The other member has left, and is still stored. Its last write finds the group gone.
+    await store.begin(session("c", member), 1, "answering", [{
+      name: GROUP,
+      cursor: 4,
+      returned: [2],
+    }]);
+    await store.begin(session("e", member), 1, "answering");
+    await store.begin(session("c"), 1, "answering", [], undefined, [GROUP]);
+    await store.change({
+      clientId: "e",
+      put: [],
+      drop: [],
+      groups: late,
+      taken: [{ group: GROUP, offset: 2 }],
+    }, "connected");
     assert.equal(await groupsOf(store), "");
   });
 

@@ -50,11 +50,12 @@ export class DatabaseSessions implements SessionStore {
     priority: Priority,
     groups: readonly GroupImage[] = [],
     room?: SessionRoom,
+    end: readonly string[] = [],
   ): Promise<void> {
     const { clientId } = record;
     await this.writes.write(
       priority,
-      { op: "beginSession", record, cursor, groups, room, now: this.clock.wall() },
+      { op: "beginSession", record, cursor, groups, end, room, now: this.clock.wall() },
       clientId,
     );
     this.broadcastLog?.positions.set(sessionReader(clientId), cursor);

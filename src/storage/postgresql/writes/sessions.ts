@@ -15,15 +15,7 @@ import {
 import { originText } from "../../in_flight.ts";
 import type { Write } from "../../database/messages.ts";
 import { optionsOf, willText } from "../../database/session_text.ts";
-import {
-  columnsOf,
-  demand,
-  keyed,
-  Raised,
-  type Statement,
-  unnest,
-  type Value,
-} from "../statement.ts";
+import { columnsOf, demand, keyed, Raised, type Statement, unnest } from "../statement.ts";
 import { forAny } from "./plan.ts";
 
 type PostgresqlSessionWrite = Extract<
@@ -60,6 +52,8 @@ const SQL = {
   found:
     `WITH founded AS (INSERT INTO share_groups VALUES ($1, $2) ON CONFLICT DO NOTHING RETURNING name)
     INSERT INTO share_returned SELECT name, unnest($3::bigint[]) FROM founded ON CONFLICT DO NOTHING`,
+  advanceGroup: "UPDATE share_groups SET cursor = greatest(cursor, $2) WHERE name = $1",
+  takeReturned: 'DELETE FROM share_returned WHERE share_group = $1 AND "offset" = $2',
   // A write of higher priority may have ended the group meanwhile.
   giveBack: `INSERT INTO share_returned SELECT * FROM ${
     unnest(1, ["text", "bigint"])
@@ -113,7 +107,7 @@ export function sessionStatements(write: PostgresqlSessionWrite): Statement[] {
         [SQL.dropAll, clientId],
         [endGroups(SQL.heldAlone), clientId],
         ...save(record),
-        ...changeGroups(write.groups, []),
+        ...changeGroups(write.groups, write.end ?? []),
         savePosition(BROADCAST_LOG, { reader: sessionReader(clientId), offset, expiry, lastSeen }),
       ];
     }
@@ -214,22 +208,8 @@ function changeWindow(change: WindowChange, now: bigint): Statement[] {
       put,
       ...demand(Raised.Refused, `the window of session "${clientId}" is full`, SQL.fits, clientId),
     ),
-    ...groups.map(({ name, cursor }) =>
-      mustFind(
-        `shared group "${name}" has no cursor`,
-        "UPDATE share_groups SET cursor = greatest(cursor, $2) WHERE name = $1",
-        name,
-        cursor,
-      )
-    ),
-    ...taken.map(({ group, offset }) =>
-      mustFind(
-        `delivery ${offset} was not returned to shared group "${group}"`,
-        'DELETE FROM share_returned WHERE share_group = $1 AND "offset" = $2',
-        group,
-        offset,
-      )
-    ),
+    ...groups.map(({ name, cursor }): Statement => [SQL.advanceGroup, name, cursor]),
+    ...taken.map(({ group, offset }): Statement => [SQL.takeReturned, group, offset]),
   ];
   if (cursor === undefined) return statements;
   const reader = sessionReader(clientId);
@@ -242,14 +222,4 @@ function changeWindow(change: WindowChange, now: bigint): Statement[] {
     rangesText(change.acknowledgedRanges),
     clientId,
   ]];
-}
-
-function mustFind(sentence: string, change: string, ...values: Value[]): Statement {
-  const [check, ...all] = demand(
-    Raised.Refused,
-    sentence,
-    "EXISTS (SELECT FROM changed)",
-    ...values,
-  );
-  return [`WITH changed AS (${change} RETURNING 1) ${check}`, ...all];
 }

@@ -102,7 +102,7 @@ function integrityOf(database: DatabaseSync, table: string): string[] {
 }
 
 /**
- * A sound file can have a group whose last members left at the same moment. So a group without members
+ * Release 0.4.0 kept a group whose last members left at the same moment. So a group without members
  * is damage only if a filter without a group differs from its name in one bit.
  */
 function hasGarbledGroup(database: DatabaseSync): boolean {

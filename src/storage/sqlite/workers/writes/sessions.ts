@@ -118,7 +118,8 @@ export class SessionWrites {
   }
 
   /** Stores a new session, and in the same write removes any old session with that client id. */
-  #begin({ record, cursor, groups, now }: Extract<SessionWrite, { op: "beginSession" }>): void {
+  #begin(write: Extract<SessionWrite, { op: "beginSession" }>): void {
+    const { record, cursor, groups, end = [], now } = write;
     const { clientId } = record;
     const old = this.#sql.select.get(clientId);
     this.#sql.deleteAllInFlight.run(clientId);
@@ -129,6 +130,7 @@ export class SessionWrites {
     }
     this.#subscriptions.replace(clientId, record.subscriptions);
     for (const group of groups) this.#found(group);
+    for (const name of end) this.#endGroup(name);
     this.positions.savePosition(
       BROADCAST_LOG,
       { reader: sessionReader(clientId), offset: cursor, expiry: record.expiry, lastSeen: now },
@@ -216,7 +218,7 @@ export class SessionWrites {
   }
 
   /** @throws WriteRefused if the change is not valid. Nothing has been written by then. */
-  #admit({ clientId, put, drop, groups, taken }: WindowChange): void {
+  #admit({ clientId, put, drop }: WindowChange): void {
     const held = this.#sql.selectWindow.get(clientId) as unknown as
       | { window: number; used: number }
       | undefined;
@@ -231,16 +233,6 @@ export class SessionWrites {
       }
       if (used > held.window) {
         throw new WriteRefused(`the window of session "${clientId}" is full (${held.window})`);
-      }
-    }
-    for (const { name } of groups ?? []) {
-      if (this.#sql.groupIsThere.get(name) === undefined) {
-        throw new WriteRefused(`shared group "${name}" has no cursor`);
-      }
-    }
-    for (const { group, offset } of taken ?? []) {
-      if (this.#sql.returnedIsThere.get(group, offset) === undefined) {
-        throw new WriteRefused(`delivery ${offset} was not returned to shared group "${group}"`);
       }
     }
   }
