@@ -7,7 +7,7 @@ import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
 import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
 
-/** A failed checksum or a pulled-back position is a problem for so long after the last one. */
+/** A failed checksum, garbled state or a pulled-back position is a problem for so long. */
 const SHOWN_MS = 86_400_000;
 
 /** This matches the Prometheus alert in `fixtures/prometheus`. */
@@ -46,6 +46,7 @@ export class ProblemList {
       ...providers.values().flatMap((provider) => this.#ofFailures(provider, now)),
       ...providers.values().flatMap((provider) => this.#ofSpace(provider)),
       ...providers.values().flatMap((provider) => this.#ofPositions(provider, now)),
+      ...providers.values().flatMap((provider) => this.#ofGarbled(provider, "warning", now)),
       ...ofMemory(),
       ...this.ofServices(),
       ...ofReaders(this.broker),
@@ -72,7 +73,12 @@ export class ProblemList {
       );
     } else if (recurrence.lasts(now)) {
       yield says(`Storage ${name} fails to write or read. Check its disk or server, and the log`);
-    } else yield* this.#ofChecksums(name, failedChecksums, now);
+    } else {
+      yield* [
+        ...this.#ofChecksums(name, failedChecksums, now),
+        ...this.#ofGarbled(provider, "critical", now),
+      ].slice(0, 1);
+    }
   }
 
   *#ofChecksums(name: string, failed: FailedChecksums | undefined, now: number): Iterable<Problem> {
@@ -94,6 +100,17 @@ export class ProblemList {
       `The position of ${reader} in ${channel} was pulled back from ${position} to the ` +
       `end at ${end}${others}. Storage ${name} may have lost records, so check its disk`;
     yield { ...warning("position_past_end", name, text), alert: { atOnce: true } };
+  }
+
+  *#ofGarbled(provider: Provider, severity: Problem["severity"], now: number): Iterable<Problem> {
+    const { name, garbled: { [severity]: { finds, effects } } } = provider;
+    if (finds === 0 || !this.#roseLately(`garbled ${severity} ${name}`, finds, now)) return;
+    const text = `Storage ${name} has garbled some of the broker's own state: ` +
+      `${[...effects].join("; ")}. Check its disk, and the log`;
+    const problem = severity === "critical"
+      ? critical("storage", name, text)
+      : warning("garbled_state", name, text);
+    yield { ...problem, alert: { atOnce: true } };
   }
 
   #roseLately(key: string, count: number, now: number): boolean {

@@ -10,6 +10,7 @@
 import type { ClockStep } from "../platform/time/stepping_clock.ts";
 import type { Nanoseconds } from "../platform/time/clock.ts";
 import type { AmqpRow, AmqpStore } from "./amqp.ts";
+import type { GarbledStates } from "./garbled_state.ts";
 import type { IngestRow, IngestStore, IngestTable } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
 import type { Priority } from "./contract/priority.ts";
@@ -606,6 +607,7 @@ export interface Provider {
   readonly damaged?: boolean;
   /** The positions that lay past the end of their channel when it was opened. */
   readonly pulledBack?: readonly PulledBackPosition[];
+  readonly garbled: GarbledStates;
   /** Takes the news of damage, also from a connection that is not the provider's. */
   foundDamage?(error: string): void;
   /** Rises when the provider as a whole refuses a write, also at its `max_bytes`. */

@@ -216,6 +216,10 @@ Deno.test("S346 a garbled position skips no record, and one that 0.4.0 has advan
   }
   await site.crash();
   await site.said(/garbled positions were restored.*restored=2/);
+  const { problems } = JSON.parse(await site.get("/v1/operations/overview/status"));
+  const problem = problems.find(({ kind }: { kind: string }) => kind === "garbled_state");
+  assert.equal(problem?.severity, "warning");
+  assert.match(problem.text, /a reader is back at its last sound position/);
   for (const clientId of Object.keys(changes)) {
     using client = await WireClient.connected(site.port, { clientId, ...RESUMED });
     for (const line of all.slice(clientId === "advanced" ? 2 : 0)) {

@@ -1,6 +1,7 @@
 /** Brokers and commands on a database in which a note is garbled. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
+import { ALERT_NOTES } from "../../src/storage/notes.ts";
 import { Site as UserSite } from "../auth/users/site.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { Ear, lineOf, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
@@ -54,13 +55,29 @@ Deno.test("S350 S352 S355 a gateway starts and forwards although all its notes a
   await gateway.said(GARBLED);
   await publish(gateway, "log/a=2", "state/a=2");
   await ear.upTo(["log/a=2", "state/a=2"]);
-  assert.match(
-    await gateway.get("/v1/operations/overview/status"),
-    /up has lost its note of what the peer/,
-  );
+  const status = await gateway.get("/v1/operations/overview/status");
+  assert.match(status, /up has lost its note of what the peer/);
+  assert.match(status, /garbled some of the broker's own state: [^"]*the bridge sends all values/);
+  assert.doesNotMatch(status, /cannot tell whether its peer/, "the bridge has said so itself");
   await broker.stop();
   const after = await command(["--check-storage", database]);
   assert.equal(after.code, 0, after.stdout);
+});
+
+Deno.test("S350 a lost change of an alert is a critical problem, and an alert", async () => {
+  await using site = await Site.start({ more: "alerts: {broker: true}" });
+  await site.broker.stop();
+  {
+    using database = openDatabase(site.broker.database);
+    database.exec(`
+      INSERT INTO latest_values (channel, topic, offset, message_id, timestamp, payload, retain, qos)
+        SELECT name, 'change/1', next, '', 1, CAST('#' AS BLOB), 1, 1
+        FROM channels WHERE name = '${ALERT_NOTES}';
+      UPDATE channels SET next = next + 1 WHERE name = '${ALERT_NOTES}'`);
+  }
+  await site.crash();
+  using ear = await Ear.at(site, "$SYS/alerts/broker/storage/+", 1);
+  assert.match(lineOf(await ear.next()), /firing.*one change of an alert is lost/);
 });
 
 const UNSENT = {

@@ -19,6 +19,7 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
+import { GarbledStates } from "../garbled_state.ts";
 import type { IngestStore, IngestTable } from "../ingest.ts";
 import { QueueLeases } from "../jobs/leases.ts";
 import { applyCounters, ChannelState } from "./channel_state.ts";
@@ -100,6 +101,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   readonly #additions = new Serial();
 
   readonly pulledBack: PulledBackPosition[] = [];
+  readonly garbled = new GarbledStates();
 
   constructor(readonly name: string, readonly log: Log) {}
 

@@ -16,6 +16,7 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
+import { GarbledStates } from "../garbled_state.ts";
 import { recordSize } from "../record.ts";
 import { QueueLeases } from "../jobs/leases.ts";
 import { readerEnded } from "../readers.ts";
@@ -56,6 +57,7 @@ export class MemoryProvider implements Provider {
   readonly name: string;
   readonly log: Log;
   readonly accepting = true;
+  readonly garbled = new GarbledStates();
   /** The progress of writing snapshots at shutdown. It is undefined at other times. */
   saving: { written: number; readonly stores: number } | undefined;
 

@@ -100,6 +100,7 @@ export const SENT_STREAM = noteKind({
     ),
     unknownBelow: count,
   }),
+  problem: "by_owner",
   effect:
     "the bridge cannot tell whether its peer has lost earlier records; seek-bridge sends them",
 });

@@ -17,6 +17,12 @@ export interface NoteKind<T> {
    * - `unsent`: records would stay unsent, so the note's owner sends them again and replaces it.
    */
   readonly guards?: "rights" | "unsent";
+  /**
+   * A garbled note is a problem of the severity `warning`, unless this is set.
+   * - `critical`: a message or a reading may be lost with it.
+   * - `by_owner`: the note's owner raises a problem that says more.
+   */
+  readonly problem?: "critical" | "by_owner";
   /** Returns false if the note does not belong under this topic. */
   belongs?(note: T, topic: string): boolean;
   /** Returns the JSON of a note that is not stored as plain text. */

@@ -1,7 +1,7 @@
 /**
- * Reads and writes the notes of one kind. It has the one rule for a garbled note: warn, and go on
- * without it, unless somebody could gain a right. It does not send anything again; the owner of a
- * note that `guards` unsent records does.
+ * Reads and writes the notes of one kind. It has the one rule for a garbled note: warn, raise a
+ * problem, and go on without it, unless somebody could gain a right. It does not send anything again;
+ * the owner of a note that `guards` unsent records does.
  *
  * A failed read is repeated once, which gets past a broken connection. A second failure is thrown,
  * and never taken for an absent note.
@@ -12,7 +12,7 @@ import { type LatestStore, type Provider, StorageFailure } from "../contract.ts"
 import { type MessageRecordRow, noteRow, retainedText, storeRows } from "../notes.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import { PAGE_BYTES } from "../value_pages.ts";
-import { type NoteKind, parseNote, type StoredValueText } from "./kind.ts";
+import { isLostNote, type NoteKind, parseNote, type StoredValueText } from "./kind.ts";
 
 const PAGE_NOTES = 256;
 
@@ -100,7 +100,7 @@ export class NoteStore<T> {
    * @throws Error if the garbled note guards rights
    */
   parse(stored: StoredValueText): T | undefined {
-    const { kind, provider: { name: provider, log } } = this;
+    const { kind, provider: { name: provider, log, garbled } } = this;
     if (kind.guards === "rights") return parseRights(kind, stored, provider);
     const note = parseNote(kind, stored);
     if (note !== undefined) return note;
@@ -110,6 +110,9 @@ export class NoteStore<T> {
       note: stored.topic,
       effect: kind.effect,
     });
+    // The salvage that has marked a note as lost has also reported it.
+    if (kind.problem === "by_owner" || isLostNote(stored)) return;
+    garbled[kind.problem ?? "warning"].add(kind.effect);
   }
 
   /** A note that guards records stays until it is replaced, so that a kill cannot hide its loss. */

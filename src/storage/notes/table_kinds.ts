@@ -100,6 +100,7 @@ export const SPARKPLUG_BIRTH = noteKind({
   topics: /^birth\//,
   shape: metrics,
   unpack: (payload) => inflateRawSync(payload),
+  problem: "critical",
   effect: "the device's aliases are unknown until its next birth",
 });
 
@@ -127,6 +128,7 @@ export const ALERT_CHANGE = noteKind({
   topics: /^change\//,
   shape: ALERT_MESSAGE,
   belongs: (_, topic) => /^change\/\d+$/.test(topic),
+  problem: "critical",
   effect: "one change of an alert is lost, and is not published",
 });
 

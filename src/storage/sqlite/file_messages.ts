@@ -96,6 +96,8 @@ export interface Opened extends OpenedContents {
    * pages. Other writes are allowed up to `total` pages.
    */
   readonly ceiling: { readonly publish: number; readonly total: number } | undefined;
+  /** How many garbled positions were moved back to their copies. */
+  readonly restoredPositions: number;
 }
 
 /** Both numbers count frames of the write-ahead log. */

@@ -9,6 +9,7 @@ import { checkSnapshots } from "../../../src/storage/check/check_snapshots.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import { MemoryProvider } from "../../../src/storage/memory/provider.ts";
 import { retainedText, storeRows } from "../../../src/storage/notes.ts";
+import { SENT_STREAM } from "../../../src/storage/notes/bridge_kinds.ts";
 import { RUN_TIME_USER } from "../../../src/storage/notes/broker_kinds.ts";
 import {
   garbledKind,
@@ -18,7 +19,11 @@ import {
 } from "../../../src/storage/notes/catalogue.ts";
 import { parseNote } from "../../../src/storage/notes/kind.ts";
 import { NoteStore } from "../../../src/storage/notes/store.ts";
-import { ROLLUP_PLACED } from "../../../src/storage/notes/table_kinds.ts";
+import {
+  ALERT_CHANGE,
+  ROLLUP_PLACED,
+  SPARKPLUG_BIRTH,
+} from "../../../src/storage/notes/table_kinds.ts";
 import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { RecordingLog } from "../../broker/rig.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
@@ -111,6 +116,11 @@ Deno.test("S350 S351 the broker and the check judge any garbling alike, and only
         await assert.rejects(Array.fromAsync(notes.sound("#")), /holds a damaged user/);
       } else {
         assert.equal(await notes.read(topic), undefined);
+        const { warning, critical } = provider.garbled;
+        const told = [[...warning.effects], [...critical.effects]];
+        const losesData = [ALERT_CHANGE, SPARKPLUG_BIRTH].some((each) => each === kind);
+        if (kind === SENT_STREAM) assert.deepEqual(told, [[], []]);
+        else assert.deepEqual(told, losesData ? [[], [kind.effect]] : [[kind.effect], []]);
         assert.deepEqual(log.lines.map(({ level, fields }) => [level, fields.note]), [[
           "warn",
           topic,

@@ -207,6 +207,11 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         available,
       });
       this.#sayBound(opened);
+      if (opened.restoredPositions > 0) {
+        this.garbled.warning.add(
+          "a reader is back at its last sound position, and may get messages twice",
+        );
+      }
       warnOfPlace(filePath, name, this.options.log);
       this.unopened = opened.unclaimed.map((each) => each.name);
       sayUnclaimed(opened.unclaimed, name, this.options.log);

@@ -63,12 +63,14 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
     const pageSize = Number(pragma(database, "page_size").page_size);
     const ceiling = ceilingOf(request, pageSize);
     const channels = upgradeAndLoad(database, request, say);
+    const restoredPositions = restoreGarbledPositions(database, say);
     const opened: Opened = {
       ...contentsOf(database, channels, request.stores),
       pageSize,
       pages: Number(pragma(database, "page_count").page_count),
       freePages: Number(pragma(database, "freelist_count").freelist_count),
       ceiling,
+      restoredPositions,
     };
     return { database, channels, opened };
   } catch (error) {
@@ -78,6 +80,12 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
     }
     throw error;
   }
+}
+
+function restoreGarbledPositions(database: DatabaseSync, say: Say): number {
+  const restored = unlessDamaged(() => restorePositions(database), () => 0);
+  if (restored > 0) say("garbled positions were restored from their copies", { restored });
+  return restored;
 }
 
 export function contentsOf(
@@ -144,8 +152,6 @@ export function upgradeAndLoad(
   const channels = atomically(database, () => {
     if (from < SCHEMA_VERSION) upgradeSchema(database, from, { filePath, say });
     addChecksumColumns(database);
-    const restored = unlessDamaged(() => restorePositions(database), () => 0);
-    if (restored > 0) say("garbled positions were restored from their copies", { restored });
     const channels = new StoredChannels(database);
     channels.load(database, stores);
     return channels;
