@@ -216,5 +216,11 @@ export function sqliteCode(error: unknown): number | undefined {
 }
 
 export function isDamaged(error: unknown): boolean {
-  return sqliteCode(error) === SQLITE_CORRUPT || Object(error).errcode === SQLITE_IOERR_READ;
+  return sqliteCode(error) === SQLITE_CORRUPT || isFailedRead(error);
+}
+
+/** The file system has failed a read. That may be a bad block, or may pass. */
+export function isFailedRead(error: unknown): boolean {
+  return Object(error).errcode === SQLITE_IOERR_READ ||
+    error instanceof Error && isFailedRead(error.cause);
 }

@@ -1,15 +1,19 @@
 /** A broker meets damage that SQLite does not call corruption. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { change } from "../storage/salvage/support.ts";
 import { BrokerProcess, executable, runToEnd } from "../support/broker_process.ts";
-import { left, subscribed } from "../support/clients.ts";
+import { left, subscribed, takenAll } from "../support/clients.ts";
 import { pagesOf, putBack } from "../support/database.ts";
 import { freePort } from "../support/ports.ts";
 import { within } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { COUNT, fill, salvaging, topicsIn } from "./on_damage.ts";
 
-/** Makes each read of the byte `BAD_BYTE` of the file `BAD_INODE` fail as a wrong checksum does. */
+/**
+ * Makes each read of the byte `BAD_BYTE` of the file `BAD_INODE` fail as a wrong checksum does. With
+ * `BAD_ONCE`, only the read that can remove this file fails.
+ */
 const FAILING_READS = `
 #define _GNU_SOURCE
 #include <errno.h>
@@ -22,7 +26,9 @@ static int fails(int file, size_t length, off_t at) {
   long bad = atol(getenv("BAD_BYTE"));
   if (fstat(file, &found) || found.st_ino != strtoul(getenv("BAD_INODE"), 0, 10)) return 0;
   if (at < 0) at = lseek(file, 0, SEEK_CUR);
-  return at <= bad && bad < at + length && (errno = EBADMSG);
+  if (bad < at || at + length <= bad) return 0;
+  if (getenv("BAD_ONCE") && unlink(getenv("BAD_ONCE"))) return 0;
+  return errno = EBADMSG;
 }
 ssize_t pread64(int file, void *bytes, size_t length, off_t at) {
   return fails(file, length, at) ? -1 : syscall(SYS_pread64, file, bytes, length, at);
@@ -33,6 +39,23 @@ ssize_t read(int file, void *bytes, size_t length) {
 
 const hasCompiler = Deno.build.os === "linux" &&
   new Deno.Command("sh", { args: ["-c", "command -v cc"] }).outputSync().success;
+
+async function compileFailingReads(directory: string): Promise<void> {
+  Deno.writeTextFileSync(`${directory}/reads.c`, FAILING_READS);
+  const args = ["-shared", "-fPIC", "-o", `${directory}/reads.so`, `${directory}/reads.c`];
+  assert.ok((await new Deno.Command("cc", { args }).output()).success);
+}
+
+function failReads(broker: BrokerProcess, byte: number, ...more: string[]): void {
+  broker.command = [
+    "env",
+    `LD_PRELOAD=${broker.directory}/reads.so`,
+    `BAD_INODE=${Deno.statSync(broker.database).ino}`,
+    `BAD_BYTE=${byte}`,
+    ...more,
+    executable(),
+  ];
+}
 
 const readEvents = (broker: BrokerProcess) =>
   WireClient.connected(broker.port, { clientId: "r", cleanStart: false, level: 4 });
@@ -97,18 +120,10 @@ Deno.test(
   async () => {
     await using broker = await withBacklog();
     const { database, directory } = broker;
-    Deno.writeTextFileSync(`${directory}/reads.c`, FAILING_READS);
-    const args = ["-shared", "-fPIC", "-o", `${directory}/reads.so`, `${directory}/reads.c`];
-    assert.ok((await new Deno.Command("cc", { args }).output()).success);
+    await compileFailingReads(directory);
     // A file that ends within a page is copied, so the salvage also reads it without SQLite.
     Deno.writeFileSync(database, new Uint8Array(1), { append: true });
-    broker.command = [
-      "env",
-      `LD_PRELOAD=${directory}/reads.so`,
-      `BAD_INODE=${Deno.statSync(database).ino}`,
-      `BAD_BYTE=${pagesOf(database, "records")[2].at}`,
-      executable(),
-    ];
+    failReads(broker, pagesOf(database, "records")[2].at);
     for (const [target, isCopied] of [["copied.db", true], ["linked.db", false]] as const) {
       if (!isCopied) Deno.truncateSync(database, Deno.statSync(database).size - 1);
       const args = [...broker.command.slice(1), "--salvage", database, `${directory}/${target}`];
@@ -127,3 +142,23 @@ Deno.test(
     assert.equal((await runToEnd(["--check-storage", database])).code, 0);
   },
 );
+
+Deno.test("S365 a read that fails once is no damage", { ignore: !hasCompiler }, async () => {
+  await using broker = await withBacklog();
+  const { database, directory } = broker;
+  await compileFailingReads(directory);
+  const [sound, once] = [Deno.readFileSync(database), `${directory}/once`];
+  // These are read by the start's check, by the opening, and for a reader.
+  const pages = [["sqlite_autoindex_sessions_1", 0], ["sqlite_schema", 1], ["records", 2]] as const;
+  for (const [tree, page] of pages) {
+    Deno.writeFileSync(database, sound);
+    Deno.writeTextFileSync(once, "");
+    failReads(broker, pagesOf(database, tree)[page].at, `BAD_ONCE=${once}`);
+    await broker.startAgain();
+    using reader = await readEvents(broker);
+    await takenAll(reader, COUNT);
+    await broker.stop();
+    assert.ok(!existsSync(once), `no read of ${tree} has failed`);
+    assert.deepEqual(broker.lines.filter((line) => /damaged|level=error/i.test(line)), [], tree);
+  }
+});

@@ -1,7 +1,7 @@
 /** Recognises a damaged database by SQLite's code, and tells the main thread of it. */
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
-import { isDamaged, SQLITE_CORRUPT, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
+import { isDamaged, isFailedRead, SQLITE_CORRUPT, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
 
 export const SALVAGE_ADVICE = "saguin --salvage DAMAGED NEW copies what can still be read";
 
@@ -16,6 +16,9 @@ export class StorageDamaged extends StorageFailure {
 export class BrokenInvariant extends Error {
   readonly errcode = SQLITE_CORRUPT;
 }
+
+/** A file system gets this long to recover, for example from a lack of memory. */
+const BEFORE_SECOND_READ_MS = 200;
 
 let listener: ((error: string) => void) | undefined;
 
@@ -35,22 +38,48 @@ export function onFirstDamage(tell: (error: string) => void): void {
   listener = tell;
 }
 
-/** A storage thread calls this with every error that it survives. Only damage is passed on. */
-export function reportDamage(error: unknown): void {
-  if (!showsDamage(error)) return;
+/**
+ * A storage thread calls this with every error that it survives. Only damage is passed on.
+ * @param isSecondTry a failed read is damage only if it was repeated
+ */
+export function reportDamage(error: unknown, isSecondTry = false): void {
+  if (!showsDamage(error) || isFailedRead(error) && !isSecondTry) return;
   listener?.(errorText(error));
   listener = undefined;
 }
 
+/** Blocks a storage thread, unless it has reported damage already. */
+export function pauseBeforeSecondRead(): void {
+  if (listener === undefined) return;
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BEFORE_SECOND_READ_MS);
+}
+
+/** Runs `work` again if a read fails, and reports a second failure as damage. */
+export function repeatingFailedRead<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    if (!isFailedRead(error)) throw error;
+  }
+  pauseBeforeSecondRead();
+  try {
+    return work();
+  } catch (error) {
+    reportDamage(error, true);
+    throw error;
+  }
+}
+
 /**
  * Runs `work`. If that meets damage, reports it and runs `instead`. SQLite refuses to commit a
- * transaction that has met damage.
+ * transaction that has met damage. A failed read is thrown, because it has ended the transaction,
+ * and may pass.
  */
 export function unlessDamaged<T>(work: () => T, instead: (error: unknown) => T): T {
   try {
     return work();
   } catch (error) {
-    if (!isDamaged(error)) throw error;
+    if (!isDamaged(error) || isFailedRead(error)) throw error;
     reportDamage(error);
     return instead(error);
   }

@@ -1,6 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForCheckpoints, pragma } from "./connection.ts";
 import type { WorkerReply } from "../../database/messages.ts";
+import { repeatingFailedRead } from "../damage.ts";
 import type { CheckpointerRequest, Copied } from "../file_messages.ts";
 
 /**
@@ -13,7 +14,7 @@ export class Checkpointer {
 
   handle(request: CheckpointerRequest): WorkerReply {
     try {
-      return { value: this.#run(request) };
+      return { value: repeatingFailedRead(() => this.#run(request)) };
     } catch (error) {
       return { failure: failureOf(error, this.#filePath) };
     }

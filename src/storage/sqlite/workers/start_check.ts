@@ -9,6 +9,7 @@ import { BROADCAST_LOG } from "../../contract.ts";
 import { sqliteCode } from "../../lock.ts";
 import { addChecksumColumns, GUARDED_TABLES } from "../checksums/columns.ts";
 import { defineSessionTests, FAILED_FILTER } from "../checksums/sessions.ts";
+import { pauseBeforeSecondRead } from "../damage.ts";
 import { AMQP_TABLES } from "./amqp_schema.ts";
 import { pragma } from "./connection.ts";
 import { LOG_BYTES } from "./missing_records.ts";
@@ -46,6 +47,10 @@ export class DamageAtStart extends Error {}
 /** @throws DamageAtStart */
 export function checkAtStart(database: DatabaseSync): void {
   if (schemaVersion(database) !== SCHEMA_VERSION) return;
+  const [suspicion] = findings(database);
+  if (suspicion === undefined) return;
+  // SQLite's check gives a failed read as a finding, and such a failure may pass.
+  pauseBeforeSecondRead();
   const [damage] = findings(database);
   if (damage !== undefined) throw new DamageAtStart(damage);
 }

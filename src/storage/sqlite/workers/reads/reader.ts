@@ -2,6 +2,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { failureOf, openForReading } from "../connection.ts";
 import type { WorkerReply } from "../../../database/messages.ts";
 import type { ReaderRequest } from "../../file_messages.ts";
+import { repeatingFailedRead } from "../../damage.ts";
 import { SqliteReads } from "./reads.ts";
 
 /** Handles the requests of one read worker thread, on a read-only connection. */
@@ -13,7 +14,7 @@ export class SqliteReader {
 
   handle(request: ReaderRequest): WorkerReply {
     try {
-      return { value: this.#run(request) };
+      return { value: repeatingFailedRead(() => this.#run(request)) };
     } catch (error) {
       return { failure: failureOf(error, this.#filePath) };
     }

@@ -34,7 +34,8 @@ import { addStores, indexRecords, type OpenedStore, openStore } from "../opening
 import { type Pack, Unpacker } from "../../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "../reads/reads.ts";
-import { isDamaged } from "../../../lock.ts";
+import { isDamaged, isFailedRead } from "../../../lock.ts";
+import { pauseBeforeSecondRead, repeatingFailedRead, reportDamage } from "../../damage.ts";
 import { DamagedRemoval, type Removal } from "./damaged_removals.ts";
 import { WriteRefused } from "./refused.ts";
 import { DamageAtStart } from "../start_check.ts";
@@ -120,7 +121,7 @@ interface WriteFault {
    * errors, including reaching `max_page_count`, which SQLite also reports as "full".
    */
   readonly noSpace: boolean;
-  /** True if the cause is gone, so that the transaction can be repeated. */
+  /** True if the cause is gone or may be, so that the transaction can be repeated. */
   readonly passed?: boolean;
 }
 
@@ -145,6 +146,8 @@ export class SqliteWriter {
   #untilMeasure = 0;
   #unmeasuredBytes = 0;
   #bounded = false;
+  /** True from a transaction in which a read has failed until the end of its repetition. */
+  #repeatsRead = false;
 
   /** `now` returns a monotonic time in milliseconds. */
   constructor(
@@ -160,13 +163,13 @@ export class SqliteWriter {
       case "write":
         return this.#withEvicted(this.#write(request));
       case "read":
-        return this.#attempt(() => this.#read(request.read));
+        return this.#attemptTwice(() => this.#read(request.read));
       case "resetLog":
         return this.#attempt(() => this.#resetLog());
       case "measureDisk":
         return this.#attempt(() => this.#disk.adjust());
       case "addStores":
-        return this.#attempt(() => {
+        return this.#attemptTwice(() => {
           const added = addStores(this.#database, this.#channels, request.stores);
           this.#reads = new SqliteReads(
             this.#database,
@@ -175,13 +178,13 @@ export class SqliteWriter {
           return added;
         });
       case "setTables":
-        return this.#attempt(() => {
+        return this.#attemptTwice(() => {
           createIngestTables(this.#database, request.tables);
           this.#rows.ingest = new IngestRows(this.#database, request.tables, this.#rows.ingest);
         });
       case "open":
         this.#filePath = request.filePath;
-        return this.#attempt(() => this.#open(request));
+        return this.#attemptTwice(() => this.#open(request));
       case "close":
         return this.#attempt(() => this.#disk.closing(() => this.#close()));
       default:
@@ -204,6 +207,10 @@ export class SqliteWriter {
     } catch (error) {
       return { failure: failureOf(error, this.#filePath) };
     }
+  }
+
+  #attemptTwice(run: () => unknown): WorkerReply {
+    return this.#attempt(() => repeatingFailedRead(run));
   }
 
   #open(request: OpenWriter): Opened | string {
@@ -369,6 +376,7 @@ export class SqliteWriter {
   #commit(touched: Set<StoredChannel>, bytes = 0): void {
     this.#channels.write();
     this.#transactions.commit();
+    this.#repeatsRead = false;
     this.#channels.keep(touched);
     this.#disk.committed(bytes);
   }
@@ -384,8 +392,11 @@ export class SqliteWriter {
   #fail(error: unknown, bytes = Infinity): WriteFault {
     const { committing, boundInForce } = this.#transactions;
     this.#rollback();
+    if (this.#repeatsRead) reportDamage(error, true);
+    this.#repeatsRead = !this.#repeatsRead && isFailedRead(error);
+    if (this.#repeatsRead) pauseBeforeSecondRead();
     if (!isFull(error) && error !== STARVED) {
-      const passed = error === INDEX_GIVEN_UP;
+      const passed = error === INDEX_GIVEN_UP || this.#repeatsRead;
       const failure = failureOf(withTakenOffsetAsDamage(error), this.#filePath);
       return { failure, atBound: false, noSpace: false, passed };
     }
@@ -474,7 +485,7 @@ export class SqliteWriter {
       if (writes.length === 1) {
         const [write] = writes;
         const removes = write.op === "trimRecords" || write.op === "removeRecords";
-        if (!removes || !isDamaged(error)) return all(fault);
+        if (!removes || !isDamaged(error) || isFailedRead(error)) return all(fault);
         return [this.#attempt(() => this.#removeBesideDamage(write, touched))];
       }
       const half = writes.length >> 1;
