@@ -246,7 +246,12 @@ Deno.test("S344 a check finds garbled messages, a migration refuses, and a salva
   assert.match(migrated.stderr, /fails its checksum.*--salvage/);
 
   const copy = `${directory}/backup.db`;
-  assert.equal((await runToEnd(["--backup", database, copy])).code, 0);
+  for (const args of [["--backup", database, copy], ["--restore", copy, `${copy}.restored`]]) {
+    const { code, stdout, stderr } = await runToEnd(args);
+    assert.equal(code, 0);
+    assert.match(stdout, / and checked, .*, 7 failed checksums\n/);
+    assert.match(stderr, /has 7 failed checksums.*--check-storage/);
+  }
   assert.match((await runToEnd(["--check-storage", copy])).stdout, /fails its checksum/);
 
   const salvaged = `${directory}/salvaged.db`;

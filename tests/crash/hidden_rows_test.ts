@@ -151,8 +151,10 @@ Deno.test("damage that no read would show", async (t) => {
       restore();
       flip(path, "sessions", '"payload":"Z29');
       assert.match(findingsOf(path).join(), /Will that fails its checksum.*dying/);
-      assert.equal(await salvaged(), "table sessions: lost 1 Will");
-      assert.equal((await runToEnd(["--backup", path, `${path}.backup`])).code, 0);
+      assert.equal(await salvaged(), "table sessions: lost the Will of client dying");
+      const backup = await runToEnd(["--backup", path, `${path}.backup`]);
+      assert.equal(backup.code, 0);
+      assert.match(backup.stdout, /, 1 failed checksum\n/);
       const moved = await runToEnd(["--sqlite-to-snapshots", path, `${path}.snapshots`]);
       assert.match(moved.stdout + moved.stderr, /fails its checksum: the Will of client dying/);
       await broker.startAgain();

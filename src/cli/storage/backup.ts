@@ -70,8 +70,17 @@ export async function backupCommand(
       counted(summary.entries!, "entry", "entries"),
       counted(summary.sessions!, "session", "sessions"),
     ];
+    const { failedChecksums = 0 } = summary;
+    const failed = counted(failedChecksums, "failed checksum", "failed checksums");
+    if (failedChecksums > 0) says.push(failed);
     on.stdout(`${visible(to)}: ${says.join(", ")}\n`);
     for (const need of summary.needs ?? []) on.stdout(`${visible(need)}\n`);
+    if (failedChecksums > 0) {
+      on.stderr(
+        `saguin: ${visible(from)} has ${failed}, so its copy has too; ` +
+          "a broker leaves those entries out, and saguin --check-storage names them\n",
+      );
+    }
     const warning = kind === "salvage" ? ownerWarning(to) : undefined;
     if (warning !== undefined) on.stderr(`saguin: ${visible(warning)}\n`);
     if (summary.setAside !== undefined) {

@@ -14,6 +14,7 @@ import {
   lookAt,
   refusal,
 } from "../migrate/places.ts";
+import { countFailedChecksums } from "../sqlite/checksums/tables.ts";
 import { freeSpaceOf } from "../sqlite/free_space.ts";
 import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema.ts";
@@ -40,12 +41,16 @@ export interface CopyProgress {
   readonly inBroker?: boolean;
 }
 
-/** `full` checks a copy as `--check-storage` does, and `pages` only the structure of its file. */
-export type CopyCheck = "full" | "pages";
+/**
+ * `pages` checks only the structure of a copy's file, and `full` all that `--check-storage` does but
+ * for checksums. `checksums` also counts those that fail.
+ */
+export type CopyCheck = "checksums" | "full" | "pages";
 
-/** Only the full check has counts. */
+/** A check of only the pages has no counts. */
 export interface CopySummary extends Partial<CheckedCounts> {
   readonly bytes: number;
+  readonly failedChecksums?: number;
 }
 
 /**
@@ -200,7 +205,7 @@ function check(
   partial: string,
   progress: CopyProgress,
   kind: CopyCheck,
-): Partial<CheckedCounts> {
+): Omit<CopySummary, "bytes"> {
   const report: CheckReport = {
     finding(sentence) {
       throw refusal(
@@ -216,5 +221,9 @@ function check(
   };
   if (kind === "pages" && checkFilePages(partial, report)) return {};
   // One garbled message must not stop all backups. It fails its checksum in the copy too.
-  return checkDatabase(partial, report, { checksums: false });
+  const counts = checkDatabase(partial, report, { checksums: false });
+  if (kind !== "checksums") return counts;
+  progress.checking("checksums");
+  using database = openToInspect(partial);
+  return { ...counts, failedChecksums: countFailedChecksums(database) };
 }

@@ -45,7 +45,7 @@ export async function restore(
       for (const made of [partial, lock.path]) demandOwner(made, ownedLike);
       if (old !== undefined) Deno.chmodSync(partial, old.mode! & 0o777 | 0o600);
       setAside = replace(path, partial);
-    });
+    }, "checksums");
     lock.release();
     return { ...summary, setAside };
   } catch (error) {

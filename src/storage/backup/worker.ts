@@ -71,7 +71,7 @@ export async function answerBackup(
         tell({ copy });
       }),
   };
-  const check = typeof target === "string" ? "full" : target.check;
+  const check = typeof target === "string" ? "checksums" : target.check;
   const make = async (file: string) => ({ file, ...await backUp(database, file, progress, check) });
   try {
     tell({ made: await (typeof target === "string" ? make(target) : makeNext(target, make)) });
@@ -85,7 +85,7 @@ export async function answerBackup(
 
 /** Asks SQLite about the source itself, because a bad copy can be the fault of the backup's disk. */
 function hasDamage(path: string, check: CopyCheck): boolean {
-  const name = check === "full" ? "integrity_check" : "quick_check";
+  const name = check === "pages" ? "quick_check" : "integrity_check";
   try {
     using database = openInPlace(behindLinks(path));
     return pragma(database, `${name}(1)`)[name] !== "ok";

@@ -5,7 +5,12 @@ import { TABLES } from "../check/check_database.ts";
 import { FAULT, type Fault, faultSql, IN_LOG, none } from "../check/faults.ts";
 import { columnsOf, isIngestTable, ROW_FAULTS } from "../check/ingest_tables.ts";
 import { BROADCAST_LOG } from "../contract.ts";
-import { defineSessionTests, FAILED_FILTER, FAILED_WILL } from "../sqlite/checksums/sessions.ts";
+import {
+  defineSessionTests,
+  FAILED_FILTER,
+  FAILED_WILL,
+  nameOfWill,
+} from "../sqlite/checksums/sessions.ts";
 import { isInSchema } from "../sqlite/tables/index_list.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { BUCKET } from "../tables/figures.ts";
@@ -49,9 +54,7 @@ export function removeOrphans(salvaging: Salvaging, tables: readonly string[]): 
     return changes;
   };
   defineSessionTests(target);
-  const { changes: wills } = target
-    .prepare(`UPDATE sessions SET will = NULL, will_due = 0 WHERE ${FAILED_WILL[1]}`).run();
-  if (wills > 0) losses.notes.push(`table sessions: lost ${wills} Will${wills > 1 ? "s" : ""}`);
+  removeFailedWills(salvaging);
   ORPHANS.forEach(remove);
   for (const table of tables.filter((table) => isIngestTable(target, table))) {
     remove([table, ROW_FAULTS.map(([, where]) => where).join(" OR ")]);
@@ -63,6 +66,16 @@ export function removeOrphans(salvaging: Salvaging, tables: readonly string[]): 
   const cursor = `'${BROADCAST_LOG}', 'mqtt:' || client, ${floor}, expiry, away_since`;
   const into = "positions (channel, reader, offset, expiry, last_seen)";
   target.prepare(`INSERT INTO ${into} ${faultSql(FAULT.sessionWithoutCursor, cursor)}`).run();
+}
+
+function removeFailedWills({ target, losses }: Salvaging): void {
+  const clients = namesOf(
+    target,
+    `UPDATE sessions SET will = NULL, will_due = 0 WHERE ${
+      FAILED_WILL[1]
+    } RETURNING client AS name`,
+  );
+  for (const client of clients) losses.notes.push(`table sessions: lost ${nameOfWill(client)}`);
 }
 
 function brokenReferences({ target }: Salvaging, table: string): Fault[] {

@@ -75,6 +75,15 @@ export function* failedMessages(database: DatabaseSync): Generator<FailedMessage
   }
 }
 
+/** Counts the messages, Wills and subscriptions that fail their checksums. */
+export function countFailedChecksums(database: DatabaseSync): number {
+  defineSessionTests(database);
+  const ofSessions = [FAILED_WILL, FAILED_FILTER].filter(([table]) => hasTable(database, table))
+    .map((fault) => database.prepare(faultSql(fault, "count(*) AS n")).get()!.n as number);
+  return ofSessions.reduce((sum, count) => sum + count) +
+    failedMessages(database).reduce((count) => count + 1, 0);
+}
+
 export function failureInMigration(name: string): Error {
   return new Error(`a message fails its checksum: ${name}; ${SALVAGE_ADVICE}`);
 }
