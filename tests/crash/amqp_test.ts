@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient, text } from "../amqp/support/client.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
+import { expectNoDamage } from "../support/damage_reports.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { freePort } from "../support/ports.ts";
 import { type Random, seeded } from "../support/random.ts";
@@ -285,6 +286,7 @@ Deno.test("confirmed is there, settled is not, in order and whole, over kill -9 
     for (const { name, confirmed: up } of everybody) confirmed += up - from.get(name)!;
     broker.configure(configuration(random.pick(["committed", "synced"] as const)));
     await broker.startAgain();
+    expectNoDamage(broker.lines);
     check(broker.database, everybody, worker, from);
     if (round % PURGE_EVERY === 0) {
       using client = await AmqpClient.connected(port);

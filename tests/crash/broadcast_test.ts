@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { expectNoDamage } from "../support/damage_reports.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
@@ -69,6 +70,7 @@ Deno.test("D8.7 D8.10 D9.2 acknowledged broadcasts reach every durable subscribe
       }
     }
     await broker.startAgain();
+    expectNoDamage(broker.lines);
   }
 
   for (const subscriber of subscribers) {

@@ -1,6 +1,7 @@
 /** One, four and one member again over a stored log, while members and the broker are killed. */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { expectNoDamage } from "../support/damage_reports.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { EagerClient, filled } from "../support/eager_client.ts";
 import { text } from "../support/house.ts";
@@ -94,6 +95,7 @@ class Team {
     await this.broker.kill();
     for (const { client } of this.#members.values()) await client.ended;
     await this.broker.startAgain();
+    expectNoDamage(this.broker.lines);
     const done = this.stored();
     this.#fates.forEach((fate, record) => {
       if (done[record] === 1) assert.notEqual(fate, Fate.Unseen, `${record} was stored as done`);

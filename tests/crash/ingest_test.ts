@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import type { DatabaseSync } from "node:sqlite";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { expectNoDamage } from "../support/damage_reports.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { encodePublish, encodePubrel, join } from "../support/mqtt_bytes.ts";
 import { seeded } from "../support/random.ts";
@@ -139,6 +140,7 @@ Deno.test("N9, P5 every acknowledged publish is a row after kill -9, QoS 2 ones 
     if (!last) {
       broker.configure(text(random.pick(["committed", "synced"])));
       await broker.startAgain();
+      expectNoDamage(broker.lines);
     }
     using database = openDatabase(broker.database, { readOnly: true });
     for (const publisher of publishers) {

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
+import { expectNoDamage } from "../support/damage_reports.ts";
 import { type Random, seeded } from "../support/random.ts";
 import { sleep, until } from "../support/wait.ts";
 import { DurableReader, type Manner } from "./durable_reader.ts";
@@ -93,6 +94,7 @@ Deno.test("X3 X17 every acknowledged publish survives kill -9, once, in order, a
       await broker.kill();
     }
     await broker.startAgain();
+    expectNoDamage(broker.lines);
 
     ledger.check(publishers);
     if (round % CHECKED_EVERY === 0) assert.deepEqual((await check(broker.database)).findings, []);

@@ -1,6 +1,7 @@
 /** Sessions and shared groups at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
 import type { BrokerProcess } from "../support/broker_process.ts";
+import { expectNoDamage } from "../support/damage_reports.ts";
 import { encodePuback, encodePublish, join } from "../support/mqtt_bytes.ts";
 import { until } from "../support/wait.ts";
 import { type Received, WireClient } from "../support/wire.ts";
@@ -42,6 +43,7 @@ async function restarted(broker: BrokerProcess): Promise<void> {
   await broker.kill();
   broker.command = undefined;
   await broker.startAgain();
+  expectNoDamage(broker.lines);
 }
 
 for (const at of ["before", "after"] as const) {

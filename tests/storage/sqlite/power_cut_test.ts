@@ -1,6 +1,8 @@
 /** What a power cut leaves of the write-ahead log: a stretch of it from its beginning. */
 import assert from "node:assert/strict";
 import type { StoreSpec } from "../../../src/storage/contract.ts";
+import { warnOfDamagedLog } from "../../../src/storage/salvage/damaged_file.ts";
+import { expectNoDamage } from "../../support/damage_reports.ts";
 import { check } from "../check/support.ts";
 import { Dice } from "../conformance/random_steps.ts";
 import {
@@ -8,6 +10,7 @@ import {
   inTempDir,
   message,
   publish,
+  RecordedLog,
   testProvider,
   withProvider,
 } from "./support/provider.ts";
@@ -97,6 +100,7 @@ Deno.test("X32 S84 S197 whatever of the log a power cut leaves, a prefix of the 
         const torn = new Uint8Array(dice.roll(4096)).map(() => dice.roll(256));
         Deno.writeFileSync(`${file}-wal`, new Uint8Array([...rest, ...torn]));
       } else Deno.writeFileSync(`${file}-wal`, rest);
+      assert.notEqual(warnOfDamagedLog(file, "plant", new RecordedLog()), "lost", `cut at ${cut}`);
       const { findings } = await check(file);
       assert.deepEqual(findings, [], `cut at ${cut}`);
       const next = nextOf(file);
@@ -157,7 +161,7 @@ Deno.test("X32 after a power cut the provider opens, and the offsets that were l
       Deno.copyFileSync(`${dir}/kept.db`, file);
       Deno.writeFileSync(`${file}-wal`, log.slice(0, Math.floor(log.length * part)));
       const next = nextOf(file);
-      await withProvider(file, SPECS, async ({ provider }) => {
+      await withProvider(file, SPECS, async ({ provider, log: said }) => {
         const store = provider.append("events");
         assert.equal(store.next(), next);
         const row = appendRow(store, message("t", "after"));
@@ -165,6 +169,7 @@ Deno.test("X32 after a power cut the provider opens, and the offsets that were l
         assert.equal(row.offset, next);
         const position = await store.position("bridge:up");
         assert.ok(position === undefined || position.offset <= next);
+        expectNoDamage(said.lines.map((line) => JSON.stringify(line)));
       });
       assert.deepEqual((await check(file)).findings, []);
     }
