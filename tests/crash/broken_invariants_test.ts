@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { change } from "../storage/salvage/support.ts";
 import { BrokerProcess, executable, runToEnd } from "../support/broker_process.ts";
-import { left, subscribed, takenAll } from "../support/clients.ts";
+import { left, published, subscribed, takenAll } from "../support/clients.ts";
 import { pagesOf, putBack } from "../support/database.ts";
 import { freePort } from "../support/ports.ts";
 import { within } from "../support/wait.ts";
@@ -148,17 +148,27 @@ Deno.test("S365 a read that fails once is no damage", { ignore: !hasCompiler }, 
   const { database, directory } = broker;
   await compileFailingReads(directory);
   const [sound, once] = [Deno.readFileSync(database), `${directory}/once`];
-  // These are read by the start's check, by the opening, and for a reader.
-  const pages = [["sqlite_autoindex_sessions_1", 0], ["sqlite_schema", 1], ["records", 2]] as const;
-  for (const [tree, page] of pages) {
+  // These are first read by the opening, by the start's check, for a publish and for a reader.
+  const pages = [["sqlite_schema", 0], ["sqlite_autoindex_sessions_1", 0], ["records", -1], [
+    "records",
+    2,
+  ]] as const;
+  for (const [tree, index] of pages) {
     Deno.writeFileSync(database, sound);
     Deno.writeTextFileSync(once, "");
-    failReads(broker, pagesOf(database, tree)[page].at, `BAD_ONCE=${once}`);
+    const { at, length } = pagesOf(database, tree).at(index)!;
+    failReads(broker, at + length - 1, `BAD_ONCE=${once}`);
     await broker.startAgain();
+    using writer = await WireClient.connected(broker.port, { clientId: "w" });
+    await published(writer, "events/last", "");
     using reader = await readEvents(broker);
-    await takenAll(reader, COUNT);
+    await takenAll(reader, COUNT + 1);
     await broker.stop();
     assert.ok(!existsSync(once), `no read of ${tree} has failed`);
-    assert.deepEqual(broker.lines.filter((line) => /damaged|level=error/i.test(line)), [], tree);
+    assert.deepEqual(
+      broker.lines.filter((line) => /damaged|level=error/i.test(line)),
+      [],
+      `${tree} ${index}`,
+    );
   }
 });
