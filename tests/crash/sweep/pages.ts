@@ -10,6 +10,7 @@ export interface Trial {
   readonly page: number;
   /** The page's table or index, or `free`. */
   readonly owner: string;
+  readonly pagetype: PageUse["pagetype"];
   readonly damage: Damage;
   readonly name: string;
   file(): Uint8Array;
@@ -51,7 +52,7 @@ export function trialsOf(path: string, earlier: readonly Uint8Array[], seed: num
         damaged.set(bytes, (page - 1) * size);
         return damaged;
       };
-      trials.push({ page, owner: use.name, damage, name, file });
+      trials.push({ page, owner: use.name, pagetype: use.pagetype, damage, name, file });
     };
     add("zeros", new Uint8Array(size));
     add("previous", earlier.map(cut).findLast(differs));

@@ -21,12 +21,20 @@ interface Result extends Trial {
 /**
  * Takes each damage once in the backlog and once elsewhere. Zeros elsewhere are left out to save time,
  * since SQLite notices them itself.
+ *
+ * The older pages of records have reached their readers, so their loss would prove nothing. A flip
+ * goes to an overflow page, where it changes a payload that only the checksum guards.
  */
 function sample(trials: readonly Trial[], random: Random): Trial[] {
   const isOfBacklog = ({ owner }: Trial) => /records|channels/.test(owner);
   return DAMAGES.flatMap((damage) => {
     const alike = trials.filter((trial) => trial.damage === damage);
-    return [alike.filter(isOfBacklog), alike.filter((trial) => !isOfBacklog(trial))]
+    const type = damage === "flip" ? "overflow" : "leaf";
+    const records = alike.filter(({ owner, pagetype }) => owner === "records" && pagetype === type);
+    const backlog = damage === "previous"
+      ? alike.filter(isOfBacklog)
+      : records.slice(records.length >> 1);
+    return [backlog, alike.filter((trial) => !isOfBacklog(trial))]
       .map((part) => random.pick(part));
   }).filter((trial) => trial.damage !== "zeros" || isOfBacklog(trial));
 }
