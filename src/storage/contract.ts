@@ -283,6 +283,8 @@ export interface AppendStore extends RecordStore {
   /** Returns 0 if no position is stored. `group:$start` is ignored. */
   lowestPosition(): Offset;
   positionCount(): number;
+  /** Answers without reading the database. */
+  hasPosition(reader: string): boolean;
   /** Returns every reader with its stored offset, without reading the database. */
   readers(): Iterable<readonly [reader: string, offset: Offset]>;
   /** Returns up to `max` stored positions, ordered by offset and then by reader name. */

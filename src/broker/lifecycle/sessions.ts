@@ -545,7 +545,10 @@ export class Sessions {
   /** The caller must hold the client id's lock. */
   async #loadPosition(session: Session, channel: AppendChannel): Promise<void> {
     if (session.lifetime.joined || channel.consumer(session) !== undefined) return;
-    const position = await channel.store.position(sessionReader(session.clientId));
+    const reader = sessionReader(session.clientId);
+    // A session must not wait for a provider that has nothing of it.
+    if (!channel.store.hasPosition(reader)) return;
+    const position = await channel.store.position(reader);
     if (position !== undefined && !session.ended) channel.restore(session, position);
   }
 

@@ -319,6 +319,10 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return this.#positions.values().map(({ reader, offset }) => [reader, offset] as const);
   }
 
+  hasPosition(reader: string): boolean {
+    return this.#positions.has(reader);
+  }
+
   positionCount(): number {
     return this.#positions.size;
   }

@@ -181,6 +181,10 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return this.positions;
   }
 
+  hasPosition(reader: string): boolean {
+    return this.positions.has(reader);
+  }
+
   positionCount(): number {
     return this.positions.size;
   }
