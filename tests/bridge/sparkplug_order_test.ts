@@ -156,6 +156,11 @@ const steps = fc.array(
   { minLength: 20, maxLength: 120, size: "max" },
 );
 
+/** Towards a saguin, a limit of 1 stands for a chain of any length. */
+function limitOf(peer: string, written = WINDOW): number {
+  return written === 1 && peer.endsWith("saguin") ? WINDOW : written;
+}
+
 Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal holds one topic", async () => {
   const cases = fc.record({
     peer: fc.constantFrom(...PEERS),
@@ -179,7 +184,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
       else {
         const sent = (await model.send()).map((n) => model.topics[n]);
         const counts = [GUARDED, VAT, NODE, DEATH].map((one) => sent.filter((it) => it === one));
-        assert.ok(counts.every(({ length }) => length <= (written ?? WINDOW)));
+        assert.ok(counts.every(({ length }) => length <= limitOf(peer, written)));
       }
     }
     await model.settle();
@@ -203,7 +208,9 @@ Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_p
       const model = new Model(peer, written);
       model.connect(false);
       for (let n = 0; n < 20; n++) model.add(n === 1 ? NODE : VAT, n % 2 as QoS);
-      assert.deepEqual(await model.send(), [...Array(count).keys()]);
+      assert.deepEqual(await model.send(), [
+        ...Array(limitOf(peer, written) === WINDOW ? WINDOW : count).keys(),
+      ]);
     }
   }
 });

@@ -36,6 +36,8 @@ export interface Parcel {
   takeBack?(refusal: PeerRefusal | undefined): boolean;
   /** Returns the label by which a saguin peer notes the record, if it takes one. */
   step?(): StreamStep | undefined;
+  /** True if the message was last sent with such a label. */
+  hasStep?: boolean;
   /** Returns true if a newer value has replaced the message, so that a retry is pointless. */
   outdated?(): boolean;
   /**
@@ -477,6 +479,8 @@ export class BridgeLane implements HoldOwner {
   get #mostPerSparkplugTopic(): number {
     const { perTopic, skipping, settings: { wholeWindow, inflightPerTopic } } = this.deps;
     if (skipping && !this.#chainsSparkplug) return 1;
+    // A saguin keeps the order without the wait that a limit of 1 stands for.
+    if (this.deps.chained) return Infinity;
     // A printed configuration has the default of 1, and then `whole_window` says that it is one.
     const isWritten = !wholeWindow || inflightPerTopic > 1;
     return isWritten ? perTopic : Infinity;
