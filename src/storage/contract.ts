@@ -13,11 +13,13 @@ import type { AmqpRow, AmqpStore } from "./amqp.ts";
 import type { GarbledStates } from "./garbled_state.ts";
 import type { IngestRow, IngestStore, IngestTable } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
+import type { NoteMark } from "./contract/commit_note.ts";
 import type { Priority } from "./contract/priority.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "./record.ts";
 import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
 import type { Log } from "../platform/log/log.ts";
 
+export type * from "./contract/commit_note.ts";
 export type * from "./contract/sessions.ts";
 export type * from "./contract/transfer.ts";
 export type { Priority };
@@ -171,8 +173,11 @@ export interface PublishEntry {
    * order, until its next other write, `commitDeferred` or a bound. It must own its payloads.
    */
   readonly deferred?: true;
-  /** True if the entry only accompanies publishes. It fills no batch, and counts as no publish. */
-  readonly uncounted?: true;
+  /**
+   * A database stores the notes of these marks in the entry's commit. An entry with marks and without
+   * rows only has its notes written. It fills no batch, and counts as no publish.
+   */
+  readonly marks?: readonly NoteMark[] | undefined;
   /**
    * Called exactly once. `failure` is undefined if the publish was committed. Otherwise nothing was
    * stored.

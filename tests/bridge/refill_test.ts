@@ -1,4 +1,7 @@
-/** A centre loses what it has acknowledged. A ledger of all publishes says what it must end with. */
+/**
+ * A centre loses what it has acknowledged. A ledger of all publishes says what it must end with.
+ * `progress_model_test.ts` tries the orders of faults; these tests show that the real parts do as its model.
+ */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
@@ -7,7 +10,6 @@ import { runToEnd } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { backUp, EMPTY_DISK, healed, restore, sqliteDisk } from "./disks.ts";
-import { BadLink } from "./peers.ts";
 import { ONLY_ROWS, refillRows } from "./refill_scenario.ts";
 import { numbered, type Plan, publish, rule, Site, to } from "./sites.ts";
 
@@ -70,41 +72,6 @@ async function lossesAt(gateway: Site): Promise<string> {
 Deno.test("D18.30 a restored or empty centre gets exactly what it lacks", () =>
   refillRows(sqliteDisk()));
 
-Deno.test("D18.30 a backup from mid-traffic fills again through kills, cuts and a second restore", async () => {
-  await using centre = await Site.start({ ingest: 'routes: [{filter: "#", table: t}]' });
-  using link = new BadLink(centre, 10);
-  const rules = ["log/a/#", "log/#", "orders/#"].map((filter) => rule("out", filter, RESEND));
-  const plan = (id: string) => ({
-    bridges: { up: to(link, rules, { client_id: id, receive_maximum: 8 }) },
-  });
-  await using north = await Site.start(plan("north"));
-  await using south = await Site.start(plan("south"));
-  const [ledger, file] = [new Ledger(), centre.broker.database];
-  const topics = ["log/a/1", "log/b", "orders/c", "log/b", "log/d"];
-  const send = (count: number) =>
-    Promise.all([north, south].map((site) => ledger.send(site, count, topics)));
-  await send(50);
-  const [copy] = await Promise.all([liveBackup(file), send(300)]);
-  await send(200);
-  await ledger.check(north, file);
-  const putBack = async () => {
-    await centre.broker.kill();
-    assert.equal((await runToEnd(["--restore", copy, file])).code, 0);
-    await centre.broker.startAgain();
-  };
-  for (
-    const fault of [putBack, () => link.cut(), () => centre.crash(), () => north.crash(), putBack]
-  ) {
-    await fault();
-    const wanted = Math.min(sql(file, ROWS).length + 40, ledger.lines.length);
-    await until("more rows", () => sql(file, ROWS).length >= wanted);
-  }
-  await send(10);
-  for (const site of [north, south]) await ledger.check(site, file);
-  const ofLog = ledger.lines.filter((line) => line.startsWith("log/"));
-  assert.deepEqual(sql(file, RECORDS).sort(), ofLog.sort());
-});
-
 Deno.test("D18.30 only the provider that was restored is filled", async () => {
   await using centre = await Site.start({
     ...ONLY_ROWS,
@@ -131,49 +98,46 @@ Deno.test("D18.30 only the provider that was restored is filled", async () => {
   }
 });
 
-for (const resend_lost of [true, false]) {
-  Deno.test(`D18.30 topics that were or are parked fill again, with resend_lost: ${resend_lost}`, async () => {
-    const refusing = (level: string): Plan => ({
-      ...ONLY_ROWS,
-      users: ["north"],
-      listener: "allow_anonymous: true",
-      acl: JSON.stringify({
-        roles: {
-          some: [..."abc".replace(level, "")].map((each) => ({
-            topic: `log/${each}`,
-            allow: ["write"],
-          })),
-        },
-        users: {},
-        anonymous: ["some"],
-      }),
-    });
-    await using centre = await Site.start(refusing("a"));
-    const up = to(centre, [rule("out", "log/#", { resend_lost })]);
-    await using gateway = await Site.start({ actions: true, bridges: { up } });
-    const [ledger, file] = [new Ledger(), centre.broker.database];
-    const park = async () => {
-      await ledger.send(gateway, 30);
-      await gateway.bridge((report) => report.parked_records === 10 && report.lag_records === 10);
-    };
-    const allow = async (plan: Plan) => {
-      await centre.reload(plan);
-      await gateway.act("retry-parked", { bridge: "up" });
-      await healed(gateway);
-    };
-    await park();
-    const copy = await liveBackup(file);
-    await allow(refusing("b"));
-    await park();
-    await restoreWithoutIds(centre, copy);
-    await gateway.said(LOSS);
-    await ledger.send(gateway, 6);
-    await gateway.bridge((report) => report.parked_topics === 1 && report.in_flight === 0);
-    if (!resend_lost) await followRemedy(gateway);
-    await allow(refusing(""));
-    await ledger.check(gateway, file);
+Deno.test("D18.30 topics that were or are parked fill again", async () => {
+  const refusing = (level: string): Plan => ({
+    ...ONLY_ROWS,
+    users: ["north"],
+    listener: "allow_anonymous: true",
+    acl: JSON.stringify({
+      roles: {
+        some: [..."abc".replace(level, "")].map((each) => ({
+          topic: `log/${each}`,
+          allow: ["write"],
+        })),
+      },
+      users: {},
+      anonymous: ["some"],
+    }),
   });
-}
+  await using centre = await Site.start(refusing("a"));
+  const up = to(centre, [rule("out", "log/#", RESEND)]);
+  await using gateway = await Site.start({ actions: true, bridges: { up } });
+  const [ledger, file] = [new Ledger(), centre.broker.database];
+  const park = async () => {
+    await ledger.send(gateway, 30);
+    await gateway.bridge((report) => report.parked_records === 10 && report.lag_records === 10);
+  };
+  const allow = async (plan: Plan) => {
+    await centre.reload(plan);
+    await gateway.act("retry-parked", { bridge: "up" });
+    await healed(gateway);
+  };
+  await park();
+  const copy = await liveBackup(file);
+  await allow(refusing("b"));
+  await park();
+  await restoreWithoutIds(centre, copy);
+  await gateway.said(LOSS);
+  await ledger.send(gateway, 6);
+  await gateway.bridge((report) => report.parked_topics === 1 && report.in_flight === 0);
+  await allow(refusing(""));
+  await ledger.check(gateway, file);
+});
 
 async function followRemedy(gateway: Site): Promise<string> {
   const seek = JSON.parse(/^critical .*seek-bridge with (.*)/.exec(await lossesAt(gateway))![1]);
@@ -204,30 +168,6 @@ Deno.test("D18.31 without the key a loss is a problem until the seek that it nam
   assert.equal(await lossesAt(gateway), "");
 });
 
-Deno.test("D18.31 a seek before the reconnect refills in order, and leaves no problem", async () => {
-  await using centre = await Site.start(ONLY_ROWS);
-  using link = new BadLink(centre);
-  await using gateway = await Site.start({
-    actions: true,
-    bridges: { up: to(link, [rule("out", "log/#")]) },
-  });
-  const [ledger, file] = [new Ledger(), centre.broker.database];
-  const send = () => ledger.send(gateway, 5, ["log/a"]);
-  await send();
-  await healed(gateway);
-  const copy = await liveBackup(file);
-  await send();
-  await healed(gateway);
-  const release = link.stall("up");
-  await send();
-  await gateway.act("seek-bridge", { bridge: "up", to: "0" });
-  await restoreWithoutIds(centre, copy);
-  release();
-  await ledger.check(gateway, file);
-  assert.deepEqual(sql(file, `${ROWS} ORDER BY _id`), ledger.lines);
-  assert.equal(await lossesAt(gateway), "");
-});
-
 Deno.test("D18.31 lost records that retention has deleted are reported", async () => {
   await using centre = await Site.start(ONLY_ROWS);
   const bridges = { up: to(centre, [rule("out", "log/#", RESEND)]) };
@@ -242,7 +182,7 @@ Deno.test("D18.31 lost records that retention has deleted are reported", async (
   assert.match(await lossesAt(gateway), /^critical .*up to 10 records of log. They cannot/m);
 });
 
-Deno.test("D18.32 kills, seeks, other rules, another card and another peer are no loss", async () => {
+Deno.test("D18.32 other rules, another card and another peer are no loss", async () => {
   await using centre = await Site.start({ ...ONLY_ROWS, actions: true });
   await using other = await Site.start(ONLY_ROWS);
   const plan = (peer: Site, filter = "log/#", more = {}) => ({
@@ -250,14 +190,9 @@ Deno.test("D18.32 kills, seeks, other rules, another card and another peer are n
     bridges: { up: to(peer, [filter, "orders/#"].map((each) => rule("out", each, RESEND)), more) },
   });
   await using gateway = await Site.start(plan(centre));
-  const backup = await backUp(gateway);
   const ledger = new Ledger();
   for (
     const change of [
-      () => centre.crash(),
-      () => gateway.crash(),
-      () => gateway.act("seek-bridge", { bridge: "up", to: "0" }),
-      () => restore(gateway, backup),
       () => restore(gateway, EMPTY_DISK),
       () => gateway.reload(plan(centre, "#", { clean_session: true })),
       () => gateway.reload(plan(centre, "log/#", { client_id: "renamed" })),

@@ -339,7 +339,8 @@ export class HeldTopics {
     held.joined = held.hold === undefined && end > held.last;
     await Promise.all(records.map(({ offset, message: stored }) =>
       new Promise<void>((answered) => {
-        const done = () => {
+        const done = (parcel?: Parcel) => {
+          if (parcel !== undefined) this.stream.finished(offset, parcel);
           unsent.delete(offset);
           held.accepted.push(offset);
           this.#count(held, -1);
@@ -356,8 +357,16 @@ export class HeldTopics {
         if (message === undefined) return done();
         const heldFor = held.hold?.refusal.kind;
         const step = () => this.stream.step(topic, offset, 1, !held.joined || offset + 1 < end);
-        parcels.push({ message, perishable, done, takeBack, heldFor, step });
-        this.lane.add(parcels.at(-1)!);
+        const parcel: Parcel = {
+          message,
+          perishable,
+          done: () => done(parcel),
+          takeBack,
+          heldFor,
+          step,
+        };
+        parcels.push(parcel);
+        this.lane.add(parcel);
       })
     ));
     held.offset = unsent.values().next().value ?? end;

@@ -7,7 +7,7 @@ import type { Provider } from "../../storage/contract.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import { HeldTopics } from "./held_topics.ts";
-import type { BridgeLane } from "./lane.ts";
+import type { BridgeLane, Parcel } from "./lane.ts";
 import type { PeerRefusal } from "./parking.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { coalesced } from "../../platform/async/coalesced.ts";
@@ -117,13 +117,9 @@ export class LogSource implements BridgeSource {
 
   /** @throws StorageFailure */
   static async open(rule: OutboundRule, log: Readable, lane: BridgeLane): Promise<LogSource> {
-    const source = new LogSource(
-      rule,
-      log,
-      lane,
-      (await log.channel.store.position(rule.reader))?.offset,
-    );
-    await source.stream.load();
+    const stored = (await log.channel.store.position(rule.reader))?.offset;
+    const source = new LogSource(rule, log, lane, stored);
+    await source.stream.load(stored);
     await source.held.load(source.position);
     await rule.guarded(log.channel.store.channel, () => source.#position.flush("answering"));
     return source;
@@ -248,18 +244,19 @@ export class LogSource implements BridgeSource {
     this.#open.push(taken);
     const span = offset + 1 - this.queuedTo;
     this.queuedTo = offset + 1;
-    this.lane.add({
+    const parcel: Parcel = {
       message,
       perishable: this.log.perishable,
-      done: () => this.#done(taken),
+      done: () => this.#done(taken, parcel),
       step: () => this.stream.step(topic, offset, span, false),
       takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
-    });
+    };
+    this.lane.add(parcel);
   }
 
-  #done(taken: TakenRecord): void {
+  #done(taken: TakenRecord, parcel?: Parcel): void {
     taken.done = true;
-    this.stream.acknowledged(taken.offset);
+    this.stream.finished(taken.offset, parcel);
     this.#bytes -= taken.bytes;
     while (this.#open.peek()?.done) this.#unstored.push(this.#open.shift()!.offset);
     this.#answered();

@@ -22,7 +22,7 @@ export class LossCheck {
   opened(peer: PeerQueries | undefined, address: string): void {
     this.#peer = peer;
     this.#streams = this.rules.flatMap(({ streams }) => streams).slice(0, MOST_STREAMS);
-    if (peer === undefined) return this.#streams.forEach((stream) => stream.forget());
+    if (peer === undefined) return this.#streams.forEach(({ progress }) => progress.leavePeer());
     this.deps.checking = this.#streams.length > 0;
     if (this.deps.checking) void this.#check(peer, address);
   }
@@ -30,24 +30,27 @@ export class LossCheck {
   lost(): void {
     this.#peer = undefined;
     this.deps.checking = false;
-    for (const stream of this.#streams) stream.link = undefined;
+    for (const stream of this.#streams) stream.progress.unlinked();
   }
 
   heard(payload: Uint8Array): void {
-    const [stream, provider, writes] = new TextDecoder().decode(payload).split(" ").map(Number);
-    this.#streams[stream]?.reported(provider, writes);
+    const numbers = new TextDecoder().decode(payload).split(" ").map(Number);
+    if (numbers.length < 3 || !numbers.every(Number.isSafeInteger)) return;
+    const [stream, provider, writes, from] = numbers;
+    this.#streams[stream]?.progress.reported([provider, writes, from]);
   }
 
   async #check(peer: PeerQueries, address: string): Promise<void> {
     const [{ deps }, streams] = [this, this.#streams];
     try {
-      const claims = streams.map((stream) => stream.claim());
+      const claims = streams.map((stream) => stream.progress.claim());
       const { verdicts = [] } = await peer.ask({ ask: "progress", claims });
       if (this.#peer !== peer || deps.stopped) return;
-      const unknown = streams.filter((stream, at) => stream.isStranger(address, verdicts[at]));
-      for (const stream of unknown) stream.forget();
-      if (unknown.length > 0) return await this.#check(peer, address);
-      await Promise.all(streams.map((stream, at) => stream.judged(at, address, verdicts[at])));
+      const isCurrent = () => this.#peer === peer;
+      const linked = await Promise.all(
+        streams.map((stream, at) => stream.judged(at, address, verdicts[at], isCurrent)),
+      );
+      if (isCurrent() && linked.includes(false)) return await this.#check(peer, address);
     } catch (error) {
       if (this.#peer !== peer) return;
       const fields = { reason: errorText(error) };

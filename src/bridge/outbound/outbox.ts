@@ -489,8 +489,10 @@ export class BridgeOutbox {
     if (labels !== undefined) labels.step = parcel.step?.();
     const send = (labels: RelayLabels | undefined) =>
       connection.publish(forAnotherBroker(delivery, terms.relays), labels, packetId, dup);
+    const isWhole = send(labels);
+    parcel.hasStep = isWhole && labels?.step !== undefined;
     // A record that just fits the peer's limit matters more than its step.
-    if (!send(labels) && !(labels?.step && send({ ...labels, step: undefined }))) {
+    if (!isWhole && !(labels?.step && send({ ...labels, step: undefined }))) {
       const most = connection.packets.maximumPacketSize;
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }

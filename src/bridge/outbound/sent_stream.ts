@@ -1,71 +1,37 @@
-/**
- * Remembers what a saguin peer has acknowledged of one rule and `append` channel, and what it has lost.
- *
- * ```text
- * no loss --the peer is behind--> waiting --`resend_lost` or a seek--> resending --caught up--> no loss
- * ```
- */
-import { inRanges, type OffsetRanges, subtract, unite } from "../../broker/peers/offset_ranges.ts";
+/** Connects the `SentProgress` of one rule and `append` channel to its log, its note and its peer. */
 import {
-  MOST_RANGES,
+  recordPrint,
   shortHash,
-  StepKind,
-  type StreamClaim,
   type StreamStep,
   type StreamVerdict,
 } from "../../broker/peers/progress_format.ts";
+import { firstReceivedMs } from "../../broker/first_receipt.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { critical, type Problem, warning } from "../../platform/problem.ts";
-import { some } from "../../platform/text/some.ts";
+import type { Problem } from "../../platform/problem.ts";
 import { SENT_STREAM } from "../../storage/notes/bridge_kinds.ts";
 import type { Offset } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import { Note } from "../notes.ts";
+import type { Parcel } from "./lane.ts";
 import type { LogSource, Readable } from "./log_source.ts";
 import type { OutboundRule } from "./rule.ts";
+import { type Mover, type ReaderView, SentProgress } from "./sent_progress.ts";
+import { stillHolds, type StreamNote } from "./stream_note.ts";
+import { streamProblems } from "./stream_problems.ts";
 
-/** This is more than the versions that the peer can have stored without the bridge hearing of them. */
-const VERSION_GAP = 100_000;
 /** How long records that cannot be resent stay a problem. */
 const SHOWN_MS = 15 * 60_000;
 
-interface PeerLoss {
-  ranges: OffsetRanges;
-  /** The peer also lacks the records of these remote topics, from these offsets up to `until`. */
-  readonly owed: Record<string, Offset>;
-  readonly until: Offset;
-  /** Where the topics began that were held when the rule moved back. The peer has never had those. */
-  readonly held: Record<string, Offset>;
-  /** How far the rule had come when it moved back. */
-  end: Offset;
-  resending?: "rule" | "operator";
-}
-
-interface StreamNote extends Pick<StreamClaim, "id"> {
-  /** The address of the last connection, and who the bridge was there. */
-  peer: string;
-  sent: OffsetRanges;
-  top: Offset;
-  versions: StreamClaim["versions"];
-  highest: number;
-  loss?: PeerLoss;
-  /** How many lost offsets retention has deleted here. */
-  deleted: number;
-  /** Set if a loss may reach back beyond the start of the stream, which is this offset. */
-  unknownBelow?: Offset;
-}
-
 export class SentStream {
-  /** Set while the peer takes labels. */
-  link: { readonly index: number; readonly base: number } | undefined;
-  #state = newStream();
+  /** It is set by `load`. */
+  progress!: SentProgress;
   readonly #note: Note<StreamNote>;
   readonly #moves = new Serial();
-  #saved = "";
+  /** The note as it is stored, or as a new stream has it. Undefined after a failed write. */
+  #stored: StreamNote | undefined;
+  #isSeeking = false;
   #failing = false;
-  /** The rule has read on from here without a seek. */
-  #start: Offset;
   #shownSince: number;
   /** Set for a while if the note was garbled. It may have named lost records below this offset. */
   #forgottenBelow: Offset | undefined;
@@ -77,201 +43,202 @@ export class SentStream {
   ) {
     const { channel } = log.channel.store;
     this.#note = new Note<StreamNote>(log.provider, SENT_STREAM, rule.reader, channel, "sent");
-    this.#start = reader.position;
     this.#shownSince = rule.deps.context.clock.monotonic();
   }
 
-  /** @throws StorageFailure */
-  async load(): Promise<void> {
-    this.#state = await this.#note.read() ?? this.#state;
-    this.#saved = JSON.stringify(this.#state);
-    if (this.#note.garbled && !this.log.perishable) this.#forgottenBelow = this.reader.position;
+  /**
+   * @param position as it is stored
+   * @throws StorageFailure
+   */
+  async load(position: Offset | undefined): Promise<void> {
+    const { rule, log } = this;
+    const note = await this.#note.read();
+    const terms = {
+      name: shortHash(JSON.stringify([rule.reader, log.channel.store.channel])),
+      resendsLost: rule.settings.resendLost === true,
+      newId: () => shortHash(crypto.randomUUID()),
+      heldKey: (topic: string) => shortHash(orderKeyOf(topic)),
+      owedKey: (topic: string) => shortHash(rule.remoteTopic(topic) ?? ""),
+    };
+    // Neither a buffer nor a webhook has a peer that could tell it where it was.
+    const isPlaced = position !== undefined || log.perishable || !!rule.deps.settings.webhook;
+    this.progress = new SentProgress(this.#view(), terms, structuredClone(note), isPlaced);
+    this.#stored = note ?? { ...this.progress.note(true), unplaced: undefined };
+    if (this.#note.garbled && !log.perishable) this.#forgottenBelow = this.reader.position;
+    // The reader is about to store its position, which then no longer shows that it was lost.
+    await this.save(true);
   }
 
-  /** Shares its commit with a position that is saved in the same turn. `tick` repeats a failure. */
-  async save(): Promise<void> {
-    const text = JSON.stringify(this.#current());
-    if (text === this.#saved) return;
-    this.#saved = text;
+  #view(): ReaderView {
+    const { reader, log: { channel } } = this;
+    return {
+      get position() {
+        return reader.position;
+      },
+      get stored() {
+        return reader.stored;
+      },
+      get queuedTo() {
+        return reader.queuedTo;
+      },
+      get floor() {
+        return channel.store.floor();
+      },
+      get end() {
+        return channel.store.next();
+      },
+      get held() {
+        return reader.held.all;
+      },
+    };
+  }
+
+  /**
+   * Shares its commit with a position that is saved in the same turn. `tick` repeats a failure.
+   * @param whole true to write also what follows from the position, which version 0.4.0 cannot tell
+   */
+  async save(whole = false): Promise<void> {
     try {
-      await this.#note.rewrite(this.#state);
+      await this.#write(whole);
       this.#failing = false;
     } catch (cause) {
       const fields = { error: errorText(cause) };
       if (!this.#failing) {
         this.rule.deps.warn("a bridge cannot store what it knows of its peer", fields);
       }
-      this.#saved = "";
       this.#failing = true;
     }
   }
 
-  #current(): StreamNote {
-    const [state, { position }] = [this.#state, this.reader];
-    if (state.peer === "") return state;
-    state.sent = unite(state.sent, [[this.#start, position]]).slice(-MOST_RANGES);
-    state.top = Math.max(state.top, position);
-    return state;
+  /** @throws StorageFailure */
+  async #write(whole = false): Promise<void> {
+    const note = this.progress.note(!this.#isSeeking);
+    if (this.#stored && stillHolds(this.#stored, note, whole ? 0 : this.reader.position)) return;
+    this.#stored = structuredClone(note);
+    try {
+      await this.#note.rewrite(note);
+    } catch (error) {
+      this.#stored = undefined;
+      throw error;
+    }
   }
 
-  claim(): StreamClaim {
-    const { id, sent, top, versions, highest, loss } = this.#current();
-    const settled = subtract(sent, loss?.ranges ?? []).slice(-MOST_RANGES);
-    return { id, settled, top, versions, base: highest + VERSION_GAP };
-  }
-
-  /** Begins a new stream, because the records now go to a broker that does not know this one. */
-  forget(): void {
-    if (this.#state.peer !== "") this.#state = newStream();
-  }
-
-  /** An empty broker at another address is another peer, and has lost nothing. */
-  isStranger(address: string, { sender, versions }: StreamVerdict): boolean {
-    const { peer } = this.#state;
-    return peer !== "" && peer !== shortHash(address + sender) &&
-      versions.every(([, version]) => version === 0);
-  }
-
-  async judged(index: number, address: string, verdict: StreamVerdict): Promise<void> {
-    const state = this.#current();
-    if (state.peer === "") this.#start = this.reader.position;
-    state.peer = shortHash(address + verdict.sender);
-    state.versions = verdict.versions;
-    this.link = { index, base: verdict.base };
-    if (verdict.behind.length > 0) this.#addLoss(verdict);
+  /**
+   * Returns false if the peer must judge a new claim.
+   * @param isCurrent returns false once the connection has ended
+   * @throws StorageFailure
+   */
+  async judged(
+    index: number,
+    address: string,
+    verdict: StreamVerdict,
+    isCurrent: () => boolean,
+  ): Promise<boolean> {
+    const { progress } = this;
+    const notices = JSON.stringify(progress.notices);
+    const judgement = progress.judged(index, address, verdict);
+    if (JSON.stringify(progress.notices) !== notices) this.#show();
+    if (judgement.next === "prove") await this.#place(address, verdict, isCurrent);
+    if (judgement.next !== "linked") return false;
+    if (judgement.lost !== undefined) {
+      const fields = { ...this.#names, from: judgement.lost };
+      this.rule.deps.warn("the peer of a bridge has lost acknowledged records", fields);
+      this.#review();
+    }
     await this.save();
     await this.#resend();
+    return true;
   }
 
-  #addLoss({ behind }: StreamVerdict): void {
-    const { sent, top, loss } = this.#state;
-    const { position } = this.reader;
-    const { owed = {}, held = {}, end = 0 } = loss ?? {};
-    let ranges = this.#missing;
-    for (const note of behind) {
-      ranges = unite(ranges, subtract(unite(sent, [[position, top]]), note.has));
-      for (const [topic, [from]] of Object.entries(note.owed)) lower(owed, topic, from);
-    }
-    if (ranges.length + Object.keys(owed).length === 0) return;
-    // What has been sent since the last move back is no longer new to the peer.
-    for (const topic in loss?.resending ? held : {}) held[topic] = Math.max(held[topic], position);
-    this.#state.loss = { ranges, owed, until: top, held, end };
-    this.rule.deps.warn("the peer of a bridge has lost acknowledged records", {
-      ...this.#names,
-      from: ranges[0]?.[0] ?? this.#from,
+  #place(address: string, verdict: StreamVerdict, isCurrent: () => boolean): Promise<void> {
+    return this.#moves.run(async () => {
+      const isProved = await this.#hasWitnesses(verdict);
+      if (!isCurrent()) return;
+      const placement = this.progress.placement(address, verdict, isProved);
+      if (placement === undefined) return;
+      await this.reader.seek(placement.offset, placement.moving);
+      await this.save();
+      this.#forgottenBelow = undefined;
+      const fields = { ...this.#names, from: placement.offset };
+      this.rule.deps.warn("a bridge has lost its position, and goes on where its peer is", fields);
     });
-    const first = sent[0]?.[0] ?? position;
-    if (first > this.log.channel.store.floor() && behind.some(({ version }) => version === 0)) {
-      this.#state.unknownBelow = first;
-      this.#shownSince = this.rule.deps.context.clock.monotonic();
+  }
+
+  /** Returns true if the log has the witness of each of the peer's notes. */
+  async #hasWitnesses({ found }: StreamVerdict): Promise<boolean> {
+    const { store } = this.log.channel;
+    for (const { version, witness } of found?.notes ?? []) {
+      if (version === 0 && witness === undefined) continue;
+      if (witness === undefined || witness[0] >= store.next()) return false;
+      const [offset, print] = witness;
+      const page = await store.readFrom(offset, 1, 1);
+      // Retention has deleted all that this note could prove.
+      if (page.belowFloor) continue;
+      const message = page.records.find((record) => record.offset === offset)?.message;
+      if (!message || recordPrint(message.messageId, firstReceivedMs(message)) !== print) {
+        return false;
+      }
     }
-    this.#dropDeleted();
+    return true;
   }
 
-  reported(provider: number, writes: number): void {
-    const state = this.#state;
-    if (this.link === undefined || !state.versions[provider] || !(writes > 0)) return;
-    const version = this.link.base + writes;
-    state.versions = state.versions.with(provider, [state.versions[provider][0], version]);
-    state.highest = Math.max(state.highest, version);
-  }
-
-  acknowledged(offset: Offset): void {
-    if (this.link !== undefined) this.#state.top = Math.max(this.#state.top, offset + 1);
-  }
-
-  /** Returns false for a record that a refill passes over. */
   wants(topic: string, offset: Offset): boolean {
-    const { loss, sent } = this.#state;
-    if (loss === undefined || offset >= loss.end) return true;
-    if (inRanges(loss.ranges, offset) || wasHeld(loss, topic, offset)) return true;
-    if (!inRanges(sent, offset)) return loss.resending === "operator";
-    const owedFrom = loss.owed[shortHash(this.rule.remoteTopic(topic) ?? "")] ?? Infinity;
-    return offset >= owedFrom && offset < loss.until;
+    return this.progress.wants(topic, offset);
   }
 
   step(topic: string, offset: Offset, span: number, late: boolean): StreamStep | undefined {
-    const { loss } = this.#state;
-    let kind: number = late ? StepKind.Late : StepKind.Next;
-    if (loss !== undefined && offset < loss.end) {
-      kind = wasHeld(loss, topic, offset) ? StepKind.Late : StepKind.Again;
-    } else if (loss !== undefined && !loss.resending && !late) {
-      kind = StepKind.Ahead;
-      span = Math.max(1, Math.min(span, offset + 1 - loss.until));
-    }
-    return this.link && [this.link.index, offset, span, kind];
+    return this.progress.step(topic, offset, span, late);
+  }
+
+  /** @param parcel undefined if the record was not sent */
+  finished(offset: Offset, parcel: Parcel | undefined): void {
+    this.progress.finished(offset, parcel?.accepted === true && parcel.hasStep === true);
   }
 
   /** @throws StorageFailure */
-  seek(offset: Offset, by: "rule" | "operator"): Promise<void> {
+  seek(offset: Offset, by: Mover): Promise<void> {
     return this.#moves.run(async () => {
-      if (this.#isRefilled) this.#state.loss = undefined;
-      if (this.#keepUnsent()) await this.#note.rewrite(this.#state);
-      await this.reader.seek(offset, () => {
-        const loss = this.#keepUnsent();
-        this.#start = by === "rule" ? this.#state.top : offset;
-        if (loss !== undefined) loss.resending = by;
-      });
+      this.#isSeeking = true;
+      try {
+        this.progress.seeking();
+        // The seek forgets what is held or in flight, and only a stored loss still names that.
+        await (this.progress.loss === undefined ? this.save() : this.#write());
+        await this.reader.seek(offset, () => this.progress.moving(offset, by));
+      } finally {
+        this.#isSeeking = false;
+      }
       await this.save();
     });
   }
 
-  /** A seek forgets the held topics and the records in flight, so they join the loss, if there is one. */
-  #keepUnsent(): PeerLoss | undefined {
-    const state = this.#current();
-    const [{ loss }, { held, position, queuedTo }] = [state, this.reader];
-    if (loss === undefined) return undefined;
-    for (const { topic, offset } of held.all) lower(loss.held, heldKey(topic), offset);
-    state.top = Math.max(state.top, queuedTo);
-    const open = [[Math.max(position, loss.end), state.top]] as const;
-    state.sent = unite(state.sent, open);
-    loss.ranges = unite(loss.ranges, open);
-    loss.end = state.top;
-    return loss;
-  }
-
   async #resend(): Promise<void> {
-    const { loss } = this.#state;
-    if (!loss || loss.resending || this.rule.deps.stopped || !this.#moves.idle) return;
-    // An operator may have moved the rule back before it has heard of the loss.
-    const by = this.#from < this.reader.position ? "rule" : "operator";
-    if (by === "rule" && !this.rule.settings.resendLost) return;
-    await this.rule.guarded(this.#names.channel, () => this.seek(this.#from, by));
+    const due = this.progress.dueSeek;
+    if (due === undefined || this.rule.deps.stopped || !this.#moves.idle) return;
+    await this.rule.guarded(this.#names.channel, () => this.seek(due.offset, due.by));
   }
 
   tick(): void {
-    const state = this.#state;
-    const { loss } = state;
-    if (loss !== undefined && this.#moves.idle) {
-      this.#dropDeleted();
-      const isOver = loss.resending
-        ? Math.min(this.reader.stored, this.#lowestUnsent) >= loss.end
-        : this.log.channel.store.floor() >= Math.max(loss.until, loss.end);
-      if (isOver) state.loss = undefined;
-      void this.#resend();
-    }
-    const shownMs = this.rule.deps.context.clock.monotonic() - this.#shownSince;
-    if (shownMs > SHOWN_MS) {
-      state.deleted = 0;
-      state.unknownBelow = this.#forgottenBelow = undefined;
+    this.#review();
+    void this.#resend();
+    if (this.rule.deps.context.clock.monotonic() - this.#shownSince > SHOWN_MS) {
+      this.progress.dismiss();
+      this.#forgottenBelow = undefined;
     }
     // Otherwise the next write of the position takes the note along.
     if (this.reader.position === this.reader.stored) void this.save();
   }
 
-  #dropDeleted(): void {
-    const [state, floor] = [this.#state, this.log.channel.store.floor()];
-    const records = sizeOf(subtract(this.#missing, [[floor, Infinity]]));
+  #review(): void {
+    if (!this.#moves.idle) return;
+    const records = this.progress.tick();
     if (records === 0) return;
-    if (state.deleted === 0) {
-      const fields = { ...this.#names, records };
-      this.rule.deps.warn(
-        "retention has deleted records that the peer of a bridge has lost",
-        fields,
-      );
-    }
-    state.loss!.ranges = subtract(state.loss!.ranges, [[0, floor]]);
-    state.deleted += records;
+    this.#show();
+    if (this.progress.notices.deleted > records) return;
+    const fields = { ...this.#names, records };
+    this.rule.deps.warn("retention has deleted records that the peer of a bridge has lost", fields);
+  }
+
+  #show(): void {
     this.#shownSince = this.rule.deps.context.clock.monotonic();
   }
 
@@ -279,74 +246,8 @@ export class SentStream {
     return { filter: this.rule.filter, channel: this.log.channel.store.channel };
   }
 
-  get #isRefilled(): boolean {
-    const { loss } = this.#state;
-    return loss?.resending !== undefined && this.reader.position >= loss.end;
+  problems(): Iterable<Problem> {
+    const names = { bridge: this.rule.deps.settings.name, ...this.#names };
+    return streamProblems(names, this.progress, this.#forgottenBelow);
   }
-
-  /** The lost offsets that have not been sent again. */
-  get #missing(): OffsetRanges {
-    const { ranges = [], resending } = this.#state.loss ?? {};
-    return resending ? subtract(ranges, [[0, this.reader.position]]) : ranges;
-  }
-
-  get #lowestUnsent(): Offset {
-    return Math.min(this.reader.position, ...this.reader.held.all.map(({ offset }) => offset));
-  }
-
-  /** The offset at which a refill must begin. */
-  get #from(): Offset {
-    const { ranges, owed, held } = this.#state.loss!;
-    const starts = [ranges[0]?.[0] ?? Infinity, ...Object.values(owed), ...Object.values(held)];
-    return Math.max(this.log.channel.store.floor(), Math.min(this.#lowestUnsent, ...starts));
-  }
-
-  *problems(): Iterable<Problem> {
-    const { loss, deleted, unknownBelow } = this.#state;
-    const bridge = this.rule.deps.settings.name;
-    const lost = (what: string, next: string) =>
-      `The peer of bridge ${bridge} has lost ${what} of ${this.#names.channel}. ${next}`;
-    if (loss !== undefined && !loss.resending) {
-      const seek = JSON.stringify({ bridge, ...this.#names, to: String(this.#from) });
-      const remedy = `Set resend_lost on the rule, or run the action seek-bridge with ${seek}`;
-      yield critical("bridge", bridge, lost("acknowledged records", remedy));
-    } else if (loss !== undefined && !this.#isRefilled) {
-      yield warning("bridge", bridge, lost("acknowledged records", "They are being sent again"));
-    }
-    if (unknownBelow !== undefined) {
-      const remedy =
-        `It may also lack some below offset ${unknownBelow}, which only seek-bridge sends`;
-      yield critical("bridge", bridge, lost("records", remedy));
-    }
-    if (this.#forgottenBelow !== undefined) {
-      const text = `Bridge ${bridge} has lost its note of what the peer has of ` +
-        `${this.#names.channel}. If the peer has lost records below offset ` +
-        `${this.#forgottenBelow}, only seek-bridge sends them`;
-      yield { ...warning("bridge", bridge, text), alert: {} };
-    }
-    if (deleted === 0) return;
-    const why = "They cannot be sent again, because retention has deleted them here";
-    yield critical("bridge", bridge, lost(`up to ${some(deleted, "record")}`, why));
-  }
-}
-
-function newStream(): StreamNote {
-  const id = shortHash(crypto.randomUUID());
-  return { id, peer: "", sent: [], top: 0, versions: [], highest: 0, deleted: 0 };
-}
-
-function heldKey(topic: string): string {
-  return shortHash(orderKeyOf(topic));
-}
-
-function wasHeld({ held }: PeerLoss, topic: string, offset: Offset): boolean {
-  return offset >= (held[heldKey(topic)] ?? Infinity);
-}
-
-function lower(offsets: Record<string, Offset>, key: string, offset: Offset): void {
-  offsets[key] = Math.min(offsets[key] ?? Infinity, offset);
-}
-
-function sizeOf(ranges: OffsetRanges): number {
-  return ranges.reduce((sum, [from, to]) => sum + to - from, 0);
 }

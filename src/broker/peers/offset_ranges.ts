@@ -18,6 +18,10 @@ export function unite(a: OffsetRanges, b: OffsetRanges): OffsetRanges {
   return united;
 }
 
+export function sizeOf(ranges: OffsetRanges): number {
+  return ranges.reduce((sum, [from, to]) => sum + to - from, 0);
+}
+
 export function subtract(ranges: OffsetRanges, removed: OffsetRanges): OffsetRanges {
   for (const [start, end] of removed) {
     ranges = ranges

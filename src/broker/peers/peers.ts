@@ -53,7 +53,7 @@ export class Peers {
       providers.length === 1,
       configuration.ingest !== undefined,
     );
-    this.streams = new ReceivedStreams(providers);
+    this.streams = new ReceivedStreams(providers, context.log);
     this.publisher = new PeerPublisher(context, destinations, this);
   }
 
@@ -75,6 +75,7 @@ export class Peers {
     await this.values.deletions.start();
     await this.reports.start();
     await this.relays.receipts.start();
+    await this.streams.start();
   }
 
   /** Answers a bridge that compares its values with this broker's. */

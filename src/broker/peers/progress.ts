@@ -2,185 +2,228 @@
  * Notes in each database which records of a bridge it has. A note shares the commit of its records,
  * so any copy of the database says what that copy lacks. A note that fails refuses no record.
  */
-import { coalesced } from "../../platform/async/coalesced.ts";
-import type { Provider } from "../../storage/contract.ts";
-import { STREAM_PROGRESS } from "../../storage/notes/bridge_kinds.ts";
-import { NoteStore } from "../../storage/notes/store.ts";
-import { recordSize } from "../../storage/record.ts";
+import { errorText, type Log } from "../../platform/log/log.ts";
+import type { CommitNote, NoteMark, NoteWrite, Provider } from "../../storage/contract.ts";
+import type { NoteStore } from "../../storage/notes/store.ts";
 import { type ControlRequest, reply, utf8 } from "../control/request.ts";
+import type { PublishRequest } from "../publishing/pipeline.ts";
 import type { ClientLink } from "../session/link.ts";
-import { inRanges, subtract, unite } from "./offset_ranges.ts";
 import {
-  MOST_RANGES,
-  MOST_STREAMS,
   PROGRESS_TOPIC,
   type ProgressNote,
+  recordPrint,
   shortHash,
-  StepKind,
   type StreamClaim,
-  type StreamStep,
   type StreamVerdict,
+  type VersionReport,
 } from "./progress_format.ts";
+import { findStream, newerOf, ProgressStore, type SenderNotes } from "./progress_store.ts";
+import { emptyNote, ProviderProgress, StreamLink, type StreamRecord } from "./received_progress.ts";
+import type { Arrival } from "./relays.ts";
 
 const MOST_NOTES = 100_000;
-const MOST_OWED_TOPICS = 1_000;
+/** The notes of so many streams stay in memory when their connection ends. */
+const MOST_KEPT_STREAMS = 10_000;
 
-interface OpenNote {
-  readonly provider: Provider;
-  readonly note: ProgressNote;
-  readonly write: () => void;
+interface OpenStream {
+  readonly link: StreamLink;
+  /** One for each database. */
+  readonly notes: readonly NoteInDatabase[];
 }
 
 export class ReceivedStreams {
-  /** By client id. A stream has one note for each database. */
-  readonly #links = new Map<string, { link: ClientLink; streams: OpenNote[][] }>();
-  readonly #databases: readonly Provider[];
+  /** By client id. A stream that only asks where to resume is not open. */
+  readonly #links = new Map<string, { link: ClientLink; streams: (OpenStream | undefined)[] }>();
+  /** By the topic of the notes, least recently used first. A commit may outlast its connection. */
+  readonly #kept = new Map<string, readonly NoteInDatabase[]>();
+  readonly #stores: readonly ProgressStore[];
 
-  constructor(providers: readonly Provider[]) {
-    this.#databases = providers.filter(({ kind }) => kind !== "memory");
+  constructor(providers: readonly Provider[], private readonly log: Log) {
+    this.#stores = providers.filter(({ kind }) => kind !== "memory")
+      .map((provider) => new ProgressStore(provider));
+  }
+
+  /** A storage failure is logged, and the next call tries again. */
+  async start(): Promise<void> {
+    await Promise.all(
+      this.#stores.map((store) =>
+        store.open().catch((error) =>
+          this.log.warn("cannot note which records of a bridge are stored", {
+            provider: store.provider.name,
+            error: errorText(error),
+          })
+        )
+      ),
+    );
   }
 
   /** @throws StorageFailure */
   async open(request: ControlRequest, claims: readonly StreamClaim[]): Promise<StreamVerdict[]> {
     const { session, session: { user, clientId }, link } = request;
     const sender = shortHash(JSON.stringify([user, clientId]));
-    const keys = claims.map(({ id }) => `${sender}/${id}`);
-    const stored = await Promise.all(this.#databases.map((each) => load(each, sender, keys)));
-    const streams: OpenNote[][] = [];
-    if (session.link === link) this.#links.set(clientId, { link, streams });
-    return claims.map((claim, stream) => {
-      const notes = stored.map((each) => each[stream]);
-      const verdict = { sender, ...reconcile(claim, notes) };
-      streams.push(this.#databases.map((provider, at) => {
-        const [note, store] = [notes[at], new NoteStore(provider, STREAM_PROGRESS)];
-        // This microtask is queued before the record is submitted, so it runs before the commit.
-        const write = coalesced(queueMicrotask, () => {
-          if (this.#links.get(clientId)?.streams !== streams) return;
-          if (note.version === 0 && store.values.size() >= MOST_NOTES) return;
-          note.version = Math.max(note.version, verdict.base) + 1;
-          const row = store.row(keys[stream], note);
-          const payload = utf8(`${stream} ${at} ${note.version - verdict.base}`);
-          const report = { topic: PROGRESS_TOPIC, payload, correlationData: undefined };
-          provider.submit({
-            rows: [row],
-            bytes: recordSize(row.message),
-            uncounted: true,
-            settled: (failure) => {
-              if (failure === undefined && session.link === link) reply(request, report);
-            },
-          });
-        });
-        return { provider, note, write };
-      }));
-      return verdict;
+    const stored = await this.#read(sender, claims);
+    if (session.link !== link) return [];
+    const streams: (OpenStream | undefined)[] = [];
+    this.#links.set(clientId, { link, streams });
+    const salvages = this.#stores.map(({ salvage }) => salvage);
+    return claims.map((claim, at) => {
+      if (claim.resumes) {
+        const kept = (id: string) => this.#keptNotes(sender, id);
+        return { sender, ...findStream(claim, this.#stores, stored, kept) };
+      }
+      const notes = this.#notesOf(sender, claim.id, stored);
+      const report = (report: VersionReport) => {
+        if (this.#links.get(clientId)?.streams !== streams) return;
+        const payload = utf8(`${at} ${report.join(" ")}`);
+        reply(request, { topic: PROGRESS_TOPIC, payload, correlationData: undefined });
+      };
+      const progress = notes.map(({ progress }) => progress);
+      streams[at] = { link: new StreamLink(claim, progress, salvages, report), notes };
+      return { sender, ...streams[at].link.verdict };
     });
+  }
+
+  /**
+   * Reads the sender's notes, but only in the databases that it has heard a version of. The others
+   * have none of its records, so it need not wait for them.
+   */
+  async #read(sender: string, claims: readonly StreamClaim[]): Promise<SenderNotes[]> {
+    const stores = this.#stores;
+    const stored: SenderNotes[] = stores.map(() => new Map());
+    const ids = claims.map(({ id }) => id);
+    const read = (isNeeded: (store: ProgressStore) => boolean) =>
+      Promise.all(stores.map(async (store, at) => {
+        if (isNeeded(store)) stored[at] = await store.notesOf(sender, ids);
+      }));
+    const unknown = () =>
+      claims.flatMap(({ id, versions }) => {
+        const kept = this.#keptNotes(sender, id) ?? [];
+        const notes = [...kept, ...stored.flatMap((each) => each.get(id) ?? [])];
+        const isKnown = (name: string) =>
+          notes.some(({ provider, version }) => provider === name && version > 0);
+        return versions.filter(([name, version]) => version > 0 && !isKnown(name));
+      }).map(([name]) => name);
+    const names = unknown();
+    const resumes = claims.some(({ resumes }) => resumes);
+    const isNamed = ({ provider }: ProgressStore) => resumes || names.includes(provider.name);
+    await read(isNamed);
+    // A provider that was renamed has the note under its first name.
+    if (unknown().length > 0) await read((store) => !isNamed(store));
+    return stored;
+  }
+
+  #keptNotes(sender: string, id: string): ProgressNote[] | undefined {
+    return this.#kept.get(`${sender}/${id}`)?.map(({ progress }) => progress.note);
+  }
+
+  #notesOf(sender: string, id: string, stored: readonly SenderNotes[]): readonly NoteInDatabase[] {
+    const topic = `${sender}/${id}`;
+    const kept = this.#kept.get(topic);
+    const notes = this.#stores.map((store, at) => {
+      const note = newerOf(kept?.[at].progress.note, stored[at].get(id));
+      if (kept !== undefined && note === kept[at].progress.note) return kept[at];
+      const progress = new ProviderProgress(at, note ?? emptyNote(store.provider.name));
+      return new NoteInDatabase(store, topic, progress);
+    });
+    this.#kept.delete(topic);
+    this.#kept.set(topic, notes);
+    if (this.#kept.size > MOST_KEPT_STREAMS) this.#kept.delete(this.#kept.keys().next().value!);
+    return notes;
   }
 
   close(clientId: string, link: ClientLink): void {
     if (this.#links.get(clientId)?.link === link) this.#links.delete(clientId);
   }
 
-  arrived(clientId: string, topic: string, step: StreamStep): StreamRecord | undefined {
-    const notes = this.#links.get(clientId)?.streams[step[0]];
-    return notes && new StreamRecord(notes, topic, step);
+  arrived(
+    clientId: string,
+    { topic, qos }: PublishRequest,
+    { step, id, receivedMs }: Arrival,
+  ): ArrivedRecord | undefined {
+    const stream = step && this.#links.get(clientId)?.streams[step[0]];
+    if (!stream) return undefined;
+    const print = id && receivedMs !== undefined ? recordPrint(id, receivedMs) : undefined;
+    return new ArrivedRecord(stream.notes, stream.link.arrived(step, topic, print, qos > 0));
   }
 }
 
-/** Also removes the oldest of the notes that the sender no longer asks for. */
-async function load(provider: Provider, sender: string, keys: string[]): Promise<ProgressNote[]> {
-  const store = await NoteStore.open(provider, STREAM_PROGRESS);
-  const notes = keys.map(() => ({ provider: provider.name, version: 0, has: [], owed: {} }));
-  const unused = [];
-  for await (const { topic, offset, note } of store.sound(`${sender}/+`)) {
-    if (keys.includes(topic)) Object.assign(notes[keys.indexOf(topic)], note);
-    else unused.push({ topic, offset });
-  }
-  await store.remove(unused.sort((a, b) => b.offset - a.offset).slice(MOST_STREAMS));
-  return notes;
-}
-
-/** Finds the notes that are behind, and adds to the others what never needed a write there. */
-function reconcile(claim: StreamClaim, notes: ProgressNote[]): Omit<StreamVerdict, "sender"> {
-  const reported = new Map(claim.versions.filter(([, version]) => version > 0));
-  const allGone = reported.size > 0 && notes.every(({ version }) => version === 0);
-  const behind = notes.filter((note) =>
-    allGone || note.version < (reported.get(note.provider) ?? 0)
-  );
-  for (const note of notes) {
-    // A restored sender uses the offsets from `top` on for other records.
-    note.has = subtract(note.has, [[claim.top, Infinity]]);
-    if (!behind.includes(note)) note.has = unite(note.has, claim.settled);
-  }
-  return {
-    behind,
-    versions: notes.map(({ provider, version }) => [provider, version]),
-    base: Math.max(claim.base, ...notes.map(({ version }) => version)),
-  };
-}
-
-/** One record of a stream, from its arrival to its answer. */
-export class StreamRecord {
-  readonly #lacking: readonly OpenNote[];
-  #written: readonly OpenNote[] | undefined;
-  #hash: string | undefined;
-
+/** A record as the publish pipeline sees it. */
+export class ArrivedRecord {
   constructor(
-    private readonly notes: readonly OpenNote[],
-    private readonly topic: string,
-    private readonly step: StreamStep,
-  ) {
-    const [, offset, , kind] = step;
-    const lacks = ({ note }: OpenNote) =>
-      !inRanges(note.has, offset) || offset >= (this.#owedIn(note)?.[0] ?? Infinity);
-    this.#lacking = kind === StepKind.Again ? notes.filter(lacks) : notes;
-  }
+    private readonly notes: readonly NoteInDatabase[],
+    private readonly record: StreamRecord,
+  ) {}
 
   /** True if no database has had the record. Memory and connected subscribers then get it too. */
   get isNew(): boolean {
-    return this.#lacking.length === this.notes.length;
+    return this.record.isMissing.every(Boolean);
   }
 
   isMissingIn(provider: Provider): boolean {
-    return this.#lacking.some((each) => each.provider === provider);
+    return this.markIn(provider) !== undefined;
   }
 
-  /** Call it just before the record is submitted to `homes`. */
-  storing(homes: readonly Provider[]): void {
-    this.#note(true);
-    this.#written = this.#lacking.filter(({ provider }) => homes.includes(provider));
-    for (const { write } of this.#written) write();
-  }
+  readonly markIn = (provider: Provider): RecordMark | undefined => {
+    const { notes, record } = this;
+    const note = notes.find(({ store }, at) => store.provider === provider && record.isMissing[at]);
+    return note && { note, record };
+  };
 
   answered(accepted: boolean): void {
-    if (accepted && this.#written !== undefined) return;
-    this.#note(accepted);
-    for (const { write } of this.#written ?? []) write();
-  }
-
-  #note(accepted: boolean): void {
-    const [, offset, span, kind] = this.step;
-    for (const { note } of this.notes) {
-      note.has = unite(note.has, [[offset + 1 - span, offset + 1]]).slice(0, MOST_RANGES);
-    }
-    for (const { note } of this.#lacking) {
-      const owed = this.#owedIn(note);
-      if (owed === undefined) {
-        if (accepted && kind !== StepKind.Late) continue;
-        if (Object.keys(note.owed).length >= MOST_OWED_TOPICS) continue;
-        note.owed[this.#key] = [accepted ? offset + 1 : offset, offset];
-      } else if (!accepted) {
-        note.owed[this.#key] = [Math.min(owed[0], offset), Math.max(owed[1], offset)];
-      } else if (kind === StepKind.Next && offset >= owed[1]) delete note.owed[this.#key];
-      else if (kind !== StepKind.Ahead) owed[0] = Math.max(owed[0], offset + 1);
+    const { link } = this.record;
+    for (const { index } of link.answered(this.record, accepted)) {
+      this.notes[index].writeAlone(link);
     }
   }
+}
 
-  get #key(): string {
-    return this.#hash ??= shortHash(this.topic);
+interface RecordMark extends NoteMark {
+  /** Undefined if only the note is written. */
+  readonly record?: StreamRecord;
+}
+
+/** The note of one stream in one database. */
+class NoteInDatabase implements CommitNote {
+  constructor(
+    readonly store: ProgressStore,
+    private readonly topic: string,
+    readonly progress: ProviderProgress,
+  ) {}
+
+  begin(marks: readonly RecordMark[]): NoteWrite | undefined {
+    const { progress, store: { notes } } = this;
+    if (notes === undefined || !hasRoom(notes, progress.note)) return undefined;
+    const note = progress.noteWith(recordsOf(marks));
+    return {
+      row: notes.row(this.topic, note) as NoteWrite["row"],
+      end: (stored, noted) => {
+        const records = recordsOf(stored);
+        progress.committed(records, noted ? note.version : undefined);
+        // The database has split the commit to store what it could, and has left the note out.
+        if (!noted && records.length > 0) queueMicrotask(() => this.writeAlone(records[0].link));
+      },
+    };
   }
 
-  #owedIn({ owed }: ProgressNote): ProgressNote["owed"][string] | undefined {
-    // The topic is hashed only if any topic is owed.
-    for (const _ in owed) return owed[this.#key];
+  /** If this fails, the next commit of a record stores the note. */
+  writeAlone(link: StreamLink): void {
+    const version = this.progress.note.version + 1;
+    this.store.provider.submit({
+      rows: [],
+      bytes: 0,
+      marks: [{ note: this }],
+      settled: (failure) => {
+        const isStored = failure === undefined && this.progress.note.version >= version;
+        if (isStored) link.caughtUp(this.progress, version);
+      },
+    });
   }
+}
+
+function hasRoom(notes: NoteStore<ProgressNote>, { version }: ProgressNote): boolean {
+  return version > 0 || notes.values.size() < MOST_NOTES;
+}
+
+function recordsOf(marks: readonly RecordMark[]): StreamRecord[] {
+  return marks.flatMap(({ record }) => record ?? []);
 }

@@ -65,7 +65,7 @@ export class PeerPublisher extends Publisher {
     // Between two saguins, QoS 2 is sent as QoS 1, and duplicates are detected by message id.
     const qos = arrival.qos === 2 && request.qos === 1 && !rules?.denies("qos2") ? 2 : request.qos;
     const relayed = { topic, payload, qos, retain, properties, arrival, packetId, dup };
-    arrival.record = arrival.step && this.peers.streams.arrived(clientId, topic, arrival.step);
+    arrival.record = this.peers.streams.arrived(clientId, request, arrival);
     const refusal = this.refusal(relayed, route, rules);
     if (refusal === undefined) {
       return this.#publishInOrder(relayed, clientId, callback, token, rules);
@@ -106,7 +106,8 @@ export class PeerPublisher extends Publisher {
           if (arrival.id === undefined) joint?.lacksReceipts();
           const { user, address, silentAtQos0 } = callback;
           const answered = (_: number, why: Refusal | undefined) => answer(why);
-          const answering: PublishCallback = { user, address, silentAtQos0, joint, answered };
+          const markIn = arrival.record?.markIn;
+          const answering = { user, address, silentAtQos0, joint, markIn, answered };
           if (newer === undefined) {
             backpressure = super.publish(relayed, clientId, answering, 0, rules);
           }
@@ -261,7 +262,6 @@ export class PeerPublisher extends Publisher {
     const homes = [...others, ...homesOf(accepted)];
     const isRepeat = record !== undefined && !record.isNew;
     const having = isRepeat ? homes.filter((each) => !record.isMissingIn(each)) : [];
-    record?.storing(homes);
     if (isRepeat && having.length === homes.length) {
       for (const each of accepted.copies) if (!each.permanent) each.refused(false);
       return { ...UNDELIVERED, message: { ...message, retain: false }, copies: [] };

@@ -26,7 +26,7 @@ import type { Refusal } from "../refusals/reason.ts";
 import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";
 import type { BridgeFeatures } from "./features.ts";
-import type { StreamRecord } from "./progress.ts";
+import type { ArrivedRecord } from "./progress.ts";
 import type { StreamStep } from "./progress_format.ts";
 import type { Receipts } from "./receipts.ts";
 import { type SequenceNumbers, TopicOrder } from "./topic_order.ts";
@@ -92,7 +92,7 @@ export interface Arrival {
   /** True if it may be a retained message that answers the SUBSCRIBE of our bridge. */
   snapshot?: boolean;
   readonly step?: StreamStep;
-  record?: StreamRecord;
+  record?: ArrivedRecord | undefined;
 }
 
 /** A publish that may have come from another broker. */

@@ -71,10 +71,12 @@ export class JointWrite {
   }
 
   #joined(provider: Provider, entries: readonly PublishEntry[]): PublishEntry {
+    const marks = entries.flatMap(({ marks }) => marks ?? []);
     return {
       rows: entries.flatMap(({ rows }) => rows),
       bytes: entries.reduce((sum, { bytes }) => sum + bytes, 0),
       reach: this.#reach,
+      marks: marks.length > 0 ? marks : undefined,
       settled: (failure) => {
         if (failure !== undefined) this.failed();
         for (const entry of entries) {

@@ -46,7 +46,7 @@ export class ChannelRowPublication implements PublishEntry, Backpressure {
   }
 
   submit(): this {
-    this.overloaded = submitTo(this.channel.provider, this, this.callback.joint);
+    this.overloaded = submitTo(this.channel.provider, this, this.callback);
     return this;
   }
 
@@ -100,7 +100,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   }
 
   submit(home: Provider): this {
-    this.overloaded = submitTo(home, this, this.callback.joint);
+    this.overloaded = submitTo(home, this, this.callback);
     return this;
   }
 

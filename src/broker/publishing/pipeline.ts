@@ -1,6 +1,7 @@
 /** The interfaces that the steps of the publish path share. */
 import type {
   LatestStore,
+  NoteMark,
   Provider,
   PublishEntry,
   StorageFailure,
@@ -58,6 +59,8 @@ export interface PublishCallback {
   readonly reached?: WeakSet<object>;
   /** True if the sender of a publish at QoS 0 is told nothing of its result, as in MQTT. */
   readonly silentAtQos0?: boolean;
+  /** Returns the mark with which `provider` notes that it has stored a bridged record. */
+  readonly markIn?: ((provider: Provider) => NoteMark | undefined) | undefined;
   /** The user and the address are recorded if the publish is refused. */
   readonly user?: string;
   readonly address?: string;
@@ -99,10 +102,24 @@ export const NO_BACKPRESSURE: Backpressure = { overloaded: undefined, fanOut: 0 
 export function submitTo(
   provider: Provider,
   entry: PublishEntry,
-  joint?: JointWrite,
+  { joint, markIn }: Pick<PublishCallback, "joint" | "markIn"> = {},
 ): Provider | undefined {
+  const mark = markIn?.(provider);
+  if (mark !== undefined) entry = withMark(entry, mark);
   if (!joint?.takes(provider, entry)) provider.submit(entry);
   return provider.accepting ? undefined : provider;
+}
+
+function withMark(entry: PublishEntry, mark: NoteMark): PublishEntry {
+  return {
+    rows: entry.rows,
+    bytes: entry.bytes,
+    get reach() {
+      return entry.reach;
+    },
+    marks: [mark],
+    settled: (failure) => entry.settled(failure),
+  };
 }
 
 /** A publish that has passed its checks, with everything that it goes to. */

@@ -148,10 +148,11 @@ abstract class GeneralPublication implements Backpressure {
     if (!logged) this.#logAlone(logHome!, logRow!);
     for (const { provider, rows, bytes, unstored } of this.accepted.copies) {
       if (unstored === undefined) continue;
+      // These rows get no mark, because the publish may still be refused when they are stored.
       this.#enter(provider, rows, bytes, (failure) => {
         if (failure !== undefined) unstored();
         this.#done(undefined);
-      });
+      }, { joint: this.callback.joint });
     }
     this.#done(undefined);
     return this;
@@ -183,9 +184,11 @@ abstract class GeneralPublication implements Backpressure {
   }
 
   #mayWait(): boolean {
-    const { publisher, message, callback: { silentAtQos0, joint } } = this;
+    const { publisher, message, callback: { silentAtQos0, joint, markIn } } = this;
     // A joint write is submitted later, so deferred rows would overtake it.
     if (message.qos > 0 || !silentAtQos0 || joint !== undefined) return false;
+    // Deferred rows carry no mark.
+    if (markIn !== undefined) return false;
     if (!message.retain) return true;
     if (!this.retainsAtOnce || message.payload.length === 0 || this.logRow !== undefined) {
       return false;
@@ -281,10 +284,11 @@ abstract class GeneralPublication implements Backpressure {
     rows: readonly PublishRow[],
     bytes: number,
     settled: (failure: StorageFailure | undefined) => void,
+    how: Pick<PublishCallback, "joint" | "markIn"> = this.callback,
   ): void {
     this.#pending++;
     const entry = { rows, bytes, reach: this.reach, settled };
-    this.overloaded = submitTo(home, entry, this.callback.joint) ?? this.overloaded;
+    this.overloaded = submitTo(home, entry, how) ?? this.overloaded;
   }
 
   #done(failure: StorageFailure | undefined): void {

@@ -3,6 +3,7 @@ import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
 import { single } from "../../listeners/request_head.ts";
 import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
+import { forgetStream } from "../../storage/notes/sent_streams.ts";
 import type { Actions } from "../actions.ts";
 import type { Dashboard, DashboardDependencies } from "../dashboard.ts";
 import {
@@ -262,6 +263,7 @@ async function forgetReader(
   if (bridges?.()?.some(({ rules }) => rules.some((rule) => rule.reader === reader))) {
     throw new HttpError(409, "the bridge has this rule; remove it from the configuration first");
   }
+  if (reader.startsWith("bridge:")) await forgetStream(channel.provider, reader, channel.name);
   return await channel.store.dropPosition(reader, "departed");
 }
 

@@ -46,6 +46,14 @@ export const RowKind = {
 /** Added to the `RowKind` of the first write of each publish in a batch. */
 export const FIRST_OF_ENTRY = 16;
 
+/** The field `extra` of a `Set` row that holds a `CommitNote`. Such rows end their batch. */
+export const NOTE_OF_BATCH = 2;
+
+/** Such a note says that the whole batch is stored, so a batch that is split must leave it out. */
+export function isNoteOfBatch(row: { readonly kind: number; readonly extra: number }): boolean {
+  return (row.kind & ~FIRST_OF_ENTRY) === RowKind.Set && row.extra === NOTE_OF_BATCH;
+}
+
 export interface PackedPublishes {
   readonly ask: "publish";
   readonly pack: Pack;

@@ -82,23 +82,35 @@ export const HEALING = noteKind({
   effect: "the bridge sends its values again",
 });
 
+const peerStream = {
+  id: where(text, (id) => /^[\w-]{16}$/.test(id)),
+  peer: text,
+  sent: ranges,
+  top: count,
+  versions: listOf(tuple(text, count)),
+  highest: count,
+};
+const moreOfPeerStream = {
+  aliases: listOf(text),
+  salvages: listOf(text),
+  loss: fields(
+    { ranges, owed: mapOf(integer), until: count, held: mapOf(integer), end: count },
+    { resending: oneOf("rule", "operator"), needsSeek: flag, isOnlyDoubt: flag },
+  ),
+};
+
 export const SENT_STREAM = noteKind({
   store: BRIDGE_NOTES,
   topics: /^bridge%3A[^/]*\/[^/]+\/sent$/,
-  shape: fields({
-    id: where(text, (id) => /^[\w-]{16}$/.test(id)),
-    peer: text,
-    sent: ranges,
-    top: count,
-    versions: listOf(tuple(text, count)),
-    highest: count,
-    deleted: count,
-  }, {
-    loss: fields(
-      { ranges, owed: mapOf(integer), until: count, held: mapOf(integer), end: count },
-      { resending: oneOf("rule", "operator") },
-    ),
+  shape: fields({ ...peerStream, deleted: count }, {
+    ...moreOfPeerStream,
     unknownBelow: count,
+    salvaged: flag,
+    unplaced: flag,
+    replay: tuple(count, count),
+    held: tuple(count, count),
+    steady: fields({ start: count, providers: listOf(count) }),
+    former: listOf(fields(peerStream, moreOfPeerStream)),
   }),
   problem: "by_owner",
   effect:
@@ -149,14 +161,24 @@ export const PEER_FILTERS = noteKind({
 
 export const STREAM_PROGRESS = noteKind({
   store: "$bridge/progress",
-  topics: /^/,
+  topics: /^(?!salvage$)/,
   shape: fields({
     provider: text,
     version: count,
     has: ranges,
     owed: mapOf(tuple(integer, integer)),
-  }),
-  effect: "the sending bridge takes its records for lost, and resends or reports them",
+  }, { name: text, witness: tuple(count, text) }),
+  effect: "the sending bridge may take its records for lost, and resend or report them",
+});
+
+export const LAST_SALVAGE_TOPIC = "salvage";
+
+/** A salvage leaves it for the bridges that send to this broker. */
+export const LAST_SALVAGE = noteKind({
+  store: STREAM_PROGRESS.store,
+  topics: /^salvage$/,
+  shape: fields({ id: text, lostRecords: flag }),
+  effect: "the bridges that send to this broker do not hear of its last salvage",
 });
 
 export const CLOCK_SETBACKS = noteKind({

@@ -11,6 +11,7 @@ import { pragma } from "../sqlite/workers/connection.ts";
 import { OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";
 import { atomically, hasTable, versionAfter } from "../sqlite/workers/upgrade.ts";
 import { PARTIAL } from "../unfinished.ts";
+import { noteSalvageForBridges } from "./bridges.ts";
 import { repairChannels } from "./channels.ts";
 import { DamagedFile, NothingReadable } from "./damaged_file.ts";
 import { SalvagedSchema } from "./definitions.ts";
@@ -123,6 +124,7 @@ function fill(salvaging: Salvaging): RightAtRisk[] {
   if (!whole || losses.touches("saguin_rollups")) setRollupsAside(salvaging, tables);
   const missing = target.prepare(`SELECT of, count(*) AS n FROM ${MISSING} GROUP BY of`).all();
   for (const { of, n } of missing) losses.addRows(of as string, n as number);
+  noteSalvageForBridges(salvaging, tables.filter((table) => !ownTables.has(table)));
   target.prepare(`DROP TABLE ${MISSING}`).run();
   findNeeds(salvaging);
   definitions.finish();

@@ -1,5 +1,6 @@
 import { appendScript } from "./append.ts";
 import { boundsScript } from "./bounds.ts";
+import { commitNotesScript } from "./commit_notes.ts";
 import { holdsScript } from "./holds.ts";
 import { indexesScript } from "./indexes.ts";
 import { latestScript } from "./latest.ts";
@@ -16,6 +17,7 @@ export function conformance(subject: Subject): void {
   latestScript(subject);
   queueScript(subject);
   boundsScript(subject);
+  commitNotesScript(subject);
   holdsScript(subject);
   logScript(subject);
   sessionsScript(subject);

@@ -10,7 +10,8 @@ import { QueueLeases } from "../../jobs/leases.ts";
 import { type BorrowedMessage, recordSize } from "../../record.ts";
 import type { ChannelState } from "../channel_state.ts";
 import { carrier, packExtensionRow } from "../extension_packing.ts";
-import { FIRST_OF_ENTRY, type PublishAnswer, RowKind } from "../messages.ts";
+import { FIRST_OF_ENTRY, NOTE_OF_BATCH, type PublishAnswer, RowKind } from "../messages.ts";
+import { GroupNotes } from "./group_notes.ts";
 import { errorOf, goesOn, type PendingOutcome, type SettleBudget } from "./outcomes.ts";
 import { type Pack, Packer } from "../packing.ts";
 import { USES_RESERVE } from "../reserve.ts";
@@ -37,6 +38,7 @@ export class PublishGroup implements PendingOutcome {
   #refused: Map<number, StorageFailure> | undefined;
   /** These bytes count against their channels' size limits until the database replies. */
   readonly #forming: { state: ChannelState; size: number }[] = [];
+  #notes: GroupNotes | undefined;
   #decision: GroupResult | undefined;
   /** `#told` counts publishes and `#row` their rows, because one publish can write several rows. */
   #told = 0;
@@ -61,14 +63,36 @@ export class PublishGroup implements PendingOutcome {
     return this.packer.rows;
   }
 
+  get hasNotes(): boolean {
+    return this.#notes !== undefined;
+  }
+
   add(entry: PublishEntry): void {
-    const { rows } = entry;
+    const { rows, marks } = entry;
+    const firstRow = this.packer.rows;
     const refusal = rows.length === 1 ? this.#addRow(rows[0]) : this.#addRows(rows);
     if (refusal !== undefined) {
       this.#refused ??= new Map();
       this.#refused.set(this.#entries.length, refusal);
-    }
+    } else if (marks !== undefined) (this.#notes ??= new GroupNotes()).add(marks, firstRow);
     this.#entries.push(entry);
+  }
+
+  /** Call it after the last `add`. */
+  addNotes(): void {
+    this.#notes?.begin((row) => {
+      const { message } = row;
+      const state = stateOf(row);
+      state.prefixes?.add(message.topic);
+      const kind = RowKind.Set | FIRST_OF_ENTRY;
+      this.packer.add(message, kind, state.index, NOTE_OF_BATCH, recordSize(message), 0n);
+      return this.packer.rows - 1;
+    });
+  }
+
+  /** Call it when the database has replied, before the next batch is formed. */
+  endNotes(answer: PublishAnswer | undefined): void {
+    this.#notes?.end(answer);
   }
 
   pack(): Pack {

@@ -140,6 +140,8 @@ export class WriteQueue {
   };
   publishRecords = 0;
   #groupsUnanswered = 0;
+  /** The next notes depend on the fate of a batch that has notes, so none may run ahead of it. */
+  #lastHadNotes = false;
   readonly #outcomes = new Outcomes(() => {
     if (this.#onceIdle !== undefined) this.#pumpSoon();
   });
@@ -349,7 +351,7 @@ export class WriteQueue {
    */
   #mayRunAhead(): boolean {
     return this.#running === 1 && this.#lastAsked === "publish" &&
-      this.options.runsAhead === true &&
+      this.options.runsAhead === true && !this.#lastHadNotes &&
       this.options.publishCommit.kind === "collecting" &&
       this.#publishes.length >= this.publishMost &&
       this.#resets.length + this.#ungrouped.length + this.sessions.waiting === 0;
@@ -410,7 +412,7 @@ export class WriteQueue {
     let uncounted = 0;
     for (let entry = this.#publishes.peek(); entry !== undefined; entry = this.#publishes.peek()) {
       full = group.length > 0 && bytes + entry.bytes > BYTES_PER_GROUP;
-      if ((awaited >= most || full) && !entry.uncounted) break;
+      if (awaited >= most || full) break;
       this.#publishes.shift();
       if (isRelease(entry)) this.#releases--;
       if (this.lockWaits.takes(entry)) {
@@ -418,10 +420,12 @@ export class WriteQueue {
         continue;
       }
       bytes += entry.bytes;
-      if (entry.uncounted) uncounted++;
+      if (entry.marks !== undefined && entry.rows.length === 0) uncounted++;
       else if (!entry.deferred) awaited++;
       group.add(entry);
     }
+    group.addNotes();
+    this.#lastHadNotes = group.hasNotes;
     const closedBy = kind === "each"
       ? "unbatched"
       : full || awaited >= most
@@ -442,11 +446,13 @@ export class WriteQueue {
       group.discharge();
       this.#groupsUnanswered--;
       if (answer === undefined) {
+        group.endNotes(undefined);
         return this.#settleGroup(group, undefined, this.#closed);
       }
       const { failure, counters, sizes } = answer;
       applyCounters(this.options.states, counters);
       reportEviction(this.options.states, answer);
+      group.endNotes(answer);
       if (answer.lockedTable !== undefined) {
         this.lockWaits.locked(answer.lockedTable, failure!);
         return this.#putBack(group.entries);

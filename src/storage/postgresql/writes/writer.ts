@@ -2,6 +2,7 @@ import { BROADCAST_LOG } from "../../contract.ts";
 import type { ChannelState } from "../../database/channel_state.ts";
 import {
   type Failure,
+  isNoteOfBatch,
   type OperationOutcome,
   type PublishAnswer,
   RowKind,
@@ -103,7 +104,11 @@ export class PostgresqlWriter {
         const full = sqlState(error) === Raised.Full;
         if (full && await this.#makeRoom(room)) return attempt(some, 2 * room);
         if (some.length > 1 && (isFaultOfRow(error) || full && inReserve > 0)) {
-          for (const half of halves(some)) await attempt(half, room);
+          const notes = some.filter(([first]) => isNoteOfBatch(first));
+          const failure = failureOf(error, this.deps.place);
+          for (const [note] of notes) failures.set(note.place, failure);
+          const parts = notes.length > 0 ? [some.slice(0, -notes.length)] : halves(some);
+          for (const part of parts) if (part.length > 0) await attempt(part, room);
           return;
         }
         const failure = failureOf(error, this.deps.place);

@@ -16,6 +16,7 @@ import { SqliteTransactions } from "./transactions.ts";
 import {
   type Failure,
   FIRST_OF_ENTRY,
+  isNoteOfBatch,
   type OperationOutcome,
   type PackedPublishes,
   type PublishAnswer,
@@ -302,19 +303,21 @@ export class SqliteWriter {
   #publishApart(pack: Pack, failure: Failure, touched: Set<StoredChannel>): PublishAnswer {
     const rows = new Unpacker(pack);
     const entries: number[] = [];
+    const notes: number[] = [];
     const inReserve = new Set<number>();
     for (let i = 0; rows.next(); i++) {
       if ((rows.kind & FIRST_OF_ENTRY) === 0) continue;
-      entries.push(i);
+      (isNoteOfBatch(rows) ? notes : entries).push(i);
       if (rowMayUseReserve(rows)) inReserve.add(i);
     }
     const full = failure.kind === "full";
-    if (full ? inReserve.size === 0 : entries.length <= 1) {
+    const hasParts = entries.length > (notes.length > 0 ? 0 : 1);
+    if (full ? inReserve.size === 0 : !hasParts) {
       return { failure, counters: countersOf(touched) };
     }
-    entries.push(rows.rows);
+    entries.push(notes[0] ?? rows.rows);
     const offsets = new Float64Array(rows.rows);
-    const failures = new Map<number, Failure>();
+    const failures = new Map(notes.map((row) => [row, failure]));
     const publish = (from: number, to: number, attempts = 0): void => {
       const [first, end] = [entries[from], entries[to]];
       try {
@@ -344,7 +347,8 @@ export class SqliteWriter {
         if (inReserve.has(entries[at])) publish(at, at + 1);
         else failures.set(entries[at], failure);
       }
-    } else {
+    } else if (notes.length > 0) publish(0, entries.length - 1);
+    else {
       const half = entries.length >> 1;
       publish(0, half);
       publish(half, entries.length - 1);

@@ -1,0 +1,517 @@
+/**
+ * What a saguin peer has of one rule and `append` channel, as a pure state machine. `sent_stream.ts`
+ * connects it to the log, the note and the link.
+ *
+ * ```text
+ *  no position          the peer proves what it has, and the reader moves
+ * ------------> unplaced ------------------------------------------------.
+ *                  | no proof, or a seek                                 |
+ *                  v          the peer is behind            a seek       v
+ *               current ---------------------------> waiting ------> resending
+ *                ^ | ^  <---------------------------    ^    <------     |
+ *                | | |   retention has deleted all      |  behind again  |
+ *                | | '----------------------------------|----------------'
+ *  nothing lost  | v  back at a former peer             |      caught up
+ *              returning -------------------------------'
+ *                             that peer is behind
+ * ```
+ *
+ * A move to a peer that does not know the stream begins a new one, in the state `current`.
+ */
+import {
+  inRanges,
+  type OffsetRanges,
+  sizeOf,
+  subtract,
+  unite,
+} from "../../broker/peers/offset_ranges.ts";
+import {
+  impliedVersion,
+  MOST_RANGES,
+  shortHash,
+  StepKind,
+  type StreamClaim,
+  type StreamStep,
+  type StreamVerdict,
+  type VersionAnchor,
+  type VersionReport,
+} from "../../broker/peers/progress_format.ts";
+import type { Offset } from "../../storage/record.ts";
+import { lower, type PeerLoss, placementBy } from "./peer_loss.ts";
+import { advanced, type PeerStream, type StreamNote } from "./stream_note.ts";
+
+/** This is more than the commits that the peer can have made without the bridge hearing of them. */
+const VERSION_GAP = 100_000;
+/** How many former peers, other addresses of a peer, and salvages of a peer are remembered. */
+const MOST_REMEMBERED = 8;
+
+/** The rule's reader and its log, as they are now. */
+export interface ReaderView {
+  /** The lowest unacknowledged offset, apart from those of held topics. */
+  readonly position: Offset;
+  /** The position as it is stored. */
+  readonly stored: Offset;
+  /** The offset after the last record that was queued for sending. */
+  readonly queuedTo: Offset;
+  readonly floor: Offset;
+  readonly end: Offset;
+  /** The first unsent record of each refused topic. */
+  readonly held: readonly { readonly topic: string; readonly offset: Offset }[];
+}
+
+export interface StreamTerms {
+  /** The `name` of the claims. */
+  readonly name: string;
+  readonly resendsLost: boolean;
+  newId(): string;
+  /** The key of a topic in `PeerLoss.held`. */
+  heldKey(topic: string): string;
+  /** The key of a topic in `PeerLoss.owed`. */
+  owedKey(topic: string): string;
+}
+
+export type Mover = "rule" | "operator";
+
+export type StreamState =
+  /**
+   * The position was lost or is new, so the peer may have records that lie ahead of it. `held` is as
+   * the note had it.
+   */
+  | { readonly name: "unplaced"; readonly held: StreamNote["held"] }
+  | { readonly name: "current" }
+  /** The bridge asks a peer that it had left whether that peer still has the stream `former`. */
+  | { readonly name: "returning"; readonly former: PeerStream }
+  | { readonly name: "waiting"; readonly loss: PeerLoss }
+  | { readonly name: "resending"; readonly loss: PeerLoss; readonly by: Mover };
+
+/**
+ * - `linked`: the peer takes labels now. `lost` is the first offset of a loss that it has shown.
+ * - `again`: the stream has changed, so the peer must judge a new claim.
+ * - `prove`: the caller must test the witnesses of the verdict, and call `placement`.
+ */
+export type Judgement =
+  | { readonly next: "linked"; readonly lost?: Offset }
+  | { readonly next: "again" | "prove" };
+
+const CURRENT = { name: "current" } as const;
+
+export class SentProgress {
+  state: StreamState = CURRENT;
+  /** What cannot be sent again. It stays until `dismiss`. */
+  notices: Pick<StreamNote, "deleted" | "unknownBelow" | "salvaged"> = { deleted: 0 };
+  #stream: PeerStream;
+  /** The streams of the peers that the bridge has left, the last one first. */
+  #former: readonly PeerStream[] = [];
+  /** The rule has read on from here without a seek. */
+  #start: Offset;
+  #replay: StreamNote["replay"];
+  /** Set while the peer takes labels. `anchors` are by provider. */
+  #link: { index: number; base: number; anchors: (VersionAnchor | undefined)[] } | undefined;
+
+  /**
+   * @param note as it is stored
+   * @param hasPosition false if no position is stored, so that the reader begins like a new one
+   */
+  constructor(
+    private readonly reader: ReaderView,
+    private readonly terms: StreamTerms,
+    note: StreamNote | undefined,
+    hasPosition: boolean,
+  ) {
+    this.#stream = this.#newStream();
+    this.#start = reader.position;
+    // A note without a peer says that nothing has gone to a saguin, or that an operator starts anew.
+    const mayHaveSent = reader.end > reader.floor && note?.peer !== "";
+    const isUnplaced = note?.unplaced || !hasPosition && mayHaveSent;
+    if (note !== undefined) this.#load(isUnplaced ? note : advanced(note, reader.position));
+    if (isUnplaced) this.state = { name: "unplaced", held: note?.held };
+    else if (this.#stream.loss !== undefined) this.#takeLoss();
+  }
+
+  #load(note: StreamNote): void {
+    const { id, peer, aliases, versions, highest, salvages, loss } = note;
+    const { deleted, unknownBelow, salvaged, former = [], steady } = note;
+    // A salvage can shorten the log, whose offsets are then used again.
+    const sent = subtract(note.sent, [[this.reader.end, Infinity]]);
+    const top = Math.min(note.top, this.reader.end);
+    this.#stream = { id, peer, aliases, sent, top, versions, highest, salvages, loss };
+    this.#former = former;
+    this.#replay = note.replay;
+    this.notices = { deleted, unknownBelow, salvaged };
+    if (steady !== undefined) this.#start = Math.min(steady.start, this.reader.end);
+  }
+
+  /** Moves a stored loss from the stream into the state. */
+  #takeLoss(): void {
+    const { resending: by, ...loss } = this.#stream.loss!;
+    this.#stream = { ...this.#stream, loss: undefined };
+    this.state = by === undefined ? { name: "waiting", loss } : { name: "resending", loss, by };
+  }
+
+  #newStream(): PeerStream {
+    return { id: this.terms.newId(), peer: "", sent: [], top: 0, versions: [], highest: 0 };
+  }
+
+  get loss(): PeerLoss | undefined {
+    return "loss" in this.state ? this.state.loss : undefined;
+  }
+
+  /** Returns the stream, with what the reader has passed since the last call. */
+  #current(): PeerStream {
+    const stream = this.#stream;
+    if (stream.peer === "" || this.state.name === "unplaced") return stream;
+    const { position } = this.reader;
+    stream.sent = unite(stream.sent, [[this.#start, position]]).slice(-MOST_RANGES);
+    stream.top = Math.max(stream.top, position);
+    if (position >= (this.#replay?.[1] ?? 0)) this.#replay = undefined;
+    return stream;
+  }
+
+  /** @param isSteady false while a seek may move the stored position */
+  note(isSteady: boolean): StreamNote {
+    const { state, loss } = this;
+    const stream = this.#current();
+    const resending = state.name === "resending" ? state.by : undefined;
+    const providers = this.#link?.anchors.flatMap((anchor, at) => anchor ? at : []) ?? [];
+    return {
+      ...stream,
+      loss: loss ? { ...loss, resending } : stream.loss,
+      ...this.notices,
+      unplaced: state.name === "unplaced" || undefined,
+      steady: isSteady && stream.peer !== "" ? { start: this.#start, providers } : undefined,
+      held: state.name === "unplaced" ? state.held : this.#heldSummary,
+      replay: this.#replay,
+      former: this.#former.length > 0 ? this.#former : undefined,
+    };
+  }
+
+  get #heldSummary(): StreamNote["held"] {
+    const held = this.#stream.peer === "" ? [] : this.reader.held;
+    return held.length === 0 ? undefined : [held.length, this.#lowestUnsent];
+  }
+
+  // ------------------------------------------------------------------------------------- the peer
+
+  claim(): StreamClaim {
+    const { state, reader: { position, end } } = this;
+    const stream = state.name === "returning" ? state.former : this.#current();
+    const { id, sent, top, versions, highest, salvages } = stream;
+    const loss = this.loss ?? stream.loss;
+    return {
+      id,
+      name: this.terms.name,
+      implies: true,
+      resumes: state.name === "unplaced" || undefined,
+      salvages,
+      settled: subtract(sent, loss?.ranges ?? []).slice(-MOST_RANGES),
+      owed: loss && Object.entries(loss.owed).slice(0, MOST_RANGES),
+      top,
+      versions,
+      // An implied version grows with the offset, also over records that are not sent.
+      base: highest + VERSION_GAP + Math.max(0, end - position),
+    };
+  }
+
+  /** @param index the place of the stream's claim in the query */
+  judged(index: number, address: string, verdict: StreamVerdict): Judgement {
+    const peer = shortHash(address + verdict.sender);
+    const { state } = this;
+    const isBack = state.name === "returning";
+    if (isBack ? !this.#goesOnWith(state.former, verdict) : this.#leavesFor(peer, verdict)) {
+      return { next: "again" };
+    }
+    if (state.name === "unplaced") return { next: "prove" };
+    this.#meet(peer);
+    this.#link = { index, base: verdict.base, anchors: [] };
+    return { next: "linked", lost: this.#take(verdict, isBack) };
+  }
+
+  /** A broker without a note is another peer, unless the stream has been at its address. */
+  #leavesFor(peer: string, { versions }: StreamVerdict): boolean {
+    if (isAt(this.#stream, peer) || versions.some(([, version]) => version > 0)) return false;
+    const former = this.#former.find((each) => isAt(each, peer));
+    if (this.#stream.peer === "" && former === undefined) return false;
+    this.leavePeer();
+    if (former !== undefined) this.state = { name: "returning", former };
+    return true;
+  }
+
+  /** A former stream goes on only if it has a loss, so that its ranges do not grow with each move. */
+  #goesOnWith(former: PeerStream, { behind, salvages = [] }: StreamVerdict): boolean {
+    this.#former = this.#former.filter(({ id }) => id !== former.id);
+    this.state = CURRENT;
+    if (isSalvaged(former, salvages)) this.notices.salvaged = true;
+    if (behind.length === 0 && former.loss === undefined) return false;
+    this.#stream = { ...former };
+    this.#start = this.reader.position;
+    if (former.loss !== undefined) this.#takeLoss();
+    return true;
+  }
+
+  #meet(peer: string): void {
+    const stream = this.#current();
+    if (stream.peer === "") this.#start = this.reader.position;
+    else if (stream.peer !== peer) {
+      stream.aliases = remembered([stream.peer, ...stream.aliases ?? []]);
+    }
+    stream.peer = peer;
+  }
+
+  /** Returns the first offset of a new loss. */
+  #take(verdict: StreamVerdict, isBack: boolean): Offset | undefined {
+    const stream = this.#current();
+    const { behind, salvages = [] } = verdict;
+    if (isSalvaged(stream, salvages)) this.notices.salvaged = true;
+    if (salvages.length > 0) {
+      stream.salvages = remembered([...salvages.map(({ id }) => id), ...stream.salvages ?? []]);
+    }
+    stream.versions = verdict.versions;
+    const needsSeek = isBack || this.loss?.needsSeek;
+    const loss = behind.length > 0 ? this.#lossWith(behind) : undefined;
+    if (loss === undefined) return undefined;
+    this.state = { name: "waiting", loss: { ...loss, needsSeek } };
+    const first = stream.sent[0]?.[0] ?? this.reader.position;
+    if (first > this.reader.floor && behind.some(({ version }) => version === 0)) {
+      this.notices.unknownBelow = first;
+    }
+    return loss.ranges[0]?.[0] ?? this.refillFrom;
+  }
+
+  /** Joins what the notes lack to the part of an earlier loss that is still missing. */
+  #lossWith(behind: StreamVerdict["behind"]): PeerLoss | undefined {
+    const { sent, top } = this.#stream;
+    const { position } = this.reader;
+    const [owed, held] = [{ ...this.loss?.owed }, { ...this.loss?.held }];
+    let ranges = this.#missing;
+    for (const note of behind) {
+      ranges = unite(ranges, subtract(unite(sent, [[position, top]]), note.has));
+      for (const [key, [from]] of Object.entries(note.owed)) lower(owed, key, from);
+    }
+    if (ranges.length + Object.keys(owed).length === 0) return undefined;
+    if (this.state.name === "resending") {
+      // What has been sent since the last move back is no longer new to the peer.
+      for (const key in held) held[key] = Math.max(held[key], position);
+    }
+    return { ranges, owed, until: top, held, end: this.loss?.end ?? 0 };
+  }
+
+  /** Begins a new stream, because the records now go to a broker that does not know this one. */
+  leavePeer(): void {
+    const { loss } = this;
+    const stream = this.#current();
+    if (stream.peer !== "") {
+      const waits = loss && { ...loss, ranges: this.#missing, held: {}, end: 0, needsSeek: true };
+      const left = { ...stream, loss: waits };
+      this.#former = [left, ...this.#former].slice(0, MOST_REMEMBERED);
+      this.#stream = this.#newStream();
+    }
+    this.#replay = undefined;
+    this.state = CURRENT;
+    this.#link = undefined;
+  }
+
+  unlinked(): void {
+    this.#link = undefined;
+    if (this.state.name === "returning") this.state = CURRENT;
+  }
+
+  reported([provider, writes, from]: VersionReport): void {
+    const link = this.#link;
+    if (link === undefined || this.#stream.versions[provider] === undefined) return;
+    const version = link.base + writes;
+    link.anchors[provider] = from === undefined ? undefined : { version, from };
+    this.#raise(provider, version);
+  }
+
+  /** @param isNoted true if the peer has accepted the record, and the record had a label */
+  finished(offset: Offset, isNoted: boolean): void {
+    if (this.#link === undefined) return;
+    this.#stream.top = Math.max(this.#stream.top, offset + 1);
+    if (!isNoted) return;
+    this.#link.anchors.forEach((anchor, at) => this.#raise(at, impliedVersion(anchor, offset)));
+  }
+
+  #raise(provider: number, version: number): void {
+    const stream = this.#stream;
+    const [name, known] = stream.versions[provider];
+    if (version <= known) return;
+    stream.versions = stream.versions.with(provider, [name, version]);
+    stream.highest = Math.max(stream.highest, version);
+  }
+
+  // ---------------------------------------------------------------------------------- the records
+
+  /** Returns false for a record that a refill passes over. */
+  wants(topic: string, offset: Offset): boolean {
+    const { loss, state } = this;
+    if (loss === undefined || offset >= loss.end) return true;
+    if (inRanges(loss.ranges, offset) || this.#wasHeld(loss, topic, offset)) return true;
+    // An earlier seek has passed over this record, and only another one brings it back.
+    if (!inRanges(this.#stream.sent, offset)) {
+      return state.name === "resending" && state.by === "operator";
+    }
+    return offset >= this.#owedFrom(loss, topic) && offset < loss.until;
+  }
+
+  /** @param late true if more records of a refused topic follow this one */
+  step(topic: string, offset: Offset, span: number, late: boolean): StreamStep | undefined {
+    if (this.#link === undefined) return undefined;
+    const { state } = this;
+    const { index } = this.#link;
+    const kind = this.#kindOf(topic, offset, late);
+    if (state.name !== "waiting") return [index, offset, span, kind];
+    // The peer must go on lacking the lost records, both by its ranges and by its owed topics.
+    const spanAfterLoss = Math.max(1, Math.min(span, offset + 1 - state.loss.until));
+    const isOwed = this.#owedFrom(state.loss, topic) < Infinity;
+    return [index, offset, spanAfterLoss, isOwed ? StepKind.Ahead : kind];
+  }
+
+  #kindOf(topic: string, offset: Offset, late: boolean): number {
+    const { loss } = this;
+    if (loss === undefined || offset >= loss.end) return late ? StepKind.Late : StepKind.Next;
+    return this.#wasHeld(loss, topic, offset) ? StepKind.Late : StepKind.Again;
+  }
+
+  #owedFrom({ owed }: PeerLoss, topic: string): Offset {
+    // The topic is hashed only if any topic is owed.
+    for (const _ in owed) return owed[this.terms.owedKey(topic)] ?? Infinity;
+    return Infinity;
+  }
+
+  #wasHeld({ held }: PeerLoss, topic: string, offset: Offset): boolean {
+    return offset >= (held[this.terms.heldKey(topic)] ?? Infinity);
+  }
+
+  // ---------------------------------------------------------------------------------------- moves
+
+  /**
+   * Ends the state `unplaced` if nothing is proved. Otherwise it returns where the reader must move,
+   * and the function to call as it does.
+   * @param isProved true if the log has the witnesses of the verdict
+   */
+  placement(
+    address: string,
+    { sender, found }: StreamVerdict,
+    isProved: boolean,
+  ): { readonly offset: Offset; readonly moving: () => void } | undefined {
+    const { reader, terms, state } = this;
+    if (state.name !== "unplaced") return undefined;
+    const held = reader.held.map(({ topic, offset }) => [terms.heldKey(topic), offset] as const);
+    // If held topics were lost with the position, any record from the first of them on may be unsent.
+    const heldFrom = state.held && state.held[0] > held.length ? state.held[1] : Infinity;
+    const doubtFrom = Math.min(heldFrom, this.#replay?.[0] ?? Infinity);
+    const own = { stream: this.#stream, start: this.#start, held, doubtFrom };
+    const placed = placementBy(own, found, isProved);
+    if (placed === undefined) return void (this.state = CURRENT);
+    const { stream, loss } = placed;
+    const moving = () => {
+      this.#stream = { ...stream, peer: stream.peer || shortHash(address + sender) };
+      this.#start = stream.top;
+      this.state = { name: "resending", loss, by: "rule" };
+    };
+    return { offset: Math.max(reader.floor, firstOf(loss, loss.end)), moving };
+  }
+
+  /** The seek that a loss calls for, if the rule makes it by itself. */
+  get dueSeek(): { readonly offset: Offset; readonly by: Mover } | undefined {
+    if (this.state.name !== "waiting") return undefined;
+    const offset = this.refillFrom;
+    // An operator may have moved the rule back before it has heard of the loss.
+    if (offset >= this.reader.position) return { offset, by: "operator" };
+    return this.terms.resendsLost && !this.state.loss.needsSeek
+      ? { offset, by: "rule" }
+      : undefined;
+  }
+
+  /** The offset at which a refill must begin. There must be a loss. */
+  get refillFrom(): Offset {
+    return Math.max(this.reader.floor, firstOf(this.loss!, this.#lowestUnsent));
+  }
+
+  /** Call it before the new position of a seek is stored, and store the note before that too. */
+  seeking(): void {
+    if (this.isRefilled) this.state = CURRENT;
+    this.#keepUnsent();
+  }
+
+  /** Call it after the new position is stored, just before the reader moves. */
+  moving(offset: Offset, by: Mover): void {
+    this.#keepUnsent();
+    if (this.state.name === "unplaced") this.#stream = { ...this.#stream, loss: undefined };
+    const { loss } = this;
+    this.#start = by === "rule" ? this.#stream.top : offset;
+    if (loss !== undefined) return void (this.state = { name: "resending", loss, by });
+    if (this.state.name === "unplaced") this.state = CURRENT;
+    const end = Math.max(this.#stream.top, this.reader.queuedTo);
+    this.#replay = this.#stream.peer !== "" && offset < end ? [offset, end] : undefined;
+  }
+
+  /** A seek forgets the held topics and the records in flight, so they join the loss, if there is one. */
+  #keepUnsent(): void {
+    const stream = this.#current();
+    const { loss, reader: { held, position, queuedTo } } = this;
+    if (loss === undefined) return;
+    for (const { topic, offset } of held) lower(loss.held, this.terms.heldKey(topic), offset);
+    stream.top = Math.max(stream.top, queuedTo);
+    const open = [[Math.max(position, loss.end), stream.top]] as const;
+    stream.sent = unite(stream.sent, open);
+    loss.ranges = unite(loss.ranges, open);
+    loss.end = stream.top;
+  }
+
+  /**
+   * Ends a loss that is over, and returns how many of its records retention has newly deleted. Do not
+   * call it during a seek.
+   */
+  tick(): number {
+    const { loss, state, reader: { floor, stored } } = this;
+    if (loss === undefined) return 0;
+    const deleted = sizeOf(subtract(this.#missing, [[floor, Infinity]]));
+    if (deleted > 0) loss.ranges = subtract(loss.ranges, [[0, floor]]);
+    this.notices.deleted += deleted;
+    const isOver = state.name === "resending"
+      ? Math.min(stored, this.#lowestUnsent) >= loss.end
+      : floor >= Math.max(loss.until, loss.end);
+    if (isOver) this.state = CURRENT;
+    return deleted;
+  }
+
+  dismiss(): void {
+    this.notices = { deleted: 0 };
+  }
+
+  get isRefilled(): boolean {
+    return this.state.name === "resending" && this.reader.position >= this.state.loss.end;
+  }
+
+  /** The lost offsets that may not have been sent again. */
+  get #missing(): OffsetRanges {
+    const ranges = this.loss?.ranges ?? [];
+    return this.state.name === "resending" ? subtract(ranges, [[0, this.#lowestUnsent]]) : ranges;
+  }
+
+  get #lowestUnsent(): Offset {
+    const { position, held } = this.reader;
+    return held.reduce((lowest, { offset }) => Math.min(lowest, offset), position);
+  }
+}
+
+function firstOf({ ranges, owed, held }: PeerLoss, atMost: Offset): Offset {
+  const starts = [ranges[0]?.[0] ?? atMost, ...Object.values(owed), ...Object.values(held)];
+  return Math.min(atMost, ...starts);
+}
+
+function isAt({ peer, aliases = [] }: PeerStream, hash: string): boolean {
+  return peer === hash || aliases.includes(hash);
+}
+
+/** Returns true if a provider that had records of the stream has since lost some in a salvage. */
+function isSalvaged(stream: PeerStream, salvages: NonNullable<StreamVerdict["salvages"]>): boolean {
+  return salvages.some(({ id, provider, lostRecords }) =>
+    lostRecords && stream.versions[provider]?.[1] > 0 && !stream.salvages?.includes(id)
+  );
+}
+
+function remembered(newestFirst: readonly string[]): string[] {
+  return [...new Set(newestFirst)].slice(0, MOST_REMEMBERED);
+}

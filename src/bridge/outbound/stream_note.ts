@@ -1,0 +1,81 @@
+/**
+ * The stored form of `SentProgress`. While each record is simply sent and stored, the note follows
+ * from the position, and need not be written with it.
+ */
+import { type OffsetRanges, unite } from "../../broker/peers/offset_ranges.ts";
+import { MOST_RANGES, type StreamClaim } from "../../broker/peers/progress_format.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { PeerLoss } from "./peer_loss.ts";
+
+/**
+ * The note is written at least once in so many offsets. If the position is lost, only the records
+ * since then need the peer's proof.
+ */
+const MOST_IMPLIED_OFFSETS = 256;
+
+/** What one peer has had of a rule and a channel. */
+export interface PeerStream {
+  readonly id: string;
+  /** The address of the last connection, and who the bridge was there. Empty before the first. */
+  peer: string;
+  /** The same for the other addresses at which the stream was found. */
+  aliases?: readonly string[] | undefined;
+  sent: OffsetRanges;
+  /** No offset from here on was acknowledged. */
+  top: Offset;
+  versions: StreamClaim["versions"];
+  highest: number;
+  salvages?: readonly string[] | undefined;
+  readonly loss?: PeerLoss & { readonly resending?: "rule" | "operator" | undefined } | undefined;
+}
+
+export interface StreamNote extends PeerStream {
+  /** How many lost offsets retention has deleted here. */
+  deleted: number;
+  /** Set if a loss may reach back beyond the start of the stream, which is this offset. */
+  unknownBelow?: Offset | undefined;
+  /** True if the peer has lost records in a salvage. */
+  salvaged?: boolean | undefined;
+  readonly unplaced?: boolean | undefined;
+  /**
+   * Set if the rule has sent everything from `start` up to the stored position. Each offset beyond
+   * `top` has then raised the versions of these providers by one.
+   */
+  readonly steady?: { readonly start: Offset; readonly providers: readonly number[] } | undefined;
+  /** How many topics are held, and the first offset of any. Each also has a note of its own. */
+  readonly held?: readonly [topics: number, from: Offset] | undefined;
+  /** Set until an operator's seek back has come up to where the rule was. */
+  readonly replay?: readonly [from: Offset, to: Offset] | undefined;
+  readonly former?: readonly PeerStream[] | undefined;
+}
+
+/** Returns what a stored note says beside a stored position. */
+export function advanced(note: StreamNote, position: Offset): StreamNote {
+  const { steady } = note;
+  if (steady === undefined) return note;
+  const gained = Math.max(0, position - note.top);
+  const versions = note.versions.map(([name, version], at) =>
+    [name, steady.providers.includes(at) ? version + gained : version] as const
+  );
+  const raised = versions.filter((_, at) => steady.providers.includes(at));
+  return {
+    ...note,
+    sent: unite(note.sent, [[steady.start, position]]).slice(-MOST_RANGES),
+    top: note.top + gained,
+    versions,
+    highest: Math.max(note.highest, ...raised.map(([, version]) => version)),
+  };
+}
+
+/** Returns true if `stored`, beside `position`, says all that `note` says. */
+export function stillHolds(stored: StreamNote, note: StreamNote, position: Offset): boolean {
+  if (note.top - stored.top >= MOST_IMPLIED_OFFSETS) return false;
+  return textOf(advanced(stored, position)) === textOf(note);
+}
+
+/** The providers of `steady` say only how the note goes on, and the order of fields says nothing. */
+function textOf(note: StreamNote): string {
+  const fields = Object.entries({ ...note, steady: note.steady?.start })
+    .filter(([, value]) => value !== undefined);
+  return JSON.stringify(fields.sort(([a], [b]) => a < b ? -1 : 1));
+}

@@ -1,0 +1,46 @@
+/** Tells an operator what the peer of a bridge has lost, and what to do. */
+import { critical, type Problem, warning } from "../../platform/problem.ts";
+import { some } from "../../platform/text/some.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { SentProgress } from "./sent_progress.ts";
+
+/** @param forgottenBelow set if the rule's note was garbled */
+export function* streamProblems(
+  names: { readonly bridge: string; readonly filter: string; readonly channel: string },
+  progress: SentProgress,
+  forgottenBelow: Offset | undefined,
+): Iterable<Problem> {
+  const { bridge, channel } = names;
+  const { state, notices: { deleted, unknownBelow, salvaged } } = progress;
+  const lost = (what: string, next: string) =>
+    `The peer of bridge ${bridge} has lost ${what} of ${channel}. ${next}`;
+  if (state.name === "waiting") {
+    const seek = JSON.stringify({ ...names, to: String(progress.refillFrom) });
+    const remedy = state.loss.needsSeek
+      ? "The bridge has been at another peer since, and does not send them by itself. Run"
+      : "Set resend_lost on the rule, or run";
+    const text = lost("acknowledged records", `${remedy} the action seek-bridge with ${seek}`);
+    yield critical("bridge", bridge, text);
+  } else if (state.name === "resending" && !state.loss.isOnlyDoubt && !progress.isRefilled) {
+    yield warning("bridge", bridge, lost("acknowledged records", "They are being sent again"));
+  }
+  if (unknownBelow !== undefined) {
+    const remedy =
+      `It may also lack some below offset ${unknownBelow}, which only seek-bridge sends`;
+    yield critical("bridge", bridge, lost("records", remedy));
+  }
+  if (salvaged) {
+    const text = `The peer of bridge ${bridge} has lost records in a salvage, and those of ` +
+      `${channel} are not sent again. Restore the peer from a backup, which the bridge can then ` +
+      "refill. Or run the action seek-bridge, which also repeats the records that the peer still has";
+    yield critical("bridge", bridge, text);
+  }
+  if (forgottenBelow !== undefined) {
+    const text = `Bridge ${bridge} has lost its note of what the peer has of ${channel}. If the ` +
+      `peer has lost records below offset ${forgottenBelow}, only seek-bridge sends them`;
+    yield { ...warning("bridge", bridge, text), alert: {} };
+  }
+  if (deleted === 0) return;
+  const why = "They cannot be sent again, because retention has deleted them here";
+  yield critical("bridge", bridge, lost(`up to ${some(deleted, "record")}`, why));
+}

@@ -1,0 +1,324 @@
+/**
+ * What the receiver of a bridge knows of one stream, as pure state machines. Providers are numbered.
+ * `progress.ts` connects them to the databases and the link.
+ */
+import type { Offset } from "../../storage/record.ts";
+import { inRanges, subtract, unite } from "./offset_ranges.ts";
+import {
+  impliedVersion,
+  MOST_RANGES,
+  type ProgressNote,
+  type Salvage,
+  shortHash,
+  StepKind,
+  type StreamClaim,
+  type StreamStep,
+  type StreamVerdict,
+  type VersionAnchor,
+  type VersionReport,
+} from "./progress_format.ts";
+
+const MOST_OWED_TOPICS = 1_000;
+
+/**
+ * A record that a provider does not store ends the implied versions, and costs a report. They begin
+ * again after this many stored records in a row, so a mixed stream costs little more than a report
+ * for each commit.
+ */
+const STEADY_RECORDS = 8;
+
+export function emptyNote(provider: string): ProgressNote {
+  return { provider, version: 0, has: [], owed: {} };
+}
+
+/** One record of a stream, from its arrival to its answer. */
+export class StreamRecord {
+  /** By provider, for those that have stored it: the note's version before and after that commit. */
+  readonly commits: { readonly before: number; readonly after: number }[] = [];
+  /** By provider. Only a record that is sent again can be there already. */
+  readonly isMissing: readonly boolean[];
+  #key: string | undefined;
+
+  /**
+   * @param print its `recordPrint`, if it has one
+   * @param isAcknowledged false at QoS 0
+   */
+  constructor(
+    readonly link: StreamLink,
+    readonly step: StreamStep,
+    private readonly topic: string,
+    readonly print: string | undefined,
+    readonly isAcknowledged: boolean,
+  ) {
+    this.isMissing = link.providers.map((each) => step[3] !== StepKind.Again || each.lacks(this));
+  }
+
+  get offset(): Offset {
+    return this.step[1];
+  }
+
+  /** The key of its topic in `owed`. */
+  get key(): string {
+    return this.#key ??= shortHash(this.topic);
+  }
+}
+
+/** What one provider has of a stream. It outlives connections. */
+export class ProviderProgress {
+  /** The highest version that the sender may be told, because it survives a kill. */
+  durable: number;
+  /** The newest connection. */
+  link: StreamLink | undefined;
+
+  /** @param note is never ahead of the database, except by records that the provider does not need */
+  constructor(readonly index: number, readonly note: ProgressNote) {
+    this.durable = note.version;
+  }
+
+  lacks(record: StreamRecord): boolean {
+    const owedFrom = owedOf(this.note, record)?.[0] ?? Infinity;
+    return !inRanges(this.note.has, record.offset) || record.offset >= owedFrom;
+  }
+
+  /** Returns the note for a commit that stores `records`. */
+  noteWith(records: readonly StreamRecord[]): ProgressNote {
+    const version = Math.max(this.note.version, this.link!.verdict.base) + 1;
+    const note = { ...this.note, owed: { ...this.note.owed }, version };
+    addRecords(note, records, true);
+    for (const { link, offset } of records) {
+      note.version = Math.max(note.version, link.impliedBy(this.index, offset));
+    }
+    return note;
+  }
+
+  /** @param version that of the note in the commit, or undefined if the note was not stored */
+  committed(records: readonly StreamRecord[], version: number | undefined): void {
+    const commit = { before: this.note.version, after: version ?? this.note.version };
+    this.note.version = commit.after;
+    addRecords(this.note, records, true);
+    for (const record of records) record.commits[this.index] = commit;
+  }
+}
+
+/**
+ * How the sender learns the versions of one provider's note.
+ *
+ * ```text
+ * reported --STEADY_RECORDS stored in a row--> implied --a record that is not stored--> reported
+ * ```
+ *
+ * While they are `implied`, the note gets the version that the acknowledgement implies, and a report
+ * is needed only for a record that is stored out of order.
+ */
+interface Telling {
+  /** Set in the state `implied`. */
+  anchor: VersionAnchor | undefined;
+  /** The version in the last report. */
+  told: number;
+  /** How many more records must be stored before the state `implied`. */
+  awaited: number;
+}
+
+/** One stream on one connection. */
+export class StreamLink {
+  readonly verdict: Omit<StreamVerdict, "sender">;
+  readonly #tellings: readonly Telling[];
+  /** The offset after the highest that has arrived. */
+  #next: Offset = 0;
+
+  /**
+   * @param salvages by provider
+   * @param report must reach the sender before any later acknowledgement
+   */
+  constructor(
+    private readonly claim: StreamClaim,
+    readonly providers: readonly ProviderProgress[],
+    salvages: readonly (Salvage | undefined)[],
+    private readonly report: (report: VersionReport) => void,
+  ) {
+    for (const provider of providers) provider.link = this;
+    const notes = providers.map(({ note }) => note);
+    const behind = notesBehind(claim, notes, salvages);
+    for (const note of notes) {
+      // A restored sender uses the offsets from `top` on for other records.
+      note.has = subtract(note.has, [[claim.top, Infinity]]);
+      if ((note.witness?.[0] ?? 0) >= claim.top) note.witness = undefined;
+      if (!behind.includes(note)) settle(note, claim);
+      note.name = claim.name;
+    }
+    this.verdict = {
+      behind: structuredClone(behind),
+      versions: providers.map(({ note, durable }) => [note.provider, durable]),
+      base: Math.max(claim.base, ...notes.map(({ version }) => version)),
+      salvages: salvages.flatMap((salvage, provider) => salvage ? { ...salvage, provider } : []),
+    };
+    this.#tellings = providers.map(({ durable }) => ({
+      anchor: undefined,
+      told: durable,
+      awaited: 0,
+    }));
+  }
+
+  get isCurrent(): boolean {
+    return this.providers.every(({ link }) => link === this);
+  }
+
+  arrived(
+    step: StreamStep,
+    topic: string,
+    print: string | undefined,
+    isAcknowledged: boolean,
+  ): StreamRecord {
+    this.#next = Math.max(this.#next, step[1] + 1);
+    return new StreamRecord(this, step, topic, print, isAcknowledged);
+  }
+
+  /** The version that the acknowledgement of `offset` would imply now. */
+  impliedBy(provider: number, offset: Offset): number {
+    return impliedVersion(this.#tellings[provider].anchor, offset);
+  }
+
+  /**
+   * Call it before the sender gets the answer. Returns the providers whose notes should be written
+   * now, because they owe more records.
+   */
+  answered(record: StreamRecord, accepted: boolean): ProviderProgress[] {
+    const owing: ProviderProgress[] = [];
+    for (const provider of this.providers) {
+      const { note, index } = provider;
+      const owedFrom = () => owedOf(note, record)?.[0] ?? Infinity;
+      const before = owedFrom();
+      const isThere = !record.isMissing[index] || record.commits[index] !== undefined;
+      if (!isThere) addRecords(note, [record], accepted);
+      else if (!record.isMissing[index]) addSpans(note, [record]);
+      if (accepted) this.#tell(provider, record);
+      else if (isThere) oweLaterRecords(note, record);
+      // A provider without a note may never need the stream, and should then get none.
+      const isInUse = note.version > 0 || record.step[3] === StepKind.Again;
+      if (!accepted && owedFrom() < before && isInUse) owing.push(provider);
+    }
+    return owing;
+  }
+
+  /** Call it when a note that was stored without records has the durable `version`. */
+  caughtUp(provider: ProviderProgress, version: number): void {
+    provider.durable = Math.max(provider.durable, version);
+    this.#report(provider, false);
+  }
+
+  /**
+   * After the acknowledgement, the sender must know a version that only a database with this record
+   * has, and none that the database could lack after a kill.
+   */
+  #tell(provider: ProviderProgress, record: StreamRecord): void {
+    const telling = this.#tellings[provider.index];
+    const commit = record.commits[provider.index];
+    provider.durable = Math.max(provider.durable, commit?.after ?? 0);
+    const isSteady = commit !== undefined && record.isAcknowledged;
+    telling.awaited = isSteady ? Math.max(0, telling.awaited - 1) : STEADY_RECORDS;
+    const implied = record.isAcknowledged ? impliedVersion(telling.anchor, record.offset) : 0;
+    const known = Math.max(telling.told, implied);
+    // A repeat is answered without a commit, but an earlier commit may have it.
+    const needed = commit ? Math.min(commit.before + 1, commit.after) : provider.durable;
+    if (known >= needed && known <= provider.durable) return;
+    this.#report(provider, telling.awaited === 0 && this.claim.implies === true);
+  }
+
+  #report({ index, durable }: ProviderProgress, implies: boolean): void {
+    const telling = this.#tellings[index];
+    const writes = durable - this.verdict.base;
+    telling.told = durable;
+    telling.anchor = implies ? { version: durable, from: this.#next } : undefined;
+    this.report(implies ? [index, writes, this.#next] : [index, writes]);
+  }
+}
+
+/** Returns the notes that are older than the sender has heard, because their database went back. */
+function notesBehind(
+  claim: StreamClaim,
+  notes: readonly ProgressNote[],
+  salvages: readonly (Salvage | undefined)[],
+): ProgressNote[] {
+  const reported = new Map(claim.versions.filter(([, version]) => version > 0));
+  // Without any note, a provider that was renamed cannot be told from the others.
+  const allGone = reported.size > 0 && notes.every(({ version }) => version === 0);
+  return notes.filter((note, at) => {
+    const salvage = salvages[at];
+    const onlyNoteIsLost = note.version === 0 && salvage?.lostRecords === false &&
+      !claim.salvages?.includes(salvage.id);
+    return !onlyNoteIsLost && (allGone || note.version < (reported.get(note.provider) ?? 0));
+  });
+}
+
+/** Adds the records that needed no write here, and so may be in no stored note. */
+function settle(note: ProgressNote, { settled, owed = [] }: StreamClaim): void {
+  const added = subtract(settled, note.has);
+  note.has = unite(note.has, settled);
+  for (const [key, from] of owed) {
+    const [[first] = []] = subtract(added, [[0, from]]);
+    if (first === undefined) continue;
+    const [before, lastRefused] = note.owed[key] ?? [first, first];
+    note.owed[key] = [Math.min(before, first), lastRefused];
+  }
+}
+
+function addSpans(note: ProgressNote, records: readonly StreamRecord[]): void {
+  const spans = records.map(({ step: [, offset, span] }) =>
+    [offset + 1 - span, offset + 1] as const
+  );
+  note.has = unite(note.has, spans).slice(0, MOST_RANGES);
+}
+
+function addRecords(note: ProgressNote, records: readonly StreamRecord[], accepted: boolean): void {
+  addSpans(note, records);
+  for (const record of records) {
+    const { offset, print } = record;
+    if (print !== undefined && offset >= (note.witness?.[0] ?? 0)) note.witness = [offset, print];
+    setOwed(note, record, owedAfter(owedOf(note, record), record, accepted));
+  }
+}
+
+/** The provider has the refused record, but the sender now holds back the topic's later ones. */
+function oweLaterRecords(note: ProgressNote, record: StreamRecord): void {
+  const { offset } = record;
+  const firstMissing = note.has.find(([, to]) => to > offset)?.[1] ?? offset + 1;
+  const [from, lastRefused] = owedOf(note, record) ?? [firstMissing, offset];
+  setOwed(note, record, [Math.min(from, firstMissing), Math.max(lastRefused, offset)]);
+}
+
+function setOwed(note: ProgressNote, record: StreamRecord, owed: OwedOffsets | undefined): void {
+  const before = owedOf(note, record);
+  if (owed === before) return;
+  if (owed === undefined) delete note.owed[record.key];
+  else if (before || Object.keys(note.owed).length < MOST_OWED_TOPICS) note.owed[record.key] = owed;
+}
+
+type OwedOffsets = ProgressNote["owed"][string];
+
+/**
+ * The sender passes over the records of a refused topic, so `has` covers them although they have not
+ * come. The topic is therefore owed from its first missing record on, until it has caught up.
+ */
+function owedAfter(
+  owed: OwedOffsets | undefined,
+  { step: [, offset, , kind], link }: StreamRecord,
+  accepted: boolean,
+): OwedOffsets | undefined {
+  if (owed === undefined) {
+    if (!accepted) return [offset, offset];
+    // More records of a topic that is catching up are still to come.
+    return kind === StepKind.Late ? [offset + 1, offset] : undefined;
+  }
+  const [from, lastRefused] = owed;
+  if (!accepted) return [Math.min(from, offset), Math.max(lastRefused, offset)];
+  // This record overtakes lost ones, so it says nothing of them.
+  if (kind === StepKind.Ahead) return owed;
+  // A record of an earlier connection may be older than the refusal.
+  if (kind === StepKind.Next && offset >= lastRefused && link.isCurrent) return undefined;
+  return [Math.max(from, offset + 1), lastRefused];
+}
+
+function owedOf({ owed }: ProgressNote, record: StreamRecord): OwedOffsets | undefined {
+  // The topic is hashed only if any topic is owed.
+  for (const _ in owed) return owed[record.key];
+}

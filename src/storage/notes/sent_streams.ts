@@ -1,0 +1,23 @@
+import type { Provider } from "../contract.ts";
+import { SENT_STREAM } from "./bridge_kinds.ts";
+import { NoteStore } from "./store.ts";
+
+/**
+ * Call it when an operator deletes the position of a bridge's rule. If the rule comes back it is
+ * then a new one, and does not take its position for lost.
+ * @throws StorageFailure
+ */
+export async function forgetStream(
+  provider: Provider,
+  reader: string,
+  channel: string,
+): Promise<void> {
+  const notes = await NoteStore.open(provider, SENT_STREAM);
+  const topic = [reader, channel, "sent"].map(encodeURIComponent).join("/");
+  if (await notes.read(topic) === undefined) return;
+  const id = crypto.randomUUID().slice(-16);
+  const fresh = { id, peer: "", sent: [], top: 0, versions: [], highest: 0, deleted: 0 };
+  // A rewrite needs no room, so it works in a full provider.
+  const payload = new TextEncoder().encode(JSON.stringify(fresh));
+  await (notes.values.rewrite?.(topic, payload) ?? notes.write(topic, fresh));
+}

@@ -1,0 +1,282 @@
+/** Seeded bad days of a gateway and its centre. `progress_model.ts` has both ends. */
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { CAMPAIGN } from "../support/campaign.ts";
+import { Centre, Fleet, HOMES } from "./progress_model.ts";
+
+const SEEDED = {
+  seed: Number(Deno.env.get("SAGUIN_SEED") ?? 66),
+  numRuns: 500 * CAMPAIGN,
+};
+const TOPICS = Object.keys(HOMES);
+const topicOf = (n) => TOPICS[n % TOPICS.length];
+const toggle = (set, item) => set.delete(item) || set.add(item);
+
+/** Each event gets the fleet, a number to choose by, and what the day has to remember. */
+const WORK = {
+  publish: (fleet, n) => fleet.publish(topicOf(n)),
+  publishMany(fleet, n) {
+    for (let left = 5; left > 0; left--) fleet.publish(topicOf(n >> left));
+  },
+  send(fleet, n) {
+    fleet.connect();
+    for (let left = n % 4; left >= 0; left--) fleet.gateway.read();
+    for (let left = n % 3; left >= 0; left--) fleet.carryUp();
+  },
+  commit: ({ centre }, n) => centre.commit(n % 2, n % 3 === 0),
+  answer(fleet, n) {
+    for (let left = n % 3; left >= 0; left--) fleet.carryDown();
+  },
+  save: (fleet) => fleet.save(),
+  run: (fleet) => fleet.run(),
+  tick: ({ gateway }) => gateway.tick(),
+};
+
+const FAULTS = {
+  cut: ({ gateway }) => gateway.cut(),
+  killGateway: ({ gateway }) => gateway.start(),
+  killCentre({ gateway, centre }) {
+    gateway.cut();
+    centre.kill();
+  },
+  refuse: ({ centre }, n) => toggle(centre.refused, topicOf(n)),
+  failCommits: ({ centre }, n) => toggle(centre.failing, topicOf(n)),
+  retry: ({ gateway }, n) => gateway.catchUp(topicOf(n)),
+};
+
+const CENTRE_LOSSES = {
+  backUpCentre: ({ centre }, _, day) => day.centres.push(structuredClone(centre.disks)),
+  restoreCentre(fleet, n, day) {
+    const { centre } = fleet;
+    const backup = day.centres[n % (day.centres.length + 1)];
+    FAULTS.killCentre(fleet);
+    for (const at of centre.disks.keys()) {
+      if ((n >> 4) % 3 !== at) {
+        centre.disks[at] = structuredClone(backup?.[at] ?? { ids: [], notes: {} });
+      }
+    }
+  },
+};
+
+const LOST_POSITIONS = {
+  losePosition({ gateway }) {
+    gateway.disk.position = undefined;
+    gateway.start();
+  },
+  losePositionAndNotes({ gateway }, n) {
+    gateway.disk.position = undefined;
+    gateway.disk.note = undefined;
+    if (n % 2 > 0) gateway.disk.held = {};
+    gateway.start();
+  },
+};
+
+/**
+ * Leaves out the days on which the bridge is in doubt about a refused record, and sends it again: the
+ * refusal of a repeat, and a loss after refusals at two databases or after another loss.
+ */
+function withoutDoubt(losses) {
+  const guarded = (loss) => (fleet, n, day) => {
+    if (day.hadRefusals && (day.hadLoss || fleet.centre.disks.length > 1)) return;
+    day.hadLoss ||= loss !== CENTRE_LOSSES.backUpCentre;
+    loss(fleet, n, day);
+  };
+  const fromRest = (refusal) => (fleet, n, day) => {
+    fleet.run();
+    day.hadRefusals = true;
+    refusal(fleet, n);
+  };
+  return {
+    ...Object.fromEntries(Object.entries(losses).map(([name, loss]) => [name, guarded(loss)])),
+    refuse: fromRest(FAULTS.refuse),
+    failCommits: fromRest(FAULTS.failCommits),
+  };
+}
+
+const GATEWAY_LOSSES = {
+  backUpGateway: ({ gateway }, _, day) => day.gateways.push(structuredClone(gateway.disk)),
+  restoreGateway(fleet, n, { gateways }) {
+    const { gateway, centre } = fleet;
+    if (gateways.length === 0) return;
+    // A restore takes longer than a commit.
+    for (const at of centre.disks.keys()) centre.commit(at);
+    // The later backups are of a log that is now given up.
+    gateways.length = 1 + n % gateways.length;
+    gateway.disk = structuredClone(gateways.at(-1));
+    fleet.ledger = gateway.disk.log.slice(1);
+    gateway.start();
+  },
+  loseNote({ gateway }) {
+    gateway.disk.note = undefined;
+    gateway.start();
+  },
+};
+
+function seekBack({ gateway }, n) {
+  const lowestUnsent = Math.min(gateway.position, ...gateway.held.values());
+  gateway.seek(1 + n % lowestUnsent, "operator", n % 5 === 0);
+}
+
+function losePositionAndHeld(fleet) {
+  fleet.gateway.disk.held = {};
+  LOST_POSITIONS.losePosition(fleet);
+}
+
+function retain({ gateway: { disk } }, n) {
+  disk.floor += n % (disk.log.length - disk.floor + 1);
+}
+
+/** Runs days of these events, recovers from each, and has `judge` look at the result. */
+async function afterDays(events, judge) {
+  const all = { ...WORK, ...FAULTS, ...events };
+  const event = fc.tuple(fc.constantFrom(...Object.keys(WORK), ...Object.keys(all)), fc.nat(1_023));
+  const setUp = fc.record({ databases: fc.constantFrom(1, 2), resendsLost: fc.boolean() });
+  await fc.assert(
+    fc.property(setUp, fc.array(event, { maxLength: 120, size: "max" }), (options, day) => {
+      const [fleet, memory] = [new Fleet(options), { centres: [], gateways: [] }];
+      for (const [name, n] of day) all[name](fleet, n, memory);
+      fleet.recover();
+      judge(fleet);
+    }),
+    SEEDED,
+  );
+}
+
+const missing = (fleet) => fleet.copies().filter(({ copies }) => copies === 0);
+const eachOnce = (fleet) =>
+  assert.deepEqual(fleet.copies().filter(({ copies }) => copies !== 1), []);
+
+Deno.test("D18.32 cuts, kills and refusals of either end are no loss, and double nothing", () =>
+  afterDays({}, (fleet) => {
+    eachOnce(fleet);
+    assert.equal(fleet.gateway.losses, 0);
+  }));
+
+Deno.test("D18.30 a centre that goes back gets exactly what it lacks", () =>
+  afterDays(withoutDoubt(CENTRE_LOSSES), eachOnce));
+
+Deno.test("D18.53 a gateway that loses its position, or its note too, doubles nothing", () =>
+  afterDays(withoutDoubt(LOST_POSITIONS), (fleet) => {
+    eachOnce(fleet);
+    assert.equal(fleet.gateway.losses, 0);
+  }));
+
+Deno.test("D18.53 nothing is missing if a lost position meets a centre that has gone back", () =>
+  afterDays(
+    { ...CENTRE_LOSSES, losePosition: LOST_POSITIONS.losePosition, losePositionAndHeld },
+    (fleet) => assert.deepEqual(missing(fleet), []),
+  ));
+
+Deno.test("D18.53 a restored gateway skips no record for the one that had its offset", () =>
+  afterDays({ ...GATEWAY_LOSSES, ...LOST_POSITIONS, losePositionAndHeld }, (fleet) => {
+    assert.deepEqual(missing(fleet), []);
+    assert.equal(fleet.gateway.losses, 0);
+  }));
+
+Deno.test("D18.53 a lost position does not cut a seek short", () =>
+  afterDays(
+    { seekBack, losePosition: LOST_POSITIONS.losePosition, losePositionAndHeld },
+    (fleet) => assert.deepEqual(missing(fleet), []),
+  ));
+
+Deno.test("D18.31 only what retention has deleted stays missing", () =>
+  afterDays({ ...CENTRE_LOSSES, retain }, (fleet) => {
+    const { log, floor } = fleet.gateway.disk;
+    const deleted = new Set(log.slice(1, floor).map(({ id }) => id));
+    assert.deepEqual(missing(fleet).filter(({ id }) => !deleted.has(id)), []);
+  }));
+
+function sendEach(fleet, ...topics) {
+  for (const topic of topics) {
+    fleet.publish(topic);
+    fleet.run();
+  }
+}
+
+Deno.test("D18.31 lost records that retention has deleted are counted", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: true });
+  sendEach(fleet, "a", "a", "a", "a", "a");
+  fleet.gateway.disk.floor = 4;
+  CENTRE_LOSSES.restoreCentre(fleet, 16, { centres: [] });
+  fleet.recover();
+  assert.equal(fleet.gateway.progress.notices.deleted, 3);
+  assert.deepEqual(fleet.centre.disks[0].ids, ["id3", "id4"]);
+});
+
+Deno.test("D18.54 lone readings need no report and no write of the sender's note", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: true });
+  const { gateway, centre } = fleet;
+  sendEach(fleet, "a");
+  const before = [centre.reports, gateway.noteWrites];
+  sendEach(fleet, ...Array(100).fill("b"));
+  assert.deepEqual([centre.reports, gateway.noteWrites], before);
+
+  // Even so, a gateway that was killed misses the last of them.
+  const day = { centres: [structuredClone(centre.disks)] };
+  sendEach(fleet, "a");
+  gateway.start();
+  CENTRE_LOSSES.restoreCentre(fleet, 16, day);
+  fleet.recover();
+  assert.equal(gateway.losses, 1);
+  eachOnce(fleet);
+});
+
+Deno.test("D18.31 a seek before the loss is known refills in order, without a second one", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: false });
+  sendEach(fleet, "a");
+  const day = { centres: [structuredClone(fleet.centre.disks)] };
+  sendEach(fleet, "a", "a");
+  CENTRE_LOSSES.restoreCentre(fleet, 16, day);
+  fleet.publish("a");
+  fleet.gateway.seek(1, "operator");
+  fleet.run();
+  assert.equal(fleet.gateway.progress.state.name, "current");
+  assert.deepEqual(fleet.centre.disks[0].ids, ["id0", "id1", "id2", "id3"]);
+});
+
+Deno.test("D18.32 a kill within a seek forward makes the skipped records no loss", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: true });
+  sendEach(fleet, "a", "a");
+  for (const topic of "ab") fleet.publish(topic);
+  fleet.gateway.seek(5, "operator", true);
+  fleet.recover();
+  assert.equal(fleet.gateway.losses, 0);
+  assert.deepEqual(fleet.centre.disks[0].ids, ["id0", "id1"]);
+});
+
+Deno.test("D18.55 a centre that was restored while the bridge was at another one waits for a seek", () => {
+  for (const isRestored of [true, false]) {
+    const fleet = new Fleet({ databases: 1, resendsLost: true });
+    const { gateway, centre: first } = fleet;
+    const moveTo = (centre, address) => {
+      gateway.start();
+      Object.assign(fleet, { centre, address });
+    };
+    sendEach(fleet, "a");
+    const day = { centres: [structuredClone(first.disks)] };
+    sendEach(fleet, "a");
+    if (isRestored) CENTRE_LOSSES.restoreCentre(fleet, 16, day);
+    moveTo(new Centre(1), "other");
+    sendEach(fleet, "a");
+    assert.equal(gateway.losses, 0);
+    moveTo(first, "centre");
+    sendEach(fleet, "a");
+    assert.equal(gateway.progress.state.name, isRestored ? "waiting" : "current");
+    fleet.recover();
+    const expected = isRestored ? ["id0", "id3", "id1", "id2"] : ["id0", "id1", "id3"];
+    assert.deepEqual(first.disks[0].ids, expected);
+  }
+});
+
+Deno.test("D18.55 an empty centre at an address where the stream has been is no other peer", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: true });
+  for (const address of ["one", "two"]) {
+    fleet.gateway.cut();
+    fleet.address = address;
+    sendEach(fleet, "a");
+  }
+  CENTRE_LOSSES.restoreCentre(fleet, 16, { centres: [] });
+  fleet.address = "one";
+  fleet.recover();
+  eachOnce(fleet);
+});

@@ -1,0 +1,227 @@
+/** Gateways and centres lose pages of their databases, and the bridges go on without a double. */
+import assert from "node:assert/strict";
+import { runToEnd } from "../support/broker_process.ts";
+import { openDatabase, zeroPage } from "../support/database.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+import { backUp, healed, restore } from "./disks.ts";
+import { BadLink } from "./peers.ts";
+import { numbered, type Plan, publish, rule, Site, to } from "./sites.ts";
+
+const SALVAGES = { providerKeys: "on_damage: salvage" };
+const RESEND = { resend_lost: true };
+
+function sql({ broker }: Site, query: string) {
+  using database = openDatabase(broker.database, { timeout: 10_000 });
+  return database.prepare(query).all().map((row) => Object.values(row));
+}
+
+const payloadsAt = (site: Site) =>
+  sql(site, "SELECT CAST(payload AS TEXT) FROM records WHERE channel = 'log' AND topic <> '$'")
+    .flat().sort();
+
+/** Publishes the readings with a window, and adds them to the ledger. */
+async function send(gateway: Site, ledger: string[], name: string, count: number) {
+  using client = await WireClient.connected(gateway.port, { clientId: "device" });
+  const payloads = numbered(count, (n) => `${name} ${ledger.length} ${n}`);
+  for (let at = 0; at < count; at += 200) {
+    const some = payloads.slice(at, at + 200);
+    for (const [n, payload] of some.entries()) {
+      await client.publish({ topic: `log/${n % 5}`, payload, qos: 1, packetId: n + 1 });
+    }
+    for (const _ of some) assert.ok(!((await client.expect("puback")).reasonCode >= 0x80));
+  }
+  ledger.push(...payloads);
+}
+
+async function problemsAt(site: Site): Promise<string> {
+  const { problems } = JSON.parse(await site.get("/v1/operations/overview/status"));
+  return problems.map(({ severity, text }) => `${severity} ${text}`).join("\n");
+}
+
+/** Makes a centre forget all ids, as other gateways' records would. */
+async function forgetIds(centre: Site) {
+  await centre.broker.kill();
+  sql(centre, "UPDATE records SET message_id = upper(message_id)");
+  await centre.broker.startAgain();
+}
+
+/** Returns the streams whose notes do not name exactly the records of the same commit. */
+function wrongNotes(centre: Site) {
+  return sql(
+    centre,
+    `SELECT noted, stored FROM (SELECT
+      (SELECT total((value ->> 1) - (value ->> 0)) FROM latest_values, json_each(CAST(payload AS TEXT), '$.has')
+        WHERE channel = '$bridge/progress') AS noted,
+      (SELECT next - 1 FROM channels WHERE name = 'log') AS stored) WHERE noted <> stored`,
+  );
+}
+
+Deno.test("D18.53 twenty gateways lose their positions, and a restarted centre doubles nothing", async () => {
+  await using centre = await Site.start();
+  await using stack = new AsyncDisposableStack();
+  const ledger: string[] = [];
+  const gateways: Site[] = [];
+  const inFours = async (work: (n: number) => Promise<unknown>) => {
+    for (let n = 0; n < 20; n += 4) await Promise.all([n, n + 1, n + 2, n + 3].map(work));
+  };
+  const lagging = [];
+  const watch = setInterval(() => lagging.push(...wrongNotes(centre)), 50);
+  await inFours(async (n) => {
+    const bridges = { up: to(centre, [rule("out", "log/#")], { client_id: `gateway${n}` }) };
+    const gateway = gateways[n] = stack.use(await Site.start({ ...SALVAGES, bridges }));
+    await send(gateway, ledger, `${n}`, 5_050);
+    await healed(gateway);
+    // The sender's note says nothing of these.
+    for (let lone = 0; lone < 3; lone++) {
+      await send(gateway, ledger, `${n}`, 1);
+      await healed(gateway);
+    }
+    await gateway.broker.kill();
+    sql(gateway, "PRAGMA wal_checkpoint(TRUNCATE)");
+    if (n % 4 === 0) zeroPage(gateway.broker.database, "positions");
+    else sql(gateway, "DELETE FROM positions");
+    if (n % 4 === 1) sql(gateway, "DELETE FROM latest_values");
+  }).finally(() => clearInterval(watch));
+  assert.deepEqual(lagging, []);
+
+  await forgetIds(centre);
+  await inFours(async (n) => {
+    const gateway = gateways[n];
+    await gateway.broker.startAgain();
+    await gateway.said(/has lost its position, and goes on where its peer is.*from=5054/);
+    await send(gateway, ledger, `${n}`, 5);
+    assert.equal((await healed(gateway)).sent, 5);
+    await gateway.broker.kill();
+  });
+  assert.ok(ledger.length > 100_000);
+  assert.deepEqual(payloadsAt(centre), ledger.sort());
+});
+
+Deno.test("D18.53 a restored gateway without a position sends the new records at old offsets", async () => {
+  await using centre = await Site.start();
+  using link = new BadLink(centre);
+  await using gateway = await Site.start({ bridges: { up: to(link, [rule("out", "log/#")]) } });
+  const ledger: string[] = [];
+  await send(gateway, ledger, "kept", 10);
+  await healed(gateway);
+  await until(
+    "the position",
+    () => sql(gateway, "SELECT offset FROM positions WHERE channel = 'log'")[0][0] === 11,
+  );
+  const backup = await backUp(gateway);
+  await send(gateway, ledger, "before", 10);
+  await healed(gateway);
+  link.open = false;
+  await restore(gateway, backup);
+  await send(gateway, ledger, "after", 15);
+  await gateway.broker.kill();
+  sql(gateway, "DELETE FROM positions");
+  await gateway.broker.startAgain();
+  // The position that this start has stored must not hide the loss.
+  await gateway.crash();
+  await forgetIds(centre);
+  link.open = true;
+  await healed(gateway);
+  assert.deepEqual(payloadsAt(centre), ledger.sort());
+});
+
+Deno.test("D18.53 a rule whose position an operator has deleted is new, and sends everything", async () => {
+  await using centre = await Site.start();
+  const plan = (filter: string): Plan => ({
+    actions: true,
+    bridges: { up: to(centre, [rule("out", filter)]) },
+  });
+  await using gateway = await Site.start(plan("log/#"));
+  await send(gateway, [], "first", 3);
+  await healed(gateway);
+  await gateway.reload(plan("orders/#"));
+  const reader = "bridge:up log/# log/$#";
+  assert.equal(await gateway.act("forget-reader", { channel: "log", reader }), 200);
+  await gateway.reload(plan("log/#"));
+  await gateway.bridge(({ sent }) => sent === 6);
+});
+
+Deno.test("D18.55 a salvaged centre is a problem at both ends, unless it has lost only notes", async () => {
+  await using centre = await Site.start();
+  await using gateway = await Site.start({
+    bridges: { up: to(centre, [rule("out", "log/#", RESEND)]) },
+  });
+  const ledger: string[] = [];
+  const damage = async (table: string) => {
+    const { reconnects } = await healed(gateway);
+    await centre.broker.stop();
+    const [file, damaged] = [centre.broker.database, `${centre.broker.database}.${table}`];
+    zeroPage(file, table);
+    Deno.renameSync(file, damaged);
+    const { stdout: report } = await runToEnd(["--salvage", damaged, file]);
+    sql(centre, "UPDATE records SET message_id = upper(message_id)");
+    await centre.broker.startAgain();
+    await gateway.bridge((now) => now.reconnects > reconnects && now.state === "connected");
+    await send(gateway, ledger, table, 1);
+    await healed(gateway);
+    return report;
+  };
+  await send(gateway, ledger, "first", 200);
+  assert.doesNotMatch(await damage("latest_values"), /do not send the lost records again/);
+  assert.deepEqual(payloadsAt(centre), ledger.toSorted());
+  assert.equal(await problemsAt(gateway), "");
+
+  assert.match(await damage("records"), /do not send the lost records again: restore a backup/);
+  assert.match(
+    await problemsAt(gateway),
+    /^critical .*lost records in a salvage.*Restore the peer/,
+  );
+  assert.equal((await healed(gateway)).sent, ledger.length);
+});
+
+Deno.test("D18.55 a centre that was restored during a move waits for the seek that a problem names", async () => {
+  await using centre = await Site.start();
+  await using other = await Site.start();
+  using one = new BadLink(centre);
+  using two = new BadLink(other);
+  const peer = [one, two].map(({ port }) => `tcp://127.0.0.1:${port}`);
+  const up = to(one, [rule("out", "log/#", RESEND)], { peer });
+  await using gateway = await Site.start({ actions: true, bridges: { up } });
+  const moveTo = async (link: BadLink, line: string) => {
+    for (const each of [one, two]) each.open = each === link;
+    for (const each of [one, two]) each.cut();
+    await gateway.bridge((now) => now.state === "connected" && now.peer.endsWith(`${link.port}`));
+    await publish(gateway, line);
+    await healed(gateway);
+  };
+  two.open = false;
+  await moveTo(one, "log/a=1");
+  const backup = await backUp(centre);
+  await moveTo(one, "log/a=2");
+  await moveTo(two, "log/a=3");
+  await restore(centre, backup);
+  await moveTo(one, "log/a=4");
+  assert.deepEqual(payloadsAt(centre), ["1", "4"]);
+  const [, seek] = /^critical .*at another peer.*seek-bridge with (.*)/.exec(
+    await problemsAt(gateway),
+  );
+  assert.equal(await gateway.act("seek-bridge", JSON.parse(seek)), 200);
+  await healed(gateway);
+  assert.deepEqual(payloadsAt(centre), ["1", "2", "3", "4"]);
+});
+
+Deno.test("D18.33 a note does not name a record that its database has refused", async () => {
+  await using centre = await Site.start();
+  using link = new BadLink(centre);
+  link.open = false;
+  await using gateway = await Site.start({ bridges: { up: to(link, [rule("out", "log/#")]) } });
+  sql(
+    centre,
+    "CREATE TRIGGER refuses BEFORE INSERT ON records WHEN new.topic = 'log/bad' " +
+      "BEGIN SELECT RAISE(ABORT, 'refused'); END",
+  );
+  await publish(gateway, "log/a=1", "log/bad=2", "log/b=3");
+  link.open = true;
+  const owedFrom =
+    "SELECT value ->> 0 FROM latest_values, json_each(CAST(payload AS TEXT), '$.owed') " +
+    "WHERE channel = '$bridge/progress'";
+  await until("the note", () => sql(centre, owedFrom).length > 0);
+  assert.deepEqual(sql(centre, owedFrom), [[2]]);
+  assert.deepEqual(payloadsAt(centre), ["1", "3"]);
+});
