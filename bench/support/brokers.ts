@@ -51,9 +51,9 @@ export function saguin(name: string, config: BrokerOptions, executable?: string)
  */
 export function plainSaguin(
   name: string,
-  { channels, ingest, providerKeys, alerts }:
+  { channels, ingest, providerKeys, alerts, bridges }:
     & Pick<BrokerOptions, "channels" | "ingest" | "providerKeys">
-    & { readonly alerts?: string },
+    & { readonly alerts?: string; readonly bridges?: string },
   executable?: string,
 ) {
   const listen = (port: number) => `{listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
@@ -68,6 +68,7 @@ export function plainSaguin(
       ...block("channels", channels),
       ...block("ingest", ingest),
       ...block("alerts", alerts),
+      ...block("bridges", bridges),
     ].join("\n");
   return configured(name, text, executable);
 }

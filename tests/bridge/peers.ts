@@ -55,6 +55,8 @@ abstract class Listener implements Disposable {
 export class BadLink extends Listener {
   /** The bytes that have crossed in both directions. */
   bytes = 0;
+  /** The reads in which they came. */
+  segments = 0;
   /** The writes that the link holds back: `up` towards the target, and `down` from the target. */
   readonly #held: { up?: (() => void)[]; down?: (() => void)[] } = {};
 
@@ -69,6 +71,7 @@ export class BadLink extends Listener {
       from.on("close", () => into.destroy()).on("data", (bytes) => {
         const write = () => into.writable && into.write(bytes);
         this.bytes += bytes.length;
+        this.segments++;
         const held = this.#held[from === near ? "up" : "down"];
         if (held !== undefined) held.push(write);
         else if (this.roundTripMs === 0) write();
