@@ -193,6 +193,30 @@ function sendEach(fleet, ...topics) {
   }
 }
 
+Deno.test("D18.30 a parked topic that has caught up since the backup is refilled", () => {
+  for (const parkedAtBackup of [true, false]) {
+    for (const laterTopic of "ab") {
+      const fleet = new Fleet({ databases: 1, resendsLost: false });
+      const { centre } = fleet;
+      sendEach(fleet, "a");
+      let backup = structuredClone(centre.disks);
+      centre.refused.add("b");
+      sendEach(fleet, "b", "b");
+      if (parkedAtBackup) {
+        sendEach(fleet, "a");
+        backup = structuredClone(centre.disks);
+      }
+      fleet.recover();
+      CENTRE_LOSSES.restoreCentre(fleet, 16, { centres: [backup] });
+      // Later records overtake the lost ones while the bridge waits for a seek, and are parked too.
+      centre.refused.add("b");
+      sendEach(fleet, laterTopic, laterTopic);
+      fleet.recover();
+      eachOnce(fleet);
+    }
+  }
+});
+
 Deno.test("D18.31 lost records that retention has deleted are counted", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   sendEach(fleet, "a", "a", "a", "a", "a");

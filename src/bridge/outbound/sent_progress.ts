@@ -37,13 +37,13 @@ import {
   type VersionReport,
 } from "../../broker/peers/progress_format.ts";
 import type { Offset } from "../../storage/record.ts";
-import { lower, type PeerLoss, placementBy } from "./peer_loss.ts";
-import { advanced, type PeerStream, type StreamNote } from "./stream_note.ts";
+import { firstOf, lower, type PeerLoss } from "./peer_loss.ts";
+import { isAt, isSalvaged, newStream, type PeerStream, remembered } from "./peer_stream.ts";
+import { placementBy } from "./placement.ts";
+import { advanced, type StreamNote } from "./stream_note.ts";
 
 /** This is more than the commits that the peer can have made without the bridge hearing of them. */
 const VERSION_GAP = 100_000;
-/** How many former peers, other addresses of a peer, and salvages of a peer are remembered. */
-const MOST_REMEMBERED = 8;
 
 /** The rule's reader and its log, as they are now. */
 export interface ReaderView {
@@ -118,7 +118,7 @@ export class SentProgress {
     note: StreamNote | undefined,
     hasPosition: boolean,
   ) {
-    this.#stream = this.#newStream();
+    this.#stream = newStream(this.terms.newId());
     this.#start = reader.position;
     // A note without a peer says that nothing has gone to a saguin, or that an operator starts anew.
     const mayHaveSent = reader.end > reader.floor && note?.peer !== "";
@@ -146,10 +146,6 @@ export class SentProgress {
     const { resending: by, ...loss } = this.#stream.loss!;
     this.#stream = { ...this.#stream, loss: undefined };
     this.state = by === undefined ? { name: "waiting", loss } : { name: "resending", loss, by };
-  }
-
-  #newStream(): PeerStream {
-    return { id: this.terms.newId(), peer: "", sent: [], top: 0, versions: [], highest: 0 };
   }
 
   get loss(): PeerLoss | undefined {
@@ -302,8 +298,8 @@ export class SentProgress {
     if (stream.peer !== "") {
       const waits = loss && { ...loss, ranges: this.#missing, held: {}, end: 0, needsSeek: true };
       const left = { ...stream, loss: waits };
-      this.#former = [left, ...this.#former].slice(0, MOST_REMEMBERED);
-      this.#stream = this.#newStream();
+      this.#former = remembered([left, ...this.#former]);
+      this.#stream = newStream(this.terms.newId());
     }
     this.#replay = undefined;
     this.state = CURRENT;
@@ -494,24 +490,4 @@ export class SentProgress {
     const { position, held } = this.reader;
     return held.reduce((lowest, { offset }) => Math.min(lowest, offset), position);
   }
-}
-
-function firstOf({ ranges, owed, held }: PeerLoss, atMost: Offset): Offset {
-  const starts = [ranges[0]?.[0] ?? atMost, ...Object.values(owed), ...Object.values(held)];
-  return Math.min(atMost, ...starts);
-}
-
-function isAt({ peer, aliases = [] }: PeerStream, hash: string): boolean {
-  return peer === hash || aliases.includes(hash);
-}
-
-/** Returns true if a provider that had records of the stream has since lost some in a salvage. */
-function isSalvaged(stream: PeerStream, salvages: NonNullable<StreamVerdict["salvages"]>): boolean {
-  return salvages.some(({ id, provider, lostRecords }) =>
-    lostRecords && stream.versions[provider]?.[1] > 0 && !stream.salvages?.includes(id)
-  );
-}
-
-function remembered(newestFirst: readonly string[]): string[] {
-  return [...new Set(newestFirst)].slice(0, MOST_REMEMBERED);
 }

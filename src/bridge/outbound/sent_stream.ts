@@ -95,7 +95,7 @@ export class SentStream {
 
   /**
    * Shares its commit with a position that is saved in the same turn. `tick` repeats a failure.
-   * @param whole true to write also what follows from the position, which version 0.4.0 cannot tell
+   * @param whole true to leave nothing that follows from the position, which an older version may move
    */
   async save(whole = false): Promise<void> {
     try {
@@ -112,8 +112,10 @@ export class SentStream {
 
   /** @throws StorageFailure */
   async #write(whole = false): Promise<void> {
+    if (whole) this.progress.unlinked();
     const note = this.progress.note(!this.#isSeeking);
-    if (this.#stored && stillHolds(this.#stored, note, whole ? 0 : this.reader.position)) return;
+    const stored = whole && this.#stored?.steady?.providers.length ? undefined : this.#stored;
+    if (stored && stillHolds(stored, note, whole ? 0 : this.reader.position)) return;
     this.#stored = structuredClone(note);
     try {
       await this.#note.rewrite(note);

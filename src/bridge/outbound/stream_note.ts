@@ -2,32 +2,16 @@
  * The stored form of `SentProgress`. While each record is simply sent and stored, the note follows
  * from the position, and need not be written with it.
  */
-import { type OffsetRanges, unite } from "../../broker/peers/offset_ranges.ts";
-import { MOST_RANGES, type StreamClaim } from "../../broker/peers/progress_format.ts";
+import { unite } from "../../broker/peers/offset_ranges.ts";
+import { MOST_RANGES } from "../../broker/peers/progress_format.ts";
 import type { Offset } from "../../storage/record.ts";
-import type { PeerLoss } from "./peer_loss.ts";
+import type { PeerStream } from "./peer_stream.ts";
 
 /**
  * The note is written at least once in so many offsets. If the position is lost, only the records
  * since then need the peer's proof.
  */
 const MOST_IMPLIED_OFFSETS = 256;
-
-/** What one peer has had of a rule and a channel. */
-export interface PeerStream {
-  readonly id: string;
-  /** The address of the last connection, and who the bridge was there. Empty before the first. */
-  peer: string;
-  /** The same for the other addresses at which the stream was found. */
-  aliases?: readonly string[] | undefined;
-  sent: OffsetRanges;
-  /** No offset from here on was acknowledged. */
-  top: Offset;
-  versions: StreamClaim["versions"];
-  highest: number;
-  salvages?: readonly string[] | undefined;
-  readonly loss?: PeerLoss & { readonly resending?: "rule" | "operator" | undefined } | undefined;
-}
 
 export interface StreamNote extends PeerStream {
   /** How many lost offsets retention has deleted here. */
