@@ -63,7 +63,9 @@ const LOST_POSITIONS = {
     gateway.disk.position = undefined;
     gateway.start();
   },
-  losePositionAndNotes({ gateway }, n) {
+  losePositionAndNotes({ gateway, centre }, n) {
+    // A salvage takes longer than a commit.
+    for (const at of centre.disks.keys()) centre.commit(at);
     gateway.disk.position = undefined;
     gateway.disk.note = undefined;
     if (n % 2 > 0) gateway.disk.held = {};

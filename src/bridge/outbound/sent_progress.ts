@@ -123,12 +123,14 @@ export class SentProgress {
     // A note without a peer says that nothing has gone to a saguin, or that an operator starts anew.
     const mayHaveSent = reader.end > reader.floor && note?.peer !== "";
     const isUnplaced = note?.unplaced || !hasPosition && mayHaveSent;
-    if (note !== undefined) this.#load(isUnplaced ? note : advanced(note, reader.position));
+    if (note !== undefined) {
+      this.#load(isUnplaced ? note : advanced(note, reader.position), !isUnplaced);
+    }
     if (isUnplaced) this.state = { name: "unplaced", held: note?.held };
     else if (this.#stream.loss !== undefined) this.#takeLoss();
   }
 
-  #load(note: StreamNote): void {
+  #load(note: StreamNote, hasPosition: boolean): void {
     const { id, peer, aliases, versions, highest, salvages, loss } = note;
     const { deleted, unknownBelow, salvaged, former = [], steady } = note;
     // A salvage can shorten the log, whose offsets are then used again.
@@ -136,7 +138,10 @@ export class SentProgress {
     const top = Math.min(note.top, this.reader.end);
     this.#stream = { id, peer, aliases, sent, top, versions, highest, salvages, loss };
     this.#former = former;
-    this.#replay = note.replay;
+    // A kill can leave a note that has passed a refused record, without the note of its held topic.
+    const { position } = this.reader;
+    const mayLackHeld = hasPosition && note.held !== undefined && position < top;
+    this.#replay = note.replay ?? (mayLackHeld ? [position, top] : undefined);
     this.notices = { deleted, unknownBelow, salvaged };
     if (steady !== undefined) this.#start = Math.min(steady.start, this.reader.end);
   }

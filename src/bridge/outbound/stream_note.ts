@@ -28,7 +28,7 @@ export interface StreamNote extends PeerStream {
   readonly steady?: { readonly start: Offset; readonly providers: readonly number[] } | undefined;
   /** How many topics are held, and the first offset of any. Each also has a note of its own. */
   readonly held?: readonly [topics: number, from: Offset] | undefined;
-  /** Set until an operator's seek back has come up to where the rule was. */
+  /** The offsets that the rule is reading again, as after a seek back. Some may never have been sent. */
   readonly replay?: readonly [from: Offset, to: Offset] | undefined;
   readonly former?: readonly PeerStream[] | undefined;
 }

@@ -311,10 +311,9 @@ function owedAfter(
   }
   const [from, lastRefused] = owed;
   if (!accepted) return [Math.min(from, offset), Math.max(lastRefused, offset)];
-  // This record overtakes lost ones, so it says nothing of them.
-  if (kind === StepKind.Ahead) return owed;
-  // A record of an earlier connection may be older than the refusal.
-  if (kind === StepKind.Next && offset >= lastRefused && link.isCurrent) return undefined;
+  // The record overtakes lost ones, or may be older than the refusal, so it says nothing of those.
+  if (kind === StepKind.Ahead || !link.isCurrent) return owed;
+  if (kind === StepKind.Next && offset >= lastRefused) return undefined;
   return [Math.max(from, offset + 1), lastRefused];
 }
 
