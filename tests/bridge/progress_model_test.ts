@@ -260,6 +260,16 @@ Deno.test("D18.31 a seek before the loss is known refills in order, without a se
   assert.deepEqual(fleet.centre.disks[0].ids, ["id0", "id1", "id2", "id3"]);
 });
 
+Deno.test("D18.53 a gateway without a position sends what an empty centre lacks, without a seek", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: false });
+  sendEach(fleet, "other", "a", "a");
+  CENTRE_LOSSES.restoreCentre(fleet, 16, { centres: [] });
+  LOST_POSITIONS.losePosition(fleet);
+  fleet.run();
+  assert.equal(fleet.gateway.progress.state.name, "current");
+  eachOnce(fleet);
+});
+
 Deno.test("D18.32 a kill within a seek forward makes the skipped records no loss", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   sendEach(fleet, "a", "a");

@@ -149,6 +149,7 @@ Deno.test("D18.55 a salvaged centre is a problem at both ends, unless it has los
   });
   const ledger: string[] = [];
   const damage = async (table: string) => {
+    await send(gateway, ledger, table, 1);
     const { reconnects } = await healed(gateway);
     await centre.broker.stop();
     const [file, damaged] = [centre.broker.database, `${centre.broker.database}.${table}`];
@@ -167,12 +168,19 @@ Deno.test("D18.55 a salvaged centre is a problem at both ends, unless it has los
   assert.deepEqual(payloadsAt(centre), ledger.toSorted());
   assert.equal(await problemsAt(gateway), "");
 
+  const backup = await backUp(centre);
   assert.match(await damage("records"), /do not send the lost records again: restore a backup/);
   assert.match(
     await problemsAt(gateway),
     /^critical .*lost records in a salvage.*Restore the peer/,
   );
   assert.equal((await healed(gateway)).sent, ledger.length);
+
+  await restore(centre, backup);
+  await until("the refill", () => payloadsAt(centre).length === ledger.length);
+  await healed(gateway);
+  assert.deepEqual(payloadsAt(centre), ledger.toSorted());
+  assert.equal(await problemsAt(gateway), "");
 });
 
 Deno.test("D18.55 a centre that was restored during a move waits for the seek that a problem names", async () => {
@@ -224,4 +232,51 @@ Deno.test("D18.33 a note does not name a record that its database has refused", 
   await until("the note", () => sql(centre, owedFrom).length > 0);
   assert.deepEqual(sql(centre, owedFrom), [[2]]);
   assert.deepEqual(payloadsAt(centre), ["1", "3"]);
+});
+
+Deno.test("D18.32 a rule that comes back does not count what another rule has sent meanwhile", async () => {
+  await using centre = await Site.start();
+  const plan = (filter: string): Plan => ({
+    bridges: { up: to(centre, [rule("out", filter, RESEND)]) },
+  });
+  await using gateway = await Site.start(plan("log/a/#"));
+  const lines: string[] = [];
+  // Kills leave the notes as they are while the rule runs.
+  for (const next of ["log/#", "log/a/#", "log/a/#"]) {
+    for (let n = 0; n < 3; n++) {
+      lines.push(`log/a/1=${lines.length}`);
+      await publish(gateway, lines.at(-1));
+      await healed(gateway);
+    }
+    const positions = "SELECT max(offset) FROM positions WHERE channel = 'log'";
+    await until("the position", () => sql(gateway, positions)[0][0] > lines.length);
+    await gateway.crash(plan(next));
+    await healed(gateway);
+    assert.deepEqual(gateway.broker.lines.filter((line) => /has lost/.test(line)), []);
+  }
+  assert.equal(payloadsAt(centre).length, lines.length);
+});
+
+Deno.test("D18.53 a backlog that a lost position has skipped is a problem until its seek", async () => {
+  await using centre = await Site.start();
+  using link = new BadLink(centre);
+  link.open = false;
+  await using gateway = await Site.start({
+    actions: true,
+    channels: "log: {type: append, start: tail}",
+    bridges: { up: to(link, [rule("out", "log/#")]) },
+  });
+  await publish(gateway, "log/a=1", "log/a=2");
+  await gateway.broker.kill();
+  sql(gateway, "DELETE FROM positions");
+  await gateway.broker.startAgain();
+  await gateway.crash();
+  link.open = true;
+  await healed(gateway);
+  const problem = /^critical .*gone on at offset 3.*seek-bridge with (.*)/;
+  const [, seek] = problem.exec(await problemsAt(gateway));
+  assert.equal(await gateway.act("seek-bridge", JSON.parse(seek)), 200);
+  await healed(gateway);
+  assert.deepEqual(payloadsAt(centre), ["1", "2"]);
+  assert.equal(await problemsAt(gateway), "");
 });

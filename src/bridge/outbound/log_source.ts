@@ -28,6 +28,8 @@ export interface Readable {
   readonly provider: Provider;
   /** The offset at which a bridge rule starts to read if it has no stored read position. */
   readonly start: Offset;
+  /** True if the rule was configured before this start, so that it should have a position. */
+  readonly isOfKnownRule?: boolean;
   readonly perishable: boolean;
   /** Returns true while older, buffered messages on the same topics must be sent first. */
   readonly waits?: () => boolean;

@@ -29,7 +29,7 @@ interface OwnKnowledge {
  */
 export function placementBy(
   own: OwnKnowledge,
-  found: FoundStream | undefined,
+  { found, versions: given }: StreamVerdict,
   isProved: boolean,
 ): { readonly stream: PeerStream; readonly loss: PeerLoss } | undefined {
   const notes = found?.notes ?? [];
@@ -42,7 +42,13 @@ export function placementBy(
   const top = Math.min(own.doubtFrom, Math.max(stream.top, anywhere.at(-1)?.[1] ?? 0));
   const from = isOwn ? own.start : Math.min(own.start, anywhere[0][0]);
   const due = subtract(unite([...stream.sent, ...anywhere], [[from, top]]), [[top, Infinity]]);
-  const doubted = subtract(due, subtract(stream.sent, stream.loss?.ranges ?? []));
+  // A peer that has found another stream of this name has no note of ours.
+  const isSame = (found?.id ?? stream.id) === stream.id;
+  const versions = given.map(([name, version]) => [name, isSame ? version : 0] as const);
+  const heard = new Map(versions);
+  const wentBack = stream.versions.some(([name, version]) => (heard.get(name) ?? 0) < version);
+  const settled = wentBack ? [] : subtract(stream.sent, stream.loss?.ranges ?? []);
+  const doubted = subtract(due, settled);
   // A record that one provider has may still be missing in another.
   const ranges = proved.length === 0
     ? doubted
@@ -53,9 +59,9 @@ export function placementBy(
   }
   const held = { ...own.stream.loss?.held };
   for (const [key, from] of own.held) lower(held, key, from);
-  const isOnlyDoubt = stream.loss === undefined || stream.loss.isOnlyDoubt;
+  const isOnlyDoubt = !wentBack && (stream.loss === undefined || stream.loss.isOnlyDoubt);
   return {
-    stream: { ...stream, sent: due.slice(-MOST_RANGES), top, loss: undefined },
+    stream: { ...stream, sent: due.slice(-MOST_RANGES), top, versions, loss: undefined },
     loss: { ranges, owed, until: top, held, end: top, isOnlyDoubt },
   };
 }

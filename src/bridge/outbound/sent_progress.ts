@@ -98,7 +98,9 @@ const CURRENT = { name: "current" } as const;
 export class SentProgress {
   state: StreamState = CURRENT;
   /** What cannot be sent again. It stays until `dismiss`. */
-  notices: Pick<StreamNote, "deleted" | "unknownBelow" | "salvaged"> = { deleted: 0 };
+  notices: Pick<StreamNote, "deleted" | "unknownBelow" | "salvaged" | "skippedBelow"> = {
+    deleted: 0,
+  };
   #stream: PeerStream;
   /** The streams of the peers that the bridge has left, the last one first. */
   #former: readonly PeerStream[] = [];
@@ -132,7 +134,7 @@ export class SentProgress {
 
   #load(note: StreamNote, hasPosition: boolean): void {
     const { id, peer, aliases, versions, highest, salvages, loss } = note;
-    const { deleted, unknownBelow, salvaged, former = [], steady } = note;
+    const { deleted, unknownBelow, salvaged, skippedBelow, former = [], steady } = note;
     // A salvage can shorten the log, whose offsets are then used again.
     const sent = subtract(note.sent, [[this.reader.end, Infinity]]);
     const top = Math.min(note.top, this.reader.end);
@@ -142,7 +144,7 @@ export class SentProgress {
     const { position } = this.reader;
     const mayLackHeld = hasPosition && note.held !== undefined && position < top;
     this.#replay = note.replay ?? (mayLackHeld ? [position, top] : undefined);
-    this.notices = { deleted, unknownBelow, salvaged };
+    this.notices = { deleted, unknownBelow, salvaged, skippedBelow };
     if (steady !== undefined) this.#start = Math.min(steady.start, this.reader.end);
   }
 
@@ -168,7 +170,7 @@ export class SentProgress {
     return stream;
   }
 
-  /** @param isSteady false while a seek may move the stored position */
+  /** @param isSteady false if something else than the reader may move the stored position */
   note(isSteady: boolean): StreamNote {
     const { state, loss } = this;
     const stream = this.#current();
@@ -263,6 +265,10 @@ export class SentProgress {
     const stream = this.#current();
     const { behind, salvages = [] } = verdict;
     if (isSalvaged(stream, salvages)) this.notices.salvaged = true;
+    // The peer has been restored from a backup, which has no note of that salvage.
+    else if (behind.length > 0 && salvages.every(({ id }) => id !== stream.salvages?.[0])) {
+      this.notices.salvaged = undefined;
+    }
     if (salvages.length > 0) {
       stream.salvages = remembered([...salvages.map(({ id }) => id), ...stream.salvages ?? []]);
     }
@@ -392,7 +398,7 @@ export class SentProgress {
    */
   placement(
     address: string,
-    { sender, found }: StreamVerdict,
+    verdict: StreamVerdict,
     isProved: boolean,
   ): { readonly offset: Offset; readonly moving: () => void } | undefined {
     const { reader, terms, state } = this;
@@ -402,15 +408,26 @@ export class SentProgress {
     const heldFrom = state.held && state.held[0] > held.length ? state.held[1] : Infinity;
     const doubtFrom = Math.min(heldFrom, this.#replay?.[0] ?? Infinity);
     const own = { stream: this.#stream, start: this.#start, held, doubtFrom };
-    const placed = placementBy(own, found, isProved);
-    if (placed === undefined) return void (this.state = CURRENT);
+    const placed = placementBy(own, verdict, isProved);
+    if (placed === undefined) {
+      // The peer knows the rule, so it is not a new one.
+      if (verdict.versions.some(([, version]) => version > 0)) this.noteLostPosition();
+      return void (this.state = CURRENT);
+    }
     const { stream, loss } = placed;
     const moving = () => {
-      this.#stream = { ...stream, peer: stream.peer || shortHash(address + sender) };
+      this.#stream = { ...stream, peer: stream.peer || shortHash(address + verdict.sender) };
       this.#start = stream.top;
+      this.notices.skippedBelow = undefined;
       this.state = { name: "resending", loss, by: "rule" };
     };
     return { offset: Math.max(reader.floor, firstOf(loss, loss.end)), moving };
+  }
+
+  /** Like a new reader, the rule may have begun at the end of its channel, and so behind unsent records. */
+  noteLostPosition(): void {
+    const { position, floor } = this.reader;
+    if (position > floor) this.notices.skippedBelow ??= position;
   }
 
   /** The seek that a loss calls for, if the rule makes it by itself. */
@@ -438,6 +455,7 @@ export class SentProgress {
   /** Call it after the new position is stored, just before the reader moves. */
   moving(offset: Offset, by: Mover): void {
     this.#keepUnsent();
+    if (by === "operator") this.notices.salvaged = this.notices.skippedBelow = undefined;
     if (this.state.name === "unplaced") this.#stream = { ...this.#stream, loss: undefined };
     const { loss } = this;
     this.#start = by === "rule" ? this.#stream.top : offset;

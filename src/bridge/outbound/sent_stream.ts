@@ -9,6 +9,7 @@ import { firstReceivedMs } from "../../broker/first_receipt.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Problem } from "../../platform/problem.ts";
+import type { Provider } from "../../storage/contract.ts";
 import { SENT_STREAM } from "../../storage/notes/bridge_kinds.ts";
 import type { Offset } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
@@ -17,7 +18,7 @@ import type { Parcel } from "./lane.ts";
 import type { LogSource, Readable } from "./log_source.ts";
 import type { OutboundRule } from "./rule.ts";
 import { type Mover, type ReaderView, SentProgress } from "./sent_progress.ts";
-import { stillHolds, type StreamNote } from "./stream_note.ts";
+import { advanced, stillHolds, type StreamNote } from "./stream_note.ts";
 import { streamProblems } from "./stream_problems.ts";
 
 /** How long records that cannot be resent stay a problem. */
@@ -30,7 +31,8 @@ export class SentStream {
   readonly #moves = new Serial();
   /** The note as it is stored, or as a new stream has it. Undefined after a failed write. */
   #stored: StreamNote | undefined;
-  #isSeeking = false;
+  /** False during a seek and after the stop, when the position does not say what was sent. */
+  #isSteady = true;
   #failing = false;
   #shownSince: number;
   /** Set for a while if the note was garbled. It may have named lost records below this offset. */
@@ -41,8 +43,7 @@ export class SentStream {
     private readonly log: Readable,
     private readonly reader: LogSource,
   ) {
-    const { channel } = log.channel.store;
-    this.#note = new Note<StreamNote>(log.provider, SENT_STREAM, rule.reader, channel, "sent");
+    this.#note = noteOf(log.provider, rule.reader, log.channel.store.channel);
     this.#shownSince = rule.deps.context.clock.monotonic();
   }
 
@@ -64,6 +65,7 @@ export class SentStream {
     const isPlaced = position !== undefined || log.perishable || !!rule.deps.settings.webhook;
     this.progress = new SentProgress(this.#view(), terms, structuredClone(note), isPlaced);
     this.#stored = note ?? { ...this.progress.note(true), unplaced: undefined };
+    if (position === undefined && log.isOfKnownRule) this.progress.noteLostPosition();
     if (this.#note.garbled && !log.perishable) this.#forgottenBelow = this.reader.position;
     // The reader is about to store its position, which then no longer shows that it was lost.
     await this.save(true);
@@ -93,9 +95,15 @@ export class SentStream {
     };
   }
 
+  /** Leaves a note that needs no position, since an older version may run next. */
+  stop(): void {
+    this.#isSteady = false;
+    void this.save();
+  }
+
   /**
    * Shares its commit with a position that is saved in the same turn. `tick` repeats a failure.
-   * @param whole true to leave nothing that follows from the position, which an older version may move
+   * @param whole true to write also what follows from the position
    */
   async save(whole = false): Promise<void> {
     try {
@@ -112,10 +120,8 @@ export class SentStream {
 
   /** @throws StorageFailure */
   async #write(whole = false): Promise<void> {
-    if (whole) this.progress.unlinked();
-    const note = this.progress.note(!this.#isSeeking);
-    const stored = whole && this.#stored?.steady?.providers.length ? undefined : this.#stored;
-    if (stored && stillHolds(stored, note, whole ? 0 : this.reader.position)) return;
+    const note = this.progress.note(this.#isSteady);
+    if (this.#stored && stillHolds(this.#stored, note, whole ? 0 : this.reader.position)) return;
     this.#stored = structuredClone(note);
     try {
       await this.#note.rewrite(note);
@@ -166,9 +172,10 @@ export class SentStream {
     });
   }
 
-  /** Returns true if the log has the witness of each of the peer's notes. */
+  /** Returns true if the log has the witnesses of the peer's notes. */
   async #hasWitnesses({ found }: StreamVerdict): Promise<boolean> {
     const { store } = this.log.channel;
+    let hasAny = false;
     for (const { version, witness } of found?.notes ?? []) {
       if (version === 0 && witness === undefined) continue;
       if (witness === undefined || witness[0] >= store.next()) return false;
@@ -176,12 +183,13 @@ export class SentStream {
       const page = await store.readFrom(offset, 1, 1);
       // Retention has deleted all that this note could prove.
       if (page.belowFloor) continue;
+      hasAny = true;
       const message = page.records.find((record) => record.offset === offset)?.message;
       if (!message || recordPrint(message.messageId, firstReceivedMs(message)) !== print) {
         return false;
       }
     }
-    return true;
+    return hasAny;
   }
 
   wants(topic: string, offset: Offset): boolean {
@@ -200,14 +208,14 @@ export class SentStream {
   /** @throws StorageFailure */
   seek(offset: Offset, by: Mover): Promise<void> {
     return this.#moves.run(async () => {
-      this.#isSeeking = true;
+      this.#isSteady = false;
       try {
         this.progress.seeking();
         // The seek forgets what is held or in flight, and only a stored loss still names that.
         await (this.progress.loss === undefined ? this.save() : this.#write());
         await this.reader.seek(offset, () => this.progress.moving(offset, by));
       } finally {
-        this.#isSeeking = false;
+        this.#isSteady = !this.rule.deps.stopped;
       }
       await this.save();
     });
@@ -222,6 +230,7 @@ export class SentStream {
   tick(): void {
     this.#review();
     void this.#resend();
+    if (this.progress.state.name === "unplaced") this.#show();
     if (this.rule.deps.context.clock.monotonic() - this.#shownSince > SHOWN_MS) {
       this.progress.dismiss();
       this.#forgottenBelow = undefined;
@@ -252,4 +261,28 @@ export class SentStream {
     const names = { bridge: this.rule.deps.settings.name, ...this.#names };
     return streamProblems(names, this.progress, this.#forgottenBelow);
   }
+}
+
+/**
+ * Call it before a rule's stored `position` is replaced by one that it inherits. The records between
+ * the two were sent by another rule.
+ * @throws StorageFailure
+ */
+export async function detachNote(
+  provider: Provider,
+  reader: string,
+  channel: string,
+  position: Offset,
+): Promise<void> {
+  const note = noteOf(provider, reader, channel);
+  const stored = await note.read();
+  if (stored?.steady === undefined) return;
+  await note.rewrite({
+    ...stored.unplaced ? stored : advanced(stored, position),
+    steady: undefined,
+  });
+}
+
+function noteOf(provider: Provider, reader: string, channel: string): Note<StreamNote> {
+  return new Note<StreamNote>(provider, SENT_STREAM, reader, channel, "sent");
 }

@@ -46,9 +46,10 @@ export async function openSources(
     if (channel.kind === "queue") continue;
     const waits = await source.precedes(routes.placement(channel.name)!.filters);
     if (channel.kind === "append") {
-      const start = await history.startIn(channel.store, rule) ??
+      const start = await history.startIn(channel.store, channel.provider, rule) ??
         Math.min(channel.start, addedAt(channel) ?? Infinity);
-      const log = { ...readable(rule, channel, start), waits };
+      const isOfKnownRule = history.knows(rule) && addedAt(channel) === undefined;
+      const log = { ...readable(rule, channel, start), waits, isOfKnownRule };
       const reader = await LogSource.open(rule, log, newLane(true));
       rule.sources.push(new ChannelSource(rule, channel, reader, takesAll(rule, broker, channel)));
     } else {
@@ -105,7 +106,7 @@ async function openOrdinary(
   const buffers: KeptSource[] = [];
   const isOwn = (store: AppendStore) => store.channel === keep?.store;
   for (const store of history.buffers.toSorted((a, b) => Number(isOwn(a)) - Number(isOwn(b)))) {
-    const start = await history.startIn(store, rule);
+    const start = await history.startIn(store, history.home, rule);
     if (!isOwn(store) && (start === undefined || !history.mayHold(store))) continue;
     const readers = history.bufferReaders.get(store) ?? [];
     history.bufferReaders.set(store, readers);

@@ -20,6 +20,8 @@ export interface StreamNote extends PeerStream {
   unknownBelow?: Offset | undefined;
   /** True if the peer has lost records in a salvage. */
   salvaged?: boolean | undefined;
+  /** Set if the rule has lost its position, and may have left records below this offset unsent. */
+  skippedBelow?: Offset | undefined;
   readonly unplaced?: boolean | undefined;
   /**
    * Set if the rule has sent everything from `start` up to the stored position. Each offset beyond
@@ -38,6 +40,8 @@ export function advanced(note: StreamNote, position: Offset): StreamNote {
   const { steady } = note;
   if (steady === undefined) return note;
   const gained = Math.max(0, position - note.top);
+  // The stream would have written its note, so an older version has moved the position.
+  if (gained >= MOST_IMPLIED_OFFSETS) return { ...note, steady: undefined };
   const versions = note.versions.map(([name, version], at) =>
     [name, steady.providers.includes(at) ? version + gained : version] as const
   );

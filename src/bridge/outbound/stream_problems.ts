@@ -11,15 +11,16 @@ export function* streamProblems(
   forgottenBelow: Offset | undefined,
 ): Iterable<Problem> {
   const { bridge, channel } = names;
-  const { state, notices: { deleted, unknownBelow, salvaged } } = progress;
+  const { state, notices: { deleted, unknownBelow, salvaged, skippedBelow } } = progress;
   const lost = (what: string, next: string) =>
     `The peer of bridge ${bridge} has lost ${what} of ${channel}. ${next}`;
+  const seekTo = (offset: Offset) =>
+    `the action seek-bridge with ${JSON.stringify({ ...names, to: String(offset) })}`;
   if (state.name === "waiting") {
-    const seek = JSON.stringify({ ...names, to: String(progress.refillFrom) });
     const remedy = state.loss.needsSeek
       ? "The bridge has been at another peer since, and does not send them by itself. Run"
       : "Set resend_lost on the rule, or run";
-    const text = lost("acknowledged records", `${remedy} the action seek-bridge with ${seek}`);
+    const text = lost("acknowledged records", `${remedy} ${seekTo(progress.refillFrom)}`);
     yield critical("bridge", bridge, text);
   } else if (state.name === "resending" && !state.loss.isOnlyDoubt && !progress.isRefilled) {
     yield warning("bridge", bridge, lost("acknowledged records", "They are being sent again"));
@@ -32,7 +33,17 @@ export function* streamProblems(
   if (salvaged) {
     const text = `The peer of bridge ${bridge} has lost records in a salvage, and those of ` +
       `${channel} are not sent again. Restore the peer from a backup, which the bridge can then ` +
-      "refill. Or run the action seek-bridge, which also repeats the records that the peer still has";
+      `refill. To send the whole channel instead, which repeats what the peer has, run ${
+        seekTo(0)
+      }`;
+    yield critical("bridge", bridge, text);
+  }
+  if (skippedBelow !== undefined && state.name !== "unplaced") {
+    const text =
+      `Bridge ${bridge} has lost its position in ${channel}, and has gone on at offset ` +
+      `${skippedBelow}. Earlier records may be unsent. To send them all, which may repeat some, run ${
+        seekTo(0)
+      }`;
     yield critical("bridge", bridge, text);
   }
   if (forgottenBelow !== undefined) {

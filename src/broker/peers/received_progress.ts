@@ -244,8 +244,9 @@ function notesBehind(
   const allGone = reported.size > 0 && notes.every(({ version }) => version === 0);
   return notes.filter((note, at) => {
     const salvage = salvages[at];
+    // A sender without a `name` cannot say whether it has been here since the salvage.
     const onlyNoteIsLost = note.version === 0 && salvage?.lostRecords === false &&
-      !claim.salvages?.includes(salvage.id);
+      claim.name !== undefined && !claim.salvages?.includes(salvage.id);
     return !onlyNoteIsLost && (allGone || note.version < (reported.get(note.provider) ?? 0));
   });
 }

@@ -106,6 +106,7 @@ export const SENT_STREAM = noteKind({
     ...moreOfPeerStream,
     unknownBelow: count,
     salvaged: flag,
+    skippedBelow: count,
     unplaced: flag,
     replay: tuple(count, count),
     held: tuple(count, count),
@@ -114,7 +115,8 @@ export const SENT_STREAM = noteKind({
   }),
   problem: "by_owner",
   effect:
-    "the bridge cannot tell whether its peer has lost earlier records; seek-bridge sends them",
+    "the bridge cannot tell whether its peer has lost earlier records; if the peer was restored, " +
+    "seek-bridge sends them, and may repeat others",
 });
 
 /** The hash of the receiver that has had a webhook's existing values. */
