@@ -42,6 +42,18 @@ export function parseSeekTarget(payload: Uint8Array, now: Nanoseconds): SeekTarg
   return moment === undefined ? undefined : at(moment);
 }
 
+/** The forms of a position, for an error message. */
+export const POSITIONS =
+  "an offset, 0 for the oldest record, -1 for the end, a duration such as 12h, " +
+  "or an RFC 3339 time with its zone, such as 2026-01-31T08:00:00Z";
+
+/** Like `parseSeekTarget`, for a parameter of an HTTP request. */
+export function seekTargetOf(text: string, now: Nanoseconds): SeekTarget | undefined {
+  // The plus sign of a time zone arrives as a space unless it was percent-encoded.
+  const written = text.replace(/ (?=\d\d:\d\d$)/, "+");
+  return parseSeekTarget(new TextEncoder().encode(written), now);
+}
+
 function at(time: Nanoseconds): SeekTarget {
   if (time < EARLIEST) time = EARLIEST;
   if (time > LATEST) time = LATEST;

@@ -1,4 +1,4 @@
-import { parseSeekTarget, type SeekTarget } from "../../broker/control/seek_target.ts";
+import { POSITIONS, type SeekTarget, seekTargetOf } from "../../broker/control/seek_target.ts";
 import type { Limits } from "../../config/configuration.ts";
 import { listed, type RequestHead } from "../../listeners/request_head.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
@@ -10,9 +10,6 @@ const DEFAULT_PAGE_RECORDS = 1_000;
 const MOST_PAGE_RECORDS = 10_000;
 /** Each record is compared with every filter, so their number multiplies the work of a read. */
 const MOST_READ_FILTERS = 100;
-
-const POSITIONS = "an offset, 0 for the oldest record, -1 for the end, a duration such as 12h, " +
-  "or an RFC 3339 time with its zone, such as 2026-01-31T08:00:00Z";
 
 export type ReadStart = SeekTarget | { readonly kind: "cursor"; readonly cursor: RecordCursor };
 
@@ -87,9 +84,7 @@ function startIn(text: string, now: Nanoseconds): ReadStart {
 }
 
 function targetIn(name: string, text: string, now: Nanoseconds): SeekTarget {
-  // The plus sign of a time zone arrives as a space unless it was percent-encoded.
-  const written = text.replace(/ (?=\d\d:\d\d$)/, "+");
-  const target = parseSeekTarget(new TextEncoder().encode(written), now);
+  const target = seekTargetOf(text, now);
   if (target !== undefined) return target;
   throw malformed(`${name} must be ${name === "from" ? "a cursor, " : ""}${POSITIONS}`);
 }
