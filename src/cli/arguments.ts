@@ -4,6 +4,11 @@ import { nearestName } from "../config/unknown.ts";
 import { visible } from "../platform/text/visible.ts";
 import type { AclCommand } from "./acl.ts";
 import type { BackupCommand } from "./storage/backup.ts";
+import {
+  type ChannelsCommand,
+  type ExportCommand,
+  readChannelCommand,
+} from "./channels/arguments.ts";
 import { type Flag, FLAGS } from "./flags.ts";
 import { type MigrateCommand, readMigration } from "./storage/migrate.ts";
 import { type PasswdCommand, readPasswd } from "./passwd.ts";
@@ -35,6 +40,8 @@ export type Command =
   | PostgresqlMigration
   | AclCommand
   | BackupCommand
+  | ChannelsCommand
+  | ExportCommand
   | FromMosquittoCommand
   | ImportCommand
   | MigrateCommand
@@ -59,14 +66,14 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
   });
   const given = new Map<string, { readonly flag: Flag; readonly value: string | undefined }>();
   const operands: string[] = [];
-  const columns: string[] = [];
+  const repeated: string[] = [];
   for (const token of tokens) {
     if (token.kind === "positional") operands.push(token.value);
     if (token.kind !== "option") continue;
     const flag = FLAGS.find(({ name }) => name === token.name);
     if (flag === undefined) return { refusal: unknownFlag(argv[token.index].split("=", 1)[0]) };
     const says = `--${flag.name}`;
-    if (flag.name === "column") columns.push(token.value ?? "");
+    if (flag.name === "column" || flag.name === "filter") repeated.push(token.value ?? "");
     else if (given.has(flag.name)) return { refusal: `${says} is given twice; give it once` };
     // With --from-mosquitto, --output takes a directory, which may be written as
     // --output=DIRECTORY.
@@ -79,13 +86,14 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
     }
     given.set(flag.name, { flag, value: token.value });
   }
-  return command(given, operands, columns);
+  return command(given, operands, repeated);
 }
 
+/** @param repeated the values of `--column` or `--filter`; no command takes both */
 function command(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
-  columns: readonly string[],
+  repeated: readonly string[],
 ): Command | { readonly refusal: string } {
   // After --health or --import, --config only names the file.
   const commands = [...given.values()].filter(({ flag }) =>
@@ -102,7 +110,13 @@ function command(
       return { refusal: `--${flag.name} goes with ${goes} only` };
     }
   }
-  if (chosen === "import") return readImport(given, operands, columns);
+  if (chosen === "import") return readImport(given, operands, repeated);
+  if (chosen === "channels" || chosen === "export") {
+    const isUrl = (text: string) =>
+      isPostgresqlUrl(text) || given.has("schema") || given.has("password-file");
+    const sourceOf = (text: string) => isUrl(text) ? readTarget(text, given) : text;
+    return readChannelCommand(chosen, given, operands, repeated, sourceOf);
+  }
   if (commands.length === 0 && operands.length > 0) {
     return {
       refusal: `${visible(operands[0])} is no flag; write --config FILE to start, or --help`,

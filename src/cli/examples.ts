@@ -23,6 +23,15 @@ Example:
 Examples:
   saguin --check-config saguin.yaml --strict
   saguin --check-config saguin.yaml --output`,
+  "channels": `The command changes nothing, and also works while the broker runs.
+
+Example:
+  saguin --channels saguin-data/saguin.db`,
+  "export": `The command changes nothing, and also works while the broker runs.
+
+Examples:
+  saguin --export saguin-data/saguin.db --channel events --from 1234 --to 1235
+  saguin --export backup.db --channel events --from 24h --filter 'events/+/door' > day.jsonl`,
   "import": `Try --dry-run, then stop the broker. Importing a file again adds only what is missing.
 
 Examples:

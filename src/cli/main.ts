@@ -143,6 +143,10 @@ export async function main(argv: readonly string[], given: Dependencies): Promis
       return await (await import("./passwd.ts")).passwd(command, on);
     case "check-storage":
       return await (await import("./storage/check_storage.ts")).checkStorage(command.path, on);
+    case "channels":
+      return await (await import("./channels/list.ts")).listChannels(command, on);
+    case "export":
+      return await (await import("./channels/export.ts")).exportChannel(command, on);
     case "from-mosquitto":
       return await (await import("./from_mosquitto.ts")).fromMosquitto(command, {
         ...on,

@@ -15,8 +15,8 @@ export interface OpeningRequest {
 export interface StoredData extends AsyncDisposable {
   /** The last time at which a broker is known to have run, in Unix milliseconds. */
   readonly ranUntil: number;
-  /** The statement must be valid in SQLite and in PostgreSQL. */
-  select(sql: string): Promise<unknown[][]>;
+  /** The statement must be valid in SQLite and in PostgreSQL. Its parameters are `$1`, `$2` and so on. */
+  select(sql: string, ...values: (string | number | bigint)[]): Promise<unknown[][]>;
   /** Like `select`, but reads in pieces, and yields nothing if there is no such table. */
   rows(table: string, sql: string): AsyncIterable<unknown[]>;
   tables(): Promise<string[]>;

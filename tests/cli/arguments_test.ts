@@ -78,7 +78,10 @@ Deno.test("02b 16 --acl takes a user and a client id, and goes with --json", () 
   });
   assert.equal(refusal("--acl", "c.yaml", "a", "b", "c"), "--acl takes nothing more; remove c");
   assert.equal(refusal("--acl"), "--acl names no file; write --acl FILE");
-  assert.equal(refusal("--json", "--config", "a"), "--json goes with --route or --acl only");
+  assert.equal(
+    refusal("--json", "--config", "a"),
+    "--json goes with --route or --acl or --channels only",
+  );
 });
 
 Deno.test("02b 16 --passwd takes a verb, a file and what the verb needs", () => {

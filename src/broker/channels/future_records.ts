@@ -17,8 +17,11 @@ import type { Offset } from "../../storage/record.ts";
 const OFFSETS_A_REMOVAL = 1_000;
 const VALUES_A_PAGE = 256;
 
+/** What a search by offset or time needs of a log. */
+export type SearchableLog = Pick<AppendStore, "floor" | "next" | "readFrom" | "firstAtOrAfter">;
+
 /** Returns the timestamp of the record at `offset`, or 0n if there is no such record. */
-export async function stampAt(store: AppendStore, offset: Offset): Promise<Nanoseconds> {
+export async function stampAt(store: SearchableLog, offset: Offset): Promise<Nanoseconds> {
   if (offset >= store.next()) return 0n;
   const window = await store.readFrom(offset, 1, 1);
   return window.belowFloor ? 0n : adjustForClockStep(window.records[0]?.message.timestamp ?? 0n);
@@ -30,7 +33,7 @@ export async function stampAt(store: AppendStore, offset: Offset): Promise<Nanos
  * the test.
  */
 async function endOfStretch(
-  store: AppendStore,
+  store: SearchableLog,
   from: Offset,
   within: (stamp: Nanoseconds) => boolean,
 ): Promise<Offset> {
@@ -97,7 +100,7 @@ export async function trimFuture(
  * and so on. If `time` itself is in the future, all timestamps are used as they are.
  */
 export async function firstSince(
-  store: AppendStore,
+  store: SearchableLog,
   clock: Clock,
   time: Nanoseconds,
 ): ReturnType<AppendStore["firstAtOrAfter"]> {

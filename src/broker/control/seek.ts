@@ -1,4 +1,4 @@
-import { firstSince } from "../channels/future_records.ts";
+import { firstSince, type SearchableLog } from "../channels/future_records.ts";
 import {
   adjustForClockStep,
   type Clock,
@@ -7,7 +7,7 @@ import {
   withoutStep,
 } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { type AppendStore, sessionReader, StorageFailure } from "../../storage/contract.ts";
+import { sessionReader, StorageFailure } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Refusal } from "../refusals/reason.ts";
@@ -139,7 +139,7 @@ async function move(
 
 /** A position outside the stored records is refused instead of being adjusted. */
 export async function offsetOfTarget(
-  store: AppendStore,
+  store: SearchableLog,
   target: SeekTarget,
   now: Nanoseconds,
   clock: Clock,
@@ -162,7 +162,7 @@ export async function offsetOfTarget(
  * refusal if retention may already have deleted some records from that period.
  */
 async function atOrAfter(
-  store: AppendStore,
+  store: SearchableLog,
   time: Nanoseconds,
   now: Nanoseconds,
   clock: Clock,
@@ -179,7 +179,7 @@ async function atOrAfter(
   return toMilliseconds(time) < oldestMs ? belowFloor(store) : offset;
 }
 
-function belowFloor(store: AppendStore): SeekRefusal {
+function belowFloor(store: SearchableLog): SeekRefusal {
   const floor = store.floor();
   return {
     word: "below-floor",
@@ -188,7 +188,7 @@ function belowFloor(store: AppendStore): SeekRefusal {
   };
 }
 
-function pastEnd(store: AppendStore): SeekRefusal {
+function pastEnd(store: SearchableLog): SeekRefusal {
   const next = store.next();
   return {
     word: "beyond-end",

@@ -13,13 +13,16 @@ const MOST_READ_FILTERS = 100;
 
 export type ReadStart = SeekTarget | { readonly kind: "cursor"; readonly cursor: RecordCursor };
 
-export interface RecordQuery {
-  readonly follows: boolean;
+export interface RecordRange {
   /** Undefined if the caller wants the whole channel. */
   readonly filters: readonly string[] | undefined;
   readonly from: ReadStart | undefined;
   /** The first position that is not read. */
   readonly to: SeekTarget | undefined;
+}
+
+export interface RecordQuery extends RecordRange {
+  readonly follows: boolean;
   readonly limit: number;
 }
 
@@ -34,19 +37,33 @@ export function readRecordQuery(head: RequestHead, limits: Limits, now: Nanoseco
   const follows = wantsEvents(head);
   const [from, to, limit] = ["from", "to", "limit"].map((name) => query.get(name) || undefined);
   if (follows && limit !== undefined) throw malformed("limit is for pages; end a stream with to");
-  const start = from === undefined ? undefined : startIn(from, now);
-  const end = to === undefined ? undefined : targetIn("to", to, now);
-  if (start !== undefined && end !== undefined && isAfter(start, end)) {
-    throw malformed("from is after to");
-  }
+  const filters = query.getAll("filter");
+  const range = readRecordRange({ from, to, filters }, limits.maxTopicLevels, now);
   return {
+    ...range,
     follows,
-    filters: filtersIn(query, limits),
     // An EventSource repeats its first address when it reconnects, so the header outranks `from`.
-    from: (follows ? lastEventIn(head) : undefined) ?? start,
-    to: end,
+    from: (follows ? lastEventIn(head) : undefined) ?? range.from,
     limit: limitIn(limit),
   };
+}
+
+/**
+ * @param dashes stands before the name of a parameter in an error
+ * @throws ReadRefusal
+ */
+export function readRecordRange(
+  { from, to, filters }: { from?: string; to?: string; filters: readonly string[] },
+  maxTopicLevels: number,
+  now: Nanoseconds,
+  dashes = "",
+): RecordRange {
+  const start = from === undefined ? undefined : startIn(`${dashes}from`, from, now);
+  const end = to === undefined ? undefined : targetIn(`${dashes}to`, to, now);
+  if (start !== undefined && end !== undefined && isAfter(start, end)) {
+    throw malformed(`${dashes}from is after ${dashes}to`);
+  }
+  return { filters: filtersIn(filters, maxTopicLevels), from: start, to: end };
 }
 
 /**
@@ -64,8 +81,8 @@ function queryOf(target: string): URLSearchParams {
   return new URLSearchParams(text.replace(/(?<=[=/])\+(?=$|[&/])/g, "%2B"));
 }
 
-function filtersIn(query: URLSearchParams, { maxTopicLevels }: Limits): string[] | undefined {
-  const filters = [...new Set(query.getAll("filter"))].filter((filter) => filter !== "");
+function filtersIn(given: readonly string[], maxTopicLevels: number): string[] | undefined {
+  const filters = [...new Set(given)].filter((filter) => filter !== "");
   if (filters.length > MOST_READ_FILTERS) {
     throw malformed(`a request may have ${MOST_READ_FILTERS} filters`);
   }
@@ -78,15 +95,15 @@ function filtersIn(query: URLSearchParams, { maxTopicLevels }: Limits): string[]
   return filters.length === 0 ? undefined : filters;
 }
 
-function startIn(text: string, now: Nanoseconds): ReadStart {
+function startIn(name: string, text: string, now: Nanoseconds): ReadStart {
   const cursor = readCursor(text);
-  return cursor === undefined ? targetIn("from", text, now) : { kind: "cursor", cursor };
+  return cursor === undefined ? targetIn(name, text, now) : { kind: "cursor", cursor };
 }
 
 function targetIn(name: string, text: string, now: Nanoseconds): SeekTarget {
   const target = seekTargetOf(text, now);
   if (target !== undefined) return target;
-  throw malformed(`${name} must be ${name === "from" ? "a cursor, " : ""}${POSITIONS}`);
+  throw malformed(`${name} must be ${name.endsWith("from") ? "a cursor, " : ""}${POSITIONS}`);
 }
 
 function isAfter(from: ReadStart, to: SeekTarget): boolean {

@@ -2,7 +2,7 @@
  * Turns the `from` and `to` of a request into offsets. A position is refused and never adjusted.
  */
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
-import { firstSince } from "../../broker/channels/future_records.ts";
+import { firstSince, type SearchableLog } from "../../broker/channels/future_records.ts";
 import { offsetOfTarget } from "../../broker/control/seek.ts";
 import type { SeekTarget } from "../../broker/control/seek_target.ts";
 import { readAhead } from "../../broker/read_ahead.ts";
@@ -27,7 +27,7 @@ export async function startOffset(
   const { store, name } = channel;
   if (from.kind === "cursor") {
     const { cursor } = from;
-    const known = await checkCursor(channel, cursor);
+    const known = await checkCursor(store, cursor, (offset) => messageAt(channel, offset));
     const offset = cursor.after + 1;
     if (chooses || known || offset === store.next() || isSigned(name, cursor)) return offset;
   } else if (chooses || from.kind === "end") {
@@ -47,10 +47,13 @@ export async function startOffset(
  * deleted it. Nothing can be compared then.
  * @throws ReadRefusal if reading on from the cursor would leave a gap
  */
-async function checkCursor(channel: AppendChannel, cursor: RecordCursor): Promise<boolean> {
-  const { store } = channel;
+export async function checkCursor(
+  store: SearchableLog,
+  cursor: RecordCursor,
+  read: (offset: Offset) => Promise<Message | undefined>,
+): Promise<boolean> {
   if (cursor.after >= store.next()) throw badPosition("beyond-end", store);
-  const message = await messageAt(channel, cursor.after);
+  const message = await read(cursor.after);
   if (cursor.after + 1 < store.floor()) throw badPosition("below-floor", store);
   if (message === undefined) return false;
   const { checksum } = cursor;
@@ -90,7 +93,7 @@ export async function messageAt(
  * undefined for a time that has not come yet.
  */
 export async function endOffset(
-  { store }: AppendChannel,
+  { store }: { readonly store: SearchableLog },
   to: SeekTarget,
   clock: Clock,
 ): Promise<Offset | undefined> {

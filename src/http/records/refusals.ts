@@ -37,7 +37,10 @@ const POSITION_REASONS = {
     "or the broker's storage has been restored or emptied since",
 };
 
-export function badPosition(word: keyof typeof POSITION_REASONS, store: AppendStore): ReadRefusal {
+export function badPosition(
+  word: keyof typeof POSITION_REASONS,
+  store: Pick<AppendStore, "floor" | "next">,
+): ReadRefusal {
   return new ReadRefusal(
     word,
     `${

@@ -13,6 +13,7 @@ import {
   placeOf,
   type PostgresqlConnection,
   sqlState,
+  type Target,
 } from "./connection.ts";
 import type { DdlStatement } from "./ddl.ts";
 import { NEEDS_RIGHTS, storageFailure } from "./failures.ts";
@@ -33,6 +34,14 @@ import { REFUSE_UNFINISHED } from "./unfinished.ts";
 
 const TIMEOUT_MS = 5_000;
 const PIECE_ROWS = 5_000;
+
+/** Without fresh statistics, the server could sort a whole channel for each page of it. */
+const PAGED = {
+  statement_timeout: 300_000,
+  default_transaction_read_only: "on",
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+};
 
 /** The SQLSTATEs of a lock that was not granted, a timeout, and a server that shuts down. */
 const PASSING = /^(55P03|57)/;
@@ -55,22 +64,27 @@ export class PostgresqlStoredData implements StoredData, Runner {
   #connection: PostgresqlConnection | undefined;
   #opened: Promise<number> | undefined;
 
+  /** @param isPaged true for a long reading, in which each statement is its own transaction */
   constructor(
-    private readonly settings: PostgresqlProviderConfiguration,
+    private readonly settings:
+      & Target
+      & Partial<Pick<PostgresqlProviderConfiguration, "acknowledge">>,
     private readonly anyRole = false,
+    private readonly isPaged = false,
   ) {}
 
   /** Connects at the first call, and returns the version of the broker's tables, or 0 without them. */
   #open(): Promise<number> {
     return this.#opened ??= (async () => {
+      const settings = this.isPaged ? PAGED : { statement_timeout: TIMEOUT_MS };
       this.#connection = await findServer(this.settings, {
         anyRole: this.anyRole,
-        silenceMs: 2 * TIMEOUT_MS,
+        silenceMs: 2 * settings.statement_timeout,
         prepare: false,
-        settings: { statement_timeout: TIMEOUT_MS },
+        settings,
       });
       // One snapshot hides the changes that a running broker makes meanwhile.
-      await rowsOf(this, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
+      if (!this.isPaged) await rowsOf(this, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY");
       const version = await storedVersion(this);
       // A reader that accepts a replica may also lack the right to read the lease.
       if (version === 0 || this.anyRole) return version;
@@ -84,8 +98,8 @@ export class PostgresqlStoredData implements StoredData, Runner {
     return this.#connection!.run(statements);
   }
 
-  select(sql: string): Promise<unknown[][]> {
-    return rowsOf(this.#reads, sql);
+  select(sql: string, ...values: (string | number | bigint)[]): Promise<unknown[][]> {
+    return rowsOf(this.#reads, sql, ...values);
   }
 
   async *rows(table: string, sql: string): AsyncIterable<unknown[]> {

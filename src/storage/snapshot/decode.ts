@@ -80,18 +80,20 @@ function channel(from: ByteReader, packed: (channel: string) => boolean): Channe
   const kind = STORE_KINDS[from.oneOf(STORE_KINDS.length)];
   const next = from.offset();
   const floor = from.offset();
-  const jobs = kind === "queue" ? from.list(SMALLEST_JOB, () => job(from)) : [];
+  const jobs = kind === "queue" ? from.list(SMALLEST_JOB, () => decodeJob(from)) : [];
   const pack = kind === "append" && packed(name) ? PackedRecords.read(from) : undefined;
   const listed = kind !== "queue" && pack === undefined;
   const records = listed ? from.list(SMALLEST.record, () => decodeRecord(from)) : [];
-  const positions = kind === "append" ? from.list(SMALLEST.position, () => position(from)) : [];
+  const positions = kind === "append"
+    ? from.list(SMALLEST.position, () => decodePosition(from))
+    : [];
   if (from.format < 22) positions.push(...groupStartMark({ name, kind, next, floor }));
-  const holds = from.list(SMALLEST_HOLD, () => hold(from));
+  const holds = from.list(SMALLEST_HOLD, () => decodeHold(from));
   const channel = { name, kind, next, floor, records, jobs, positions, holds };
   return pack === undefined ? channel : { ...channel, packed: pack };
 }
 
-function job(from: ByteReader): Job {
+export function decodeJob(from: ByteReader): Job {
   return {
     ...decodeRecord(from),
     attempts: from.u32(),
@@ -100,7 +102,7 @@ function job(from: ByteReader): Job {
   };
 }
 
-function position(from: ByteReader): Position {
+export function decodePosition(from: ByteReader): Position {
   return {
     reader: from.text(),
     offset: from.offset(),
@@ -110,7 +112,7 @@ function position(from: ByteReader): Position {
   };
 }
 
-function hold(from: ByteReader): Hold {
+export function decodeHold(from: ByteReader): Hold {
   return {
     clientId: from.text(),
     packetId: from.u16(),

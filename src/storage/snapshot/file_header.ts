@@ -37,19 +37,35 @@ export function openFile(
   file: Uint8Array,
   kind: FileKind | undefined,
 ): { readonly header: Header; readonly body: Uint8Array; readonly format: number } {
-  if (file.byteLength < SMALLEST_FILE) {
+  checkBeginning(file, file.byteLength);
+  const end = file.byteLength - CHECKSUM_BYTES;
+  checkSum(crc32c(file.subarray(0, end)), file.subarray(end));
+  return { ...readHeader(file, kind), body: file.subarray(BODY_AT, end) };
+}
+
+/** `file` may be only the header of a file that has `size` bytes. */
+export function checkBeginning(file: Uint8Array, size: number): void {
+  if (size < SMALLEST_FILE) {
     throw new SnapshotFault(
-      `is damaged: it has ${file.byteLength} bytes, and a snapshot has ${SMALLEST_FILE} at least`,
+      `is damaged: it has ${size} bytes, and a snapshot has ${SMALLEST_FILE} at least`,
     );
   }
   if (MAGIC.some((byte, i) => file[i] !== byte)) {
     throw new SnapshotFault("is no snapshot: it does not begin with SAGUSNAP");
   }
-  const end = file.byteLength - CHECKSUM_BYTES;
-  const view = new DataView(file.buffer, file.byteOffset, file.byteLength);
-  if (crc32c(file.subarray(0, end)) !== view.getUint32(end, true)) {
+}
+
+export function checkSum(computed: number, stored: Uint8Array): void {
+  if (computed !== new DataView(stored.buffer, stored.byteOffset).getUint32(0, true)) {
     throw new SnapshotFault("is damaged: its checksum does not match its contents");
   }
+}
+
+export function readHeader(
+  file: Uint8Array,
+  kind: FileKind | undefined,
+): { readonly header: Header; readonly format: number } {
+  const view = new DataView(file.buffer, file.byteOffset, file.byteLength);
   const writer = writerText(file.subarray(WRITER_AT, WRITER_AT + WRITER_BYTES));
   const writtenAt = view.getBigInt64(WRITTEN_AT_AT, true);
   const version = view.getUint32(VERSION_AT, true);
@@ -68,7 +84,7 @@ export function openFile(
     );
   }
   const header = { kind: found as FileKind, writer, writtenAt };
-  return { header, body: file.subarray(BODY_AT, end), format: version };
+  return { header, format: version };
 }
 
 function writerText(bytes: Uint8Array): string {

@@ -27,6 +27,16 @@ export function channelFile(channel: string): string {
   return encoded + CHANNEL_SUFFIX;
 }
 
+/** Returns undefined if `channelFile` gives no channel this file. */
+export function channelOfFile(file: string): string | undefined {
+  try {
+    const channel = decodeURIComponent(file.slice(0, -CHANNEL_SUFFIX.length));
+    return channelFile(channel) === file ? channel : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** A channel's suffix is replaced, because appending to it could make the name too long. */
 export function temporaryFile(file: string): string {
   if (!file.endsWith(CHANNEL_SUFFIX)) return file + TEMPORARY_SUFFIX;

@@ -20,7 +20,7 @@ import { AMQP_TABLES } from "./workers/amqp_schema.ts";
 import { failureOf, openLeavingNoFile, pragma, sizeOf } from "./workers/connection.ts";
 import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/opening.ts";
 import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema.ts";
-import { iterate } from "./workers/statements.ts";
+import { cached, iterate } from "./workers/statements.ts";
 import { hasTable, openPart } from "./workers/upgrade.ts";
 import { refuseForeignLog } from "./foreign_log.ts";
 import { refuseEmptied } from "./log_file.ts";
@@ -38,7 +38,7 @@ export class SqliteStoredData implements StoredData {
 
   /** @param open opens the file at the first read */
   constructor(
-    private readonly settings: SqliteProviderConfiguration,
+    private readonly settings: SqliteProviderConfiguration | { readonly filePath: string },
     private readonly open = openLeavingNoFile,
   ) {
     const path = this.#path = behindLinks(settings.filePath);
@@ -47,16 +47,18 @@ export class SqliteStoredData implements StoredData {
   }
 
   get #database(): DatabaseSync {
+    if (this.#opened !== undefined) return this.#opened;
     refuseEmptied(this.#path);
-    if (sizeOf(this.#path) === 0) return this.#opened ??= new DatabaseSync(":memory:");
+    if (sizeOf(this.#path) === 0) return this.#opened = new DatabaseSync(":memory:");
     if (Deno.statSync(this.#path).isDirectory) throw new Error("is a folder, and no database");
-    if (this.#opened === undefined) refuseForeignLog(this.#path);
-    return this.#opened ??= this.open(this.#path);
+    refuseForeignLog(this.#path);
+    return this.#opened = this.open(this.#path);
   }
 
-  select(sql: string): Promise<unknown[][]> {
+  select(sql: string, ...values: (string | number | bigint)[]): Promise<unknown[][]> {
+    const text = values.length === 0 ? sql : sql.replace(/\$(?=\d)/g, "?");
     return Promise.resolve(
-      Array.from(iterate<unknown[]>(this.#database, sql, [], "bigint arrays")),
+      cached(this.#database, text, "bigint arrays").all(...values) as unknown as unknown[][],
     );
   }
 
@@ -104,7 +106,10 @@ export class SqliteStoredData implements StoredData {
     if (isNew) createSchema(copy, "", 0n);
     else {
       copySchema(file, copy);
-      ceilingOf({ ...this.settings, ...request }, Number(pragma(file, "page_size").page_size));
+      ceilingOf(
+        { maxBytes: undefined, ...this.settings, ...request },
+        Number(pragma(file, "page_size").page_size),
+      );
     }
     const channels = upgradeAndLoad(copy, { filePath, stores: request.stores }, say);
     if (request.amqp) openPart(copy, AMQP_TABLES);

@@ -178,9 +178,9 @@ export function openLeavingNoFile(path: string): DatabaseSync {
 }
 
 /** Like `openToInspect`, but the first read fails where that would read a copy. */
-export function openInPlace(filePath: string): DatabaseSync {
+export function openInPlace(filePath: string, isInUse = false): DatabaseSync {
   refuseEmptied(filePath);
-  const readOnly = sizeOf(filePath + "-wal") > 0;
+  const readOnly = isInUse || sizeOf(filePath + "-wal") > 0;
   const database = new DatabaseSync(filePath, { readOnly, timeout: BUSY_TIMEOUT_MS });
   try {
     pragma(database, "query_only=1");
