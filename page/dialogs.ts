@@ -44,7 +44,7 @@ export function showDetails(
   });
 }
 
-type ActionBody = Record<string, string | number | boolean | undefined>;
+export type ActionBody = Record<string, string | number | boolean | undefined>;
 
 /** An input of an action's dialog. The type of the body's value decides the kind of input. */
 interface ActionField {
@@ -63,6 +63,8 @@ export interface Action {
   readonly body: Readonly<ActionBody>;
   /** The values of the body that the user can change before confirming. */
   readonly fields?: readonly ActionField[];
+  /** Draws inputs of its own, which change the body. The action waits until they are `ready`. */
+  readonly form?: (body: ActionBody) => { readonly content: Content; readonly ready: boolean };
   readonly question: string;
   readonly consequence: string;
   readonly danger?: boolean;
@@ -113,17 +115,18 @@ function fieldInput({ name, label, lines, choices }: ActionField, body: ActionBo
 }
 
 function askFirst(action: Action): void {
-  const { name, label, fields, question, consequence, done, danger } = action;
+  const { name, label, fields, form, question, consequence, done, danger } = action;
   const body = { ...action.body };
   // After the action, a dialog with the details of a row would show old facts. A trace is the
   // exception, because its packets appear in that dialog.
   const after = name.endsWith("trace") ? state.dialog : undefined;
   let busy = false;
   let failure: string | undefined;
-  const dialog = () => [
+  const dialog = (own = form?.(body)) => [
     h("h2", { id: "dialog-title" }, question),
     h("p", null, consequence),
     fields?.map((field) => fieldInput(field, body)),
+    own?.content,
     failure && h("p.failure", { role: "alert" }, failure),
     h(
       "footer",
@@ -132,7 +135,7 @@ function askFirst(action: Action): void {
       h("button.primary", {
         id: "confirm",
         class: danger && "danger",
-        disabled: busy,
+        disabled: busy || own?.ready === false,
         onclick: act,
       }, busy ? "Working…" : label),
     ),

@@ -197,6 +197,8 @@ export interface Feed<T> {
   before?: T;
   error?: RouteError;
   heardAt?: number;
+  /** The route, with its query, that `body` came from. */
+  answered?: string;
 }
 
 interface Polled {
@@ -274,11 +276,13 @@ export function readWhatIsDue(): void {
 
 async function read(each: Polling): Promise<void> {
   const before = each.asked === each.route && !each.error ? each.body : undefined;
-  Object.assign(each, { busy: true, asked: each.route });
+  const { route } = each;
+  Object.assign(each, { busy: true, asked: route });
   try {
     const signal = AbortSignal.timeout(each.timeoutMs);
     const body = await (each.load?.(before) ?? ask<Polled>(each.route, { signal }, each.reviver));
-    Object.assign(each, { before: each.body, body, error: undefined, heardAt: Date.now() });
+    const heardAt = Date.now();
+    Object.assign(each, { before: each.body, body, error: undefined, heardAt, answered: route });
     each.dueAt = performance.now() +
       (body.restMs ?? Math.max(each.everyMs, body.loading ? 0 : restAfter(body.took_ms)));
   } catch (error) {

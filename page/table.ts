@@ -63,6 +63,8 @@ export interface ListPage<Row> {
   readonly searched?: number;
   readonly loading?: boolean;
   readonly overflowed?: boolean;
+  /** The channels whose older topics may be missing. */
+  readonly partly_read?: readonly string[];
 }
 
 type FieldOf<Row> = (keyof NoInfer<Row> & string) | undefined;
@@ -187,13 +189,24 @@ export function listSection<Row>(list: List<Row>): Content {
   );
 }
 
-function caveat({ complete, searched, loading, overflowed }: ListPage<unknown>): Content {
+function caveat(page: ListPage<unknown>): Content {
+  const { complete, searched, loading, overflowed, partly_read: channels = [] } = page;
   if (complete === false) {
     return `The search stopped after the first ${
       exact(searched)
     } messages, because it took too long.`;
   }
   if (loading) return "Stored values are still being read.";
+  if (channels.length > 0) {
+    const link = (channel: string) =>
+      h("a", { href: withQuery("#channels", { channel }) }, channel);
+    return [
+      "Topics that have been silent since the broker started may be missing, because only the newest records were read of ",
+      channels.slice(0, 10).map((channel, i) => [i > 0 && ", ", link(channel)]),
+      channels.length > 10 && ` and ${exact(channels.length - 10)} more`,
+      ". A channel's own filter searches all its records.",
+    ];
+  }
   return overflowed && "The list of topics is full, so some are missing.";
 }
 

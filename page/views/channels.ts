@@ -2,8 +2,11 @@ import { actionButton } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import { bytes, count, exact, keptFor, rate, type Retention, waited } from "../figures.ts";
 import { plotSection } from "../plots.ts";
-import { withQuery } from "../state.ts";
+import { phone, place, withQuery } from "../state.ts";
 import { ago, badge, figure, type List, listSection, words } from "../table.ts";
+import { memberList } from "./members.ts";
+import { moveButton } from "./move_reader.ts";
+import { recordsAddress, recordsView } from "./records.ts";
 
 interface ChannelRow {
   readonly channel: string;
@@ -43,7 +46,10 @@ const CHANNELS: List<ChannelRow> = {
     }),
     words("provider", "Storage", { on: "details" }),
     figure("per_second", "Publishes per second", { on: "phone", as: rate }),
-    figure("records", "Records", { on: "phone" }),
+    figure("records", "Records", {
+      on: "phone",
+      show: (row) => h("a", { href: recordsAddress(row.channel) }, count(row.records)),
+    }),
     figure("bytes", "Size", { as: bytes }),
     figure("floor_offset", "Offset of the oldest record", {
       on: "details",
@@ -62,9 +68,15 @@ const CHANNELS: List<ChannelRow> = {
     figure("behind", "Most records unread", { tone: (row) => row.losing && "bad" }),
   ],
   more: ({ retention }) => retention && h("p.about", null, `The channel ${retention.says}.`),
+  // The row has no room for a button, so its number of records is the link.
+  changeable: () => false,
+  actions: ({ channel }) =>
+    h("button", { onclick: () => location.hash = recordsAddress(channel) }, "Show records"),
 };
 
 export function channelsView(): Content {
+  const channel = place().query.get("channel");
+  if (channel !== null) return recordsView(channel);
   return [listSection(CHANNELS)];
 }
 
@@ -81,14 +93,44 @@ function forgetButton(channel: string, reader: string): Content {
   });
 }
 
-interface ReaderRow {
-  readonly reader: string;
+/** The fields that say whether a session or a group is being served. */
+interface ReaderState {
   readonly channel: string;
+  /** Null for a bridge, and the number of connected members in the list of groups. */
+  readonly connected: boolean | number | null;
+  readonly waits_for_right_at?: number | null;
+}
+
+function stateBadge({ connected, waits_for_right_at: waitsAt }: ReaderState): Content {
+  if (waitsAt) return badge("waits for a right", "warn");
+  return connected === null ? "" : connected ? badge("reading", "good") : badge("offline");
+}
+
+function waitNote({ channel, waits_for_right_at: offset }: ReaderState): Content {
+  return !!offset && h(
+    "p.warn",
+    null,
+    "It has no permission to read ",
+    h("a", { href: recordsAddress(channel, offset) }, `record ${exact(offset)}`),
+    ", or its login back end has not answered. It goes on when it gets the right, or when you move it past the record.",
+  );
+}
+
+/** A phone has no column for the state, so a wait stands beside the lag. */
+function lagCell(records: number, row: ReaderState): Content {
+  return [
+    count(records),
+    phone.matches && !!row.waits_for_right_at && h("div.warn", null, "lacks a right"),
+  ];
+}
+
+interface ReaderRow extends ReaderState {
+  readonly reader: string;
   readonly position: number;
   readonly behind: number;
   readonly missed: number;
   readonly forgettable: boolean;
-  readonly connected: boolean | null;
+  readonly movable: boolean;
 }
 
 const READERS: List<ReaderRow> = {
@@ -100,22 +142,24 @@ const READERS: List<ReaderRow> = {
   columns: [
     words("reader", "Reader"),
     words("channel", "Channel"),
-    words("connected", "State", {
-      width: "narrow",
-      show: ({ connected }) =>
-        connected === null ? "" : connected ? badge("reading", "good") : badge("offline"),
-    }),
+    words("connected", "State", { width: "narrow", show: stateBadge }),
     figure("position", "Next offset", { as: exact }),
-    figure("behind", "Records behind", { on: "phone" }),
+    figure("behind", "Records behind", { on: "phone", show: (row) => lagCell(row.behind, row) }),
     figure("missed", "Lost to retention", { on: "phone", tone: (row) => row.missed > 0 && "bad" }),
   ],
-  actions: ({ channel, reader, forgettable }) => forgettable && forgetButton(channel, reader),
+  more: (row) => [
+    waitNote(row),
+    row.movable && row.reader.startsWith("group:") && memberList(row.reader.slice("group:".length)),
+  ],
+  actions: ({ channel, reader, movable, forgettable }) => [
+    movable && moveButton(channel, reader),
+    forgettable && forgetButton(channel, reader),
+  ],
 };
 
-interface GroupRow {
+interface GroupRow extends ReaderState {
   readonly group: string;
   readonly filter: string;
-  readonly channel: string;
   readonly connected: number;
   readonly members: number;
   readonly inflight: number;
@@ -133,19 +177,27 @@ const GROUPS: List<GroupRow> = {
     words("group", "Group"),
     words("filter", "Topics"),
     words("channel", "Channel"),
+    words(undefined, "State", { width: "narrow", show: stateBadge }),
     figure("connected", "Members connected", {
       show: (row) => `${count(row.connected)} of ${count(row.members)}`,
     }),
     figure("inflight", "In progress"),
-    figure("lag_records", "Records behind", { on: "phone" }),
+    figure("lag_records", "Records behind", {
+      on: "phone",
+      show: (row) => lagCell(row.lag_records, row),
+    }),
     figure("lag_seconds", "Longest wait", {
       on: "phone",
       as: waited,
       tone: (row) => row.lag_seconds > 300 && "warn",
     }),
   ],
+  more: (row) => [waitNote(row), memberList(`${row.group}/${row.filter}`)],
   actions: ({ channel, group, filter, members }) =>
-    members === 0 && channel && forgetButton(channel, `group:${group}/${filter}`),
+    channel && [
+      moveButton(channel, `group:${group}/${filter}`),
+      members === 0 && forgetButton(channel, `group:${group}/${filter}`),
+    ],
 };
 
 interface LossRow {

@@ -503,6 +503,48 @@ paths:
                 properties: {rows: {type: array, items: {}}, next: {type: [number, "null"]}, took_ms: {type: number}}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/messages/channel:
+    get:
+      tags: [monitoring]
+      summary: List the records of a channel of any type, newest first.
+      description: >-
+        Give at most one of at, before, from and offset. A row has the fields of the HTTP API's records, and bytes, publisher and
+        payload_cut. Its payload_encoding is text or base64, and its payload ends after 1 KiB. complete is false if the search
+        ran out of time, after a second in each direction. Go on with older or newer then. A latest channel is read for five
+        seconds, and then needs a narrower filter.
+      parameters:
+        - {name: channel, in: query, required: true, schema: {type: string}}
+        - {name: filter, in: query, description: An MQTT topic filter., schema: {type: string}}
+        - {name: at, in: query, description: "The rows around a position, written as for seek-reader.", schema: {type: string}}
+        - {name: before, in: query, description: The older of the previous answer., schema: {type: integer}}
+        - {name: from, in: query, description: The newer of the previous answer., schema: {type: integer}}
+        - name: offset
+          in: query
+          description: One record, with its properties and up to 256 KiB of its payload.
+          schema: {type: integer}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 25}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [channel, type, floor, end, rows, took_ms]
+                properties:
+                  channel: {type: string}
+                  type: {type: string}
+                  dead_letters_of: {type: string, description: The queue whose dead letters the channel has.}
+                  floor: {type: number}
+                  end: {type: number, description: The offset of the next record.}
+                  rows: {type: array, items: {}}
+                  found: {type: [number, "null"], description: The first matching record at or after the position.}
+                  older: {type: [number, "null"]}
+                  newer: {type: [number, "null"]}
+                  complete: {type: boolean}
+                  took_ms: {type: number}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/messages/series:
     get:
       tags: [monitoring]
@@ -757,6 +799,21 @@ paths:
         "200": {$ref: "#/components/responses/List"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/sessions/members:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the members of a group.
+      description: unacknowledged counts all messages in flight to a member, also those of its other subscriptions.
+      parameters:
+        - {name: group, in: query, required: true, description: "The subscription without $share/.", schema: {type: string}}
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/sessions/amqp:
     get:
       tags: [monitoring]
@@ -774,7 +831,9 @@ paths:
     get:
       tags: [monitoring]
       summary: Get a page of the readers of channels.
-      description: "`behind` counts unread records and `missed` those deleted unread, both over the whole channel."
+      description: >-
+        `behind` counts unread records and `missed` those deleted unread, both over the whole channel. A group's `behind` is its
+        `lag_records`. `waits_for_right_at` is the offset of a record that the reader is owed and may not read, or null.
       parameters:
         - {$ref: "#/components/parameters/filter"}
         - {$ref: "#/components/parameters/sort"}
@@ -782,6 +841,32 @@ paths:
         - {$ref: "#/components/parameters/page_size"}
       responses:
         "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/consumers/seek:
+    get:
+      tags: [monitoring]
+      summary: Count the records that seek-reader would repeat or skip.
+      description: It takes the fields of that action, and changes nothing.
+      parameters:
+        - {name: channel, in: query, required: true, schema: {type: string}}
+        - {name: reader, in: query, required: true, schema: {type: string}}
+        - {name: to, in: query, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [position, offset, repeated, skipped, exact, took_ms]
+                properties:
+                  position: {type: number, description: The position now.}
+                  offset: {type: number, description: The position after the move.}
+                  repeated: {type: number, description: The records from offset on that the reader has passed or been sent.}
+                  skipped: {type: number, description: The records below offset that it has not acknowledged.}
+                  exact: {type: boolean, description: False if the two figures are upper limits.}
+                  took_ms: {type: number}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/position-lost/list:
@@ -830,7 +915,8 @@ paths:
       tags: [monitoring]
       summary: Get a page of the topics that the broker has seen.
       description: >-
-        The filter searches all levels, and may be an MQTT topic filter.
+        The filter searches all levels, and may be an MQTT topic filter. overflowed is true if topics may be missing, and
+        partly_read names the channels whose older records were not read for the list.
       parameters:
         - {name: below, in: query, description: The topic whose next level is listed., schema: {type: string}}
         - {$ref: "#/components/parameters/filter"}
@@ -1236,6 +1322,26 @@ paths:
               type: object
               required: [channel, reader]
               properties: {channel: {type: string}, reader: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/seek-reader:
+    post:
+      tags: [actions]
+      summary: Move the position of a session or a group in an append channel.
+      description: >-
+        A reader is mqtt:<client id> or group:<name>/<filter>. to is an offset, 0 for the oldest record, -1 for the end, an
+        RFC 3339 time or a duration before now. A position outside the stored records is refused with 409.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [channel, reader, to]
+              properties: {channel: {type: string}, reader: {type: string}, to: {type: [string, integer]}}
       responses:
         "200": {$ref: "#/components/responses/Done"}
         "202": {$ref: "#/components/responses/Done"}

@@ -13,6 +13,7 @@ export const ACTION_NAMES = [
   "disconnect",
   "forget-session",
   "forget-reader",
+  "seek-reader",
   "purge-jobs",
   "retry-dead-letters",
   "purge-dead-letters",

@@ -18,7 +18,7 @@ export const PAYLOAD_SCOPE = "/v1/operations/topics";
 const WITHOUT_SCOPES = "only a name of the password file without scopes may act";
 
 export class Actions {
-  /** The recent views of payloads, each as the JSON of its user, path and queue. */
+  /** The recent views of payloads, each as the JSON of its user, path, and queue or channel. */
   readonly #looks = new Set<string>();
   #looksFrom = 0;
 
@@ -60,7 +60,8 @@ export class Actions {
       this.#looksFrom = this.clock.monotonic();
       this.#looks.clear();
     }
-    const fields = { user: caller.name, path, queue: query.get("queue")?.slice(0, 255) };
+    const [queue, channel] = ["queue", "channel"].map((name) => query.get(name)?.slice(0, 255));
+    const fields = { user: caller.name, path, queue, channel };
     const key = JSON.stringify(fields);
     if (!this.#looks.has(key)) this.log.info("an operator looked at messages", fields);
     this.#looks.add(key);

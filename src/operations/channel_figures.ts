@@ -169,8 +169,7 @@ export function channelRow(channel: ChannelStats, stats: BrokerStats) {
 /** Returns the number of a channel's messages that still have to be consumed. */
 export function owed(channel: ChannelStats): number {
   if (channel.type === "queue") return channel.depth;
-  if (channel.type === "latest" || channel.consumers === 0) return 0;
-  return channel.next - channel.lowestPosition;
+  return channel.type === "latest" ? 0 : channel.behind;
 }
 
 /** Returns true if retention has deleted records that a reader of the channel has not read yet. */

@@ -30,7 +30,10 @@ export class EnvironmentOperator {
     const logins = this.#rules(caller.name);
     const reads = (topic: string) => logins.some((rules) => this.#readsTopic(rules, topic));
     if (this.hidesPayloads) return caller;
-    if (scopeCovers(MESSAGES, request.path) && !reads(request.query.get("topic") ?? "")) {
+    // The records of a channel have many topics, so that route decides on each.
+    const ofOneTopic = scopeCovers(MESSAGES, request.path) &&
+      request.path !== `${MESSAGES}/channel`;
+    if (ofOneTopic && !reads(request.query.get("topic") ?? "")) {
       throw new HttpError(403, "SAGUIN_USER may not read this topic over MQTT");
     }
     // `actions: true` shows the whole tree to every operator without scopes.

@@ -13,7 +13,9 @@ import type { Pace } from "../platform/async/pace.ts";
 import { logReaders } from "../broker/broadcast/log_reader.ts";
 import { liveQueues } from "../broker/broadcast/live_queue.ts";
 import { heldPublishes } from "../broker/publishing/exactly_once.ts";
+import type { AppendChannel } from "../broker/channels/append/channel.ts";
 import type { Channel } from "../broker/channels/channel.ts";
+import { GroupReader } from "../broker/channels/groups/reader.ts";
 import { type GroupRows, groups } from "./v1/channels/groups.ts";
 import type { AmqpView } from "./views.ts";
 import type { RuntimeFigures } from "./metrics/runtime.ts";
@@ -47,6 +49,8 @@ export interface AppendStats extends ChannelStatsBase {
   /** The number of readers with a position. `lowestPosition` is 0 if there are none. */
   readonly consumers: number;
   readonly lowestPosition: number;
+  /** The lag of the reader that is furthest behind, in records. */
+  readonly behind: number;
   /** The slowest reader, if retention has deleted records that it had not read. */
   readonly passedReader: string | undefined;
   readonly positionsLost: number;
@@ -257,6 +261,7 @@ function collectChannelStats(channel: Channel, settings: Settings): ChannelStats
         bytes: store.bytes(),
         consumers: channel.readerCount,
         lowestPosition,
+        behind: mostBehind(channel, lowestPosition),
         passedReader: passed?.[0],
       };
     }
@@ -284,4 +289,14 @@ function collectChannelStats(channel: Channel, settings: Settings): ChannelStats
       };
     }
   }
+}
+
+/** A group counts with its own lag, which leaves out the records that it has finished out of order. */
+function mostBehind(channel: AppendChannel, lowestPosition: number): number {
+  if (channel.readerCount === 0) return 0;
+  const next = channel.store.next();
+  const groups = [...channel.otherReaders].filter((reader) => reader instanceof GroupReader);
+  if (groups.length === 0) return next - lowestPosition;
+  const ofOthers = next - (channel.slowestReader(false)?.[1] ?? next);
+  return groups.reduce((most, { lag }) => Math.max(most, lag.records), ofOthers);
 }

@@ -124,12 +124,22 @@ Deno.test("the OpenAPI files", async (test) => {
   });
 
   await test.step("H1.11 the answers to operators fit their file", async () => {
-    using _client = await WireClient.connected(broker.port, {
+    using client = await WireClient.connected(broker.port, {
       clientId: "x",
       userName: "ann",
       password: SECRET,
     });
-    const values: Record<string, string> = { vhost: "%2F", table: "readings", topic: "log/a" };
+    await client.subscribe({ subscriptions: [{ filter: "$share/g/log/none", qos: 1 }] });
+    await client.expectSuback(1, [1]);
+    const values: Record<string, string> = {
+      vhost: "%2F",
+      table: "readings",
+      topic: "log/a",
+      channel: "log",
+      group: "g/log/none",
+      reader: "group:g/log/none",
+      to: "0",
+    };
     const order = ["PUT", "POST", "GET", "DELETE"];
     const rank = (name: string) =>
       name.endsWith("/users/add")

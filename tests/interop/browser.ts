@@ -10,6 +10,7 @@ export interface Opening {
   readonly password?: string;
   readonly width?: number;
   readonly height?: number;
+  readonly timeZone?: string;
   readonly scheme?: "light" | "dark";
 }
 
@@ -95,6 +96,10 @@ export class Browser implements AsyncDisposable {
 
   fill(selector: string, text: string): Promise<void> {
     return this.#ask("fill", { selector, text });
+  }
+
+  choose(selector: string, value: string): Promise<void> {
+    return this.#ask("choose", { selector, value });
   }
 
   press(key: string): Promise<void> {

@@ -19,13 +19,14 @@ let requests = [];
 
 const commands = {
   /** A fresh profile, and the page at `url` in it; the status of the answer. */
-  async open({ url, user, password, width, height, scheme }) {
+  async open({ url, user, password, width, height, scheme, timeZone }) {
     await context?.close();
     complaints = [];
     requests = [];
     context = await browser.newContext({
       viewport: { width, height },
       colorScheme: scheme,
+      timezoneId: timeZone,
       // The tests make their own certificates.
       ignoreHTTPSErrors: true,
       ...user === undefined ? {} : { httpCredentials: { username: user, password } },
@@ -75,6 +76,7 @@ const commands = {
   },
   scheme: (media) => page.emulateMedia(media),
   fill: ({ selector, text }) => page.locator(selector).fill(text),
+  choose: ({ selector, value }) => page.locator(selector).selectOption(value),
   press: ({ key }) => page.keyboard.press(key),
   evaluate: ({ expression }) => page.evaluate(expression),
   async screenshot({ path }) {

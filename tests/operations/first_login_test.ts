@@ -72,6 +72,9 @@ Deno.test("SAGUIN_USER sees the topics that it may read over MQTT, and gains no 
       assert.match(await ask(`messages/${route}?topic=${topic}`), /^403/);
     }
   }
+  assert.match(await ask("messages/channel?channel=log"), /^200 (?![^]*hidden).*"log\/a"/);
+  assert.match(await ask("messages/channel?channel=log&offset=2"), /^404/);
+  assert.match(await ask("messages/channel?channel=jobs"), /^200 .*"rows":\[\]/);
   assert.doesNotMatch(await ask("queues/jobs?list=jobs"), /payload/);
   assert.match(await hour.ask(ANNA, `${OPERATIONS}/data?topic=%23`, "DELETE"), /^403/);
   assert.match(await hour.ask(ANNA, "/v1/actions/disconnect", "POST", { client_id: "a" }), /^403/);

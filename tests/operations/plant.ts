@@ -21,6 +21,7 @@ export const PASSWORD = "engine";
 
 const SCOPES = {
   ada: "",
+  keeper: ":everything",
   reader: ":/v1",
   viewer: ":/v1/operations/overview,/v1/operations/queues/welds",
   historian: ":/v1/operations/messages",

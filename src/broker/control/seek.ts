@@ -121,7 +121,7 @@ async function move(
       return { word: "no-session", reason: "another connection has taken the client id over" };
     }
     const moved = () => say(String(place));
-    if (groups === undefined) await store(deps, session, channel, place, moved);
+    if (groups === undefined) await seekSession(session, channel, place, clock, moved);
     for (const group of groups ?? []) {
       await group.seek(place, group === groups?.at(-1) ? moved : () => {});
     }
@@ -197,11 +197,15 @@ function pastEnd(store: SearchableLog): SeekRefusal {
   };
 }
 
-async function store(
-  deps: ControlDependencies,
+/**
+ * Stores a session's new position, and calls `moved` before any record is delivered from it.
+ * @throws StorageFailure
+ */
+export async function seekSession(
   session: Session,
   channel: AppendChannel,
   offset: Offset,
+  clock: Clock,
   moved: (offset: Offset) => void,
 ): Promise<void> {
   const reading = channel.consumer(session);
@@ -210,7 +214,7 @@ async function store(
     reader: sessionReader(session.clientId),
     offset,
     expiry: session.lifetime.expiry,
-    lastSeen: deps.context.clock.wall(),
+    lastSeen: clock.wall(),
   }, "answering");
   // The session may have started reading during the write. In that case, move its consumer too.
   const begun = channel.consumer(session);

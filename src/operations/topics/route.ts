@@ -10,6 +10,7 @@ import { HttpError, type HttpRequest, type HttpResponse } from "../../listeners/
 import { Listing, visitAll } from "../v1/listing.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
+import { addOlderTopics } from "./older_topics.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
@@ -28,7 +29,7 @@ const SHAPE = {
 
 /**
  * Retained and `latest` values are all loaded into the topic tree, batch by batch. From an `append`
- * channel, only the newest batch is loaded.
+ * channel, the newest batch is loaded in any case, and older records as far as limits allow.
  */
 const BATCH = 128;
 const BATCH_BYTES = 256 * 1024;
@@ -61,6 +62,8 @@ type VisitTopics = (each: (seen: SeenTopic) => void) => Promise<void>;
 export class TopicsRoute {
   readonly #seen: SeenTopics;
   #stored: "unread" | "reading" | "read" | Error = "unread";
+  /** The channels that may have topics which the tree lacks. */
+  #partlyRead: readonly string[] = [];
 
   /**
    * Starts recording every accepted publish for the topic tree, whose memory limit is `mostBytes`.
@@ -99,7 +102,7 @@ export class TopicsRoute {
     await this.#beginReading();
     const loading = this.#stored !== "read";
     const listing = new Listing<TopicBranch>(query, SHAPE, clock);
-    const { topics, now, overflowed } = this.#seen;
+    const { topics, now } = this.#seen;
     const prefix = query.has("below") ? `${query.get("below")}/` : "";
     const visit: VisitTopics = (each) =>
       visitAll(topics.values(), clock, (seen) => {
@@ -110,7 +113,9 @@ export class TopicsRoute {
     if (listing.filters) await this.#search(listing, visit, prefix, query.get("filter")!.trim());
     else await this.#level(listing, visit, prefix);
     const wallMs = toMilliseconds(clock.wall());
-    return listing.answer({ loading, overflowed }, ({ own, at, per_minute, ...branch }) => ({
+    const overflowed = this.#seen.overflowed || this.#partlyRead.length > 0;
+    const gaps = { loading, overflowed, partly_read: this.#partlyRead };
+    return listing.answer(gaps, ({ own, at, per_minute, ...branch }) => ({
       ...branch,
       per_minute: Math.round(10 * per_minute) / 10,
       at: new Date(wallMs - 1_000 * (now - at)),
@@ -174,6 +179,15 @@ export class TopicsRoute {
   }
 
   async #readStored(): Promise<void> {
+    const { routes, context: { clock } } = this.broker;
+    await this.#readNewest();
+    const channels = [...routes.placements()].flatMap((each) =>
+      each.deadLetter ? [] : each.channel
+    );
+    this.#partlyRead = await addOlderTopics(channels, this.#seen, clock);
+  }
+
+  async #readNewest(): Promise<void> {
     const { clock } = this.broker.context;
     const pace = new Pace(clock);
     for await (const records of storedMessages(this.broker)) {

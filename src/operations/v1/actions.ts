@@ -16,6 +16,7 @@ import {
 import { deadLettersOf, jobsOf } from "./channels/messages.ts";
 import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
+import { seekReader } from "./channels/seek_reader.ts";
 import { seekBridge } from "./bridges/seek_bridge.ts";
 import { retryParked, skipParked } from "./bridges/parked.ts";
 import {
@@ -95,6 +96,10 @@ function textIn(body: Body, key: string): string {
   const value = body[key];
   if (typeof value === "string") return value;
   throw new HttpError(400, `the body needs ${key} as a text`);
+}
+
+function positionIn(body: Body): string {
+  return typeof body.to === "number" ? String(body.to) : textIn(body, "to");
 }
 
 /** @param act performs the action, and returns false if the object does not exist */
@@ -195,6 +200,14 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       ["channel", "reader"],
       (channel, reader) => forgetReader(deps, channel, reader),
     ),
+    "seek-reader": {
+      keys: ["channel", "reader", "to"],
+      async run(body, done) {
+        const [channel, reader] = [textIn(body, "channel"), textIn(body, "reader")];
+        await seekReader(broker, { channel, reader, to: positionIn(body) });
+        done(1);
+      },
+    },
     "purge-jobs": onMessages((name) => jobsOf(queueNamed(deps, name), broker.context.clock).purge),
     "retry-dead-letters": onMessages((name) => deadLettersOf(queueNamed(deps, name)).retry),
     "purge-dead-letters": onMessages((name) => deadLettersOf(queueNamed(deps, name)).purge),
@@ -211,7 +224,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
         const [filter, channel] = ["filter", "channel"].map((key) =>
           key in body ? textIn(body, key) : undefined
         );
-        const to = typeof body.to === "number" ? String(body.to) : textIn(body, "to");
+        const to = positionIn(body);
         return seekBridge(deps, { bridge: textIn(body, "bridge"), filter, channel, to }, done);
       },
     },

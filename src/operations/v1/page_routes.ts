@@ -22,7 +22,8 @@ import { HttpError, type HttpRequest, jsonResponse } from "../../listeners/http/
 import type { HttpRoute, OperationsCall } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "./actions.ts";
 import { alertsFor } from "./alerts.ts";
-import { groupRows } from "./channels/groups.ts";
+import { groupRowsWithWaits, memberRows } from "./channels/groups.ts";
+import { previewSeek } from "./channels/seek_reader.ts";
 import { lossRow } from "./channels/position_lost.ts";
 import { refusalRows } from "./clients/refused.ts";
 import type { AmqpView } from "../views.ts";
@@ -80,6 +81,12 @@ export function pageAnswers(
       ({ request, caller }) =>
         topicsFor(request, caller, MESSAGES).about(name, request, settings(), caller?.reads),
     ])),
+    "messages/channel": async ({ request, caller }) => {
+      topicsFor(request, caller, MESSAGES);
+      const { channelRecords } = await import("../records/route.ts");
+      return await channelRecords(broker, request.query, caller?.reads);
+    },
+    "consumers/seek": ({ request: { query } }) => previewSeek(broker, query),
     "ingest": ({ request: { query } }) =>
       list(
         query,
@@ -244,7 +251,7 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       figures: [],
       order: ["exchange", "destination", "routing_key"],
     }),
-    "overview/groups": of(() => groupRows(broker), {
+    "overview/groups": of(() => groupRowsWithWaits(broker), {
       texts: ["group", "filter", "channel"],
       figures: ["connected", "lag_records", "lag_seconds", "inflight"],
       order: ["-lag_records", "group"],
@@ -291,6 +298,17 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
             query.get("offline") === "true",
             caller?.reads ?? (() => !caller?.ofEnvironment),
           ),
+      ),
+    "sessions/members": ({ request: { query } }) =>
+      list(
+        query,
+        {
+          texts: ["client_id", "user"],
+          figures: ["connected", "qos", "unacknowledged"],
+          order: ["-connected", "client_id"],
+        },
+        clock,
+        () => memberRows(broker, query.get("group") ?? ""),
       ),
     "sessions/amqp": of(() => amqp?.connections() ?? [], {
       texts: ["connection", "client", "user"],

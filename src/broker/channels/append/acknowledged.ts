@@ -11,6 +11,12 @@ export interface Standing {
   readonly acknowledgedRanges?: AcknowledgedRanges;
 }
 
+/** What a reader has acknowledged, and the offsets that it has been sent beyond that, ascending. */
+export interface ReaderProgress {
+  readonly standing: Standing;
+  readonly inFlight: readonly Offset[];
+}
+
 export function sameStanding(a: Standing, b: Standing): boolean {
   return a.offset === b.offset &&
     String(a.acknowledgedRanges ?? "") === String(b.acknowledgedRanges ?? "");
@@ -36,7 +42,7 @@ export function withDone(standing: Standing, offsets: readonly Offset[]): Standi
 /** `from` is inclusive and `to` is exclusive. */
 type Stretch = readonly [from: Offset, to: Offset];
 
-function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[] {
+export function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[] {
   const stretches: Stretch[] = [];
   for (let i = 0; i < acknowledgedRanges.length; i += 2) {
     const from = offset + acknowledgedRanges[i];

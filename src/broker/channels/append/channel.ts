@@ -265,11 +265,12 @@ export class AppendChannel {
   }
 
   /** Positions left over from removed bridge rules are ignored. */
-  slowestReader(): readonly [reader: string, offset: Offset] | undefined {
+  slowestReader(withGroups = true): readonly [reader: string, offset: Offset] | undefined {
     let slowest: readonly [string, Offset] | undefined;
     for (const each of this.store.readers()) {
       const [name, offset] = each;
       if (name === GROUP_START || (slowest !== undefined && slowest[1] <= offset)) continue;
+      if (!withGroups && name.startsWith("group:")) continue;
       if (!name.startsWith("bridge:") || this.bridgeReaders.has(name)) slowest = each;
     }
     return slowest;

@@ -9,7 +9,7 @@ import { type DeliverySource, QUANTUM } from "../../session/outbox.ts";
 import { MOST_FILTERS } from "../../../storage/index/selector.ts";
 import { AppendCursor, type ReadChannel } from "./cursor.ts";
 import { logAndRetry } from "../../../platform/async/retry.ts";
-import { Acknowledged, type Standing } from "./acknowledged.ts";
+import { Acknowledged, type ReaderProgress, type Standing } from "./acknowledged.ts";
 import type { RowOrigin } from "../../session/channel_rows.ts";
 import { OpenDeliveries } from "./open_deliveries.ts";
 import type { PositionedReader } from "./retention.ts";
@@ -50,6 +50,8 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   #acknowledged = new Acknowledged();
   /** The offset of the last denied record, which prevents repeated warnings about it. */
   #heldAt: Offset = 0;
+  /** The record at which the last attempt to send stopped for lack of the right to read it. */
+  #waitsAt: Offset | undefined;
   /**
    * The number of unfinished seek requests. No record is delivered while this number is above 0.
    */
@@ -118,6 +120,16 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   /** The lowest offset that the client has not acknowledged. */
   get position(): Offset {
     return this.#open.oldest ?? this.#next;
+  }
+
+  get progress(): ReaderProgress {
+    const inFlight = [...this.#open.offsets()];
+    return { standing: this.#acknowledged.standing(inFlight, this.#next, Infinity), inFlight };
+  }
+
+  /** The offset of the record that the connected client is owed next and may not read, if any. */
+  get waitsForRightAt(): Offset | undefined {
+    return this.session.link === undefined || this.#paused ? undefined : this.#waitsAt;
   }
 
   /** The lowest offset from which the consumer may have to read, now or after a crash. */
@@ -244,6 +256,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   }
 
   pump(): void {
+    this.#waitsAt = undefined;
     const denied = this.#open.sendWithheld();
     if (denied !== undefined) {
       return void this.#stopAt({ offset: denied.offset, message: denied.delivery.message });
@@ -305,6 +318,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
     const open = this.#acknowledged.skip(offset);
     const isOwed = grant !== undefined && open <= offset;
     const verdict = isOwed ? admit(this, session, record, grant) : "skip";
+    this.#waitsAt = verdict === "undecided" ? offset : undefined;
     if (verdict === "skip") {
       this.#stepTo(Math.max(open, offset + 1));
       return true;
@@ -346,6 +360,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
    */
   #stopAt({ offset, message }: StoredRecord): boolean {
     this.session.outbox.park(this);
+    this.#waitsAt = offset;
     if (this.#heldAt !== offset) {
       this.#heldAt = offset;
       this.context.log.warn("held a consumer at a record that it may not read", {
@@ -443,6 +458,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
 
   seek(offset: Offset): void {
     this.#chosen = this.#paused;
+    this.#waitsAt = undefined;
     this.#acknowledged = new Acknowledged();
     this.#open.disown();
     this.#cursor.drop();

@@ -100,6 +100,11 @@ export class Lanes {
     this.#holds(this.#weight);
   }
 
+  /** The record that each queue would send next. */
+  firsts(): OpenRecord[] {
+    return this.#lanes.flatMap((lane) => lane?.first ?? []);
+  }
+
   /** A queue is blocked when no member could take its first record. */
   unblock(): void {
     for (const lane of this.#blocked) this.#due.push(lane);

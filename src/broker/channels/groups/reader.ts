@@ -14,7 +14,12 @@ import type { Session, SubscriptionGrant } from "../../session/session.ts";
 import type { WindowEntry } from "../../session/window.ts";
 import { type Feed, lagSeconds, type ShareGroup } from "../../share/group.ts";
 import type { Member } from "../../share/member.ts";
-import { Acknowledged, type Standing, withDone } from "../append/acknowledged.ts";
+import {
+  Acknowledged,
+  type ReaderProgress,
+  type Standing,
+  withDone,
+} from "../append/acknowledged.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { AppendCursor } from "../append/cursor.ts";
 import { GroupExpiry } from "./expiry.ts";
@@ -184,6 +189,27 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       seconds: lagSeconds(stamp, this.context.clock),
       inFlight: this.#inFlight,
     };
+  }
+
+  get progress(): ReaderProgress {
+    const sent = Iterator.from(this.#open.values()).filter(({ entry }) => entry !== undefined);
+    return {
+      standing: this.#acknowledged.standing(this.#open.keys(), this.#next, Infinity),
+      inFlight: sent.map(({ record }) => record.offset).toArray(),
+    };
+  }
+
+  /** The offset of the oldest record that is due and that no connected member may read, if any. */
+  get waitsForRightAt(): Offset | undefined {
+    const connected = this.group.members.all.filter(({ session }) => session.outbox.connected);
+    const { name } = this.channel;
+    // A login back end is not asked about a member that has no room.
+    const isHeld = ({ record: { message: { topic } } }: OpenRecord) =>
+      !connected.some(({ session, ready }) =>
+        ready ? session.mayRead(topic, name) : session.mightRead(topic, name)
+      );
+    const held = connected.length === 0 ? [] : this.#lanes.firsts().filter(isHeld);
+    return held.length === 0 ? undefined : Math.min(...held.map(({ record }) => record.offset));
   }
 
   // ------------------------------------------------------------------------------------- reading

@@ -1,4 +1,6 @@
 import type { ShareGroup } from "../../../broker/share/group.ts";
+import type { GroupReader } from "../../../broker/channels/groups/reader.ts";
+import { HttpError } from "../../../listeners/http/message.ts";
 import { FirstFew } from "../../../storage/first_few.ts";
 import type { OperationsCore } from "../../core.ts";
 
@@ -43,13 +45,36 @@ export function groups(broker: OperationsCore): GroupRows {
   return { groups: worst.values(), total, returned: Math.min(total, MOST_GROUPS) };
 }
 
-export function* groupRows({ groups, shares }: OperationsCore): Iterable<GroupRow> {
-  for (const { group, channel, lag } of groups.readers()) {
+/** The page's list also says which groups wait for a right, which takes a look at their members. */
+export function groupRowsWithWaits(broker: OperationsCore): Iterable<GroupRow> {
+  return groupRows(broker, (reader) => ({ waits_for_right_at: reader.waitsForRightAt ?? null }));
+}
+
+/** @param name `<ShareName>/<filter>` */
+export function memberRows({ shares }: OperationsCore, name: string): Iterable<object> {
+  const members = shares.get(`$share/${name}`)?.members.all;
+  if (members === undefined) throw new HttpError(404, "there is no such group");
+  return members.values().map(({ session: { clientId, user, outbox }, qos }) => ({
+    client_id: clientId,
+    user,
+    connected: outbox.connected,
+    qos,
+    unacknowledged: outbox.window.size,
+  }));
+}
+
+function* groupRows(
+  { groups, shares }: OperationsCore,
+  more?: (reader: GroupReader) => object,
+): Iterable<GroupRow> {
+  for (const reader of groups.readers()) {
+    const { group, channel, lag } = reader;
     yield {
       ...row(group, lag),
       channel: channel.name,
       position: lag.position,
       inflight: lag.inFlight,
+      ...more?.(reader),
     };
   }
   for (const group of shares.values()) {

@@ -2,7 +2,7 @@
 import type { AppendChannel } from "../../../broker/channels/append/channel.ts";
 import { adjustForClockStep, toMilliseconds } from "../../../platform/time/clock.ts";
 import { sessionReader } from "../../../storage/contract.ts";
-import { clientOfReader, GROUP_START, groupOfReader } from "../../../storage/readers.ts";
+import { clientOfReader, GROUP_START, groupReader } from "../../../storage/readers.ts";
 import { queuedFor } from "../../stats.ts";
 import { HttpError } from "../../../listeners/http/message.ts";
 import type { BridgeRow } from "../../views.ts";
@@ -52,23 +52,29 @@ export function readerRows(
 ): Iterable<object> {
   const fixed = new Set(bridges.flatMap(({ rules }) => rules.map(({ reader }) => reader)));
   fixed.add(GROUP_START);
-  const withMembers = new Set<string | undefined>();
-  for (const { group } of broker.groups.readers()) {
-    const [member] = group.members.all;
-    if (member !== undefined) withMembers.add(group.name);
-  }
-  return positions(broker).map((
-    { channel: { name, store }, standing: { reader, position, connected, session } },
-  ) => ({
-    reader,
-    channel: name,
-    connected,
-    forgettable: session?.link === undefined && !fixed.has(reader) &&
-      !withMembers.has(groupOfReader(reader)),
-    position,
-    behind: store.next() - position,
-    missed: Math.max(0, store.floor() - position),
-  }));
+  const groups = new Map(
+    Iterator.from(broker.groups.readers())
+      .map((each) => [`${each.channel.name} ${groupReader(each.group.name)}`, each]),
+  );
+  return positions(broker).map(({ channel, standing: { reader, connected, session, ...own } }) => {
+    const { name, store } = channel;
+    const ofGroup = groups.get(`${name} ${reader}`);
+    // A group's stored position stays at its oldest open record, and so overstates its lag.
+    const lag = ofGroup?.lag;
+    const position = lag?.position ?? own.position;
+    return {
+      reader,
+      channel: name,
+      connected: ofGroup?.group.connected ?? connected,
+      forgettable: session?.link === undefined && !fixed.has(reader) && !ofGroup?.group.size,
+      movable: ofGroup !== undefined || session !== undefined,
+      waits_for_right_at: (ofGroup ?? (session && channel.consumer(session)))?.waitsForRightAt ??
+        null,
+      position,
+      behind: lag?.records ?? store.next() - position,
+      missed: Math.max(0, store.floor() - position),
+    };
+  });
 }
 
 const MOST_FILTERS_SHOWN = 200;

@@ -1,0 +1,119 @@
+/** Gives the three types of channel one way to find a time, and the records around an offset. */
+import type { Channel } from "../../broker/channels/channel.ts";
+import { firstSince } from "../../broker/channels/future_records.ts";
+import { Pace } from "../../platform/async/pace.ts";
+import { adjustForClockStep, type Clock, type Nanoseconds } from "../../platform/time/clock.ts";
+import type { LatestStore, QueueStore } from "../../storage/contract.ts";
+import { FirstFew } from "../../storage/first_few.ts";
+import type { Offset, StoredRecord } from "../../storage/record.ts";
+import {
+  type FoundRows,
+  type RecordChoice,
+  searchBackwards,
+  searchForwards,
+} from "./log_search.ts";
+
+/** Values are stored by topic, so their order is known only when all that match have been read. */
+const VALUES_MS = 5_000;
+const PAGE_VALUES = 256;
+const PAGE_BYTES = 256 * 1024;
+
+export interface RecordNeighbours<Row> {
+  /** The rows below the offset. */
+  readonly older: FoundRows<Row>;
+  /** The rows from the offset on. */
+  readonly newer: FoundRows<Row>;
+}
+
+/**
+ * Returns up to `olderCount` and `newerCount` rows.
+ * @throws StorageFailure
+ */
+export async function neighboursOf<Row extends { readonly offset: Offset }>(
+  { store }: Channel,
+  offset: Offset,
+  [olderCount, newerCount]: readonly [number, number],
+  choice: RecordChoice<Row>,
+  clock: Clock,
+): Promise<RecordNeighbours<Row>> {
+  const none = { rows: [], reached: offset, complete: true };
+  if (store.kind !== "latest") {
+    const end = store.next();
+    return {
+      older: olderCount ? await searchBackwards(store, offset, olderCount, choice, clock) : none,
+      newer: newerCount
+        ? await searchForwards(store, [offset, end], newerCount, choice, clock)
+        : none,
+    };
+  }
+  const older = new FirstFew<Row>(olderCount + 1, (a, b) => b.offset - a.offset);
+  const newer = new FirstFew<Row>(newerCount + 1, (a, b) => a.offset - b.offset);
+  const complete = await visitValues(store, olderCount ? 0 : offset, choice, clock, (record) => {
+    (record.offset < offset ? older : newer).add(choice.rowOf(record));
+  });
+  const [below, above] = [older.values(), newer.values()];
+  return {
+    older: olderCount === 0 ? none : {
+      rows: below.slice(0, olderCount),
+      reached: below.length > olderCount ? below[olderCount - 1].offset : 0,
+      complete,
+    },
+    newer: {
+      rows: above.slice(0, newerCount),
+      reached: above[newerCount]?.offset ?? Infinity,
+      complete,
+    },
+  };
+}
+
+/** Returns false if the time ran out. */
+async function visitValues(
+  store: LatestStore,
+  from: Offset,
+  { filters, shows }: Omit<RecordChoice<unknown>, "rowOf">,
+  clock: Clock,
+  visit: (record: StoredRecord) => void,
+): Promise<boolean> {
+  const [pace, deadline] = [new Pace(clock), clock.monotonic() + VALUES_MS];
+  const scan = store.scan(filters?.[0] ?? "#", from, false);
+  for (let page; (page = await scan.next(PAGE_VALUES, PAGE_BYTES)).length > 0;) {
+    page.filter(shows).forEach(visit);
+    if (clock.monotonic() > deadline) return false;
+    await pace.yieldIfDue();
+  }
+  return true;
+}
+
+/**
+ * Returns the first offset that was stored at or after `time`, or else the end of the channel.
+ * @throws StorageFailure
+ */
+export async function offsetAtTime(
+  { store }: Channel,
+  time: Nanoseconds,
+  choice: RecordChoice<unknown>,
+  clock: Clock,
+): Promise<Offset> {
+  if (store.kind === "queue") return await jobAtTime(store, time);
+  if (store.kind === "append") {
+    const { offset, found } = await firstSince(store, clock, time);
+    return found ? offset : store.next();
+  }
+  let first = store.next();
+  await visitValues(store, 0, choice, clock, ({ offset, message }) => {
+    if (adjustForClockStep(message.timestamp) >= time) first = Math.min(first, offset);
+  });
+  return first;
+}
+
+/** A queue has no index of times. If its times go back, this finds one of the places that fit. */
+async function jobAtTime(store: QueueStore, time: Nanoseconds): Promise<Offset> {
+  let [low, high] = [store.floor(), store.next()];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    const [job] = await store.read(middle, 1, 1);
+    if (job === undefined || adjustForClockStep(job.message.timestamp) >= time) high = middle;
+    else low = job.offset + 1;
+  }
+  return low;
+}
