@@ -81,6 +81,12 @@ export function actionButton(action: Action): Content {
     : closedButton(label, deletes ? DELETING : { scope: `/v1/actions/${name}`, actions: true });
 }
 
+interface DeletionAnswer {
+  readonly done: boolean;
+  readonly rows?: number;
+  readonly skipped?: readonly { readonly channel: string; readonly reason: string }[];
+}
+
 async function send({ name, deletes }: Action, body: ActionBody) {
   if (deletes === undefined) {
     return await ask<{ done: number; running?: boolean }>(`/v1/actions/${name}`, {
@@ -89,9 +95,14 @@ async function send({ name, deletes }: Action, body: ActionBody) {
       body: JSON.stringify(body),
     });
   }
-  const { done, rows = 0 } = await ask<{ done: boolean; rows?: number }>(deletes, {
-    method: "DELETE",
-  });
+  const { done, rows = 0, skipped = [] } = await ask<DeletionAnswer>(deletes, { method: "DELETE" });
+  if (skipped.length > 0) {
+    const names = skipped.map(({ channel, reason }) => `${channel} (${reason})`).join(", ");
+    const error = new Error(
+      `the rest is deleted, but not what these former channels hold: ${names}`,
+    );
+    throw Object.assign(error, { status: 409 });
+  }
   return { done: rows, running: !done };
 }
 

@@ -126,7 +126,7 @@ function setListing(id: string, name: string, value: string | number): void {
 }
 
 /** Polls one page of a list. An answer of the management API is converted to the same form. */
-function pageOf<Row>({ id, route, query }: List<Row>): Feed<ListPage<Row>> {
+export function pageOf<Row>({ id, route, query }: List<Row>): Feed<ListPage<Row>> {
   const settings = settingsOf(id);
   if (!route.startsWith("/api/")) {
     return feed(withQuery(route, query), withQuery(route, { ...query, ...settings }));

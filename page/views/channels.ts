@@ -4,6 +4,7 @@ import { bytes, count, exact, keptFor, rate, type Retention, waited } from "../f
 import { plotSection } from "../plots.ts";
 import { phone, place, withQuery } from "../state.ts";
 import { ago, badge, figure, type List, listSection, words } from "../table.ts";
+import { formerSection } from "./former_channels.ts";
 import { memberList } from "./members.ts";
 import { moveButton } from "./move_reader.ts";
 import { recordsAddress, recordsView } from "./records.ts";
@@ -77,7 +78,7 @@ const CHANNELS: List<ChannelRow> = {
 export function channelsView(): Content {
   const channel = place().query.get("channel");
   if (channel !== null) return recordsView(channel);
-  return [listSection(CHANNELS)];
+  return [listSection(CHANNELS), formerSection()];
 }
 
 function forgetButton(channel: string, reader: string): Content {

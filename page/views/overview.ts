@@ -27,6 +27,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     missed: ["queues", { "amqp.sort": "-missed" }],
     suspended_binding: ["queues", { "suspended.filter": name }],
     control_character: ["topics", { topic: name }],
+    former_channel: ["channels"],
     users: ["users"],
     certificate: ["refused"],
     login_back_end: ["refused"],

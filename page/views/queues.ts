@@ -247,7 +247,11 @@ const DEAD_LETTERS: MessageKind = {
     consequence:
       "A dead letter becomes a new job at the end of the queue, and its attempts are reset.",
   },
-  purge: { name: "purge-dead-letters", consequence: "This cannot be undone." },
+  purge: {
+    name: "purge-dead-letters",
+    consequence:
+      "This cannot be undone. No new subscriber gets a deleted dead letter, but a reader that is already owed it still does.",
+  },
 };
 
 const JOBS: MessageKind = {

@@ -756,6 +756,19 @@ paths:
         "200": {$ref: "#/components/responses/List"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/overview/former-channels:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the channels that are stored but no longer configured.
+      parameters:
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/overview/memory:
     get:
       tags: [monitoring]
@@ -1185,7 +1198,9 @@ paths:
       tags: [monitoring]
       summary: "Delete the rows, records and values of a topic filter."
       description: >-
-        Sparkplug births go too. Rows that arrive meanwhile may remain.
+        Sparkplug births and dead letters go too, and so does the data of channels that are no longer configured. If such a
+        channel cannot be changed, the answer's list `skipped` has its channel, provider and reason. Rows that arrive meanwhile
+        may remain.
       parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
       responses:
         "200":
@@ -1347,6 +1362,26 @@ paths:
         "202": {$ref: "#/components/responses/Done"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/actions/drop-channel:
+    post:
+      tags: [actions]
+      summary: Delete a channel that is no longer configured.
+      description: >-
+        Its records, values or jobs go, with its dead letters and its readers' positions. A configured channel is refused with
+        409. Name the provider if the channel has moved to another, or is stored in several.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [channel]
+              properties: {channel: {type: string}, provider: {type: string}}
+      responses:
+        "200": {$ref: "#/components/responses/Done"}
+        "202": {$ref: "#/components/responses/Done"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /v1/actions/purge-jobs:
     post:
       tags: [actions]
@@ -1390,6 +1425,7 @@ paths:
     post:
       tags: [actions]
       summary: Delete dead letters of a queue.
+      description: No new subscriber gets them. A reader that is already owed them still does.
       requestBody:
         required: true
         content:

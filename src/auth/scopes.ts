@@ -28,6 +28,7 @@ export const ACTION_NAMES = [
   "publish",
   "delete-retained",
   "dismiss-device",
+  "drop-channel",
 ] as const;
 
 export const MESSAGES = "/v1/operations/messages";

@@ -14,6 +14,7 @@ import {
 import { Broadcast } from "./broadcast/broadcast.ts";
 import { settleClaims } from "./publishing/retained_moves.ts";
 import { AppendChannel } from "./channels/append/channel.ts";
+import { FormerChannels } from "./channels/former/former_channels.ts";
 import { LatestChannel } from "./channels/latest/channel.ts";
 import { QueueChannel } from "./channels/queue/channel.ts";
 import { AddedChannels } from "./lifecycle/added_channels.ts";
@@ -78,6 +79,7 @@ export class Broker {
   readonly #broadcast: Broadcast;
   /** A reload adds channels and changes their retention. */
   readonly channelSettings = new Map<string, ChannelConfiguration>();
+  readonly former: FormerChannels;
 
   private constructor(
     readonly context: Context,
@@ -87,6 +89,7 @@ export class Broker {
   ) {
     const provider = (name: string): Provider => providers.get(name)!;
     this.#providers = providers;
+    this.former = new FormerChannels(providers, this.channelSettings);
     for (const each of providers.values()) this.waiting.set(each, new WaitingRows(each, context));
     this.#sessionProvider = provider(configuration.session.storage);
     const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
@@ -317,6 +320,7 @@ export class Broker {
    */
   async openChannels(next: Configuration): Promise<AddedChannels | undefined> {
     const added = next.channels.filter(({ name }) => !this.channelSettings.has(name));
+    this.former.reserve(added);
     if (added.length === 0) return undefined;
     const provider = (name: string) => this.#providers.get(name)!;
     for (const [name, channels] of Map.groupBy(added, ({ storage }) => storage)) {

@@ -1,5 +1,6 @@
 import type { AccessControl } from "../auth/acl/access.ts";
 import type { Channel } from "../broker/channels/channel.ts";
+import type { FormerChannels } from "../broker/channels/former/former_channels.ts";
 import type { ConsumerGroups } from "../broker/channels/groups/consumer_groups.ts";
 import type { Context } from "../broker/context.ts";
 import type { Sessions } from "../broker/lifecycle/sessions.ts";
@@ -18,6 +19,7 @@ export interface OperationsCore {
   readonly routes: Routes<Channel>;
   readonly channels: readonly Channel[];
   readonly channelSettings: ReadonlyMap<string, ChannelConfiguration>;
+  readonly former: FormerChannels;
   readonly providers: ReadonlyMap<string, Provider>;
   readonly retained: LatestStore;
   readonly publisher: Publisher;

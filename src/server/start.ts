@@ -22,6 +22,7 @@ import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { awaitLeases, standBy } from "./standby.ts";
 import { StopSteps } from "./stop_steps.ts";
 import { placeTemporaryFiles } from "./temporary_files.ts";
+import { findFormerChannels } from "./warnings/former_channels.ts";
 import { settingWarnings } from "./warnings/settings.ts";
 import { SalvageInterrupted } from "../storage/recovery/recovery.ts";
 import { makeRecoveries } from "./recoveries.ts";
@@ -62,6 +63,7 @@ export async function startBroker(
       isReloaded = await reload(running, room, [logins, ...parts], log);
     } finally {
       services.reloadFailed = !isReloaded;
+      broker.former.reserve([]);
       admitLogins();
     }
   };
@@ -121,6 +123,7 @@ export async function startBroker(
     );
     try {
       await services.prepare();
+      await findFormerChannels(broker, configuration);
       if (configuration.pidFile !== undefined) writePidFile(configuration.pidFile);
     } catch (error) {
       await broker.close();

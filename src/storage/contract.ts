@@ -17,6 +17,7 @@ import type { NoteMark } from "./contract/commit_note.ts";
 import type { Priority } from "./contract/priority.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "./record.ts";
 import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
+import type { AnyStore, StoredChannelSummary } from "./unconfigured.ts";
 import type { Log } from "../platform/log/log.ts";
 
 export type * from "./contract/commit_note.ts";
@@ -625,6 +626,26 @@ export interface Provider {
   readonly lost?: string | undefined;
   /** The stores that have data in the database but were not passed to `open`. */
   readonly unopened?: readonly string[];
+  /**
+   * Returns the stored channels that were not passed to `open`, also the empty ones.
+   * @throws StorageFailure
+   */
+  unconfigured(): Promise<readonly StoredChannelSummary[]>;
+  /**
+   * Lets `work` change the stores of such a channel. It must add no stores.
+   * @param work returns false if it has changed nothing
+   * @throws StorageFailure
+   */
+  changeChannel(
+    channel: StoredChannelSummary,
+    work: (stores: readonly AnyStore[]) => Promise<boolean>,
+  ): Promise<void>;
+  /**
+   * Deletes such a channel with its index and positions, so that its name is free for any type. A
+   * kill can leave it with fewer entries.
+   * @throws StorageFailure
+   */
+  dropChannel(channel: StoredChannelSummary): Promise<void>;
   /** The broker is stopping, so the provider must not wait forever for an unresponsive database. */
   stopWaiting?(): void;
   /**

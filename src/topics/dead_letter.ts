@@ -38,6 +38,17 @@ export function jobTopic(queueFilter: string, movedTopic: string): string {
   return levels.filter((_, i) => i !== at).join("/");
 }
 
+/**
+ * Returns filters that together match the dead letters of all jobs that `filter` matches, whichever
+ * filter their queue has had.
+ */
+export function deadLetterFiltersOf(filter: string): string[] {
+  const levels = filter.split("/");
+  const places = levels.at(-1) === "#" ? levels.length - 1 : levels.length + 1;
+  const moved = (_: unknown, at: number) => levels.toSpliced(at, 0, DEAD_LETTER_LEVEL).join("/");
+  return [filter, ...Array.from({ length: places }, moved)];
+}
+
 export function hasDeadLetterLevel(filter: string): boolean {
   for (let at = 0; at <= filter.length;) {
     const end = levelEnd(filter, at);

@@ -4,61 +4,87 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { LatestStore } from "../../storage/contract.ts";
+import { eraseValues } from "../../storage/emptying.ts";
+import { MOST_FILTERS } from "../../storage/index/selector.ts";
+import type { Offset } from "../../storage/record.ts";
+import { DEAD_LETTER_SUFFIX, deadLetterFiltersOf } from "../../topics/dead_letter.ts";
+import { type OffsetRanges, sizeOf, unite } from "../../storage/offset_ranges.ts";
 import { readAhead } from "../read_ahead.ts";
 import type { AppendChannel } from "./append/channel.ts";
 import type { Channel } from "./channel.ts";
+
+export { eraseValues };
 
 const RECORDS_A_WRITE = 250;
 const BYTES_A_WRITE = 1024 * 1024;
 const TO_ERASE = true;
 
+export interface ErasedCounts {
+  records: number;
+  /** Those of `latest` channels, and retained messages. */
+  values: number;
+}
+
 /**
  * Erases the stored messages whose topic matches `filter`. Messages in work queues and messages
  * that are already being delivered are not erased.
- * @return the counts of erased messages: `records` for `append` channels, and `values` for `latest`
- *   channels and retained messages
  * @throws StorageFailure
  */
 export async function eraseTopics(
   channels: readonly Channel[],
   retained: LatestStore,
   filter: string,
-): Promise<{ records: number; values: number }> {
+): Promise<ErasedCounts> {
   const gone = { records: 0, values: await eraseValues(retained, filter) };
   for (const channel of channels) {
-    if (channel.kind === "append") gone.records += await eraseRecords(channel, filter);
     if (channel.kind === "latest") gone.values += await eraseValues(channel.store, filter);
+    if (channel.kind !== "append") continue;
+    const erased = await eraseRecords(channel, filter);
+    gone.records += sizeOf(erased);
+    for (const queue of channels) {
+      if (queue.kind !== "queue" || queue.deadLetters !== channel) continue;
+      await queue.unresolved.closeErased(erased);
+    }
   }
   return gone;
 }
 
-async function eraseRecords({ store, tail }: AppendChannel, filter: string): Promise<number> {
-  const end = store.next();
-  let erased = 0;
-  for (let from = store.floor(); from < end; await nextTurn()) {
-    const read = await store.readMatching(from, [filter], RECORDS_A_WRITE, BYTES_A_WRITE, TO_ERASE);
-    from = read.belowFloor ? read.floor : read.next;
-    if (read.belowFloor || read.records.length === 0) continue;
-    await store.erase(read.records.map(({ offset }) => offset));
-    tail.clear();
-    readAhead.forget(store);
-    erased += read.records.length;
-  }
-  return erased;
-}
+/** A channel that is not configured has no tail. */
+type ErasedLog = Pick<AppendChannel, "store"> & Partial<Pick<AppendChannel, "tail">>;
 
 /**
- * Erases the values whose topic matches `filter`, and returns how many there were.
+ * A dead letter is also erased if `filter` matches the topic of its job.
  * @throws StorageFailure
  */
-export async function eraseValues(store: LatestStore, filter: string): Promise<number> {
-  await store.deferred?.commit();
-  const scan = store.scan(filter, 0, true, TO_ERASE);
-  for (let erased = 0;; await nextTurn()) {
-    const values = await scan.next(RECORDS_A_WRITE);
-    if (values.length === 0) return erased;
-    erased += (await store.removeMany(
-      values.map(({ offset, message }) => ({ offset, topic: message.topic })),
-    )).removed;
+export async function eraseRecords(log: ErasedLog, filter: string): Promise<OffsetRanges> {
+  const { store } = log;
+  const isOfQueue = store.channel.endsWith(DEAD_LETTER_SUFFIX);
+  const all = isOfQueue ? deadLetterFiltersOf(filter) : [filter];
+  const end = store.next();
+  const erased: [Offset, Offset][] = [];
+  while (all.length > 0) {
+    const some = all.splice(0, MOST_FILTERS);
+    for (let from = store.floor(); from < end; await nextTurn()) {
+      const read = await store.readMatching(from, some, RECORDS_A_WRITE, BYTES_A_WRITE, TO_ERASE);
+      from = read.belowFloor ? read.floor : read.next;
+      if (read.belowFloor || read.records.length === 0) continue;
+      const offsets = read.records.map(({ offset }) => offset);
+      await eraseOffsets(log, offsets);
+      for (const offset of offsets) {
+        if (erased.at(-1)?.[1] === offset) erased.at(-1)![1]++;
+        else erased.push([offset, offset + 1]);
+      }
+    }
   }
+  return unite(erased, []);
+}
+
+/** @throws StorageFailure */
+export async function eraseOffsets(
+  { store, tail }: ErasedLog,
+  offsets: readonly Offset[],
+): Promise<void> {
+  await store.erase(offsets);
+  tail?.clear();
+  readAhead.forget(store);
 }

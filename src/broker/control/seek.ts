@@ -210,9 +210,10 @@ export async function seekSession(
 ): Promise<void> {
   const reading = channel.consumer(session);
   if (reading !== undefined) return await reading.seekStored(offset, () => moved(offset));
+  const standing = channel.standingAt(offset);
   await channel.store.savePosition({
     reader: sessionReader(session.clientId),
-    offset,
+    ...standing,
     expiry: session.lifetime.expiry,
     lastSeen: clock.wall(),
   }, "answering");
@@ -222,7 +223,7 @@ export async function seekSession(
   else {
     // Keep the position in a paused consumer, so that a CONNECT can check it against retention
     // without a read.
-    channel.join(session, offset, false).pause(true);
+    channel.join(session, standing, false).pause(true);
     moved(offset);
   }
 }

@@ -123,7 +123,8 @@ export class AddedChannels {
           const stored = session.lifetime.stored
             ? positions.get(channel)!.get(sessionReader(session.clientId))
             : undefined;
-          channel.join(session, stored, false).unpause();
+          channel.join(session, stored === undefined ? undefined : { offset: stored }, false)
+            .unpause();
         }
       }
       // A new channel can take all the topics that a session read from an older `latest` channel.

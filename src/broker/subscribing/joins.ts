@@ -1,7 +1,8 @@
 import type { StoredSubscription } from "../../storage/contract.ts";
-import type { Headers, Offset } from "../../storage/record.ts";
+import type { Headers } from "../../storage/record.ts";
 import { intersects, isSystem } from "../../topics/filter.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
+import type { Standing } from "../channels/append/acknowledged.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { LatestChannel } from "../channels/latest/channel.ts";
 import type { QueueChannel } from "../channels/queue/channel.ts";
@@ -49,7 +50,7 @@ export class Joins {
     session: Session,
     userProperties: Headers | undefined,
     granted: readonly Grantable[],
-    positions: ReadonlyMap<AppendChannel, Offset | undefined>,
+    positions: ReadonlyMap<AppendChannel, Standing | undefined>,
   ): void {
     const deletions = (userProperties ?? []).some(([name]) => name === "saguin-deletions");
     const scans: string[] = [];
@@ -82,7 +83,7 @@ export class Joins {
   #joinAppend(
     session: Session,
     channel: AppendChannel,
-    stored: Offset | undefined,
+    stored: Standing | undefined,
     fromNow: boolean,
   ): void {
     const known = channel.consumer(session);

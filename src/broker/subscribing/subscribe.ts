@@ -6,6 +6,7 @@ import {
   type StoredSubscription,
 } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
+import type { Standing } from "../channels/append/acknowledged.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Context } from "../context.ts";
 import { FilterAdmission, type FilterRequest, isPlain, isShared } from "./filter_admission.ts";
@@ -264,17 +265,16 @@ export class Subscriptions {
   async #positions(
     session: Session,
     granted: readonly Grantable[],
-  ): Promise<Map<AppendChannel, Offset | undefined>> {
-    const positions = new Map<AppendChannel, Offset | undefined>();
+  ): Promise<Map<AppendChannel, Standing | undefined>> {
+    const positions = new Map<AppendChannel, Standing | undefined>();
     for (const { subscription: { filter } } of granted) {
       if (!isPlain(filter)) continue;
       for (const channel of this.routes.touched(filter)) {
         if (channel.kind !== "append" || positions.has(channel)) continue;
         if (channel.consumer(session) !== undefined) continue;
-        positions.set(
-          channel,
-          session.lifetime.inherited?.get(channel.name) ?? await this.#position(session, channel),
-        );
+        const offset = session.lifetime.inherited?.get(channel.name) ??
+          await this.#position(session, channel);
+        positions.set(channel, offset === undefined ? undefined : { offset });
       }
     }
     return positions;
@@ -294,17 +294,17 @@ export class Subscriptions {
    */
   async #storeStarts(
     session: Session,
-    positions: Map<AppendChannel, Offset | undefined>,
+    positions: Map<AppendChannel, Standing | undefined>,
   ): Promise<Refusal | undefined> {
     if (!session.lifetime.stored) return undefined;
     const starts = [...positions].filter(([, position]) => position === undefined);
     try {
       await Promise.all(starts.map(([channel]) => {
-        const offset = channel.start;
-        positions.set(channel, offset);
+        const start = channel.standingAt(channel.start);
+        positions.set(channel, start);
         return channel.store.savePosition({
           reader: sessionReader(session.clientId),
-          offset,
+          ...start,
           expiry: session.lifetime.expiry,
           lastSeen: this.context.clock.wall(),
         }, "answering");

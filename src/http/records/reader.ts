@@ -8,6 +8,7 @@ import { setImmediate } from "node:timers";
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { AppendCursor } from "../../broker/channels/append/cursor.ts";
 import type { Context } from "../../broker/context.ts";
+import { inRanges } from "../../storage/offset_ranges.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import {
   checksumOfReceived,
@@ -199,7 +200,8 @@ export class RecordReader {
       const record = this.#peek();
       if (record === undefined) return undefined;
       const { offset, message } = record;
-      const verdict = this.rights.judge(message.topic);
+      const isPurged = inRanges(this.channel.purged, offset);
+      const verdict = isPurged ? "skip" : this.rights.judge(message.topic);
       if (verdict === "skip") this.#moveTo(offset + 1);
       else if (verdict === "stop") this.#obstacle = Promise.resolve(this.#denied(offset));
       else if (verdict !== "send") {

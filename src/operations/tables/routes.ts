@@ -2,6 +2,7 @@
 import { unescape } from "node:querystring";
 import type { Alerts } from "../../alerts/alerts.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
+import type { SkippedChannel } from "../../broker/channels/former/former_channels.ts";
 import { typesOf } from "../../config/ingest/table.ts";
 import { KeyReader } from "../../ingest/queries/document_keys.ts";
 import { notesOnTimes } from "../../ingest/queries/gaps.ts";
@@ -41,6 +42,13 @@ import type { OperationsCore } from "../core.ts";
 const ANSWER_WITHIN_MS = 20_000;
 
 const MOST_LISTED = 200;
+
+interface DeletionOutcome {
+  readonly rows: number;
+  readonly figures: number;
+  readonly kept?: readonly KeptSpan[];
+  readonly skipped?: readonly SkippedChannel[];
+}
 
 export class TableRoutes {
   #madeSpool: Spool | undefined;
@@ -156,6 +164,7 @@ export class TableRoutes {
         rows: 0,
         figures: 0,
       };
+      const skipped = await broker.former.erase(filter, gone);
       broker.presence?.erased(filter);
       await this.topics?.forget(filter);
       await ingest?.eraseBirths(filter);
@@ -164,7 +173,7 @@ export class TableRoutes {
         gone.rows += rows;
         gone.figures += figures;
       }
-      return gone;
+      return { ...gone, skipped };
     };
     return this.#deleting(request, operator, erase());
   }
@@ -177,7 +186,7 @@ export class TableRoutes {
   #deleting(
     { path, query }: HttpRequest,
     user: string | undefined,
-    work: Promise<{ rows: number; figures: number; kept?: readonly KeptSpan[] }>,
+    work: Promise<DeletionOutcome>,
   ): Promise<HttpResponse> {
     const { log, timers } = this.broker.context;
     const fields = { user, path, what: [...query].map((pair) => pair.join("=")).join("&") };
@@ -186,15 +195,16 @@ export class TableRoutes {
         ANSWER_WITHIN_MS,
         () => resolve(jsonResponse(202, { done: false })),
       );
-      work.then(({ kept: spans = [], ...counted }) => {
+      work.then(({ kept: spans = [], skipped = [], ...counted }) => {
         for (const counts of this.tablesNow()?.tables ?? []) counts.forgetExamples();
         const kept = spans.length > 0 ? spans.slice(0, MOST_LISTED) : undefined;
         const gone = { ...counted, kept_total: kept && spans.length };
         for (const span of kept ?? []) {
           log.info("an undo kept mixed buckets", { ...span, group: span.group.join() });
         }
+        for (const each of skipped) log.warn("a deletion skipped a former channel", { ...each });
         log.info("a deletion is done", { ...fields, ...gone });
-        resolve(jsonResponse(200, { done: true, ...gone, kept }));
+        resolve(jsonResponse(200, { done: true, ...gone, kept, ...skipped[0] && { skipped } }));
       }, (error) => {
         log.error("a deletion ended before it was done", { ...fields, error: errorText(error) });
         resolve(textResponse(503, `not everything was deleted: ${errorText(error)}; ask again\n`));

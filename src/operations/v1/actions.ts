@@ -13,6 +13,7 @@ import {
   jsonResponse,
   objectIn,
 } from "../../listeners/http/message.ts";
+import { dropChannel } from "./channels/former.ts";
 import { deadLettersOf, jobsOf } from "./channels/messages.ts";
 import type { HttpRoute } from "../router.ts";
 import type { QueueAction } from "../views.ts";
@@ -187,6 +188,14 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
             "storage is full or failing, so a restart can undo the dismissal",
           );
         }
+        done(1);
+      },
+    },
+    "drop-channel": {
+      keys: ["channel", "provider"],
+      async run(body, done) {
+        const provider = "provider" in body ? textIn(body, "provider") : undefined;
+        await dropChannel(broker, textIn(body, "channel"), provider);
         done(1);
       },
     },

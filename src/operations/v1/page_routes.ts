@@ -22,6 +22,7 @@ import { HttpError, type HttpRequest, jsonResponse } from "../../listeners/http/
 import type { HttpRoute, OperationsCall } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "./actions.ts";
 import { alertsFor } from "./alerts.ts";
+import { formerRows } from "./channels/former.ts";
 import { groupRowsWithWaits, memberRows } from "./channels/groups.ts";
 import { previewSeek } from "./channels/seek_reader.ts";
 import { lossRow } from "./channels/position_lost.ts";
@@ -226,6 +227,11 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       texts: ["channel", "filter", "type", "provider"],
       figures: ["per_second", "records", "bytes", "floor_offset", "consumers", "behind"],
       order: ["channel"],
+    }),
+    "overview/former-channels": of(() => formerRows(broker), {
+      texts: ["channel", "type", "provider"],
+      figures: ["records"],
+      order: ["channel", "provider"],
     }),
     "overview/queues": of(() => channels(true), {
       texts: ["channel", "filter", "provider"],

@@ -3,16 +3,18 @@ import type { Broker } from "../../broker/broker.ts";
 import type { AddedChannels } from "../../broker/lifecycle/added_channels.ts";
 import { growsInto, isSameTable } from "../../config/in_force.ts";
 import type { IngestService } from "../services/ingest.ts";
+import { leavingChannels, logFormerChannels } from "../warnings/former_channels.ts";
 import type { Prepare } from "./reload.ts";
 
 export function reloadChannels(broker: () => Broker): Prepare {
-  return (_now, next) => {
+  return (now, next) => {
     let added: AddedChannels | undefined;
     return {
       open: async () => void (added = await broker().openChannels(next)),
       apply: () => broker().reconfigure(next, added),
       enforce: () => added?.settle(),
       report: (log) => {
+        logFormerChannels(leavingChannels(broker(), now), now, log);
         for (const { channel: { name, kind, provider } } of added?.placements ?? []) {
           log.info("a reload added a channel", {
             channel: name,

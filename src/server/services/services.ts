@@ -141,6 +141,7 @@ export class Services {
     for (const recovery of this.recoveries.values()) yield* recovery.problems();
     if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);
     yield* problemsOf(this.#warnings);
+    yield* this.#broker?.former.problems() ?? [];
   }
 
   /** Opens what the features have stored. The core calls it before it restores the sessions. */

@@ -4,6 +4,7 @@ import { hasIgnoredRoles, ignoredRolesWarning } from "../../auth/users/user.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { readNamedFile } from "../../platform/files.ts";
+import { formerChannelWarnings } from "./former_channels.ts";
 import { settingWarnings } from "./settings.ts";
 
 /** @param read the providers that the check could read. It does not try the others again. */
@@ -12,7 +13,11 @@ export async function warningsForCheck(
   read: readonly string[],
 ): Promise<string[]> {
   const warnings = await settingWarnings(loaded, read);
-  return [...warnings.map(({ text }) => text), ...await ofIgnoredRoles(loaded.configuration, read)];
+  return [
+    ...warnings.map(({ text }) => text),
+    ...await formerChannelWarnings(loaded.configuration, read),
+    ...await ofIgnoredRoles(loaded.configuration, read),
+  ];
 }
 
 /** A running broker has its users in memory, and warns of them whenever they change. */

@@ -157,6 +157,7 @@ export type Write =
     readonly rows: readonly ChannelPosition[];
   }
   | { readonly op: "dropHolds"; readonly rows: readonly StoredHold[] }
+  | { readonly op: "dropStores"; readonly channels: readonly string[] }
   | { readonly op: "amqp"; readonly write: AmqpWrite }
   | Restamp
   | TableWrite

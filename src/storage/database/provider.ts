@@ -19,9 +19,11 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
+import { emptyStore } from "../emptying.ts";
 import { GarbledStates } from "../garbled_state.ts";
 import type { IngestStore, IngestTable } from "../ingest.ts";
 import { QueueLeases } from "../jobs/leases.ts";
+import { type AnyStore, channelsOfStores, type StoredChannelSummary } from "../unconfigured.ts";
 import { applyCounters, ChannelState } from "./channel_state.ts";
 import type { AddedStores, OpenedContents, StoredHold } from "./messages.ts";
 import { Restamping } from "./restamping.ts";
@@ -32,6 +34,7 @@ import { DatabaseJobs } from "./stores/jobs.ts";
 import { DatabaseLatest } from "./stores/latest.ts";
 import type { StoreDependencies } from "./stores/record_store.ts";
 import { DatabaseSessions } from "./stores/sessions.ts";
+import { sayUnclaimed, type Unclaimed } from "./unclaimed.ts";
 
 export interface OpenDatabase extends StoreDependencies {
   readonly stores: Map<string, AppendStore | LatestStore | QueueStore>;
@@ -94,6 +97,7 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   abstract readonly kind: Provider["kind"];
   protected deps: Open | undefined;
   unopened: readonly string[] = [];
+  #unconfigured: readonly StoredChannelSummary[] = [];
   protected failures = 0;
   /** True from a failed transaction until the next successful commit. */
   failing = false;
@@ -141,6 +145,37 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     putStores(open.stores, open, states, found);
     open.restamping.addLogs(states);
     await this.#pullBack(added.map(({ channel }) => open.stores.get(channel)));
+  }
+
+  protected foundUnclaimed(all: readonly Unclaimed[]): void {
+    this.unopened = all.filter(({ entries }) => entries > 0).map(({ name }) => name);
+    this.#unconfigured = channelsOfStores(
+      all.map(({ name, kind, entries }) => ({ channel: name, kind, entries })),
+    );
+    sayUnclaimed(all, this.name, this.log);
+  }
+
+  unconfigured(): Promise<readonly StoredChannelSummary[]> {
+    return Promise.resolve(this.#unconfigured);
+  }
+
+  async changeChannel(
+    { stores }: StoredChannelSummary,
+    work: (stores: readonly AnyStore[]) => Promise<unknown>,
+  ): Promise<void> {
+    await this.addStores(stores.map(({ channel, kind }) => ({ channel, kind })));
+    await work(stores.map(({ channel, kind }) => this.#store(channel, kind)));
+  }
+
+  /** The indexes of the dropped stores are not used again. A store of the same name gets a new one. */
+  dropChannel(channel: StoredChannelSummary): Promise<void> {
+    return this.changeChannel(channel, async (stores) => {
+      for (const store of stores) await emptyStore(store);
+      const open = this.opened();
+      const channels = stores.map((store) => store.channel);
+      await open.writes.write("maintenance", { op: "dropStores", channels });
+      for (const name of channels) open.stores.delete(name);
+    });
   }
 
   async #pullBack(stores: Iterable<unknown>): Promise<void> {

@@ -32,6 +32,7 @@ export function mayUseReserve(write: Write): boolean {
     case "changeWindow":
     case "dropPositions":
     case "dropHolds":
+    case "dropStores":
     case "trimIngested":
     case "hasIngestedBefore":
     case "removeIngested":

@@ -16,6 +16,7 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
+import { emptyStore } from "../emptying.ts";
 import { GarbledStates } from "../garbled_state.ts";
 import { recordSize } from "../record.ts";
 import { QueueLeases } from "../jobs/leases.ts";
@@ -23,6 +24,12 @@ import { readerEnded } from "../readers.ts";
 import { ProviderLock } from "../lock.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { type SnapshotSettings, SnapshotStore } from "../snapshot/snapshot_store.ts";
+import {
+  removeSnapshot,
+  rewriteSnapshot,
+  unconfiguredSnapshots,
+} from "../snapshot/unconfigured_files.ts";
+import type { AnyStore, StoredChannelSummary } from "../unconfigured.ts";
 import { MemoryAppendStore } from "./append_store.ts";
 import { ByteCount } from "./byte_count.ts";
 import { MemoryJobRows } from "./job_rows.ts";
@@ -67,6 +74,7 @@ export class MemoryProvider implements Provider {
   #queues = new Map<string, QueueLeases<MemoryJobRows>>();
   #sessions: MemorySessionStore;
   #entries = 0;
+  #configured: readonly StoreSpec[] = [];
   #snapshots: SnapshotStore | undefined;
   /** The holds dropped while loading the snapshots. The count is reported once and then reset. */
   #abandonedHolds = 0;
@@ -111,6 +119,7 @@ export class MemoryProvider implements Provider {
 
   async open(stores: readonly StoreSpec[]): Promise<void> {
     this.#create(stores);
+    this.#configured = stores;
     const { snapshots, clock, log } = this.options;
     if (snapshots !== undefined) {
       const snapshotStore = new SnapshotStore(this.name, snapshots, clock, log);
@@ -127,7 +136,7 @@ export class MemoryProvider implements Provider {
   }
 
   async #addStores(stores: readonly StoreSpec[]): Promise<void> {
-    const byKind = { append: this.#appends, latest: this.#latests, queue: this.#queues };
+    const byKind = this.#byKind;
     const added = stores.filter(({ channel, kind }) => !byKind[kind].has(channel));
     for (const { channel } of added) {
       if (!Object.values(byKind).some((open) => open.has(channel))) continue;
@@ -139,6 +148,60 @@ export class MemoryProvider implements Provider {
     this.#create(added);
     // No session knows these QoS 2 publishes, because their channel was absent at the start.
     for (const state of loaded) this.#restore({ ...state, holds: [] });
+  }
+
+  unconfigured(): Promise<readonly StoredChannelSummary[]> {
+    return this.#withFiles(({ directory }) => unconfiguredSnapshots(directory, this.#configured))
+      .then((found) => found ?? []);
+  }
+
+  /** The channel is loaded apart from the others, so that it takes nothing of `max_bytes`. */
+  async changeChannel(
+    { name, stores }: StoredChannelSummary,
+    work: (stores: readonly AnyStore[]) => Promise<boolean>,
+  ): Promise<void> {
+    // A reload that failed may have opened it, and the stop would then write it back.
+    const open = this.#openAmong(stores);
+    if (open.length > 0) await work(open);
+    await this.#withFiles(({ directory, revision }) =>
+      rewriteSnapshot(directory, name, revision, async (channels) => {
+        const apart = new MemoryProvider({ ...this.options, maxBytes: undefined });
+        apart.#create(stores);
+        for (const channel of channels) apart.#restore(channel);
+        return await work(apart.#openAmong(stores)) ? apart.copy().channels : undefined;
+      })
+    );
+  }
+
+  async dropChannel({ name, stores }: StoredChannelSummary): Promise<void> {
+    for (const store of this.#openAmong(stores)) {
+      await emptyStore(store);
+      this.#byKind[store.kind].delete(store.channel);
+    }
+    await this.#withFiles(({ directory, revision }) => removeSnapshot(directory, name, revision));
+  }
+
+  get #byKind() {
+    return { append: this.#appends, latest: this.#latests, queue: this.#queues };
+  }
+
+  #openAmong(stores: readonly StoreSpec[]): AnyStore[] {
+    return stores.flatMap(({ channel, kind }) => this.#byKind[kind].get(channel) ?? []);
+  }
+
+  /** Loading removes temporary files, so no store is added meanwhile. */
+  #withFiles<T>(work: (snapshots: SnapshotSettings) => Promise<T>): Promise<T | undefined> {
+    const { snapshots } = this.options;
+    return this.#additions.run(async () => {
+      try {
+        if (snapshots === undefined) return undefined;
+        if (this.#snapshots === undefined) throw new Error("it is closed");
+        return await work(snapshots);
+      } catch (cause) {
+        const says = `storage provider "${this.name}": ${errorText(cause)}`;
+        throw new StorageFailure("failed", says, { cause });
+      }
+    });
   }
 
   #restore(state: ChannelSnapshot): void {

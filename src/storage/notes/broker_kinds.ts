@@ -105,12 +105,20 @@ export const UNDATED_DELETION = noteKind({
   effect: "an answer may not say that a rollup lacks undated rows",
 });
 
-/** The ranges of the dead letters that an operator has retried or purged. */
+/** The ranges of the dead letters that an operator has retried, purged or erased. */
 export const CLOSED_DEAD_LETTERS = noteKind({
   store: OPERATIONS_NOTES,
   topics: /^closed\//,
   shape: listOf(where(tuple(count, count), ([from, end]) => from < end)),
   effect: "dead letters that were retried or purged are shown again",
+});
+
+/** The ranges of the purged dead letters that stay stored for the readers that were owed them. */
+export const PURGED_DEAD_LETTERS = noteKind({
+  store: OPERATIONS_NOTES,
+  topics: /^purged\//,
+  shape: CLOSED_DEAD_LETTERS.shape,
+  effect: "new subscribers may get dead letters that were purged",
 });
 
 export const METRIC_HISTORY = noteKind({

@@ -31,7 +31,7 @@ export async function openStores(
       kinds,
     ],
     [
-      `SELECT name, CASE kind WHEN 'append' THEN next - floor ELSE entries END FROM channels
+      `SELECT name, kind, CASE kind WHEN 'append' THEN next - floor ELSE entries END FROM channels
       WHERE name <> ALL($1) ORDER BY name`,
       names,
     ],
@@ -43,9 +43,7 @@ export async function openStores(
       (byChannel.get(name) ?? []).map(([reader, offset]) => [reader, offset])
     ),
     unsealed: unsealed.flat(),
-    unclaimed: unclaimed.map(([name, entries]) => ({ name, entries })).filter(({ entries }) =>
-      entries > 0
-    ),
+    unclaimed: unclaimed.map(([name, kind, entries]) => ({ name, kind, entries })),
   };
 }
 

@@ -13,7 +13,6 @@ import {
   type OpenDatabase,
 } from "../database/provider.ts";
 import { ReadPool } from "../database/read_pool.ts";
-import { sayUnclaimed } from "../database/unclaimed.ts";
 import { WriteQueue } from "../database/writes/queue.ts";
 import { AT_ONCE } from "./ownership/claim.ts";
 import { ConnectionLost, type ConnectionOptions, NoPrimary, placeOf } from "./connection.ts";
@@ -194,8 +193,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       () => ownership.lose(this.#silence(transactions)),
     );
     const found = await openStores(transactions, specs).finally(() => timeout.cancel());
-    this.unopened = found.unclaimed.map((each) => each.name);
-    sayUnclaimed(found.unclaimed, provider, log);
+    this.foundUnclaimed(found.unclaimed);
     const states = specs.map(({ channel, kind }, i) => new ChannelState(i, channel, kind));
     applyCounters(states, found.counters);
     const { maintenances, used, bytesOnDisk } = await openTables(

@@ -57,6 +57,10 @@ export class SnapshotWriter {
     if (files.some(({ file }) => file === LOG_FILE)) {
       entries.push({ file: SESSIONS_FILE, channels: [] });
     }
+    return this.manifestOf(entries);
+  }
+
+  manifestOf(entries: readonly ManifestEntry[]): Promise<void> {
     return this.#write(MANIFEST_FILE, FileKind.Manifest, (out) => encodeManifest(out, entries));
   }
 
@@ -119,7 +123,11 @@ function manifestEntry({ file, stores }: ChannelsFile): ManifestEntry {
 }
 
 function asStored(channel: ChannelSnapshot, { sessions }: ProviderState): ChannelSnapshot {
-  if (channel.kind !== "latest") return withSessionCursors(channel, sessions);
+  return inOffsetOrder(withSessionCursors(channel, sessions));
+}
+
+export function inOffsetOrder(channel: ChannelSnapshot): ChannelSnapshot {
+  if (channel.kind !== "latest") return channel;
   return { ...channel, records: channel.records.toSorted((a, b) => a.offset - b.offset) };
 }
 

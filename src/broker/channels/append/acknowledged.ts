@@ -4,6 +4,7 @@ import {
   rangesField,
 } from "../../../storage/acknowledged_ranges.ts";
 import type { Offset } from "../../../storage/record.ts";
+import { type OffsetRanges, subtract } from "../../../storage/offset_ranges.ts";
 
 /** The lowest unacknowledged offset, and the ranges of higher offsets that are acknowledged. */
 export interface Standing {
@@ -23,8 +24,16 @@ export function sameStanding(a: Standing, b: Standing): boolean {
 }
 
 export function withDone(standing: Standing, offsets: readonly Offset[]): Standing {
-  const done = [...doneStretches(standing), ...offsets.map((at): Stretch => [at, at + 1])]
-    .sort(([a], [b]) => a - b);
+  return withDoneRanges(standing, offsets.map((at) => [at, at + 1]));
+}
+
+/** Returns the offsets that a reader has yet to acknowledge. */
+export function owedRanges(standing: Standing): OffsetRanges {
+  return subtract([[standing.offset, Infinity]], doneStretches(standing));
+}
+
+export function withDoneRanges(standing: Standing, ranges: OffsetRanges): Standing {
+  const done = [...doneStretches(standing), ...ranges].sort(([a], [b]) => a - b);
   const acknowledgedRanges: number[] = [];
   let { offset } = standing;
   let end = offset;

@@ -13,7 +13,8 @@ import { SubscriptionTree } from "../../../topics/tree.ts";
 import { AppendConsumer } from "./consumer.ts";
 import { Tail, TAIL_RECORDS } from "../../tail.ts";
 import type { Passing } from "../../diagnostics/losses.ts";
-import type { Standing } from "./acknowledged.ts";
+import { owedRanges, type Standing, withDoneRanges } from "./acknowledged.ts";
+import { type OffsetRanges, subtract } from "../../../storage/offset_ranges.ts";
 import { PositionRounds } from "./position_rounds.ts";
 import { inBatches, type PositionedReader } from "./retention.ts";
 import { ageOf, fromMilliseconds } from "../../../platform/time/clock.ts";
@@ -48,6 +49,8 @@ export class AppendChannel {
   /** The number of times that retention or damage took records before a subscriber had read them. */
   positionsLost = 0;
   readonly tail = new Tail();
+  /** The purged dead letters that are still stored, because earlier readers were owed them. */
+  purged: OffsetRanges = [];
   /**
    * The names under which currently configured bridge rules store their read positions in this
    * channel.
@@ -256,6 +259,15 @@ export class AppendChannel {
     return this.policy.start === "tail" ? this.store.next() : this.store.floor();
   }
 
+  /**
+   * Returns where a reader stands that starts at `offset`, or seeks to it. Purged records count as
+   * acknowledged, except those that the reader was owed `before`.
+   */
+  standingAt(offset: Offset, before?: Standing): Standing {
+    if (this.purged.length === 0) return { offset };
+    return withDoneRanges({ offset }, subtract(this.purged, before ? owedRanges(before) : []));
+  }
+
   get groupStart(): Offset {
     return Math.max(this.start, this.#groupStart ?? 0);
   }
@@ -285,23 +297,23 @@ export class AppendChannel {
   }
 
   /** @param fromNow true to start at the end of the channel (Retain Handling 2) */
-  join(session: Session, stored: Offset | undefined, fromNow: boolean): AppendConsumer {
+  join(session: Session, stored: Standing | undefined, fromNow: boolean): AppendConsumer {
     const known = this.#consumers.get(session);
     if (known !== undefined) return known;
-    const start = fromNow ? this.store.next() : stored ?? this.start;
-    const consumer = this.#add(session, start, { offset: stored ?? 0 });
+    const start = fromNow ? { offset: this.store.next() } : stored ?? this.standingAt(this.start);
+    const consumer = this.#add(session, start, stored ?? { offset: 0 });
     if (fromNow) consumer.touch();
     return consumer;
   }
 
   /** Delivery starts only when one of the session's subscriptions matches the channel. */
   restore(session: Session, stored: Standing): AppendConsumer {
-    const consumer = this.#add(session, stored.offset, stored);
-    consumer.restore();
+    const consumer = this.#add(session, stored, stored);
+    consumer.pause();
     return consumer;
   }
 
-  #add(session: Session, start: Offset, stored: Standing): AppendConsumer {
+  #add(session: Session, start: Standing, stored: Standing): AppendConsumer {
     const consumer = new AppendConsumer(this, session, start, stored, this.context);
     this.#consumers.set(session, consumer);
     session.outbox.addSource(consumer);

@@ -21,6 +21,7 @@ import { admit, type MessageSource, send } from "../../session/sending.ts";
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
   readonly upgradesQos: boolean;
+  standingAt(offset: Offset, before?: Standing): Standing;
   downgraded(record: StoredRecord, reader: string): void;
   passed(session: Session, kind: "consumer", position: Offset, floor: Offset): void;
   passedGap(reader: string, kind: "consumer", start: Offset, end: Offset): void;
@@ -47,7 +48,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   #filters: readonly string[] | undefined;
   #filterVersion = -1;
   readonly #position: StoredPosition;
-  #acknowledged = new Acknowledged();
+  #acknowledged: Acknowledged;
   /** The offset of the last denied record, which prevents repeated warnings about it. */
   #heldAt: Offset = 0;
   /** The record at which the last attempt to send stopped for lack of the right to read it. */
@@ -60,13 +61,14 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   constructor(
     readonly channel: ConsumedChannel,
     readonly session: Session,
-    start: Offset,
+    start: Standing,
     stored: Standing,
     readonly context: Context,
   ) {
+    this.#acknowledged = new Acknowledged(start);
     this.#cursor = new AppendCursor(
       channel,
-      start,
+      start.offset,
       () => this.#filtersToRead(),
       (position, floor) => this.#overtaken(position, floor),
       (start, end) => channel.passedGap(sessionReader(session.clientId), "consumer", start, end),
@@ -86,12 +88,6 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
       save: (standing, priority) => session.durable ? save(standing, priority) : Promise.resolve(),
       writable: () => !lifetime.frozen,
     }, context.drain);
-  }
-
-  /** Delivery stays paused until `unpause` is called. */
-  restore(): void {
-    this.#acknowledged = new Acknowledged(this.#position.stored);
-    this.pause();
   }
 
   isOpen(offset: Offset): boolean {
@@ -457,12 +453,13 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   }
 
   seek(offset: Offset): void {
+    const standing = this.channel.standingAt(offset, this.#standing());
     this.#chosen = this.#paused;
     this.#waitsAt = undefined;
-    this.#acknowledged = new Acknowledged();
+    this.#acknowledged = new Acknowledged(standing);
     this.#open.disown();
     this.#cursor.drop();
-    this.#stepTo(offset);
+    this.#stepTo(standing.offset);
     this.session.outbox.wake(this);
   }
 

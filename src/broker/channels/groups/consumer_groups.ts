@@ -67,7 +67,7 @@ export class ConsumerGroups {
     for (const channel of this.routes.touched(sharedInner(name)!)) {
       if (channel.kind !== "append") continue;
       if (this.#of(name).some((reader) => reader.channel === channel)) continue;
-      const standing = { offset: fromNow ? channel.store.next() : channel.groupStart };
+      const standing = channel.standingAt(fromNow ? channel.store.next() : channel.groupStart);
       await saveTo(channel.store, groupReader(name), this.context.clock)(standing, "answering");
       this.#add(name, channel, standing);
     }

@@ -565,11 +565,12 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   async seek(offset: Offset, moved: () => void): Promise<void> {
     let sessions: Set<Session> | undefined;
     await this.position.seek(offset, () => {
+      const standing = this.channel.standingAt(offset, this.#standing());
       this.#seeks++;
       sessions = this.#handovers?.seek(offset) ?? new Set();
       this.#heldAt = 0;
       this.#attempts = new GroupAttempts(this.options.limit?.maxAttempts);
-      this.#begin({ offset });
+      this.#begin(standing);
     });
     if (sessions === undefined) return;
     if (this.#handovers !== undefined) await this.#storeRows(sessions);

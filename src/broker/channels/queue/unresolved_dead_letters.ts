@@ -1,14 +1,16 @@
 import type { Clock } from "../../../platform/time/clock.ts";
+import { errorText } from "../../../platform/log/log.ts";
 import { Pace } from "../../../platform/async/pace.ts";
 import { Serial } from "../../../platform/async/serial.ts";
 import { type QueueStore, StorageFailure } from "../../../storage/contract.ts";
-import { type MessageRecordRow, storeRows } from "../../../storage/notes.ts";
+import { type MessageRecordRow } from "../../../storage/notes.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import { jobTopic } from "../../../topics/dead_letter.ts";
 import type { AppendChannel } from "../append/channel.ts";
-import { ERASED_TOPIC } from "../../../storage/erased.ts";
-import { CLOSED_DEAD_LETTERS } from "../../../storage/notes/broker_kinds.ts";
-import { NoteStore } from "../../../storage/notes/store.ts";
+import { ERASED_TOPIC, isLost } from "../../../storage/erased.ts";
+import { type OffsetRanges, unite } from "../../../storage/offset_ranges.ts";
+import { eraseOffsets } from "../erasing.ts";
+import { DeadLetterNotes } from "./dead_letter_notes.ts";
 
 const BATCH = 256;
 const BATCH_BYTES = 256 * 1024;
@@ -26,18 +28,17 @@ interface DeadLetterSource {
 }
 
 /**
- * Tracks which dead letters of a queue an operator has not yet handled (retried or purged).
+ * Tracks which dead letters of a queue an operator has not yet handled (retried, purged or erased).
  *
  * Dead letters are stored in a log, and only the oldest record of a log can be deleted. The offsets
  * of handled dead letters are therefore kept in a separate stored list. A handled dead letter is
- * deleted once it is the oldest record and no subscriber needs it.
+ * deleted once it is the oldest record and no subscriber needs it. Until then a purged one is
+ * emptied, or, if a reader is owed it, hidden from later readers.
  */
 export class UnresolvedDeadLetters {
-  /**
-   * The offset ranges of the dead letters that an operator has retried or purged, in ascending
-   * order. The ranges neither overlap nor are adjacent.
-   */
-  #closed: readonly OffsetRange[] = [];
+  /** The dead letters that an operator has handled. */
+  #closed: OffsetRanges = [];
+  readonly #notes: DeadLetterNotes;
   readonly #changes = new Serial();
 
   constructor(
@@ -45,25 +46,52 @@ export class UnresolvedDeadLetters {
     private readonly filter: string,
     private readonly log: AppendChannel,
     private readonly clock: Clock,
-  ) {}
-
-  get #notes() {
-    return new NoteStore(this.log.provider, CLOSED_DEAD_LETTERS);
+  ) {
+    this.#notes = new DeadLetterNotes(log.provider, log.store);
   }
 
-  get #topic(): string {
-    return `closed/${this.log.name}`;
+  /** @throws StorageFailure */
+  async load(): Promise<void> {
+    this.#closed = await this.#notes.read("closed");
+    this.log.purged = await this.#notes.read("purged");
   }
 
   /**
-   * If the stored list reaches beyond the log, it is deleted and ignored.
+   * Takes dead letters off the list that were erased with their topic.
    * @throws StorageFailure
    */
-  async load(): Promise<void> {
-    const found = await this.#notes.find(this.#topic);
-    if (found?.note === undefined) return;
-    if (found.note.every(([, end]) => end <= this.log.store.next())) this.#closed = found.note;
-    else await this.#notes.remove([found]);
+  closeErased(erased: OffsetRanges): Promise<void> {
+    return this.#changes.run(async () => {
+      if (erased.length === 0) return;
+      // They are gone even if the note cannot be stored, and so no limit of ranges applies.
+      this.#closed = this.#stillStored(unite(this.#closed, erased));
+      await this.#notes.write({ closed: this.#closed }, [], true);
+      await this.#trim(this.#closed);
+    });
+  }
+
+  /**
+   * Like `batches`, without the erased letters that an older release or a kill has left open. It
+   * closes those.
+   */
+  async *shown(first = 0, last = Infinity): AsyncIterable<readonly StoredRecord[]> {
+    const erased: OffsetRange[] = [];
+    try {
+      for await (const batch of this.batches(first, last)) {
+        yield batch.filter(({ offset, message }) => {
+          const isErased = message.topic === ERASED_TOPIC && !isLost(message);
+          if (isErased) erased.push([offset, offset + 1]);
+          return !isErased;
+        });
+      }
+    } finally {
+      await this.closeErased(erased).catch((error) =>
+        this.log.provider.log.warn("cannot note which dead letters were erased", {
+          channel: this.log.name,
+          error: errorText(error),
+        })
+      );
+    }
   }
 
   count(from = 0, end = Infinity): number {
@@ -159,39 +187,56 @@ export class UnresolvedDeadLetters {
       if (count === 0) return 0;
       // Delete records first, because a full provider has no space for the note.
       await this.#trim(this.#closing(range));
-      if (this.count(...range) > 0) await this.#store(this.#closing(range), []);
+      if (this.count(...range) === 0) return count;
+      if (only !== undefined && only < this.#firstOwed) {
+        await eraseOffsets(this.log, [only]);
+        await this.#store(this.#closing(range), []);
+      } else {
+        const purged = this.#stillStored(unite(this.log.purged, [range]));
+        await this.#store(this.#closing(range), [], purged);
+      }
       return count;
     });
   }
 
-  #closing(range: OffsetRange): OffsetRange[] {
-    const merged: [Offset, Offset][] = [];
-    for (const [from, end] of [...this.#closed, range].sort(([a], [b]) => a - b)) {
-      const last = merged.at(-1);
-      if (last !== undefined && from <= last[1]) last[1] = Math.max(last[1], end);
-      else if (end > this.log.store.floor()) merged.push([from, end]);
-    }
-    if (merged.length <= MOST_RANGES) return merged;
+  /** No reader is owed a dead letter below this offset. */
+  get #firstOwed(): Offset {
+    const { store, consumers } = this.log;
+    let first = store.lowestPosition() || Infinity;
+    for (const { position } of consumers.values()) first = Math.min(first, position);
+    return first;
+  }
+
+  #stillStored(ranges: OffsetRanges): OffsetRanges {
+    return ranges.filter(([, end]) => end > this.log.store.floor());
+  }
+
+  #closing(range: OffsetRange): OffsetRanges {
+    const merged = this.#stillStored(unite(this.#closed, [range]));
+    // An erasure may have left more ranges. The oldest open letter joins one, or begins the first.
+    if (merged.length <= MOST_RANGES || merged.length <= this.#closed.length) return merged;
+    if (range[0] <= this.log.store.floor()) return merged;
     const reason =
       `${MOST_RANGES} gaps lie between the open dead letters; deal with the oldest first`;
     throw new StorageFailure("full", reason);
   }
 
-  async #store(closed: readonly OffsetRange[], jobs: readonly MessageRecordRow[]): Promise<void> {
-    const { provider } = this.log;
-    const stored = storeRows(provider, [...jobs, this.#notes.row(this.#topic, closed)]);
-    provider.hurry?.();
-    await stored;
+  async #store(
+    closed: OffsetRanges,
+    jobs: readonly MessageRecordRow[],
+    purged?: OffsetRanges,
+  ): Promise<void> {
+    await this.#notes.write({ closed, purged }, jobs);
     this.#closed = closed;
+    this.log.purged = purged ?? this.log.purged;
   }
 
-  async #trim(closed: readonly OffsetRange[]): Promise<void> {
-    const { store, consumers } = this.log;
+  async #trim(closed: OffsetRanges): Promise<void> {
+    const { store } = this.log;
     for (const pace = new Pace(this.clock);; await pace.yieldIfDue()) {
       const floor = store.floor();
       let end = closed.findLast(([from]) => from <= floor)?.[1] ?? floor;
-      end = Math.min(end, floor + BATCH, store.lowestPosition() || end);
-      for (const { position } of consumers.values()) end = Math.min(end, position);
+      end = Math.min(end, floor + BATCH, this.#firstOwed);
       if (end <= floor) return;
       await store.removeMany(Array.from({ length: end - floor }, (_, i) => floor + i));
       if (store.floor() === floor) return;

@@ -1,4 +1,3 @@
-import { isLost } from "../../../storage/erased.ts";
 import { Buffer } from "node:buffer";
 import type { QueueChannel } from "../../../broker/channels/queue/channel.ts";
 import { adjustForClockStep, type Clock, toMilliseconds } from "../../../platform/time/clock.ts";
@@ -145,12 +144,12 @@ export function deadLettersOf({ unresolved }: QueueChannel): Retriable {
   return {
     total: unresolved.count(),
     async *batches(only) {
-      for await (const records of unresolved.batches(only, only)) {
+      for await (const records of unresolved.shown(only, only)) {
         yield records.map(({ offset, message }) => {
           const headers = new Map(message.headers);
           return {
             id: offset,
-            state: headers.get("saguin-dlq-reason") ?? (isLost(message) ? "lost" : "erased"),
+            state: headers.get("saguin-dlq-reason") ?? "lost",
             by: "",
             attempts: Number(headers.get("saguin-dlq-attempts") ?? 0),
             atMs: Date.parse(headers.get("saguin-dlq-at") ?? ""),

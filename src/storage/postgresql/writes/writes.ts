@@ -1,5 +1,6 @@
 import type { ChannelState } from "../../database/channel_state.ts";
 import type { Write } from "../../database/messages.ts";
+import { TABLES_OF_STORES } from "../../database/unclaimed.ts";
 import { NO_HEADERS, recordSize } from "../../record.ts";
 import type { Statement } from "../statement.ts";
 import { planAmqp } from "./amqp.ts";
@@ -41,6 +42,13 @@ export function planWrite(
       return whetherFound([DROP_HOLD, states[write.store].channel, write.clientId, write.packetId]);
     case "dropHolds":
       return howMany(write.rows.map((row) => [DROP_HOLD, row.channel, row.clientId, row.packetId]));
+    case "dropStores":
+      return plan(
+        ...TABLES_OF_STORES.map((
+          table,
+        ): Statement => [`DELETE FROM ${table} WHERE channel = ANY($1)`, write.channels]),
+        ["DELETE FROM channels WHERE name = ANY($1)", write.channels],
+      );
     case "recordAttempt":
       return plan([ATTEMPT, states[write.store].channel, write.offset, write.attempts, write.at]);
     case "finishJobs":

@@ -18,7 +18,6 @@ import { CheckpointScheduler } from "./checkpoint_scheduler.ts";
 import type { AddedStores, Failure, WorkerReply } from "../../database/messages.ts";
 import type { Opened, OpenWriter, WriterRequest } from "../file_messages.ts";
 import { ReadPool } from "../../database/read_pool.ts";
-import { sayUnclaimed } from "../../database/unclaimed.ts";
 import { LOW_SPACE_BYTES } from "../free_space.ts";
 import { availableBeside, SpaceWatch } from "./space_watch.ts";
 import { Threads } from "./threads.ts";
@@ -213,8 +212,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         );
       }
       warnOfPlace(filePath, name, this.options.log);
-      this.unopened = opened.unclaimed.map((each) => each.name);
-      sayUnclaimed(opened.unclaimed, name, this.options.log);
+      this.foundUnclaimed(opened.unclaimed);
     } catch (error) {
       this.#threads.terminate();
       throw error;

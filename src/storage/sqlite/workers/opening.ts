@@ -17,7 +17,7 @@ import {
 } from "./schema.ts";
 import { atomically } from "./upgrade.ts";
 import { countersOf, type StoredChannel, StoredChannels } from "./writes/stored_channels.ts";
-import type { StoreSpec } from "../../contract.ts";
+import type { StoreKind, StoreSpec } from "../../contract.ts";
 import { ENTRIES, type Unclaimed } from "../../database/unclaimed.ts";
 import { checkAtStart } from "./start_check.ts";
 import { iterate } from "./statements.ts";
@@ -308,16 +308,14 @@ function positionsOf(database: DatabaseSync, channel: StoredChannel): [string, n
 }
 
 /**
- * Returns the channels that have data in this database but are not among `stores`. Their rows stay
- * unchanged.
+ * Returns the channels that are in this database but not among `stores`. Their rows stay unchanged.
  */
 function unclaimedIn(database: DatabaseSync, stores: readonly StoreSpec[]): Unclaimed[] {
   const claimed = new Set(stores.map(({ channel }) => channel));
-  const names = database.prepare(
-    "SELECT name FROM channels WHERE next > 1 ORDER BY name",
-  ).all().map((row) => row.name as string);
+  const rows = database.prepare("SELECT name, kind, next FROM channels ORDER BY name")
+    .all() as { name: string; kind: StoreKind; next: number }[];
   const count = database.prepare(`SELECT ${ENTRIES} AS entries FROM channels WHERE name = ?`);
-  return names.filter((name) => !claimed.has(name))
-    .map((name) => ({ name, entries: Number(count.get(name)!.entries) }))
-    .filter(({ entries }) => entries > 0);
+  return rows.filter(({ name }) => !claimed.has(name)).map(({ name, kind, next }) => (
+    { name, kind, entries: next > 1 ? Number(count.get(name)!.entries) : 0 }
+  ));
 }

@@ -185,6 +185,11 @@ export class SqliteSegments {
     return BigInt(row.newest);
   }
 
+  forgetAll(): void {
+    this.#cache.clear();
+    this.#cachedBytes = 0;
+  }
+
   #forget(key: string, segment: Segment): void {
     this.#cache.delete(key);
     this.#cachedBytes -= segment.bytes;

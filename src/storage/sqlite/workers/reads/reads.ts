@@ -128,6 +128,7 @@ export class SqliteReads {
   readonly #values: ValueReads;
   readonly #valueOffsets: ValueOffsets;
   #amqp: AmqpReads | undefined;
+  #storeCount = 0;
 
   constructor(
     private readonly database: DatabaseSync,
@@ -147,6 +148,9 @@ export class SqliteReads {
   }
 
   read(read: Read): unknown {
+    // A new store may have the name of a dropped one, whose index would hide its records.
+    if (this.#storeCount !== this.channels.length) this.#segments.forgetAll();
+    this.#storeCount = this.channels.length;
     switch (read.op) {
       case "amqp":
         this.#amqp ??= new AmqpReads(this.database);

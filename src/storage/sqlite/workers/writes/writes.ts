@@ -9,6 +9,7 @@ import type { ChannelPosition, StoredHold, Write } from "../../../database/messa
 import { prepareAll, type Statements } from "../connection.ts";
 import { type SizedRow, storedSize } from "../opening.ts";
 import { Unpacker } from "../../../database/packing.ts";
+import { TABLES_OF_STORES } from "../../../database/unclaimed.ts";
 import type { PublishRows } from "./publish_rows.ts";
 import { SessionWrites } from "./sessions.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
@@ -63,7 +64,7 @@ export class Writes {
   #sessions: SessionWrites;
 
   constructor(
-    database: DatabaseSync,
+    private readonly database: DatabaseSync,
     private readonly channels: StoredChannels,
     private readonly rows: PublishRows,
   ) {
@@ -131,6 +132,8 @@ export class Writes {
         return this.#dropPositions(write.rows);
       case "dropHolds":
         return this.#dropHolds(write.rows);
+      case "dropStores":
+        return this.#dropStores(write.channels);
       default:
         return this.#sessions.run(write);
     }
@@ -279,6 +282,15 @@ export class Writes {
       dropped += changed(this.#sql.deletePosition.run(channel, reader));
     }
     return dropped;
+  }
+
+  #dropStores(names: readonly string[]): void {
+    for (const name of names) {
+      for (const table of TABLES_OF_STORES) {
+        this.database.prepare(`DELETE FROM ${table} WHERE channel = ?`).run(name);
+      }
+      this.database.prepare("DELETE FROM channels WHERE name = ?").run(name);
+    }
   }
 
   #dropHolds(rows: readonly StoredHold[]): number {

@@ -1,0 +1,43 @@
+import { actionButton } from "../dialogs.ts";
+import type { Content } from "../dom.ts";
+import { badge, type List, listSection, pageOf, words } from "../table.ts";
+
+interface FormerRow {
+  readonly channel: string;
+  readonly provider: string;
+  readonly type: string;
+  readonly holds: string;
+  readonly droppable: boolean;
+}
+
+const FORMER: List<FormerRow> = {
+  id: "former",
+  title: "Channels that are no longer configured",
+  route: "overview/former-channels",
+  about: "Nobody can read these, and retention deletes nothing of them. " +
+    "Put one back into the configuration, or save it with saguin --export and drop it.",
+  key: (row) => `${row.provider} ${row.channel}`,
+  hint: false,
+  columns: [
+    words("channel", "Channel"),
+    words("type", "Type", { width: "narrow", show: ({ type }) => type && badge(type) }),
+    words("provider", "Storage"),
+    words(undefined, "Holds", { on: "phone", show: ({ holds }) => holds || "nothing" }),
+  ],
+  actions: ({ channel, provider, holds, droppable }) =>
+    droppable && actionButton({
+      name: "drop-channel",
+      label: "Drop",
+      danger: true,
+      body: { channel, provider },
+      question: `Drop ${channel} from storage ${provider}?`,
+      consequence: `This deletes ${holds || "the channel"} and the positions of its readers, ` +
+        "and cannot be undone.",
+      done: () => `${channel} was dropped.`,
+    }),
+};
+
+/** Most brokers have no such channel, and then no section. */
+export function formerSection(): Content {
+  return (pageOf(FORMER).body?.total ?? 0) > 0 && listSection(FORMER);
+}

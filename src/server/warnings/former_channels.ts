@@ -1,0 +1,118 @@
+/** Looks for the stored channels that a configuration leaves behind. It changes no file. */
+import { type Broker, providersInUse, storesOf } from "../../broker/broker.ts";
+import {
+  type FormerChannel,
+  formerWarning,
+  holdsEntries,
+} from "../../broker/channels/former/description.ts";
+import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
+import type { Log } from "../../platform/log/log.ts";
+import type { StoreKind } from "../../storage/contract.ts";
+import { ENTRIES } from "../../storage/database/unclaimed.ts";
+import { FileDirectory } from "../../storage/snapshot/directory.ts";
+import { channelsOfStores, entriesIn } from "../../storage/unconfigured.ts";
+import { inUse, placeOf, realPath } from "../places.ts";
+
+/** Tells a starting broker of its former channels, and warns of those that hold something. */
+export async function findFormerChannels(
+  { former, context: { log } }: Broker,
+  configuration: Configuration,
+): Promise<void> {
+  await former.load(await ofClosedProviders(configuration));
+  logFormerChannels(former.all, configuration, log);
+}
+
+export function logFormerChannels(
+  found: readonly FormerChannel[],
+  { channels }: Configuration,
+  log: Log,
+): void {
+  for (const each of found.filter(holdsEntries)) {
+    log.warn("the configuration leaves a channel's data out of reach", {
+      channel: each.name,
+      provider: each.provider,
+      how: formerWarning(each, channels),
+    });
+  }
+}
+
+/** Returns the running channels that a restart with `configuration` would leave behind. */
+export function leavingChannels(
+  { channels }: Broker,
+  configuration: Configuration,
+): FormerChannel[] {
+  const used = providersInUse(configuration);
+  const leaving = channels.filter(({ name, provider }) =>
+    !configuration.channels.some((each) => each.name === name && each.storage === provider.name)
+  );
+  return [...Map.groupBy(leaving, ({ provider }) => provider.name)].flatMap(([provider, own]) => {
+    const settings = configuration.storage.providers.get(provider);
+    // A stop empties such a provider anyway.
+    if (settings?.type === "memory" && settings.snapshotDir === undefined) return [];
+    // A provider that was only renamed keeps its data, and a start warns of a place that is left.
+    if (settings === undefined) return [];
+    return channelsOfStores(
+      own.map(({ name, kind, store }) => ({ channel: name, kind, entries: entriesIn(store) })),
+    ).map((channel) => ({ ...channel, provider, isClosed: !used.has(provider) }));
+  });
+}
+
+/** @param read the providers in use that the check could read */
+export async function formerChannelWarnings(
+  configuration: Configuration,
+  read: readonly string[],
+): Promise<string[]> {
+  const found = await ofClosedProviders(configuration);
+  for (const name of read) {
+    found.push(...await storedIn(configuration.storage.providers.get(name)!, configuration));
+  }
+  return found.filter(holdsEntries).map((each) => formerWarning(each, configuration.channels));
+}
+
+/**
+ * A provider that has lost its last channel is not opened. A spare PostgreSQL server is left alone,
+ * because it may be out of reach for good, and every start would wait for it.
+ */
+async function ofClosedProviders(configuration: Configuration): Promise<FormerChannel[]> {
+  const used = providersInUse(configuration);
+  const seen = new Set(inUse(configuration).map((provider) => realPath(placeOf(provider))));
+  const found: FormerChannel[] = [];
+  for (const provider of configuration.storage.providers.values()) {
+    const place = realPath(placeOf(provider));
+    if (used.has(provider.name) || place === undefined || seen.has(place)) continue;
+    seen.add(place);
+    for (const channel of await storedIn(provider, configuration)) {
+      if (holdsEntries(channel)) found.push({ ...channel, isClosed: true });
+    }
+  }
+  return found;
+}
+
+/** Data that cannot be read gives no finding. If a start needs it, its dry run reports that. */
+async function storedIn(
+  provider: ProviderConfiguration,
+  configuration: Configuration,
+): Promise<FormerChannel[]> {
+  const found = await unconfiguredIn(provider, configuration).catch(() => []);
+  return found.map((channel) => ({ ...channel, provider: provider.name }));
+}
+
+async function unconfiguredIn(provider: ProviderConfiguration, configuration: Configuration) {
+  const configured = storesOf(configuration, provider.name);
+  if (provider.type === "memory") {
+    if (provider.snapshotDir === undefined) return [];
+    const { unconfiguredSnapshots } = await import("../../storage/snapshot/unconfigured_files.ts");
+    return await unconfiguredSnapshots(new FileDirectory(provider.snapshotDir), configured);
+  }
+  await using data = await (await import("../../storage/open_stored.ts")).openStored(provider);
+  // Only the rows of these channels are counted.
+  const names = configured.map(({ channel }) => `'${channel.replaceAll("'", "''")}'`);
+  const rows = await Array.fromAsync(data.rows(
+    "channels",
+    `SELECT name, kind, ${ENTRIES} FROM channels ` +
+      `WHERE name NOT IN (${["''", ...names]}) AND name NOT LIKE '$%' ORDER BY name`,
+  ));
+  return channelsOfStores(rows.map(([channel, kind, entries]) => (
+    { channel: channel as string, kind: kind as StoreKind, entries: Number(entries) }
+  )));
+}
