@@ -45,7 +45,7 @@ class Model {
   readonly #outbox: BridgeOutbox;
   readonly #lane;
 
-  constructor(readonly peer: (typeof PEERS)[number], written?: number) {
+  constructor(readonly peer: (typeof PEERS)[number], written?: number, isDefaultBuffer = false) {
     const settings = { inflightPerTopic: written ?? 1, wholeWindow: written === undefined };
     this.#deps = new BridgeContext({ ...settings, peers: [{}] } as never, {
       clock: { monotonic: () => 0, wall: () => 0n },
@@ -55,6 +55,7 @@ class Model {
     const relays = { labels: (_: unknown, __: unknown, turn: unknown) => ({ turn }) };
     this.#outbox = new BridgeOutbox(this.#deps, relays as never, () => {});
     this.#lane = this.#outbox.lane("#", true);
+    this.#lane.wholeWindow = isDefaultBuffer;
   }
 
   add(topic: number, qos: QoS = 1): void {
@@ -213,6 +214,13 @@ Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_p
       ]);
     }
   }
+});
+
+Deno.test("D18.50 a written inflight_per_topic does not slow Sparkplug in the default buffer", async () => {
+  const model = new Model("MQTT 5", 1, true);
+  model.connect(false);
+  for (let n = 0; n < 20; n++) model.add(VAT);
+  assert.deepEqual(await model.send(), [...Array(WINDOW).keys()]);
 });
 
 Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", async () => {

@@ -480,7 +480,7 @@ export class BridgeLane implements HoldOwner {
     const { perTopic, skipping, settings: { wholeWindow, inflightPerTopic } } = this.deps;
     if (skipping && !this.#chainsSparkplug) return 1;
     // A saguin keeps the order without the wait that a limit of 1 stands for.
-    if (this.deps.chained) return Infinity;
+    if (this.deps.chained || this.wholeWindow) return Infinity;
     // A printed configuration has the default of 1, and then `whole_window` says that it is one.
     const isWritten = !wholeWindow || inflightPerTopic > 1;
     return isWritten ? perTopic : Infinity;

@@ -203,7 +203,7 @@ export const BRIDGE_KEYS = [
     doc: "The most messages of one topic in flight. Above 1, later messages can overtake one " +
       "that the peer refuses, also at a saguin, which needs no such setting. It does not apply " +
       "to a topic with neither a channel nor a size in `keep`. Stored Sparkplug records have " +
-      "this limit only if it is written, and then also in such a topic; it does not change their order.",
+      "this limit only if it is written, and it does not change their order.",
   },
   {
     path: "bridges.*.whole_window",
