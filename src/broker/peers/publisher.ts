@@ -35,7 +35,10 @@ import { OUT_OF_TURN } from "./topic_order.ts";
 
 const UNDELIVERED = { channel: undefined, subscribers: [], groups: [] } as const;
 
-/** A client's two events are one chain, and neither may pass the other if a table refuses it. */
+/**
+ * A client's two events are one chain, and neither may pass the other if a table refuses it. A rule
+ * may have renamed their first levels. Another topic that ends so only loses a shared write.
+ */
 const PRESENCE_EVENT = /\/(dis)?connected$/;
 
 export class PeerPublisher extends Publisher {

@@ -3,7 +3,7 @@
  * `progress.ts` connects them to the databases and the link.
  */
 import type { Offset } from "../../storage/record.ts";
-import { inRanges, subtract, unite } from "./offset_ranges.ts";
+import { inRanges, type OffsetRanges, subtract, unite } from "./offset_ranges.ts";
 import {
   impliedVersion,
   MOST_RANGES,
@@ -192,7 +192,10 @@ export class StreamLink {
       if (!isThere) addRecords(note, [record], accepted);
       else if (!record.isMissing[index]) addSpans(note, [record]);
       if (accepted) this.#tell(provider, record);
-      else if (isThere) oweLaterRecords(note, record);
+      // The sender now holds back the topic's later records.
+      else if (isThere) {
+        setOwed(note, record, owedBeyond(note, owedOf(note, record), record.offset));
+      }
       // A provider without a note may never need the stream, and should then get none.
       const isInUse = note.version > 0 || record.step[3] === StepKind.Again;
       if (!accepted && owedFrom() < before && isInUse) owing.push(provider);
@@ -254,20 +257,39 @@ function notesBehind(
 /** Adds the records that needed no write here, and so may be in no stored note. */
 function settle(note: ProgressNote, { settled, owed = [] }: StreamClaim): void {
   const added = subtract(settled, note.has);
-  note.has = unite(note.has, settled);
   for (const [key, from] of owed) {
-    const [[first] = []] = subtract(added, [[0, from]]);
-    if (first === undefined) continue;
-    const [before, lastRefused] = note.owed[key] ?? [first, first];
-    note.owed[key] = [Math.min(before, first), lastRefused];
+    if (added.some(([, to]) => to > from)) note.owed[key] = owedBeyond(note, note.owed[key], from);
   }
+  note.has = unite(note.has, withoutOwedHoles(note, settled));
 }
 
 function addSpans(note: ProgressNote, records: readonly StreamRecord[]): void {
   const spans = records.map(({ step: [, offset, span] }) =>
     [offset + 1 - span, offset + 1] as const
   );
-  note.has = unite(note.has, spans).slice(0, MOST_RANGES);
+  const own = records.map(({ offset }) => [offset, offset + 1] as const);
+  note.has = unite(note.has, [...withoutOwedHoles(note, spans), ...own]).slice(0, MOST_RANGES);
+}
+
+/**
+ * A provider that has a topic's record at `offset` may have later ones too. So the topic is owed only
+ * from the end of `has`, and below that the holes in `has` say what is missing.
+ */
+function owedBeyond(
+  { has }: ProgressNote,
+  owed: OwedOffsets | undefined,
+  offset: Offset,
+): OwedOffsets {
+  const end = Math.max(offset, has.at(-1)?.[1] ?? 0);
+  return [Math.min(owed?.[0] ?? end, end), Math.max(owed?.[1] ?? offset, offset)];
+}
+
+/** Leaves out the holes that `owedBeyond` relies on. Only its own record may fill one. */
+function withoutOwedHoles({ has, owed }: ProgressNote, passed: OffsetRanges): OffsetRanges {
+  const end = has.at(-1)?.[1] ?? 0;
+  if (passed.every(([from]) => from >= end)) return passed;
+  const guarded = Object.values(owed).map(([from, lastRefused]) => [lastRefused, from] as const);
+  return subtract(unite([], passed), unite([], guarded));
 }
 
 function addRecords(note: ProgressNote, records: readonly StreamRecord[], accepted: boolean): void {
@@ -277,14 +299,6 @@ function addRecords(note: ProgressNote, records: readonly StreamRecord[], accept
     if (print !== undefined && offset >= (note.witness?.[0] ?? 0)) note.witness = [offset, print];
     setOwed(note, record, owedAfter(owedOf(note, record), record, accepted));
   }
-}
-
-/** The provider has the refused record, but the sender now holds back the topic's later ones. */
-function oweLaterRecords(note: ProgressNote, record: StreamRecord): void {
-  const { offset } = record;
-  const firstMissing = note.has.find(([, to]) => to > offset)?.[1] ?? offset + 1;
-  const [from, lastRefused] = owedOf(note, record) ?? [firstMissing, offset];
-  setOwed(note, record, [Math.min(from, firstMissing), Math.max(lastRefused, offset)]);
 }
 
 function setOwed(note: ProgressNote, record: StreamRecord, owed: OwedOffsets | undefined): void {
