@@ -146,7 +146,6 @@ export abstract class BridgeBase {
     this.retry.reset();
     while (this.awaitsAnswer && clock.monotonic() < deadline) await this.moment();
     await this.end();
-    for (const { streams } of this.rules) for (const stream of streams) stream.stop();
     await this.outbox.parking.budget.save();
   }
 

@@ -4,10 +4,9 @@ import { temporaryPlace } from "../support/broker_process.ts";
 
 const SENDER = "../../src/bridge/outbound/sent_progress.ts";
 const PLACEMENT = "../../src/bridge/outbound/placement.ts";
-const NOTE = "../../src/bridge/outbound/stream_note.ts";
 const RECEIVER = "../../src/broker/peers/received_progress.ts";
 const TESTS = "./progress_model_test.ts";
-const COPIED = [SENDER, PLACEMENT, NOTE, RECEIVER, TESTS, "./progress_model.ts"].map((path) =>
+const COPIED = [SENDER, PLACEMENT, RECEIVER, TESTS, "./progress_model.ts"].map((path) =>
   urlOf(path)
 );
 
@@ -23,7 +22,6 @@ const FAULTS = [
   ["lost held topics count as sent", SENDER, "state.held[0] > held.length", "false"],
   ["a note needs no witness", PLACEMENT, "isProved ? notes", "true ? notes"],
   ["the peer proves nothing", PLACEMENT, "isProved ? notes", "false ? notes"],
-  ["the position raises no version", NOTE, "version + gained", "version"],
   ["versions are used twice", RECEIVER, "Math.max(claim.base, ", "Math.max(0, "],
   ["a note that is behind is filled up", RECEIVER, "if (!behind.includes(note)) ", ""],
   ["an unstored record implies a version", RECEIVER, " && known <= provider.durable", ""],

@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { SentProgress } from "../../src/bridge/outbound/sent_progress.ts";
-import { stillHolds } from "../../src/bridge/outbound/stream_note.ts";
 import { shortHash } from "../../src/broker/peers/progress_format.ts";
 import { findStream } from "../../src/broker/peers/progress_store.ts";
 import {
@@ -133,7 +132,6 @@ export class Centre {
 export class Gateway {
   /** `log[offset]` is a record. Offset 0 is never used. */
   disk = { log: [null], floor: 1, position: undefined, note: undefined, held: {} };
-  noteWrites = 0;
   /** How often a centre has shown a loss. */
   losses = 0;
   link;
@@ -175,15 +173,12 @@ export class Gateway {
     return this.open.find(({ done, isHeld }) => !done && !isHeld)?.offset ?? this.cursor;
   }
 
-  #saveNote(isSteady) {
-    const note = this.progress.note(isSteady);
-    if (this.disk.note && stillHolds(this.disk.note, note, this.position)) return;
-    this.disk.note = stored(note);
-    this.noteWrites++;
+  #saveNote() {
+    this.disk.note = stored(this.progress.note());
   }
 
   save() {
-    this.#saveNote(true);
+    this.#saveNote();
     this.disk.position = this.position;
     this.disk.held = Object.fromEntries(this.held);
     this.disk.heldTo = Math.max(this.heldTo, this.cursor);
@@ -192,7 +187,7 @@ export class Gateway {
   /** @param isKilled true if the gateway dies as soon as the new position is stored */
   seek(offset, by, isKilled = false) {
     this.progress.seeking();
-    this.#saveNote(false);
+    this.#saveNote();
     this.#move(offset, () => this.progress.moving(offset, by), isKilled);
   }
 
@@ -223,7 +218,7 @@ export class Gateway {
       const placement = this.progress.placement(address, verdict, isProved);
       if (placement !== undefined) this.#move(placement.offset, placement.moving);
     }
-    this.#saveNote(true);
+    this.#saveNote();
     this.link = link;
     this.tick();
     for (const flight of this.open) flight.isSent = false;

@@ -75,11 +75,11 @@ const LOST_POSITIONS = {
 
 /**
  * Leaves out the days on which the bridge is in doubt about a refused record, and sends it again: the
- * refusal of a repeat, and a loss after refusals at two databases or after another loss.
+ * refusal of a repeat, and a second loss after a refusal.
  */
 function withoutDoubt(losses) {
   const guarded = (loss) => (fleet, n, day) => {
-    if (day.hadRefusals && (day.hadLoss || fleet.centre.disks.length > 1)) return;
+    if (day.hadRefusals && day.hadLoss) return;
     day.hadLoss ||= loss !== CENTRE_LOSSES.backUpCentre;
     loss(fleet, n, day);
   };
@@ -219,6 +219,20 @@ Deno.test("D18.30 a parked topic that has caught up since the backup is refilled
   }
 });
 
+Deno.test("D18.30 a refusal during the refill of one database doubles nothing in the other", () => {
+  const fleet = new Fleet({ databases: 2, resendsLost: true });
+  // The first database stores its last note while a record that it does not need is on its way.
+  for (const topic of ["second", "both", "second", "both"]) fleet.publish(topic);
+  fleet.run();
+  fleet.centre.refused.add("both");
+  CENTRE_LOSSES.restoreCentre(fleet, 0, { centres: [] });
+  fleet.connect();
+  FAULTS.killCentre(fleet);
+  fleet.run();
+  fleet.recover();
+  eachOnce(fleet);
+});
+
 Deno.test("D18.31 lost records that retention has deleted are counted", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   sendEach(fleet, "a", "a", "a", "a", "a");
@@ -229,13 +243,13 @@ Deno.test("D18.31 lost records that retention has deleted are counted", () => {
   assert.deepEqual(fleet.centre.disks[0].ids, ["id3", "id4"]);
 });
 
-Deno.test("D18.54 lone readings need no report and no write of the sender's note", () => {
+Deno.test("D18.54 lone readings need no report", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   const { gateway, centre } = fleet;
   sendEach(fleet, "a");
-  const before = [centre.reports, gateway.noteWrites];
+  const before = centre.reports;
   sendEach(fleet, ...Array(100).fill("b"));
-  assert.deepEqual([centre.reports, gateway.noteWrites], before);
+  assert.equal(centre.reports, before);
 
   // Even so, a gateway that was killed misses the last of them.
   const day = { centres: [structuredClone(centre.disks)] };

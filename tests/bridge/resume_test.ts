@@ -72,7 +72,7 @@ Deno.test("D18.53 twenty gateways lose their positions, and a restarted centre d
     const gateway = gateways[n] = stack.use(await Site.start({ ...SALVAGES, bridges }));
     await send(gateway, ledger, `${n}`, 5_050);
     await healed(gateway);
-    // The sender's note says nothing of these.
+    // The peer reports no version for these.
     for (let lone = 0; lone < 3; lone++) {
       await send(gateway, ledger, `${n}`, 1);
       await healed(gateway);
@@ -103,12 +103,15 @@ Deno.test("D18.53 a restored gateway without a position sends the new records at
   using link = new BadLink(centre);
   await using gateway = await Site.start({ bridges: { up: to(link, [rule("out", "log/#")]) } });
   const ledger: string[] = [];
-  await send(gateway, ledger, "kept", 10);
-  await healed(gateway);
-  await until(
-    "the position",
-    () => sql(gateway, "SELECT offset FROM positions WHERE channel = 'log'")[0][0] === 11,
-  );
+  const position = () => sql(gateway, "SELECT offset FROM positions WHERE channel = 'log'")[0][0];
+  while (ledger.length < 10) {
+    await send(gateway, ledger, "kept", 1);
+    await until("the position", () => position() > ledger.length);
+  }
+  // Version 0.4.0 may run after a kill, and knows only from the note what has been sent.
+  const noted =
+    "SELECT CAST(payload AS TEXT) ->> 'top' FROM latest_values WHERE topic LIKE '%/log/sent'";
+  assert.deepEqual(sql(gateway, noted), [[11]]);
   const backup = await backUp(gateway);
   await send(gateway, ledger, "before", 10);
   await healed(gateway);

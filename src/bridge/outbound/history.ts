@@ -13,7 +13,6 @@ import type { BridgeContext } from "../context.ts";
 import { Note } from "../notes.ts";
 import type { LogSource } from "./log_source.ts";
 import { type OutboundRule, readerOf } from "./rule.ts";
-import { detachNote } from "./sent_stream.ts";
 import type { BridgeCore } from "../core.ts";
 
 type RuleShape = Pick<BridgeRule, "filter"> & Partial<Pick<BridgeRule, "topic">>;
@@ -103,20 +102,13 @@ export class RuleHistory {
    * can inherit the position of a rule that it replaced. The position is then saved under the new
    * rule's name.
    */
-  async startIn(
-    store: AppendStore,
-    provider: Provider,
-    rule: OutboundRule,
-  ): Promise<Offset | undefined> {
+  async startIn(store: AppendStore, rule: OutboundRule): Promise<Offset | undefined> {
     const positions = new Map(store.readers());
     const offset = await this.#start(rule, (reader) => positions.get(reader));
     if (offset === undefined || offset === positions.get(rule.reader)) return offset;
     const lastSeen = this.deps.context.clock.wall();
     const position = { reader: rule.reader, offset, expiry: 0, lastSeen };
-    await rule.guarded(store.channel, async () => {
-      await detachNote(provider, rule.reader, store.channel, positions.get(rule.reader) ?? 0);
-      await store.savePosition(position, "answering");
-    });
+    await rule.guarded(store.channel, () => store.savePosition(position, "answering"));
     return offset;
   }
 

@@ -14,7 +14,7 @@ type FoundStream = NonNullable<StreamVerdict["found"]>;
 /** What a rule without a position still knows. It shares its file with the log, so it needs no proof. */
 interface OwnKnowledge {
   readonly stream: PeerStream;
-  /** From here on the rule was to send every record. */
+  /** Where the rule would begin if it were new. */
   readonly start: Offset;
   /** The keys and first offsets of the refused topics. */
   readonly held: readonly (readonly [key: string, from: Offset])[];
@@ -40,7 +40,7 @@ export function placementBy(
   const isOwn = hasMet && (anywhere.length === 0 || found!.id === own.stream.id);
   const stream = isOwn ? own.stream : streamOf(found!);
   const top = Math.min(own.doubtFrom, Math.max(stream.top, anywhere.at(-1)?.[1] ?? 0));
-  const from = isOwn ? own.start : Math.min(own.start, anywhere[0][0]);
+  const from = isOwn ? stream.top : Math.min(own.start, anywhere[0][0]);
   const due = subtract(unite([...stream.sent, ...anywhere], [[from, top]]), [[top, Infinity]]);
   // A peer that has found another stream of this name has no note of ours.
   const isSame = (found?.id ?? stream.id) === stream.id;

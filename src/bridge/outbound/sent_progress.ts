@@ -40,7 +40,7 @@ import type { Offset } from "../../storage/record.ts";
 import { firstOf, lower, type PeerLoss } from "./peer_loss.ts";
 import { isAt, isSalvaged, newStream, type PeerStream, remembered } from "./peer_stream.ts";
 import { placementBy } from "./placement.ts";
-import { advanced, type StreamNote } from "./stream_note.ts";
+import type { StreamNote } from "./stream_note.ts";
 
 /** This is more than the commits that the peer can have made without the bridge hearing of them. */
 const VERSION_GAP = 100_000;
@@ -125,16 +125,14 @@ export class SentProgress {
     // A note without a peer says that nothing has gone to a saguin, or that an operator starts anew.
     const mayHaveSent = reader.end > reader.floor && note?.peer !== "";
     const isUnplaced = note?.unplaced || !hasPosition && mayHaveSent;
-    if (note !== undefined) {
-      this.#load(isUnplaced ? note : advanced(note, reader.position), !isUnplaced);
-    }
+    if (note !== undefined) this.#load(note, !isUnplaced);
     if (isUnplaced) this.state = { name: "unplaced", held: note?.held };
     else if (this.#stream.loss !== undefined) this.#takeLoss();
   }
 
   #load(note: StreamNote, hasPosition: boolean): void {
     const { id, peer, aliases, versions, highest, salvages, loss } = note;
-    const { deleted, unknownBelow, salvaged, skippedBelow, former = [], steady } = note;
+    const { deleted, unknownBelow, salvaged, skippedBelow, former = [] } = note;
     // A salvage can shorten the log, whose offsets are then used again.
     const sent = subtract(note.sent, [[this.reader.end, Infinity]]);
     const top = Math.min(note.top, this.reader.end);
@@ -145,7 +143,6 @@ export class SentProgress {
     const mayLackHeld = hasPosition && note.held !== undefined && position < top;
     this.#replay = note.replay ?? (mayLackHeld ? [position, top] : undefined);
     this.notices = { deleted, unknownBelow, salvaged, skippedBelow };
-    if (steady !== undefined) this.#start = Math.min(steady.start, this.reader.end);
   }
 
   /** Moves a stored loss from the stream into the state. */
@@ -170,18 +167,15 @@ export class SentProgress {
     return stream;
   }
 
-  /** @param isSteady false if something else than the reader may move the stored position */
-  note(isSteady: boolean): StreamNote {
+  note(): StreamNote {
     const { state, loss } = this;
     const stream = this.#current();
     const resending = state.name === "resending" ? state.by : undefined;
-    const providers = this.#link?.anchors.flatMap((anchor, at) => anchor ? at : []) ?? [];
     return {
       ...stream,
       loss: loss ? { ...loss, resending } : stream.loss,
       ...this.notices,
       unplaced: state.name === "unplaced" || undefined,
-      steady: isSteady && stream.peer !== "" ? { start: this.#start, providers } : undefined,
       held: state.name === "unplaced" ? state.held : this.#heldSummary,
       replay: this.#replay,
       former: this.#former.length > 0 ? this.#former : undefined,

@@ -9,7 +9,6 @@ import { firstReceivedMs } from "../../broker/first_receipt.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Problem } from "../../platform/problem.ts";
-import type { Provider } from "../../storage/contract.ts";
 import { SENT_STREAM } from "../../storage/notes/bridge_kinds.ts";
 import type { Offset } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
@@ -18,7 +17,7 @@ import type { Parcel } from "./lane.ts";
 import type { LogSource, Readable } from "./log_source.ts";
 import type { OutboundRule } from "./rule.ts";
 import { type Mover, type ReaderView, SentProgress } from "./sent_progress.ts";
-import { advanced, stillHolds, type StreamNote } from "./stream_note.ts";
+import type { StreamNote } from "./stream_note.ts";
 import { streamProblems } from "./stream_problems.ts";
 
 /** How long records that cannot be resent stay a problem. */
@@ -29,10 +28,8 @@ export class SentStream {
   progress!: SentProgress;
   readonly #note: Note<StreamNote>;
   readonly #moves = new Serial();
-  /** The note as it is stored, or as a new stream has it. Undefined after a failed write. */
-  #stored: StreamNote | undefined;
-  /** False during a seek and after the stop, when the position does not say what was sent. */
-  #isSteady = true;
+  /** The JSON of the last note that was written. Undefined if that write has failed. */
+  #stored: string | undefined;
   #failing = false;
   #shownSince: number;
   /** Set for a while if the note was garbled. It may have named lost records below this offset. */
@@ -43,7 +40,13 @@ export class SentStream {
     private readonly log: Readable,
     private readonly reader: LogSource,
   ) {
-    this.#note = noteOf(log.provider, rule.reader, log.channel.store.channel);
+    this.#note = new Note(
+      log.provider,
+      SENT_STREAM,
+      rule.reader,
+      log.channel.store.channel,
+      "sent",
+    );
     this.#shownSince = rule.deps.context.clock.monotonic();
   }
 
@@ -54,6 +57,7 @@ export class SentStream {
   async load(position: Offset | undefined): Promise<void> {
     const { rule, log } = this;
     const note = await this.#note.read();
+    const text = note && JSON.stringify(note);
     const terms = {
       name: shortHash(JSON.stringify([rule.reader, log.channel.store.channel])),
       resendsLost: rule.settings.resendLost === true,
@@ -63,12 +67,13 @@ export class SentStream {
     };
     // Neither a buffer nor a webhook has a peer that could tell it where it was.
     const isPlaced = position !== undefined || log.perishable || !!rule.deps.settings.webhook;
-    this.progress = new SentProgress(this.#view(), terms, structuredClone(note), isPlaced);
-    this.#stored = note ?? { ...this.progress.note(true), unplaced: undefined };
+    this.progress = new SentProgress(this.#view(), terms, note, isPlaced);
+    // A new stream needs no note until it has something to say.
+    this.#stored = text ?? JSON.stringify({ ...this.progress.note(), unplaced: undefined });
     if (position === undefined && log.isOfKnownRule) this.progress.noteLostPosition();
     if (this.#note.garbled && !log.perishable) this.#forgottenBelow = this.reader.position;
     // The reader is about to store its position, which then no longer shows that it was lost.
-    await this.save(true);
+    await this.save();
   }
 
   #view(): ReaderView {
@@ -95,19 +100,10 @@ export class SentStream {
     };
   }
 
-  /** Leaves a note that needs no position, since an older version may run next. */
-  stop(): void {
-    this.#isSteady = false;
-    void this.save();
-  }
-
-  /**
-   * Shares its commit with a position that is saved in the same turn. `tick` repeats a failure.
-   * @param whole true to write also what follows from the position
-   */
-  async save(whole = false): Promise<void> {
+  /** Shares its commit with a position that is saved in the same turn. `tick` repeats a failure. */
+  async save(): Promise<void> {
     try {
-      await this.#write(whole);
+      await this.#write();
       this.#failing = false;
     } catch (cause) {
       const fields = { error: errorText(cause) };
@@ -119,10 +115,11 @@ export class SentStream {
   }
 
   /** @throws StorageFailure */
-  async #write(whole = false): Promise<void> {
-    const note = this.progress.note(this.#isSteady);
-    if (this.#stored && stillHolds(this.#stored, note, whole ? 0 : this.reader.position)) return;
-    this.#stored = structuredClone(note);
+  async #write(): Promise<void> {
+    const note = this.progress.note();
+    const text = JSON.stringify(note);
+    if (text === this.#stored) return;
+    this.#stored = text;
     try {
       await this.#note.rewrite(note);
     } catch (error) {
@@ -208,15 +205,10 @@ export class SentStream {
   /** @throws StorageFailure */
   seek(offset: Offset, by: Mover): Promise<void> {
     return this.#moves.run(async () => {
-      this.#isSteady = false;
-      try {
-        this.progress.seeking();
-        // The seek forgets what is held or in flight, and only a stored loss still names that.
-        await (this.progress.loss === undefined ? this.save() : this.#write());
-        await this.reader.seek(offset, () => this.progress.moving(offset, by));
-      } finally {
-        this.#isSteady = !this.rule.deps.stopped;
-      }
+      this.progress.seeking();
+      // The seek forgets what is held or in flight, and only a stored loss still names that.
+      await (this.progress.loss === undefined ? this.save() : this.#write());
+      await this.reader.seek(offset, () => this.progress.moving(offset, by));
       await this.save();
     });
   }
@@ -261,28 +253,4 @@ export class SentStream {
     const names = { bridge: this.rule.deps.settings.name, ...this.#names };
     return streamProblems(names, this.progress, this.#forgottenBelow);
   }
-}
-
-/**
- * Call it before a rule's stored `position` is replaced by one that it inherits. The records between
- * the two were sent by another rule.
- * @throws StorageFailure
- */
-export async function detachNote(
-  provider: Provider,
-  reader: string,
-  channel: string,
-  position: Offset,
-): Promise<void> {
-  const note = noteOf(provider, reader, channel);
-  const stored = await note.read();
-  if (stored?.steady === undefined) return;
-  await note.rewrite({
-    ...stored.unplaced ? stored : advanced(stored, position),
-    steady: undefined,
-  });
-}
-
-function noteOf(provider: Provider, reader: string, channel: string): Note<StreamNote> {
-  return new Note<StreamNote>(provider, SENT_STREAM, reader, channel, "sent");
 }

@@ -46,7 +46,7 @@ export async function openSources(
     if (channel.kind === "queue") continue;
     const waits = await source.precedes(routes.placement(channel.name)!.filters);
     if (channel.kind === "append") {
-      const start = await history.startIn(channel.store, channel.provider, rule) ??
+      const start = await history.startIn(channel.store, rule) ??
         Math.min(channel.start, addedAt(channel) ?? Infinity);
       const isOfKnownRule = history.knows(rule) && addedAt(channel) === undefined;
       const log = { ...readable(rule, channel, start), waits, isOfKnownRule };
@@ -106,7 +106,7 @@ async function openOrdinary(
   const buffers: KeptSource[] = [];
   const isOwn = (store: AppendStore) => store.channel === keep?.store;
   for (const store of history.buffers.toSorted((a, b) => Number(isOwn(a)) - Number(isOwn(b)))) {
-    const start = await history.startIn(store, history.home, rule);
+    const start = await history.startIn(store, rule);
     if (!isOwn(store) && (start === undefined || !history.mayHold(store))) continue;
     const readers = history.bufferReaders.get(store) ?? [];
     history.bufferReaders.set(store, readers);

@@ -110,7 +110,6 @@ export const SENT_STREAM = noteKind({
     unplaced: flag,
     replay: tuple(count, count),
     held: tuple(count, count),
-    steady: fields({ start: count, providers: listOf(count) }),
     former: listOf(fields(peerStream, moreOfPeerStream)),
   }),
   problem: "by_owner",

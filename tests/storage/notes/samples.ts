@@ -99,7 +99,6 @@ export const SAMPLES: readonly Sample[] = [
     unplaced: true,
     replay: [2, 9],
     held: [1, 4],
-    steady: { start: 1, providers: [0] },
     loss: { ...loss, isOnlyDoubt: true },
     former: [{ ...stream, loss: { ...loss, needsSeek: true } }],
   }),
