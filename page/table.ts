@@ -201,7 +201,7 @@ function caveat(page: ListPage<unknown>): Content {
     const link = (channel: string) =>
       h("a", { href: withQuery("#channels", { channel }) }, channel);
     return [
-      "Topics that have been silent since the broker started may be missing, because only the newest records were read of ",
+      "Topics that have been silent since the broker started may be missing, because the broker has read only the newest records of ",
       channels.slice(0, 10).map((channel, i) => [i > 0 && ", ", link(channel)]),
       channels.length > 10 && ` and ${exact(channels.length - 10)} more`,
       ". A channel's own filter searches all its records.",

@@ -121,7 +121,7 @@ function waitNote({ channel, waits_for_right_at: offset }: ReaderState): Content
 function lagCell(records: number, row: ReaderState): Content {
   return [
     count(records),
-    phone.matches && !!row.waits_for_right_at && h("div.warn", null, "lacks a right"),
+    phone.matches && !!row.waits_for_right_at && h("div.wait.warn", null, "waits for a right"),
   ];
 }
 

@@ -1,5 +1,5 @@
 // The view of one channel's records, newest first.
-import { closedView, errorText, MESSAGES } from "../closed.ts";
+import { closedView, code, errorText, MESSAGES } from "../closed.ts";
 import { type Facts, showDetails } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import {
@@ -45,6 +45,7 @@ interface ChannelPage {
 }
 
 const ROWS = 20;
+const LONGEST_IN_URL = 500;
 
 const PROPERTY_NAMES: Readonly<Record<string, string>> = {
   content_type: "Content Type",
@@ -81,7 +82,9 @@ function recordFacts(record: ChannelRecord): Facts {
 }
 
 function showRecord({ channel, type }: ChannelPage, row: ChannelRecord): void {
-  const route = withQuery("messages/channel", { channel, offset: row.offset });
+  // Values are stored by topic, so the topic saves a search.
+  const filter = type === "latest" && row.topic.length <= LONGEST_IN_URL ? row.topic : undefined;
+  const route = withQuery("messages/channel", { channel, offset: row.offset, filter });
   showDetails(`Record ${exact(row.offset)} of ${channel}`, () => {
     const { body, error } = feed<ChannelPage>(route, route, { everyMs: Infinity });
     const record = body?.rows[0] ?? row;
@@ -93,7 +96,7 @@ function showRecord({ channel, type }: ChannelPage, row: ChannelRecord): void {
         h("h3", null, "Payload"),
         h("pre", { id: "payload" }, wholePayload(record)),
         body && record.payload_cut &&
-        h("p.about", null, "This is only the start of the payload. saguin --export writes it all."),
+        h("p.about", null, "This is only the start. ", code("saguin --export"), " writes it all."),
         pairs && [
           h("h3", null, "User Properties"),
           h("pre", null, pairs.map(([name, value]) => `${name}: ${value}`).join("\n")),

@@ -175,6 +175,11 @@ export async function logSteps(t: Deno.TestContext, plant: Plant, restart: () =>
     assert.equal((await plant.read("topics?filter=shop/%23")).matched, 12);
   });
 
+  await t.step("values are found behind one that has changed thousands of times", async () => {
+    await fill(plant.port, 0, 2_100, () => "plant/camera/state");
+    assert.deepEqual(await places("state", ""), [[2_113, 12, 11, 10], undefined, 10, null]);
+  });
+
   await t.step("a deleted dead letter is not among the records", async () => {
     await plant.act("purge-jobs", { queue: "welds", all: true });
     await plant.failJobs(3);

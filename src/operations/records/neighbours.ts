@@ -1,6 +1,7 @@
 /** Gives the three types of channel one way to find a time, and the records around an offset. */
 import type { Channel } from "../../broker/channels/channel.ts";
 import { firstSince } from "../../broker/channels/future_records.ts";
+import { HttpError } from "../../listeners/http/message.ts";
 import { Pace } from "../../platform/async/pace.ts";
 import { adjustForClockStep, type Clock, type Nanoseconds } from "../../platform/time/clock.ts";
 import type { LatestStore, QueueStore } from "../../storage/contract.ts";
@@ -15,6 +16,8 @@ import {
 
 /** Values are stored by topic, so their order is known only when all that match have been read. */
 const VALUES_MS = 5_000;
+/** The values with this many offsets below the wanted one are tried first. */
+const NEAR_OFFSETS = 2_048;
 const PAGE_VALUES = 256;
 const PAGE_BYTES = 256 * 1024;
 
@@ -36,26 +39,53 @@ export async function neighboursOf<Row extends { readonly offset: Offset }>(
   choice: RecordChoice<Row>,
   clock: Clock,
 ): Promise<RecordNeighbours<Row>> {
-  const none = { rows: [], reached: offset, complete: true };
-  if (store.kind !== "latest") {
-    const end = store.next();
-    return {
-      older: olderCount ? await searchBackwards(store, offset, olderCount, choice, clock) : none,
-      newer: newerCount
-        ? await searchForwards(store, [offset, end], newerCount, choice, clock)
-        : none,
-    };
+  if (store.kind === "latest") {
+    const counts = [olderCount, newerCount] as const;
+    // A store leaves out low offsets much faster than it hands their values over.
+    const from = olderCount === 0 ? offset : offset - NEAR_OFFSETS;
+    const near = await valuesAround(store, offset, Math.max(0, from), counts, choice, clock);
+    if (olderCount === 0) return { ...near, older: nothingAt(offset) };
+    if (from <= store.floor() || near.older.reached > 0 || !near.older.complete) return near;
+    return await valuesAround(store, offset, 0, counts, choice, clock);
   }
+  const end = store.next();
+  return {
+    older: olderCount
+      ? await searchBackwards(store, offset, olderCount, choice, clock)
+      : nothingAt(offset),
+    newer: newerCount
+      ? await searchForwards(store, [offset, end], newerCount, choice, clock)
+      : nothingAt(offset),
+  };
+}
+
+function nothingAt(offset: Offset): FoundRows<never> {
+  return { rows: [], reached: offset, complete: true };
+}
+
+/** Looks only at the values from the offset `from` on. */
+async function valuesAround<Row extends { readonly offset: Offset }>(
+  store: LatestStore,
+  offset: Offset,
+  from: Offset,
+  [olderCount, newerCount]: readonly [number, number],
+  choice: RecordChoice<Row>,
+  clock: Clock,
+): Promise<RecordNeighbours<Row>> {
   const older = new FirstFew<Row>(olderCount + 1, (a, b) => b.offset - a.offset);
   const newer = new FirstFew<Row>(newerCount + 1, (a, b) => a.offset - b.offset);
-  const complete = await visitValues(store, olderCount ? 0 : offset, choice, clock, (record) => {
-    (record.offset < offset ? older : newer).add(choice.rowOf(record));
+  const complete = await visitValues(store, from, choice, clock, (record) => {
+    const [side, count] = record.offset < offset ? [older, olderCount] : [newer, newerCount];
+    const furthest = side.values().at(count)?.offset ?? Infinity;
+    if (Math.abs(record.offset - offset) < Math.abs(furthest - offset)) {
+      side.add(choice.rowOf(record));
+    }
   });
   const [below, above] = [older.values(), newer.values()];
   return {
-    older: olderCount === 0 ? none : {
+    older: {
       rows: below.slice(0, olderCount),
-      reached: below.length > olderCount ? below[olderCount - 1].offset : 0,
+      reached: below.length > olderCount ? below[olderCount].offset + 1 : 0,
       complete,
     },
     newer: {
@@ -86,7 +116,7 @@ async function visitValues(
 
 /**
  * Returns the first offset that was stored at or after `time`, or else the end of the channel.
- * @throws StorageFailure
+ * @throws HttpError or StorageFailure
  */
 export async function offsetAtTime(
   { store }: Channel,
@@ -100,10 +130,14 @@ export async function offsetAtTime(
     return found ? offset : store.next();
   }
   let first = store.next();
-  await visitValues(store, 0, choice, clock, ({ offset, message }) => {
+  const complete = await visitValues(store, 0, choice, clock, ({ offset, message }) => {
     if (adjustForClockStep(message.timestamp) >= time) first = Math.min(first, offset);
   });
-  return first;
+  if (complete) return first;
+  throw new HttpError(
+    409,
+    "the channel has too many values to find a time; give a narrower filter",
+  );
 }
 
 /** A queue has no index of times. If its times go back, this finds one of the places that fit. */

@@ -100,8 +100,11 @@ async function oneRecord(
   choice: RecordChoice<ChannelRecordRow>,
   clock: Clock,
 ) {
-  const { newer: { rows } } = await neighboursOf(channel, offset, [0, 1], choice, clock);
+  const { newer: { rows, complete } } = await neighboursOf(channel, offset, [0, 1], choice, clock);
   if (rows[0]?.offset === offset) return { rows };
+  if (!complete && channel.kind === "latest") {
+    throw new HttpError(409, "the channel has too many values to find an offset; give a filter");
+  }
   throw new HttpError(404, "the channel has no such record");
 }
 
