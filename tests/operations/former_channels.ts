@@ -118,7 +118,10 @@ export async function assertFormerChannels(
     assert.equal((await erase(plant, "shop/3")).records, 1);
     await broker.kill();
     await broker.startAgain();
+    using watcher = await kept(port, "watcher");
+    await subscribed(watcher, "shop/__dlq/#");
     await reloadWith(plant, STAYS, ...THREE);
+    for (const i of [1, 6]) await taken(watcher, `shop/__dlq/${i}`);
     assert.deepEqual(await problemsOf(plant, "former_channel"), []);
     assert.deepEqual(await plant.column(LETTERS, "id"), [1, 6]);
     assert.equal((await plant.read("queues/welds?list=jobs")).total, 150);

@@ -6,6 +6,7 @@ import { type LatestStore, type Provider, sessionReader } from "../../storage/co
 import { groupReader } from "../../storage/readers.ts";
 import type { Offset } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
+import type { Standing } from "../channels/append/acknowledged.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
@@ -45,6 +46,8 @@ const UNUSED_TOPIC = "$saguin/reload";
 export class AddedChannels {
   readonly #appends: readonly AppendChannel[];
   readonly #starts = new Map<AppendChannel, Offset>();
+  /** The positions that this reload has stored, by channel and reader. */
+  readonly #saved = new Map<string, Standing>();
   /**
    * The topics on which clients have published since this reload added a `latest` channel for them.
    * The old retained messages of these topics are outdated, so they must not be moved into the
@@ -79,9 +82,13 @@ export class AddedChannels {
       const reaches = (filter: string) =>
         future.placement(channel.name)!.filters.some((claim) => intersects(claim, filter)) &&
         future.touched(filter).includes(channel);
-      const save = (reader: string, offset: Offset, expiry: number) =>
-        known.has(reader) ||
-        writes.push(channel.store.savePosition({ reader, offset, expiry, lastSeen }, "answering"));
+      const save = (reader: string, offset: Offset, expiry: number) => {
+        if (known.has(reader)) return;
+        const standing = channel.standingAt(offset);
+        this.#saved.set(`${channel.name} ${reader}`, standing);
+        const position = { reader, ...standing, expiry, lastSeen };
+        writes.push(channel.store.savePosition(position, "answering"));
+      };
       for (const session of sessions.values()) {
         if (!session.lifetime.stored || !plainFilters(session).some(reaches)) continue;
         save(sessionReader(session.clientId), offset, session.lifetime.expiry);
@@ -120,11 +127,12 @@ export class AddedChannels {
         if (!session.lifetime.joined) continue;
         for (const channel of touched) {
           if (channel.kind !== "append" || !positions.has(channel)) continue;
-          const stored = session.lifetime.stored
-            ? positions.get(channel)!.get(sessionReader(session.clientId))
-            : undefined;
-          channel.join(session, stored === undefined ? undefined : { offset: stored }, false)
-            .unpause();
+          const reader = sessionReader(session.clientId);
+          const offset = session.lifetime.stored ? positions.get(channel)!.get(reader) : undefined;
+          const stored = offset === undefined
+            ? undefined
+            : this.#saved.get(`${channel.name} ${reader}`) ?? { offset };
+          channel.join(session, stored, false).unpause();
         }
       }
       // A new channel can take all the topics that a session read from an older `latest` channel.
