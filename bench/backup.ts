@@ -22,6 +22,7 @@ import { percentile } from "./support/amqp_load.ts";
 import {
   alternating,
   median,
+  peakMemoryOf,
   processorSecondsWithChildren,
   table,
   whole,
@@ -61,14 +62,9 @@ async function salvageBesideBackup(): Promise<void> {
     rmSync(copy, { force: true });
     const began = performance.now();
     const child = new Deno.Command(executable(), { args: [flag, broker.database, copy] }).spawn();
-    let peakKib = 0;
-    while (!await Promise.race([child.status, sleep(20)])) {
-      // The process may have ended meanwhile.
-      const status = await Deno.readTextFile(`/proc/${child.pid}/status`).catch(() => "");
-      peakKib = Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? peakKib);
-    }
+    const peak = await peakMemoryOf(child);
     assert.ok((await child.status).success, `${flag} failed`);
-    return [flag, ((performance.now() - began) / 1_000).toFixed(1), whole(peakKib / 1024)];
+    return [flag, ((performance.now() - began) / 1_000).toFixed(1), whole(peak / 2 ** 20)];
   };
   const backup = await run("--backup");
   const largest = "SELECT name FROM dbstat WHERE aggregate = 1 ORDER BY pgsize DESC LIMIT 3";

@@ -26,6 +26,17 @@ export function residentBytes(pid: number): number {
   return figure(`/proc/${pid}/status`, /^VmRSS:\s+(\d+) kB$/m) * 1024;
 }
 
+/** Waits for the end of a process, and returns the most bytes that it had resident. */
+export async function peakMemoryOf(child: Deno.ChildProcess): Promise<number> {
+  let peakKib = 0;
+  while (!await Promise.race([child.status, new Promise((wake) => setTimeout(wake, 20))])) {
+    // The process may have ended meanwhile.
+    const status = await Deno.readTextFile(`/proc/${child.pid}/status`).catch(() => "");
+    peakKib = Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1] ?? peakKib);
+  }
+  return peakKib * 1024;
+}
+
 /** Processor time of all threads of the process so far, in seconds; counted in ticks of 10 ms. */
 export function processorSeconds(pid: number): number {
   const [user, system] = processorTicks(pid);

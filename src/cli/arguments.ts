@@ -19,7 +19,7 @@ import {
   schemaNameFault,
 } from "../config/values/postgresql_url.ts";
 import type { Target } from "../storage/postgresql/connection.ts";
-import { type ImportCommand, readImport } from "./import_arguments.ts";
+import { type ChannelImportCommand, type ImportCommand, readImport } from "./import_arguments.ts";
 import type { RouteCommand } from "./route.ts";
 import type { FromMosquittoCommand } from "./from_mosquitto.ts";
 
@@ -40,6 +40,7 @@ export type Command =
   | PostgresqlMigration
   | AclCommand
   | BackupCommand
+  | ChannelImportCommand
   | ChannelsCommand
   | ExportCommand
   | FromMosquittoCommand

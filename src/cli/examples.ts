@@ -37,7 +37,8 @@ Examples:
 Examples:
   saguin --import history.csv --table climate -c saguin.yaml --dry-run
   saguin --import history.csv --table climate -c saguin.yaml
-  saguin --import export.gz --table states -c saguin.yaml --topic 'ha/{domain}/{entity_id}'`,
+  saguin --import export.gz --table states -c saguin.yaml --topic 'ha/{domain}/{entity_id}'
+  saguin --import day.jsonl --channel events -c saguin.yaml`,
   "route": `Example:
   saguin --route saguin.yaml sensors/hall/temperature`,
   "acl": `Example:

@@ -119,7 +119,7 @@ export const FLAGS: readonly Flag[] = [
     name: "channel",
     operands: "NAME",
     command: false,
-    with: ["export"],
+    with: ["export", "import"],
     doc: "the channel, or QUEUE__dlq for dead letters",
   },
   {
@@ -147,7 +147,7 @@ export const FLAGS: readonly Flag[] = [
     name: "import",
     operands: "FILE",
     command: true,
-    doc: "read CSV or InfluxDB's line protocol into a table of a stopped broker",
+    doc: "read CSV or line protocol into a table, or an export into a channel",
   },
   {
     name: "table",

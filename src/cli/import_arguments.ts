@@ -13,11 +13,20 @@ export interface ImportCommand extends ConfigurationChoice {
   readonly isDryRun: boolean;
 }
 
+export interface ChannelImportCommand extends ConfigurationChoice {
+  readonly kind: "import";
+  readonly from: string;
+  readonly channel: string;
+  readonly isDryRun: boolean;
+}
+
+const CHANNEL_FLAGS = ["import", "channel", "config", "data", "dry-run"];
+
 export function readImport(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
   mappings: readonly string[],
-): ImportCommand | { readonly refusal: string } {
+): ImportCommand | ChannelImportCommand | { readonly refusal: string } {
   for (const { flag: { name, operands }, value } of given.values()) {
     if (operands === "") continue;
     const isChoice = !operands.includes("|") || operands.split("|").includes(value!);
@@ -29,8 +38,23 @@ export function readImport(
     return { refusal: `--import takes one file at a time; remove ${visible(operands[0])}` };
   }
   const of = (name: string) => given.get(name)?.value;
+  const common = {
+    kind: "import",
+    from: of("import")!,
+    isDryRun: given.has("dry-run"),
+    file: of("config"),
+    data: of("data"),
+  } as const;
+  const channel = of("channel");
+  if (channel !== undefined) {
+    const other = given.keys().find((name) => !CHANNEL_FLAGS.includes(name));
+    if (other === undefined) return { ...common, channel };
+    return { refusal: `--${other} is for an import into a table, and cannot go with --channel` };
+  }
   const [table, timeZone] = [of("table"), of("time-zone")];
-  if (table === undefined) return { refusal: "--import needs a table; add --table NAME" };
+  if (table === undefined) {
+    return { refusal: "--import needs a table; add --table NAME, or --channel NAME for an export" };
+  }
   const fault = timeZone && zoneFault(timeZone);
   if (fault) return { refusal: `--time-zone ${visible(timeZone)} ${fault}` };
   const columns = new Map<string, string>();
@@ -51,13 +75,5 @@ export function readImport(
     dateOrder: of("date-order") as ImportFlags["dateOrder"],
     decimal: of("decimal") as ImportFlags["decimal"],
   };
-  return {
-    kind: "import",
-    from: of("import")!,
-    table,
-    flags,
-    isDryRun: given.has("dry-run"),
-    file: of("config"),
-    data: of("data"),
-  };
+  return { ...common, table, flags };
 }

@@ -130,6 +130,12 @@ export async function main(argv: readonly string[], given: Dependencies): Promis
       if ("configuration" in loading) {
         return command.kind === "health"
           ? await (await import("./health.ts")).health(loading.configuration, on)
+          : "channel" in command
+          ? await (await import("./channels/import.ts")).importChannel(
+            command,
+            loading.configuration,
+            on,
+          )
           : await (await import("./import.ts")).importCommand(command, loading.configuration, on);
       }
       on.stderr(loading.findings);

@@ -45,7 +45,7 @@ export function base64Bytes(name: string, text: string): Uint8Array {
   }
 }
 
-function mqttText(name: string, value: unknown): string {
+export function mqttText(name: string, value: unknown): string {
   if (typeof value !== "string") throw new HttpError(400, `${name} is not a text`);
   if (!value.isWellFormed() || value.includes("\0")) {
     throw new HttpError(400, `${name} has a character that MQTT forbids`);
@@ -54,7 +54,7 @@ function mqttText(name: string, value: unknown): string {
   return value;
 }
 
-function topicName(name: string, value: unknown): string {
+export function topicName(name: string, value: unknown): string {
   const topic = mqttText(name, value);
   const fault = topicFault(topic);
   if (fault !== undefined) throw new HttpError(400, `${name} is no topic name: ${fault}`);
@@ -69,7 +69,7 @@ function binaryData(name: string, value: unknown): Uint8Array {
   return bytes;
 }
 
-function upTo(most: number): (name: string, value: unknown) => number {
+export function upTo(most: number): (name: string, value: unknown) => number {
   return (name, value) => {
     if (typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= most) {
       return value;

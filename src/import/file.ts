@@ -82,30 +82,44 @@ export class ImportFile {
     yield take(true);
   }
 
-  /** Reads UTF-8, Latin-1, and UTF-16 with a byte order mark. */
-  async *lines(): AsyncIterable<string[]> {
+  /**
+   * Reads UTF-8, Latin-1, and UTF-16 with a byte order mark.
+   * @param longest a longer line is cut, and stays longer than this
+   * @param decode reads a line that is neither ASCII nor UTF-16
+   */
+  async *lines(
+    longest = LONGEST_LINE,
+    decode: (bytes: Buffer) => string = withLatin1,
+  ): AsyncIterable<string[]> {
     let utf16: TextDecoder | undefined;
     let rest: string | undefined;
+    let isInLine = false;
     const decoded = (line: string) =>
-      utf16 || line.length > LONGEST_LINE || !/[\x80-\xff]/.test(line)
+      utf16 || line.length > longest || !/[\x80-\xff]/.test(line)
         ? line
-        : withLatin1(Buffer.from(line, "latin1")).replace(/^\ufeff/, "");
+        : decode(Buffer.from(line, "latin1")).replace(/^\ufeff/, "");
     for await (const chunk of this.#chunks()) {
       const mark = rest === undefined && chunk.toString("hex", 0, 2);
       if (mark === "fffe") utf16 = new TextDecoder("utf-16le");
       if (mark === "feff") utf16 = new TextDecoder("utf-16be");
       const text = utf16?.decode(chunk, { stream: true }) ?? chunk.toString("latin1");
+      // Splitting a long line again with each chunk would take quadratic time.
+      if (isInLine && !/[\r\n]/.test(text)) {
+        if (rest!.length <= longest) rest += text;
+        continue;
+      }
       // A final CR waits for the next chunk, which may begin with its LF.
       const lines = ((rest ?? "") + text).split(/\r*\n|\r(?!\r*$)/);
       rest = lines.pop()!;
-      if (rest.length > LONGEST_LINE) rest = rest.slice(0, LONGEST_LINE) + rest.slice(-2);
+      isInLine = !rest.endsWith("\r");
+      if (rest.length > longest) rest = rest.slice(0, longest) + rest.slice(-2);
       yield lines.map(decoded);
     }
     if (rest) yield [decoded(rest.trimEnd())];
   }
 
   async *#chunks(): AsyncIterable<Buffer> {
-    if (!Deno.statSync(this.path).isFile) {
+    if (/^(-$|\/dev\/(stdin$|fd\/))/.test(this.path) || !Deno.statSync(this.path).isFile) {
       throw new ImportStopped("it is no regular file; save the data in one, and name that");
     }
     const start = Buffer.alloc(2);

@@ -737,6 +737,11 @@ export interface Provider {
   statistics(): ProviderStatistics;
   /** Reports the estimated memory of each channel. Only a memory provider has this method. */
   measureMemory?(report: (bytes: number, channel: string) => void): void;
+  /**
+   * Makes `close` save this store before all others, and none of them if that fails. Only a memory
+   * provider has this method, because its stores are not saved in one transaction.
+   */
+  saveFirst?(store: string): void;
   /** Finishes the queued writes, writes a checkpoint or the snapshots, then releases the lock. */
   close(): Promise<void>;
   /** Closes the provider after a failed start. Unlike `close`, it overwrites no snapshot. */

@@ -26,6 +26,9 @@ export const SELECT_USERS =
 /** The fetched keys that verify tokens. */
 export const TOKEN_KEY_NOTES = "$saguin/token-keys";
 
+/** Which lines of which files the imports into channels have stored. */
+export const IMPORTED_LINE_NOTES = "$saguin/imported-lines";
+
 /** When the rows of each table arrived whose times come from an unset clock. */
 export const UNDATED_ROW_NOTES = "$saguin/undated-rows";
 

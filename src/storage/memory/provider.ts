@@ -78,6 +78,7 @@ export class MemoryProvider implements Provider {
   #snapshots: SnapshotStore | undefined;
   /** The holds dropped while loading the snapshots. The count is reported once and then reset. */
   #abandonedHolds = 0;
+  #savedFirst: string | undefined;
   readonly #additions = new Serial();
 
   constructor(private readonly options: MemoryProviderOptions) {
@@ -291,8 +292,10 @@ export class MemoryProvider implements Provider {
       : this.#storeOf(release).heldBytes(release.clientId, release.packetId);
     if (freed === undefined) return new StorageFailure("failed", "what is released is not held");
     let growth = 0;
+    let pending = 0;
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i];
+      pending = pendingIn(rows, i, pending);
       if (row.kind === "hold") {
         const { clientId, packetId, message } = row.hold;
         const store = this.#storeOf(row);
@@ -301,7 +304,7 @@ export class MemoryProvider implements Provider {
         }
         // A held publish does not count against its channel, but a full channel rejects it.
         const bytes = recordSize(message);
-        const refusal = store.refusal(bytes, pendingIn(rows, i));
+        const refusal = store.refusal(bytes, pending);
         if (refusal !== undefined) return refusal;
         growth += bytes;
         continue;
@@ -313,7 +316,7 @@ export class MemoryProvider implements Provider {
         continue;
       }
       const bytes = recordSize(message);
-      const refusal = store.refusal(bytes, pendingIn(rows, i));
+      const refusal = store.refusal(bytes, pending);
       if (refusal !== undefined) return refusal;
       growth += store.growth(message, bytes);
     }
@@ -436,11 +439,15 @@ export class MemoryProvider implements Provider {
   }
 
   /** Writes any snapshots, and throws a StorageFailure if one could not be written. */
+  saveFirst(store: string): void {
+    this.#savedFirst = store;
+  }
+
   async close(): Promise<void> {
     const snapshotStore = this.#snapshots;
     this.#snapshots = undefined;
     if (snapshotStore === undefined) return;
-    const state = this.copy();
+    const state = { ...this.copy(), savedFirst: this.#savedFirst };
     const saving = this.saving = { written: 0, stores: state.channels.length };
     try {
       await snapshotStore.close(state, ({ channels }) => saving.written += channels.length);
@@ -456,10 +463,14 @@ export class MemoryProvider implements Provider {
   }
 }
 
-/** Returns the bytes of the earlier rows for the same store, which are not stored yet. */
-function pendingIn(rows: readonly RecordRow[], at: number): number {
-  let bytes = 0;
-  for (let i = 0; i < at; i++) {
+/**
+ * Returns the bytes of the earlier rows for the same store, which are not stored yet.
+ * @param before the result for the previous row, which saves adding up a long batch again
+ */
+function pendingIn(rows: readonly RecordRow[], at: number, before: number): number {
+  const goesOn = at > 0 && rows[at - 1].store === rows[at].store;
+  let bytes = goesOn ? before : 0;
+  for (let i = goesOn ? at - 1 : 0; i < at; i++) {
     const row = rows[i];
     if (row.kind !== "hold" && row.store === rows[at].store) bytes += recordSize(row.message);
   }

@@ -30,4 +30,6 @@ export interface ProviderState {
   readonly channels: readonly ChannelSnapshot[];
   readonly sessions: readonly SessionImage[];
   readonly groups: readonly GroupImage[];
+  /** As in `Provider.saveFirst`. */
+  readonly savedFirst?: string | undefined;
 }

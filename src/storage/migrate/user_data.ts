@@ -5,7 +5,13 @@
  */
 import { quoted } from "../../config/ingest/names.ts";
 import { BROADCAST_LOG, type ChannelImage, RETAINED, type StorageImage } from "../contract.ts";
-import { ALERT_NOTES, OPERATIONS_NOTES, TOKEN_KEY_NOTES, UNDATED_ROW_NOTES } from "../notes.ts";
+import {
+  ALERT_NOTES,
+  IMPORTED_LINE_NOTES,
+  OPERATIONS_NOTES,
+  TOKEN_KEY_NOTES,
+  UNDATED_ROW_NOTES,
+} from "../notes.ts";
 import { FIRST_OFFSET } from "../record.ts";
 
 /** Every store that is not listed here counts as data, so a forgotten one is never left behind. */
@@ -16,6 +22,7 @@ const OWN_STORES = [
   "$saguin/bridges",
   "$saguin/rollups",
   "$saguin/imports",
+  IMPORTED_LINE_NOTES,
   "$saguin/undated",
   "$saguin/undated-deletions",
   UNDATED_ROW_NOTES,

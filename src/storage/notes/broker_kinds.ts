@@ -1,7 +1,7 @@
 /** The notes about logins, clients, retention and what operators see. */
 import { createHash } from "node:crypto";
 import { userFault } from "../../passwords/user_fault.ts";
-import { OPERATIONS_NOTES, TOKEN_KEY_NOTES, USER_NOTES } from "../notes.ts";
+import { IMPORTED_LINE_NOTES, OPERATIONS_NOTES, TOKEN_KEY_NOTES, USER_NOTES } from "../notes.ts";
 import { noteKind } from "./kind.ts";
 import {
   count,
@@ -119,6 +119,22 @@ export const PURGED_DEAD_LETTERS = noteKind({
   topics: /^purged\//,
   shape: CLOSED_DEAD_LETTERS.shape,
   effect: "new subscribers may get dead letters that were purged",
+});
+
+/** The characters that stand for one line in `IMPORTED_LINES`. */
+export const MARK_LENGTH = 8;
+
+/**
+ * The lines of one batch of an import. `end` was the channel's next offset after the batch, and
+ * `witness` is a checksum of the record or job before that.
+ */
+export const IMPORTED_LINES = noteKind({
+  store: IMPORTED_LINE_NOTES,
+  topics: /^/,
+  shape: fields({ marks: where(text, (marks) => /^([0-9a-f]{8})+$/.test(marks)), end: count }, {
+    witness: count,
+  }),
+  effect: "an import of that file into the channel is refused",
 });
 
 export const METRIC_HISTORY = noteKind({

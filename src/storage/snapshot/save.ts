@@ -104,9 +104,15 @@ export async function saveSnapshot(
   };
 
   await land({ file: MANIFEST_FILE, channels: [] }, writer.manifest(files));
-  const tasks = files.map(manifestEntry).map((entry) => async () => {
-    const channels = entry.channels.map((name) => asStored(byName.get(name)!, state));
-    if (!await land(entry, writer.channels(entry.file, channels))) return;
+  const entries = files.map(manifestEntry);
+  const first = entries.findIndex(({ channels }) => channels[0] === state.savedFirst);
+  const write = (entry: ManifestEntry) =>
+    writer.channels(entry.file, entry.channels.map((name) => asStored(byName.get(name)!, state)));
+  for (const entry of first < 0 ? [] : entries.splice(first, 1)) {
+    if (!await land(entry, write(entry))) return failures;
+  }
+  const tasks = entries.map((entry) => async () => {
+    if (!await land(entry, write(entry))) return;
     landed(entry);
     if (entry.file !== LOG_FILE) return;
     const { sessions, groups } = state;

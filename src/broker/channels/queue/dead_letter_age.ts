@@ -61,7 +61,7 @@ export async function firstKeptLetter(
 }
 
 /** The broker's header comes after any that the job had. An emptied letter has none. */
-function diedAt({ headers, timestamp }: Message): Nanoseconds {
+export function diedAt({ headers, timestamp }: Message): Nanoseconds {
   const ms = Date.parse(headers.findLast(([name]) => name === DIED_AT)?.[1] ?? "");
   return Number.isNaN(ms) ? timestamp : fromMilliseconds(ms);
 }

@@ -1,0 +1,80 @@
+/** The sentences with which an import into a channel, or its dry run, ends. */
+import type { ChannelConfiguration, Configuration } from "../../config/configuration.ts";
+import type { ImportBatches } from "../../import/records/batches.ts";
+import { type EarlierRecords, RetentionForecast } from "../../import/records/retention.ts";
+import { isFromTheFuture, type Nanoseconds, systemClock } from "../../platform/time/clock.ts";
+import { type Message, recordSize } from "../../storage/record.ts";
+import { moment } from "../../storage/snapshot/file_header.ts";
+import { intersects } from "../../topics/filter.ts";
+import { counted } from "../counted.ts";
+
+export class ImportSummary {
+  records = 0;
+  bytes = 0;
+  #times: [oldest: Nanoseconds, newest: Nanoseconds] | undefined;
+  readonly #retention: RetentionForecast;
+
+  constructor(
+    private readonly configuration: Configuration,
+    private readonly channel: ChannelConfiguration,
+    most: number,
+  ) {
+    this.#retention = new RetentionForecast(channel, systemClock.wall(), most);
+  }
+
+  add(messages: readonly Message[]): void {
+    for (const message of messages) {
+      const time = message.timestamp;
+      const times = this.#times ??= [time, time];
+      if (time < times[0]) times[0] = time;
+      if (time > times[1]) times[1] = time;
+      this.records++;
+      this.bytes += recordSize(message);
+      this.#retention.add(message);
+    }
+  }
+
+  outcome(verb: string, { repeated, outdated }: ImportBatches["counts"]): string[] {
+    const records = (count: number) => counted(count, "record", "records");
+    const range = this.#times &&
+      `: ${this.bytes} bytes, from ${this.#times.map(moment).join(" to ")}`;
+    const sentences = [`${verb} ${records(this.records)} into ${this.channel.name}${range ?? ""}.`];
+    if (repeated > 0) {
+      sentences.push(
+        `Skipped ${records(repeated)} that an earlier import of this file has stored.`,
+      );
+    }
+    if (outdated > 0) {
+      sentences.push(`Skipped ${records(outdated)}, because the same or a newer value stays.`);
+    }
+    return sentences;
+  }
+
+  async consequences(earlier: EarlierRecords): Promise<string[]> {
+    if (this.#times === undefined) return [];
+    const { channel, configuration: { ingest } } = this;
+    const [oldest, newest] = this.#times;
+    const sentences = await this.#retention.sentences(earlier);
+    const { data, floor, next } = earlier;
+    if (channel.type === "append" && data !== undefined) {
+      // The times of a file are whole milliseconds.
+      const newer = await data.firstAtOrAfter(earlier, oldest + 1_000_000n, floor);
+      if (newer < next) {
+        sentences.push(
+          "The channel has newer records before these, at which a search by time stops. " +
+            `Read these from offset ${next}.`,
+        );
+      }
+    }
+    if (isFromTheFuture(newest, systemClock.wall())) {
+      sentences.push("Some of their times lie in the future of this machine's clock.");
+    }
+    const fed = (ingest?.routes ?? []).filter((route) =>
+      channel.type !== "queue" && channel.filters.some((filter) => intersects(filter, route.filter))
+    );
+    for (const table of new Set(fed.map(({ table }) => table))) {
+      sentences.push(`Table ${table} gets no rows of them, because only a publish makes a row.`);
+    }
+    return sentences;
+  }
+}

@@ -1,0 +1,82 @@
+/** Reads a file of records twice: first to check every line, and then to store them. */
+import { type Buffer, isUtf8 } from "node:buffer";
+import { ImportFile } from "../file.ts";
+import { ImportStopped } from "../reading.ts";
+import type { RecordAdmission } from "./admission.ts";
+import { readRecordLine, type RecordLine } from "./line.ts";
+import { recordSize } from "../../storage/record.ts";
+
+const MOST_NAMED = 20;
+
+/** Stands for a line that is not UTF-8. No decoded line has half a surrogate pair. */
+const NOT_UTF8 = "\ud800";
+
+/** The size of the UUID that a record gets if its line has no id. */
+const ID_BYTES = 36;
+
+export class RecordFile {
+  /** Both are known after `check`. */
+  records = 0;
+  bytes = 0;
+  readonly #file: ImportFile;
+
+  constructor(path: string, private readonly admission: RecordAdmission) {
+    this.#file = new ImportFile(path);
+  }
+
+  /** @throws ImportStopped if a line is bad, after it has named the first few */
+  async check(name: (fault: string) => void, progress: (text: string) => void): Promise<void> {
+    let bad = 0;
+    for await (const lines of this.#lines()) {
+      for (const [number, line] of lines) {
+        if (typeof line !== "string") {
+          this.records++;
+          this.bytes += recordSize(line.message) + (line.message.messageId ? 0 : ID_BYTES);
+        } else if (++bad <= MOST_NAMED) name(`line ${number}: ${line}`);
+      }
+      progress(`checked ${this.records + bad} lines`);
+    }
+    if (bad === 0) return;
+    throw new ImportStopped(
+      `${bad === 1 ? "1 line is" : `${bad} lines are`} bad; nothing is stored`,
+    );
+  }
+
+  /** Yields the checked records in pieces, and none that the file has gained since. */
+  async *pieces(): AsyncGenerator<RecordLine[]> {
+    let left = this.records;
+    for await (const lines of this.#lines()) {
+      const piece = lines.slice(0, left).map(([number, line]) => {
+        if (typeof line !== "string") return line;
+        throw new ImportStopped(`it has changed during the import; line ${number}: ${line}`);
+      });
+      yield piece;
+      if ((left -= piece.length) === 0) break;
+    }
+    if (left > 0) throw new ImportStopped("it has become shorter during the import");
+  }
+
+  async *#lines(): AsyncGenerator<[number: number, line: RecordLine | string][]> {
+    const { admission, admission: { longestLine } } = this;
+    const read = (text: string) => {
+      if (text === NOT_UTF8) return "it is not UTF-8";
+      if (text.length > longestLine) return "it is longer than limits.max_message_size allows";
+      const line = readRecordLine(text);
+      return typeof line === "string" ? line : admission.fault(line.message) ?? line;
+    };
+    let number = 0;
+    for await (const texts of this.#file.lines(longestLine, strictUtf8)) {
+      const lines: [number, RecordLine | string][] = [];
+      for (const text of texts) {
+        number++;
+        if (/\S/.test(text)) lines.push([number, read(text)]);
+      }
+      yield lines;
+    }
+  }
+}
+
+/** A guess at another encoding would change the bytes of a payload. */
+function strictUtf8(bytes: Buffer): string {
+  return isUtf8(bytes) ? bytes.toString() : NOT_UTF8;
+}

@@ -1,0 +1,153 @@
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { gzipSync } from "node:zlib";
+import { BrokerProcess } from "../../support/broker_process.ts";
+import { left, subscribed, taken } from "../../support/clients.ts";
+import { outcomeOf } from "../../support/in_process.ts";
+import { WireClient } from "../../support/wire.ts";
+import { HOUR, jsonLines, NOW, numbered, parsed, siteOn } from "./site.ts";
+
+const payloadsOf = (text: string) => parsed(text).map(({ payload }) => payload);
+
+Deno.test("S401 a line is known again in a file that is rewritten, cut or continued", async () => {
+  using site = siteOn("sqlite");
+  const lines = numbered(1_500, (n) => n < 2 ? { topic: "log/é", time: NOW, payload: "twin" } : {});
+  const text = jsonLines(lines.slice(0, 1_200));
+  assert.match(await site.imports("log", text), /^Imported 1200 records into log/);
+  const reordered = lines.slice(0, 1_200).map((line) => ({
+    properties: null,
+    ...Object.fromEntries(Object.entries(line).reverse()),
+  }));
+  for (
+    const same of [
+      `\ufeff\r\n${text.replaceAll("\n", "\r\n \r\n").replaceAll("é", "\\u00e9")}`,
+      jsonLines(reordered).trimEnd(),
+      gzipSync(text),
+      jsonLines(lines.slice(0, 1_100)),
+    ]
+  ) assert.match(await site.imports("log", same), /^Imported 0 records/);
+  assert.match(await site.imports("log", jsonLines(lines), "--dry-run"), /^Would import 300 /);
+  await site.imports("log", jsonLines(lines));
+  await site.imports(
+    "log",
+    jsonLines([...lines.slice(0, 700), { topic: "log/b", payload: "fork" }]),
+  );
+  assert.deepEqual(payloadsOf(await site.exports("log")), [
+    ...lines.map(({ payload }) => payload),
+    "fork",
+  ]);
+});
+
+Deno.test("S403 bad lines are named with their numbers, and nothing is stored", async () => {
+  using site = siteOn("sqlite");
+  site.configure("log: {type: append}\ninner: {type: latest, filter: log/inner/#}", {
+    limits: "max_message_size: 64KiB",
+  });
+  const line = (more: object) => JSON.stringify({ topic: "log/a", payload: "", ...more });
+  const faults: [string, RegExp][] = [
+    ["\x1b[2J{", /not one whole JSON object: "\\u001b/],
+    [line({ topic: "other" }), /"other" is outside channel log, which has log\/#/],
+    [line({ topic: "log/inner/a" }), /belongs to channel inner/],
+    [line({ topic: "log/+" }), /wildcard/],
+    [line({ timestamp: 5 }), /unknown field "timestamp"/],
+    [line({ time: "today" }), /time is a whole number/],
+    [line({ qos: 3 }), /qos is a whole number from 0 to 2/],
+    [line({ payload: { a: 1 } }), /payload is not a text/],
+    [line({ payload: "*", payload_encoding: "base64" }), /payload is not base64/],
+    [line({ payload: "x".repeat(70_000) }), /larger than limits.max_message_size/],
+    [line({ payload: "x".repeat(4_000_000) }), /longer than limits.max_message_size allows/],
+    [line({ properties: { user_properties: [["saguin-offset", "1"]] } }), /is reserved/],
+    [line({ properties: { user_properties: [["saguin-amqp-properties", "{"]] } }), /garbled/],
+    [line({ payload: "\xe9" }), /it is not UTF-8/],
+  ];
+  const text = [line({}), "", ...faults.map(([text]) => text), line({})].join("\n");
+  const bytes = Uint8Array.from(text, (character) => character.charCodeAt(0));
+  const { code, stderr } = await outcomeOf(site.importing("log", bytes));
+  assert.equal(code, 1);
+  const said = stderr.split("\n");
+  for (const [i, [, says]] of faults.entries()) {
+    assert.match(said[i], new RegExp(`line ${i + 3}: .*${says.source}`));
+  }
+  assert.match(said[faults.length], /14 lines are bad; nothing is stored/);
+  assert.ok(!existsSync(site.source));
+  const piped = await outcomeOf(site.importing("log", "").with(1, "-"));
+  assert.match(piped.stderr, /no regular file; save the data in one/);
+});
+
+Deno.test("S403 a file that exceeds max_bytes stores nothing, unless most of it is stored", async () => {
+  using site = siteOn("sqlite", "log: {type: queue, max_bytes: 4KiB}");
+  await site.imports("log", jsonLines(numbered(100)));
+  const { code, stderr } = await outcomeOf(site.importing("log", jsonLines(numbered(300))));
+  assert.equal(code, 1);
+  assert.match(stderr, /would exceed its max_bytes of 4096; nothing is stored/);
+  assert.match(await site.imports("log", jsonLines(numbered(150))), /^Imported 50 records/);
+});
+
+Deno.test("S404 a newer value or deletion stays", async () => {
+  using site = siteOn("sqlite", "log: {type: latest}");
+  const value = (level: string, age: number, payload: string) => ({
+    topic: `log/${level}`,
+    time: NOW - age,
+    payload,
+  });
+  await site.imports("log", jsonLines([value("a", 5, "a"), value("b", 5, ""), value("c", 5, "c")]));
+  const file = jsonLines([value("a", 9, "old"), value("b", 9, "old"), value("c", 1, "new")]);
+  for (const flags of [["--dry-run"], []]) {
+    assert.match(await site.imports("log", file, ...flags), / 1 record into.*\nSkipped 2 records/);
+  }
+  assert.deepEqual(payloadsOf(await site.exports("log")), ["a", "", "new"]);
+  assert.deepEqual(
+    payloadsOf(await site.exports("log", "--from", new Date(NOW - 2).toISOString())),
+    [
+      "new",
+    ],
+  );
+});
+
+Deno.test("a dry run foretells who gets the records, and what the next start deletes", async () => {
+  using site = siteOn("sqlite");
+  const channels = "log: {type: append, retention_period: 2h}\n" +
+    "small: {type: append, retention_bytes: 1000}";
+  const bridges = "bridges:\n  up:\n    client_id: up\n    peer: tcp://127.0.0.1:" +
+    site.place.port +
+    "\n    topics: [{filter: log/1, topic: elsewhere, direction: out}]\n";
+  const broker = await BrokerProcess.start(() => site.text({ channels }) + bridges, site.place);
+  try {
+    const session = {
+      clientId: "\u202emeter",
+      cleanStart: false,
+      properties: { sessionExpiry: 600 },
+    };
+    using before = await WireClient.connected(broker.port, session);
+    await subscribed(before, "log/9");
+    await left(before);
+    const file = jsonLines(numbered(100, (n) => n < 5 || n === 20 ? { time: NOW - 3 * HOUR } : {}));
+    const refused = await outcomeOf(site.importing("log", file));
+    assert.equal(refused.code, 1);
+    assert.match(refused.stderr, /stop the broker for the import/);
+    await broker.stop();
+    const said = await site.imports("log", file, "--dry-run");
+    assert.match(said, /^Would import 100 records/);
+    assert.match(said, /\n {2}bridge up: 2\n {2}session \\u202emeter: 2\n/);
+    assert.match(said, /Retention deletes 5 of these records at once, for retention_period \(2h\)/);
+    assert.match(said, /\n1 that are older than/);
+    assert.equal(await site.exports("log"), "");
+    await site.imports("log", file);
+
+    const hundreds = (count: number, id: string) =>
+      jsonLines(numbered(count, () => ({ id, topic: "small/abc", payload: "x".repeat(90) })));
+    await site.imports("small", hundreds(8, "a"));
+    assert.match(
+      await site.imports("small", hundreds(5, "b")),
+      /deletes 0 of these records at once, and 3 of the channel's earlier records/,
+    );
+    await broker.startAgain();
+    await broker.line(/retention removed.*channel=log.*removed=5 /);
+    await broker.line(/retention removed.*channel=small.*removed=3 /);
+    using after = await WireClient.connected(broker.port, session);
+    await taken(after, "log/9", "9");
+    await taken(after, "log/9", "59");
+  } finally {
+    await broker.kill();
+  }
+});
