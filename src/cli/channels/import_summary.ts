@@ -2,11 +2,14 @@
 import type { ChannelConfiguration, Configuration } from "../../config/configuration.ts";
 import type { ImportBatches } from "../../import/records/batches.ts";
 import { type EarlierRecords, RetentionForecast } from "../../import/records/retention.ts";
-import { isFromTheFuture, type Nanoseconds, systemClock } from "../../platform/time/clock.ts";
+import { fromMilliseconds, isFromTheFuture, type Nanoseconds, systemClock } from "../../platform/time/clock.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
 import { moment } from "../../storage/snapshot/file_header.ts";
 import { intersects } from "../../topics/filter.ts";
 import { counted } from "../counted.ts";
+
+/** A time in seconds is read as one of that year. */
+const END_OF_1970 = fromMilliseconds(Date.UTC(1971, 0));
 
 export class ImportSummary {
   records = 0;
@@ -68,6 +71,9 @@ export class ImportSummary {
     }
     if (isFromTheFuture(newest, systemClock.wall())) {
       sentences.push("Some of their times lie in the future of this machine's clock.");
+    }
+    if (oldest < END_OF_1970) {
+      sentences.push("Some of their times lie in 1970. If no clock was unset, write time in milliseconds.");
     }
     const fed = (ingest?.routes ?? []).filter((route) =>
       channel.type !== "queue" && channel.filters.some((filter) => intersects(filter, route.filter))

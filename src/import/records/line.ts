@@ -46,7 +46,7 @@ export function readRecordLine(text: string): RecordLine | string {
   } catch (error) {
     if (error instanceof HttpError) return error.message;
     if (!(error instanceof SyntaxError)) throw error;
-    return `it is not one whole JSON object: ${cited(text)}`;
+    return `it is not one whole JSON object, as jq -c writes it: ${cited(text)}`;
   }
 }
 

@@ -45,7 +45,7 @@ Deno.test("S403 bad lines are named with their numbers, and nothing is stored", 
   });
   const line = (more: object) => JSON.stringify({ topic: "log/a", payload: "", ...more });
   const faults: [string, RegExp][] = [
-    ["\x1b[2J{", /not one whole JSON object: "\\u001b/],
+    ["\x1b[2J{", /not one whole JSON object.*: "\\u001b/],
     [line({ topic: "other" }), /"other" is outside channel log, which has log\/#/],
     [line({ topic: "log/inner/a" }), /belongs to channel inner/],
     [line({ topic: "log/+" }), /wildcard/],
