@@ -71,6 +71,15 @@ export async function importChannel(
   }
 }
 
+/** An import never reads while it writes, so threads for reading would only take memory. */
+function withoutReadThreads(configuration: Configuration): Configuration {
+  const providers = new Map(configuration.storage.providers);
+  for (const [name, settings] of providers) {
+    if (settings.type === "sqlite") providers.set(name, { ...settings, readConnections: 0 });
+  }
+  return { ...configuration, storage: { ...configuration.storage, providers } };
+}
+
 class ChannelImport {
   readonly summary: ImportSummary;
 
@@ -110,10 +119,15 @@ class ChannelImport {
   async run(on: Dependencies): Promise<string[]> {
     const { channel, summary } = this;
     let stored!: Awaited<ReturnType<ChannelImport["store"]>>;
-    await withStorage(this.configuration, channel.storage, on, async (provider) => {
-      stored = await this.store(provider);
-      this.progress("saving");
-    });
+    await withStorage(
+      withoutReadThreads(this.configuration),
+      channel.storage,
+      on,
+      async (provider) => {
+        stored = await this.store(provider);
+        this.progress("saving");
+      },
+    );
     const outcome = summary.outcome("Imported", stored.counts);
     try {
       const after = (data?: ChannelData) => summary.consequences({ ...stored.earlier, data });

@@ -2,7 +2,12 @@
 import type { ChannelConfiguration, Configuration } from "../../config/configuration.ts";
 import type { ImportBatches } from "../../import/records/batches.ts";
 import { type EarlierRecords, RetentionForecast } from "../../import/records/retention.ts";
-import { fromMilliseconds, isFromTheFuture, type Nanoseconds, systemClock } from "../../platform/time/clock.ts";
+import {
+  fromMilliseconds,
+  isFromTheFuture,
+  type Nanoseconds,
+  systemClock,
+} from "../../platform/time/clock.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
 import { moment } from "../../storage/snapshot/file_header.ts";
 import { intersects } from "../../topics/filter.ts";
@@ -73,7 +78,9 @@ export class ImportSummary {
       sentences.push("Some of their times lie in the future of this machine's clock.");
     }
     if (oldest < END_OF_1970) {
-      sentences.push("Some of their times lie in 1970. If no clock was unset, write time in milliseconds.");
+      sentences.push(
+        "Some of their times lie in 1970. If no clock was unset, write time in milliseconds.",
+      );
     }
     const fed = (ingest?.routes ?? []).filter((route) =>
       channel.type !== "queue" && channel.filters.some((filter) => intersects(filter, route.filter))

@@ -10,8 +10,8 @@ import { levels } from "../../topics/filter.ts";
 import { TopicHolders } from "../../topics/holder.ts";
 import { cited } from "../reading.ts";
 
-/** The broker stores only these of its own User Properties, and adds the others to each delivery. */
-const STORED_OWN = /^saguin-(dlq-[a-z]+|expires|amqp-properties)$/;
+/** The broker adds these User Properties to a delivery, so a stored one would contradict them. */
+const LABELS = /^saguin-(id|offset|timestamp|channel|attempt|via|place)$/;
 
 export class RecordAdmission {
   readonly #holders: TopicHolders<ChannelConfiguration>;
@@ -61,8 +61,9 @@ export class RecordAdmission {
     const { maxHeaderCount, maxHeaderBytes } = this.configuration.limits;
     let [count, bytes] = [0, 0];
     for (const [name, value] of message.headers) {
-      if (STORED_OWN.test(name)) continue;
-      if (name.startsWith(RESERVED_PREFIX)) return `the User Property ${cited(name)} is reserved`;
+      if (LABELS.test(name)) return `the User Property ${cited(name)} is reserved`;
+      // The limits are for publishers, and not for what the broker stores with a message.
+      if (name.startsWith(RESERVED_PREFIX)) continue;
       count++;
       bytes += utf8Length(name) + utf8Length(value);
     }

@@ -11,8 +11,6 @@ import type { ImportTarget } from "./target.ts";
 
 const BATCH_LINES = 1_000;
 const BATCH_BYTES = 1024 * 1024;
-/** Each read brings a whole value, which may be large. */
-const VALUES_AT_ONCE = 32;
 
 /** A store keeps a deletion only in place of a value. No reader sees this one. */
 const REPLACED_PAYLOAD = new Uint8Array(1);
@@ -25,7 +23,7 @@ export interface ImportBatch {
   readonly note: LinesNote;
 }
 
-interface HeldValue {
+interface ComparedValue {
   readonly ms: number;
   readonly isDeleted: boolean;
   /** Set for a value that was there before this batch. */
@@ -38,7 +36,7 @@ export class ImportBatches {
   readonly #ledger: ImportLedger;
   readonly #ids = randomIds();
   /** The values of the batches that the target does not show. */
-  readonly #unstored = new Map<string, HeldValue>();
+  readonly #unstored = new Map<string, ComparedValue>();
   #next: Offset;
 
   /** @param isStored true if the caller stores each batch before it takes the next */
@@ -95,15 +93,13 @@ export class ImportBatches {
   async #newerValues(read: readonly Message[]): Promise<Omit<ImportBatch, "note">> {
     const [messages, writes] = [[] as Message[], [] as Message[]];
     if (this.isStored) this.#unstored.clear();
-    for (let at = 0; at < read.length; at += VALUES_AT_ONCE) {
-      const part = read.slice(at, at + VALUES_AT_ONCE);
-      const stored = await Promise.all(
-        part.map(({ topic }) => this.target.value(this.channel.name, topic)),
-      );
-      for (const [i, message] of part.entries()) {
-        const value = heldValue(message);
+    let at = 0;
+    for await (const values of this.target.values(read.map(({ topic }) => topic))) {
+      for (const stored of values) {
+        const message = read[at++];
+        const value = comparedValue(message);
         const held = this.#unstored.get(message.topic) ??
-          (stored[i] && { ...heldValue(stored[i]), message: stored[i] });
+          (stored && { ...comparedValue(stored), message: stored });
         if (held && (held.ms > value.ms || held.ms === value.ms && isSame(held.message, message))) {
           this.counts.outdated++;
           continue;
@@ -120,7 +116,7 @@ export class ImportBatches {
   }
 }
 
-function heldValue({ timestamp, payload }: Message): HeldValue {
+function comparedValue({ timestamp, payload }: Message): ComparedValue {
   return { ms: toMilliseconds(timestamp), isDeleted: payload.length === 0 };
 }
 

@@ -62,7 +62,7 @@ export class ImportLedger {
   }
 
   async #lookUp(): Promise<boolean> {
-    const stored = await this.target.value(IMPORTED_LINES.store, this.#topic);
+    const stored = await this.target.note(IMPORTED_LINES.store, this.#topic);
     if (stored === undefined) return this.#add();
     const note = parseNote(IMPORTED_LINES, stored);
     if (note === undefined) {

@@ -1,14 +1,19 @@
 /** Finds the notes that speak of one channel's offsets. */
 import type { Provider } from "../contract.ts";
 import { decodedLevel, HELD_TOPIC, SENT_STREAM, VALUE_POSITION } from "./bridge_kinds.ts";
-import { CLOSED_DEAD_LETTERS, PURGED_DEAD_LETTERS, RETENTION_MARKS } from "./broker_kinds.ts";
+import {
+  CLOSED_DEAD_LETTERS,
+  IMPORTED_LINES,
+  PURGED_DEAD_LETTERS,
+  RETENTION_MARKS,
+} from "./broker_kinds.ts";
 import type { NoteKind } from "./kind.ts";
 import { forgetStream } from "./sent_streams.ts";
 import { NoteStore } from "./store.ts";
 
 /**
  * Call it before a store is dropped. A later store of this name uses the offsets again, and these
- * notes would pass its records off as sent, handled or expired.
+ * notes would pass its records off as sent, handled, imported or expired.
  * @throws StorageFailure
  */
 export async function forgetChannelNotes(provider: Provider, channel: string): Promise<void> {
@@ -18,6 +23,7 @@ export async function forgetChannelNotes(provider: Provider, channel: string): P
     [HELD_TOPIC, `held/+/${level}/+`],
     [CLOSED_DEAD_LETTERS, `closed/${channel}`],
     [PURGED_DEAD_LETTERS, `purged/${channel}`],
+    [IMPORTED_LINES, `${level}/+`],
     [RETENTION_MARKS, channel],
     [RETENTION_MARKS, `values/${channel}`],
     [RETENTION_MARKS, `deletions/${channel}`],

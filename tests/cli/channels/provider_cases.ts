@@ -41,7 +41,12 @@ const generated = fc.record({
     response_topic: optional(text.map((text) => `r/${text}`)),
     correlation_data: optional(fc.uint8Array().map((bytes) => bytes.toBase64())),
     payload_format_indicator: optional(fc.constant(0)),
-    user_properties: optional(fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 3 })),
+    user_properties: optional(
+      fc.array(fc.tuple(fc.oneof(text, fc.constant("saguin-received")), text), {
+        minLength: 1,
+        maxLength: 3,
+      }),
+    ),
   }),
   payload,
 });
@@ -87,9 +92,7 @@ export async function roundTrips(provider: ProviderChoice): Promise<void> {
         const expected = kind === "latest" ? newestOfEachTopic(lines) : lines;
         assert.deepEqual(parsed(first).map(kept), expected.map(kept));
         assert.doesNotMatch(first, /(?!\n)[\p{Cc}\u202e\u2028]/u);
-        const bare = (text: string) =>
-          text.replace(/^\{"offset":\d+|,?"message_expiry_interval":\d+,?/gm, "");
-        assert.equal(bare(await through(first)), bare(first));
+        assert.deepEqual(parsed(await through(first)).map(kept), parsed(first).map(kept));
       },
     );
     await fc.assert(property, { seed: 67, numRuns: 2 * CAMPAIGN, endOnFailure: true });
