@@ -133,7 +133,8 @@ export class ImportFile {
       ? pipeline(stored, createGunzip({ chunkSize: 64 * 1024 }), () => {})
       : stored;
     this.#read = 0;
-    const collectBuffers = bufferCollector();
+    // A memory provider keeps what is imported, and that must not cause a collection at each chunk.
+    const collectBuffers = bufferCollector(Infinity);
     try {
       for await (const chunk of plain) {
         this.#read += chunk.length;

@@ -33,8 +33,9 @@ export async function collectOnThreads(): Promise<void> {
  * Returns a function that a worker thread calls after each request. Without it, an idle thread
  * would keep its buffers until its next large request. It returns true while a garbage collection
  * is scheduled. The thread must then return to its event loop, so that the collection can run.
+ * @param mostKept buffers beyond this many bytes count as garbage, even if they outlive a collection
  */
-export function bufferCollector(): () => boolean {
+export function bufferCollector(mostKept = WORKER_BUFFER_BYTES): () => boolean {
   let kept = 0;
   let scheduled = false;
   return () => {
@@ -44,7 +45,7 @@ export function bufferCollector(): () => boolean {
     // The current request is garbage only after its handler has returned.
     setTimeout(() => {
       collectGarbage();
-      kept = Math.min(getHeapStatistics().external_memory, WORKER_BUFFER_BYTES);
+      kept = Math.min(getHeapStatistics().external_memory, mostKept);
       scheduled = false;
     }, 0);
     return true;
