@@ -1,13 +1,25 @@
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import { fill } from "../../bench/support/traffic.ts";
-import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
+import { examples } from "../manual/pages.ts";
+import {
+  BrokerProcess,
+  configurationText,
+  executable,
+  runToEnd,
+} from "../support/broker_process.ts";
 import { subscribed, taken } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
-import { assertFormerChannels, erase, problemsOf, restartWith } from "./former_channels.ts";
-import { Plant } from "./plant.ts";
+import {
+  assertFormerChannels,
+  erase,
+  problemsOf,
+  restartWith,
+  setChannels,
+} from "./former_channels.ts";
+import { PASSWORD, Plant } from "./plant.ts";
 
-// The steps of a rename are those of channels.md.
 const ORDERS = "orders: {type: append, filter: orders/#}";
 const OTHER = "other: {type: latest, filter: other/#}";
 
@@ -81,10 +93,44 @@ Deno.test("05 17.51 a killed drop can be repeated, and a peer gets the next chan
   for (const channel of await plant.column("overview/former-channels", "channel")) {
     assert.deepEqual(await plant.act("drop-channel", { channel }), [200, 1]);
   }
+  {
+    using database = new DatabaseSync(plant.broker.database, { readOnly: true });
+    const notes = database.prepare(
+      "SELECT CAST(payload AS TEXT) ->> 'top' AS top FROM latest_values WHERE topic LIKE '%/orders/sent'",
+    ).all();
+    assert.deepEqual(notes.map(({ top }) => top), [0], "no old offset counts as sent");
+  }
 
   await restartWith(plant, ORDERS);
   assert.deepEqual(await plant.column("overview/former-channels", "channel"), ["other"]);
   await fill(plant.port, 0, 30, (i) => `orders/new/${i}`);
   await arrive("new", 30);
   assert.deepEqual(await problemsOf(plant, "bridge"), []);
+});
+
+Deno.test("05 17.51 the manual's steps rename a channel", async () => {
+  await using plant = await Plant.open({ channels: ORDERS });
+  const { broker } = plant;
+  const [copy, drop] = examples("rfcs/manual/channels.md")
+    .filter(({ heading }) => heading === "Rename or drop a channel")
+    .map(({ text }) =>
+      text.replace("saguin.db", broker.database).replace(/^saguin/gm, executable())
+        .replace("operator", `ada:${PASSWORD}`).replace("9883", String(plant.where.port))
+    );
+  const type = async (text: string) => {
+    const shell = new Deno.Command("sh", { args: ["-ec", text], cwd: broker.directory });
+    const { success, stderr } = await shell.output();
+    assert.ok(success, new TextDecoder().decode(stderr));
+  };
+  await fill(plant.port, 0, 5, (i) => `orders/${i}`);
+  await broker.stop();
+  setChannels(plant, ORDERS.replace("orders:", "sales:"));
+  await type(copy);
+  await broker.startAgain();
+  assert.deepEqual(await problemsOf(plant, "former_channel"), ["orders"]);
+  await type(drop);
+  assert.deepEqual(await problemsOf(plant, "former_channel"), []);
+  using reader = await WireClient.connected(plant.port);
+  await subscribed(reader, "orders/#");
+  for (let i = 0; i < 5; i++) await taken(reader, `orders/${i}`);
 });
