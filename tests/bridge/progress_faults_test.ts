@@ -20,6 +20,8 @@ const FAULTS = [
   ["a refill ends at once", SENDER, "this.#lowestUnsent) >= loss.end", "this.#lowestUnsent) >= 0"],
   ["acknowledgements imply nothing", SENDER, "if (!isNoted) return;", "return;"],
   ["lost held topics count as sent", SENDER, "state.held[0] > held.length", "false"],
+  ["passed records count as sent", SENDER, "if (takesOver) this.#cutBack(isUnplaced);", ""],
+  ["a lost stream has no past", PLACEMENT, "isGone ? Math.min", "false ? Math.min"],
   ["a note needs no witness", PLACEMENT, "isProved ? notes", "true ? notes"],
   ["the peer proves nothing", PLACEMENT, "isProved ? notes", "false ? notes"],
   ["versions are used twice", RECEIVER, "Math.max(claim.base, ", "Math.max(0, "],

@@ -12,8 +12,8 @@ import {
   StreamLink,
 } from "../../src/broker/peers/received_progress.ts";
 
-/** The databases that store each topic. The rule does not carry the topic `other`. */
-export const HOMES = { a: [0], b: [0], both: [0, 1], second: [1], nowhere: [], other: [] };
+/** The databases that store each topic. Another rule carries the topic `other`, at first. */
+export const HOMES = { a: [0], b: [0], both: [0, 1], second: [1], nowhere: [], other: [0] };
 const DATABASES = ["first", "second"];
 const WINDOW = 4;
 
@@ -134,6 +134,7 @@ export class Gateway {
   disk = { log: [null], floor: 1, position: undefined, note: undefined, held: {} };
   /** How often a centre has shown a loss. */
   losses = 0;
+  carriesAll = false;
   link;
   #streams = 0;
 
@@ -142,8 +143,10 @@ export class Gateway {
     this.start();
   }
 
-  start() {
+  /** @param takesOver true if the rule carries the topic `other` from now on */
+  start(takesOver = false) {
     const { disk } = this;
+    this.carriesAll ||= takesOver;
     this.link = undefined;
     this.open = [];
     this.cursor = this.queuedTo = disk.position ?? disk.floor;
@@ -151,7 +154,7 @@ export class Gateway {
     /** Held topics were passed over up to here before the start. */
     this.heldTo = disk.heldTo ?? 0;
     const terms = {
-      name: shortHash("rule"),
+      name: shortHash(`rule ${this.carriesAll}`),
       resendsLost: this.resendsLost,
       newId: () => shortHash(`${this.#streams++}`),
       heldKey: (topic) => KEYS[topic],
@@ -165,7 +168,8 @@ export class Gateway {
       end: { get: () => this.disk.log.length },
       held: { get: () => Array.from(this.held, ([topic, offset]) => ({ topic, offset })) },
     });
-    this.progress = new SentProgress(view, terms, stored(disk.note), disk.position !== undefined);
+    const start = { hasPosition: disk.position !== undefined, takesOver };
+    this.progress = new SentProgress(view, terms, stored(disk.note), start);
     this.save();
   }
 
@@ -244,7 +248,7 @@ export class Gateway {
     if (this.cursor >= this.disk.log.length || this.open.length >= WINDOW) return false;
     const offset = this.cursor++;
     const { id, topic } = this.disk.log[offset];
-    if (topic === "other" || !this.progress.wants(topic, offset)) return true;
+    if (topic === "other" && !this.carriesAll || !this.progress.wants(topic, offset)) return true;
     const joined = this.open.find((each) => each.topic === topic && each.isHeld && !each.isLate);
     if (this.held.has(topic) && !(offset > joined?.offset)) return true;
     this.open.push({ offset, id, topic, span: offset + 1 - this.queuedTo });
@@ -368,7 +372,8 @@ export class Fleet {
 
   /** Returns each record that a database should have, with the number of its copies there. */
   copies(centre = this.centre) {
-    return this.ledger.flatMap(({ id, topic }) =>
+    const carried = this.ledger.filter(({ topic }) => topic !== "other" || this.gateway.carriesAll);
+    return carried.flatMap(({ id, topic }) =>
       centre.homesOf(topic).map((at) => ({
         id,
         at,

@@ -124,6 +124,14 @@ function losePositionAndHeld(fleet) {
   LOST_POSITIONS.losePosition(fleet);
 }
 
+/** The other rule goes, and has sent nothing. Its position is inherited unless that is lost too. */
+function mergeRules({ gateway, centre }) {
+  if (gateway.carriesAll) return;
+  for (const at of centre.disks.keys()) centre.commit(at);
+  gateway.disk.position &&= 1;
+  gateway.start(true);
+}
+
 function retain({ gateway: { disk } }, n) {
   disk.floor += n % (disk.log.length - disk.floor + 1);
 }
@@ -180,6 +188,9 @@ Deno.test("D18.53 a lost position does not cut a seek short", () =>
     { seekBack, losePosition: LOST_POSITIONS.losePosition, losePositionAndHeld },
     (fleet) => assert.deepEqual(missing(fleet), []),
   ));
+
+Deno.test("D18.53 a rule that takes topics over does not count what it has passed as sent", () =>
+  afterDays({ mergeRules, ...LOST_POSITIONS }, (fleet) => assert.deepEqual(missing(fleet), [])));
 
 Deno.test("D18.31 only what retention has deleted stays missing", () =>
   afterDays({ ...CENTRE_LOSSES, retain }, (fleet) => {
@@ -281,6 +292,29 @@ Deno.test("D18.53 a gateway without a position sends what an empty centre lacks,
   LOST_POSITIONS.losePosition(fleet);
   fleet.run();
   assert.equal(fleet.gateway.progress.state.name, "current");
+  eachOnce(fleet);
+});
+
+Deno.test("D18.53 a note that version 0.4.0 has moved on no longer says that the position is lost", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: false });
+  const { gateway } = fleet;
+  fleet.publish("a");
+  LOST_POSITIONS.losePositionAndNotes(fleet, 0);
+  const { unplacedAt } = gateway.disk.note;
+  sendEach(fleet, "a");
+  gateway.disk.note.unplacedAt = unplacedAt;
+  gateway.start();
+  assert.equal(gateway.progress.state.name, "current");
+});
+
+Deno.test("D18.53 without a position, a centre that has lost a whole stream gets what came before it", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: true });
+  for (const topic of "aa") fleet.publish(topic);
+  fleet.gateway.seek(3, "operator");
+  sendEach(fleet, "a");
+  CENTRE_LOSSES.restoreCentre(fleet, 16, { centres: [] });
+  LOST_POSITIONS.losePosition(fleet);
+  fleet.recover();
   eachOnce(fleet);
 });
 

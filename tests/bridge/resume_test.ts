@@ -283,3 +283,26 @@ Deno.test("D18.53 a backlog that a lost position has skipped is a problem until 
   assert.deepEqual(payloadsAt(centre), ["1", "2"]);
   assert.equal(await problemsAt(gateway), "");
 });
+
+Deno.test("D18.53 a backlog that a rule has inherited is sent although the position is then lost", async () => {
+  await using centre = await Site.start();
+  using link = new BadLink(centre);
+  const plan = (...filters: string[]): Plan => ({
+    bridges: { up: to(link, filters.map((filter) => rule("out", filter))) },
+  });
+  await using gateway = await Site.start(plan("log/a/#", "log/#"));
+  await publish(gateway, "log/a/1=1", "log/b=2");
+  await healed(gateway);
+  link.open = false;
+  link.cut();
+  await publish(gateway, "log/a/1=3");
+  const positions = "SELECT max(offset) FROM positions WHERE channel = 'log'";
+  await until("the second rule to pass the record", () => sql(gateway, positions)[0][0] === 4);
+  await gateway.crash(plan("log/#"));
+  await gateway.broker.kill();
+  sql(gateway, "DELETE FROM positions");
+  await gateway.broker.startAgain();
+  link.open = true;
+  await until("the record", () => payloadsAt(centre).includes("3"));
+  assert.deepEqual(payloadsAt(centre), ["1", "2", "3"]);
+});

@@ -79,6 +79,12 @@ export class RuleHistory {
     return this.stored?.rules.some((old) => isSame(old, rule.settings)) ?? false;
   }
 
+  /** Returns true if the rule now carries topics that another one had before. */
+  takesOver(rule: OutboundRule): boolean {
+    const existed = this.before.some((old) => isSame(old, rule.settings));
+    return this.#predecessors(rule.settings, existed).length > 0;
+  }
+
   #owns(store: AppendStore): boolean {
     return this.#current.some(({ keep }) => keep?.store === store.channel);
   }

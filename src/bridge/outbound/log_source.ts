@@ -30,6 +30,8 @@ export interface Readable {
   readonly start: Offset;
   /** True if the rule was configured before this start, so that it should have a position. */
   readonly isOfKnownRule?: boolean;
+  /** True if the rule now carries topics that another one has carried until this start. */
+  readonly takesOver?: boolean;
   readonly perishable: boolean;
   /** Returns true while older, buffered messages on the same topics must be sent first. */
   readonly waits?: () => boolean;

@@ -1,4 +1,4 @@
-import type { OffsetRanges } from "../../broker/peers/offset_ranges.ts";
+import { type OffsetRanges, subtract } from "../../broker/peers/offset_ranges.ts";
 import type { StreamClaim, StreamVerdict } from "../../broker/peers/progress_format.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { PeerLoss } from "./peer_loss.ts";
@@ -24,6 +24,12 @@ export interface PeerStream {
 
 export function newStream(id: string): PeerStream {
   return { id, peer: "", sent: [], top: 0, versions: [], highest: 0 };
+}
+
+/** Returns the stream without the offsets from `end` on. */
+export function endedAt(stream: PeerStream, end: Offset): PeerStream {
+  const sent = subtract(stream.sent, [[end, Infinity]]);
+  return { ...stream, sent, top: Math.min(stream.top, end) };
 }
 
 export function isAt({ peer, aliases = [] }: PeerStream, hash: string): boolean {

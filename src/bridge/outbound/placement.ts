@@ -14,12 +14,21 @@ type FoundStream = NonNullable<StreamVerdict["found"]>;
 /** What a rule without a position still knows. It shares its file with the log, so it needs no proof. */
 interface OwnKnowledge {
   readonly stream: PeerStream;
-  /** Where the rule would begin if it were new. */
+  /** From here on the rule was to send every record. */
   readonly start: Offset;
+  /** Where the rule would begin if it were new. */
+  readonly asNew: Offset;
   /** The keys and first offsets of the refused topics. */
   readonly held: readonly (readonly [key: string, from: Offset])[];
   /** No record from here on counts as sent, whatever the peer says. */
   readonly doubtFrom: Offset;
+}
+
+interface StreamPlacement {
+  readonly stream: PeerStream;
+  readonly loss: PeerLoss;
+  /** True if a provider of the peer has lost the whole stream. */
+  readonly isGone: boolean;
 }
 
 /**
@@ -31,7 +40,7 @@ export function placementBy(
   own: OwnKnowledge,
   { found, versions: given }: StreamVerdict,
   isProved: boolean,
-): { readonly stream: PeerStream; readonly loss: PeerLoss } | undefined {
+): StreamPlacement | undefined {
   const notes = found?.notes ?? [];
   const proved = isProved ? notes.map(provedBy) : [];
   const anywhere = proved.reduce(unite, []);
@@ -40,13 +49,15 @@ export function placementBy(
   const isOwn = hasMet && (anywhere.length === 0 || found!.id === own.stream.id);
   const stream = isOwn ? own.stream : streamOf(found!);
   const top = Math.min(own.doubtFrom, Math.max(stream.top, anywhere.at(-1)?.[1] ?? 0));
-  const from = isOwn ? stream.top : Math.min(own.start, anywhere[0][0]);
-  const due = subtract(unite([...stream.sent, ...anywhere], [[from, top]]), [[top, Infinity]]);
   // A peer that has found another stream of this name has no note of ours.
   const isSame = (found?.id ?? stream.id) === stream.id;
   const versions = given.map(([name, version]) => [name, isSame ? version : 0] as const);
   const heard = new Map(versions);
   const wentBack = stream.versions.some(([name, version]) => (heard.get(name) ?? 0) < version);
+  const isGone = stream.versions.some(([name, version]) => version > 0 && !heard.get(name));
+  const start = isGone ? Math.min(own.start, own.asNew) : own.start;
+  const from = isOwn ? start : Math.min(start, anywhere[0][0]);
+  const due = subtract(unite([...stream.sent, ...anywhere], [[from, top]]), [[top, Infinity]]);
   const settled = wentBack ? [] : subtract(stream.sent, stream.loss?.ranges ?? []);
   const doubted = subtract(due, settled);
   // A record that one provider has may still be missing in another.
@@ -63,6 +74,7 @@ export function placementBy(
   return {
     stream: { ...stream, sent: due.slice(-MOST_RANGES), top, versions, loss: undefined },
     loss: { ranges, owed, until: top, held, end: top, isOnlyDoubt },
+    isGone,
   };
 }
 

@@ -97,6 +97,11 @@ export class OutboundRule {
       !this.relays.returned(message.bridge);
   }
 
+  /** The filters of the earlier rules that take some of this one's topics. */
+  get filtersAhead(): string[] {
+    return this.#ahead.map(({ filter }) => filter);
+  }
+
   /** True if this rule's topics overlap with those of an earlier rule of the same bridge. */
   get shadowed(): boolean {
     return this.#ahead.length > 0;

@@ -38,12 +38,22 @@ import {
 } from "../../broker/peers/progress_format.ts";
 import type { Offset } from "../../storage/record.ts";
 import { firstOf, lower, type PeerLoss } from "./peer_loss.ts";
-import { isAt, isSalvaged, newStream, type PeerStream, remembered } from "./peer_stream.ts";
+import {
+  endedAt,
+  isAt,
+  isSalvaged,
+  newStream,
+  type PeerStream,
+  remembered,
+} from "./peer_stream.ts";
 import { placementBy } from "./placement.ts";
 import type { StreamNote } from "./stream_note.ts";
 
 /** This is more than the commits that the peer can have made without the bridge hearing of them. */
 const VERSION_GAP = 100_000;
+
+/** A claim must fit into one packet. The peer notes further held topics when it refuses them again. */
+const MOST_CLAIMED_TOPICS = 32;
 
 /** The rule's reader and its log, as they are now. */
 export interface ReaderView {
@@ -68,6 +78,13 @@ export interface StreamTerms {
   heldKey(topic: string): string;
   /** The key of a topic in `PeerLoss.owed`. */
   owedKey(topic: string): string;
+}
+
+export interface StreamStart {
+  /** False if no position is stored, so that the reader begins like a new one. */
+  readonly hasPosition: boolean;
+  /** True if the rule now carries topics that another one has carried until this start. */
+  readonly takesOver: boolean;
 }
 
 export type Mover = "rule" | "operator";
@@ -110,39 +127,53 @@ export class SentProgress {
   /** Set while the peer takes labels. `anchors` are by provider. */
   #link: { index: number; base: number; anchors: (VersionAnchor | undefined)[] } | undefined;
 
-  /**
-   * @param note as it is stored
-   * @param hasPosition false if no position is stored, so that the reader begins like a new one
-   */
+  /** @param note as it is stored */
   constructor(
     private readonly reader: ReaderView,
     private readonly terms: StreamTerms,
     note: StreamNote | undefined,
-    hasPosition: boolean,
+    { hasPosition, takesOver }: StreamStart,
   ) {
     this.#stream = newStream(this.terms.newId());
     this.#start = reader.position;
     // A note without a peer says that nothing has gone to a saguin, or that an operator starts anew.
     const mayHaveSent = reader.end > reader.floor && note?.peer !== "";
-    const isUnplaced = note?.unplaced || !hasPosition && mayHaveSent;
+    const wasUnplaced = note !== undefined && note.unplacedAt === note.top;
+    const isUnplaced = wasUnplaced || !hasPosition && mayHaveSent;
     if (note !== undefined) this.#load(note, !isUnplaced);
-    if (isUnplaced) this.state = { name: "unplaced", held: note?.held };
-    else if (this.#stream.loss !== undefined) this.#takeLoss();
+    if (takesOver) this.#cutBack(isUnplaced);
+    if (isUnplaced && !takesOver) {
+      this.state = { name: "unplaced", held: note?.held };
+      this.#start = Math.min(note?.start ?? reader.position, reader.end);
+    } else if (this.#stream.loss !== undefined) this.#takeLoss();
   }
 
   #load(note: StreamNote, hasPosition: boolean): void {
     const { id, peer, aliases, versions, highest, salvages, loss } = note;
     const { deleted, unknownBelow, salvaged, skippedBelow, former = [] } = note;
+    const { sent, top } = note;
     // A salvage can shorten the log, whose offsets are then used again.
-    const sent = subtract(note.sent, [[this.reader.end, Infinity]]);
-    const top = Math.min(note.top, this.reader.end);
-    this.#stream = { id, peer, aliases, sent, top, versions, highest, salvages, loss };
+    const stream = { id, peer, aliases, sent, top, versions, highest, salvages, loss };
+    this.#stream = endedAt(stream, this.reader.end);
     this.#former = former;
     // A kill can leave a note that has passed a refused record, without the note of its held topic.
-    const { position } = this.reader;
-    const mayLackHeld = hasPosition && note.held !== undefined && position < top;
-    this.#replay = note.replay ?? (mayLackHeld ? [position, top] : undefined);
+    const [{ position }, end] = [this.reader, this.#stream.top];
+    const mayLackHeld = hasPosition && note.held !== undefined && position < end;
+    this.#replay = note.replay ?? (mayLackHeld ? [position, end] : undefined);
     this.notices = { deleted, unknownBelow, salvaged, skippedBelow };
+  }
+
+  /**
+   * The notes of both ends cover the records that the rule has passed over. Some of those are now its
+   * own, so the notes say nothing from its position on.
+   */
+  #cutBack(isUnplaced: boolean): void {
+    const { loss, peer } = this.#stream;
+    const { position, end } = this.reader;
+    // The peer's notes are cut only by the next claim.
+    if (peer !== "") this.#replay = [Math.min(position, this.#replay?.[0] ?? position), end];
+    if (loss !== undefined && !loss.isOnlyDoubt && !isUnplaced) return;
+    this.#stream = { ...endedAt(this.#stream, position), loss: undefined };
   }
 
   /** Moves a stored loss from the stream into the state. */
@@ -175,7 +206,8 @@ export class SentProgress {
       ...stream,
       loss: loss ? { ...loss, resending } : stream.loss,
       ...this.notices,
-      unplaced: state.name === "unplaced" || undefined,
+      start: stream.peer === "" ? undefined : this.#start,
+      unplacedAt: state.name === "unplaced" ? stream.top : undefined,
       held: state.name === "unplaced" ? state.held : this.#heldSummary,
       replay: this.#replay,
       former: this.#former.length > 0 ? this.#former : undefined,
@@ -194,6 +226,9 @@ export class SentProgress {
     const stream = state.name === "returning" ? state.former : this.#current();
     const { id, sent, top, versions, highest, salvages } = stream;
     const loss = this.loss ?? stream.loss;
+    const held = this.reader.held.slice(0, MOST_CLAIMED_TOPICS)
+      .map(({ topic, offset }) => [this.terms.owedKey(topic), offset] as const);
+    const owed = [...Object.entries(loss?.owed ?? {}), ...held];
     return {
       id,
       name: this.terms.name,
@@ -201,7 +236,7 @@ export class SentProgress {
       resumes: state.name === "unplaced" || undefined,
       salvages,
       settled: subtract(sent, loss?.ranges ?? []).slice(-MOST_RANGES),
-      owed: loss && Object.entries(loss.owed).slice(0, MOST_RANGES),
+      owed: owed.length > 0 ? owed.slice(0, MOST_RANGES) : undefined,
       top,
       versions,
       // An implied version grows with the offset, also over records that are not sent.
@@ -271,11 +306,14 @@ export class SentProgress {
     const loss = behind.length > 0 ? this.#lossWith(behind) : undefined;
     if (loss === undefined) return undefined;
     this.state = { name: "waiting", loss: { ...loss, needsSeek } };
-    const first = stream.sent[0]?.[0] ?? this.reader.position;
-    if (first > this.reader.floor && behind.some(({ version }) => version === 0)) {
-      this.notices.unknownBelow = first;
-    }
+    if (behind.some(({ version }) => version === 0)) this.#noteEarlierLoss();
     return loss.ranges[0]?.[0] ?? this.refillFrom;
+  }
+
+  /** A peer that has lost the whole stream may also have lost what was sent before it began. */
+  #noteEarlierLoss(): void {
+    const first = this.#stream.sent[0]?.[0] ?? this.reader.position;
+    if (first > this.reader.floor) this.notices.unknownBelow = first;
   }
 
   /** Joins what the notes lack to the part of an earlier loss that is still missing. */
@@ -401,18 +439,25 @@ export class SentProgress {
     // If held topics were lost with the position, any record from the first of them on may be unsent.
     const heldFrom = state.held && state.held[0] > held.length ? state.held[1] : Infinity;
     const doubtFrom = Math.min(heldFrom, this.#replay?.[0] ?? Infinity);
-    const own = { stream: this.#stream, start: this.#start, held, doubtFrom };
+    const own = {
+      stream: this.#stream,
+      start: this.#start,
+      asNew: reader.position,
+      held,
+      doubtFrom,
+    };
     const placed = placementBy(own, verdict, isProved);
     if (placed === undefined) {
       // The peer knows the rule, so it is not a new one.
       if (verdict.versions.some(([, version]) => version > 0)) this.noteLostPosition();
       return void (this.state = CURRENT);
     }
-    const { stream, loss } = placed;
+    const { stream, loss, isGone } = placed;
     const moving = () => {
       this.#stream = { ...stream, peer: stream.peer || shortHash(address + verdict.sender) };
       this.#start = stream.top;
       this.notices.skippedBelow = undefined;
+      if (isGone) this.#noteEarlierLoss();
       this.state = { name: "resending", loss, by: "rule" };
     };
     return { offset: Math.max(reader.floor, firstOf(loss, loss.end)), moving };

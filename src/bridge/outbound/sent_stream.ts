@@ -59,17 +59,20 @@ export class SentStream {
     const note = await this.#note.read();
     const text = note && JSON.stringify(note);
     const terms = {
-      name: shortHash(JSON.stringify([rule.reader, log.channel.store.channel])),
+      name: shortHash(
+        JSON.stringify([rule.reader, log.channel.store.channel, ...rule.filtersAhead]),
+      ),
       resendsLost: rule.settings.resendLost === true,
       newId: () => shortHash(crypto.randomUUID()),
       heldKey: (topic: string) => shortHash(orderKeyOf(topic)),
       owedKey: (topic: string) => shortHash(rule.remoteTopic(topic) ?? ""),
     };
     // Neither a buffer nor a webhook has a peer that could tell it where it was.
-    const isPlaced = position !== undefined || log.perishable || !!rule.deps.settings.webhook;
-    this.progress = new SentProgress(this.#view(), terms, note, isPlaced);
+    const hasPosition = position !== undefined || log.perishable || !!rule.deps.settings.webhook;
+    const start = { hasPosition, takesOver: log.takesOver === true };
+    this.progress = new SentProgress(this.#view(), terms, note, start);
     // A new stream needs no note until it has something to say.
-    this.#stored = text ?? JSON.stringify({ ...this.progress.note(), unplaced: undefined });
+    this.#stored = text ?? JSON.stringify({ ...this.progress.note(), unplacedAt: undefined });
     if (position === undefined && log.isOfKnownRule) this.progress.noteLostPosition();
     if (this.#note.garbled && !log.perishable) this.#forgottenBelow = this.reader.position;
     // The reader is about to store its position, which then no longer shows that it was lost.

@@ -11,7 +11,10 @@ export interface StreamNote extends PeerStream {
   salvaged?: boolean | undefined;
   /** Set if the rule has lost its position, and may have left records below this offset unsent. */
   skippedBelow?: Offset | undefined;
-  readonly unplaced?: boolean | undefined;
+  /** The rule has read on from here without a seek. Version 0.4.0 does not write it. */
+  readonly start?: Offset | undefined;
+  /** Set to `top` while the rule has no true position. Version 0.4.0 keeps it, but moves `top` on. */
+  readonly unplacedAt?: Offset | undefined;
   /** How many topics are held, and the first offset of any. Each also has a note of its own. */
   readonly held?: readonly [topics: number, from: Offset] | undefined;
   /** The offsets that the rule is reading again, as after a seek back. Some may never have been sent. */

@@ -54,7 +54,7 @@ export interface StreamClaim {
   readonly salvages?: readonly string[];
   /** The offsets that the receiver has, unless it has lost some since the last query. */
   readonly settled: OffsetRanges;
-  /** The topics, by their `shortHash`, that a refill has yet to send from an offset in `settled` on. */
+  /** The topics, by their `shortHash`, that are yet to be sent from an offset in `settled` on. */
   readonly owed?: readonly (readonly [key: string, from: Offset])[];
   /** No offset from here on was acknowledged. */
   readonly top: Offset;

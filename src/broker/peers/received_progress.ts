@@ -258,7 +258,8 @@ function notesBehind(
 function settle(note: ProgressNote, { settled, owed = [] }: StreamClaim): void {
   const added = subtract(settled, note.has);
   for (const [key, from] of owed) {
-    if (added.some(([, to]) => to > from)) note.owed[key] = owedBeyond(note, note.owed[key], from);
+    if (!added.some(([, to]) => to > from) || !hasRoomFor(note, key)) continue;
+    note.owed[key] = owedBeyond(note, note.owed[key], from);
   }
   note.has = unite(note.has, withoutOwedHoles(note, settled));
 }
@@ -305,7 +306,11 @@ function setOwed(note: ProgressNote, record: StreamRecord, owed: OwedOffsets | u
   const before = owedOf(note, record);
   if (owed === before) return;
   if (owed === undefined) delete note.owed[record.key];
-  else if (before || Object.keys(note.owed).length < MOST_OWED_TOPICS) note.owed[record.key] = owed;
+  else if (hasRoomFor(note, record.key)) note.owed[record.key] = owed;
+}
+
+function hasRoomFor({ owed }: ProgressNote, key: string): boolean {
+  return key in owed || Object.keys(owed).length < MOST_OWED_TOPICS;
 }
 
 type OwedOffsets = ProgressNote["owed"][string];
