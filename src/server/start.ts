@@ -22,6 +22,7 @@ import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { awaitLeases, standBy } from "./standby.ts";
 import { StopSteps } from "./stop_steps.ts";
 import { placeTemporaryFiles } from "./temporary_files.ts";
+import { forgetUnsavedImports } from "./unsaved_imports.ts";
 import { findFormerChannels } from "./warnings/former_channels.ts";
 import { settingWarnings } from "./warnings/settings.ts";
 import { SalvageInterrupted } from "../storage/recovery/recovery.ts";
@@ -119,7 +120,10 @@ export async function startBroker(
       configuration,
       providers,
       services.identities.access,
-      (made) => services.join(made, providers),
+      async (made) => {
+        await forgetUnsavedImports(made, configuration);
+        await services.join(made, providers);
+      },
     );
     try {
       await services.prepare();

@@ -8,11 +8,9 @@
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
-import type { Provider } from "../../storage/contract.ts";
 import { ERASED_TOPIC } from "../../storage/erased.ts";
 import { IMPORTED_LINES, MARK_LENGTH } from "../../storage/notes/broker_kinds.ts";
 import { type NoteOf, parseNote } from "../../storage/notes/kind.ts";
-import { NoteStore } from "../../storage/notes/store.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import { ImportStopped } from "../reading.ts";
 import type { ImportTarget } from "./target.ts";
@@ -86,15 +84,4 @@ export class ImportLedger {
 
 function witnessOf({ messageId, topic }: Message): number {
   return crc32(messageId + topic);
-}
-
-/** Removes the notes whose records were never saved, before other records take their offsets. */
-export async function removeUnsavedNotes(provider: Provider, channel: string, next: Offset) {
-  const notes = new NoteStore(provider, IMPORTED_LINES);
-  const unsaved = [];
-  for await (const { offset, message } of notes.records(`${encodeURIComponent(channel)}/+`)) {
-    const end = parseNote(IMPORTED_LINES, message)?.end ?? 0;
-    if (end > next) unsaved.push({ topic: message.topic, offset });
-  }
-  await notes.remove(unsaved);
 }

@@ -438,11 +438,11 @@ export class MemoryProvider implements Provider {
     };
   }
 
-  /** Writes any snapshots, and throws a StorageFailure if one could not be written. */
   saveFirst(store: string): void {
     this.#savedFirst = store;
   }
 
+  /** Writes any snapshots, and throws a StorageFailure if one could not be written. */
   async close(): Promise<void> {
     const snapshotStore = this.#snapshots;
     this.#snapshots = undefined;

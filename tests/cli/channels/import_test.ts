@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { gzipSync } from "node:zlib";
+import { channelFile } from "../../../src/storage/snapshot/file_names.ts";
 import { BrokerProcess } from "../../support/broker_process.ts";
-import { left, subscribed, taken } from "../../support/clients.ts";
+import { left, published, subscribed, taken } from "../../support/clients.ts";
 import { outcomeOf } from "../../support/in_process.ts";
 import { WireClient } from "../../support/wire.ts";
 import { HOUR, jsonLines, NOW, numbered, parsed, siteOn } from "./site.ts";
@@ -150,4 +151,23 @@ Deno.test("a dry run foretells who gets the records, and what the next start del
   } finally {
     await broker.kill();
   }
+});
+
+Deno.test("S401 an import whose snapshot a kill has lost is repeated, also after a broker has run", async () => {
+  const channels = "log: {type: latest}";
+  using site = siteOn("memory", channels);
+  const text = jsonLines(numbered(2));
+  await site.imports("log", jsonLines([{ topic: "log/old", payload: "old" }]));
+  const file = `${site.source}/${channelFile("log")}`;
+  const before = Deno.readFileSync(file);
+  await site.imports("log", text);
+  Deno.writeFileSync(file, before);
+  const broker = await BrokerProcess.start(() => site.text({ channels }), site.place);
+  try {
+    using device = await WireClient.connected(broker.port);
+    for (const name of "abc") await published(device, `log/${name}`, name);
+  } finally {
+    await broker.stop();
+  }
+  assert.match(await site.imports("log", text), /^Imported 2 /);
 });

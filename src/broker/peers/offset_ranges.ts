@@ -1,1 +1,0 @@
-export * from "../../storage/offset_ranges.ts";
