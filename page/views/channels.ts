@@ -97,7 +97,7 @@ function forgetButton(channel: string, reader: string): Content {
 /** The fields that say whether a session or a group is being served. */
 interface ReaderState {
   readonly channel: string;
-  /** Null for a bridge, and the number of connected members in the list of groups. */
+  /** Null for a bridge or a group, but the number of connected members in the list of groups. */
   readonly connected: boolean | number | null;
   readonly waits_for_right_at?: number | null;
 }

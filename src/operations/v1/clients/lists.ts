@@ -65,7 +65,7 @@ export function readerRows(
     return {
       reader,
       channel: name,
-      connected: ofGroup?.group.connected ?? connected,
+      connected,
       forgettable: session?.link === undefined && !fixed.has(reader) && !ofGroup?.group.size,
       movable: ofGroup !== undefined || session !== undefined,
       waits_for_right_at: (ofGroup ?? (session && channel.consumer(session)))?.waitsForRightAt ??
