@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { fill } from "../../bench/support/traffic.ts";
+import { fill, kept } from "../../bench/support/traffic.ts";
+import { BadLink } from "../bridge/peers.ts";
 import { examples } from "../manual/pages.ts";
 import {
   BrokerProcess,
@@ -8,7 +9,7 @@ import {
   executable,
   runToEnd,
 } from "../support/broker_process.ts";
-import { subscribed, taken } from "../support/clients.ts";
+import { left, subscribed, taken } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import {
@@ -38,6 +39,36 @@ for (const provider of ["sqlite", "memory"] as const) {
         assertSound(provider === "sqlite" ? broker.database : `${broker.directory}/snapshots`),
     ));
 }
+
+Deno.test("05 17.50 a new bridge does not get a purged dead letter, also after a kill", async () => {
+  await using peer = await BrokerProcess.start((place) =>
+    configurationText(place, { channels: "letters: {type: append}" })
+  );
+  using link = new BadLink(peer);
+  link.open = false;
+  await using plant = await Plant.open({
+    channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
+  });
+  const { broker } = plant;
+  const auditor = await kept(plant.port, "auditor");
+  await subscribed(auditor, "shop/__dlq/#");
+  await left(auditor);
+  await plant.failJobs(3);
+  assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 2 }), [200, 1]);
+  await broker.stop();
+  const text = Deno.readTextFileSync(broker.configurationPath);
+  broker.configure(() =>
+    `${text}\nbridges: {up: {peer: "tcp://127.0.0.1:${link.port}", client_id: up, ` +
+    "topics: [{direction: out, filter: shop/__dlq/#, topic: letters/$#}]}}\n"
+  );
+  await broker.startAgain();
+  await broker.kill();
+  link.open = true;
+  await broker.startAgain();
+  using reader = await WireClient.connected(peer.port);
+  await subscribed(reader, "letters/#");
+  for (const n of [1, 3]) await taken(reader, `letters/${n}`);
+});
 
 Deno.test("05 17.51 what a moved channel leaves is dropped by its provider, or named", async () => {
   const inCold = (line: string) => line.replace("}", ", storage: cold}");

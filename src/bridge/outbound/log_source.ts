@@ -1,9 +1,15 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
+import {
+  doneStretches,
+  type Standing,
+  withDoneRanges,
+} from "../../broker/channels/append/acknowledged.ts";
 import { AppendCursor, type ReadChannel } from "../../broker/channels/append/cursor.ts";
 import { saveTo, StoredPosition } from "../../broker/channels/append/stored_position.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { inRanges, type OffsetRanges } from "../../storage/offset_ranges.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import { HeldTopics } from "./held_topics.ts";
@@ -28,6 +34,8 @@ export interface Readable {
   readonly provider: Provider;
   /** The offset at which a bridge rule starts to read if it has no stored read position. */
   readonly start: Offset;
+  /** The dead letters that were purged before now, and that a new rule does not get. */
+  readonly purged?: OffsetRanges;
   /** True if the rule was configured before this start, so that it should have a position. */
   readonly isOfKnownRule?: boolean;
   /** True if the rule now carries topics that another one has carried until this start. */
@@ -80,18 +88,23 @@ export class LogSource implements BridgeSource {
   /** The total payload bytes of the records that are read ahead or being sent. */
   #bytes = 0;
   #reading = false;
+  /** What was `purged` when the rule began. Its position stores these offsets as acknowledged. */
+  #hidden: OffsetRanges;
 
   private constructor(
     private readonly rule: OutboundRule,
     private readonly log: Readable,
     readonly lane: BridgeLane,
-    stored: Offset | undefined,
+    stored: Standing | undefined,
   ) {
     const { reader, deps: { context: { clock, drain } } } = rule;
     const filters = [rule.filter];
+    // A rule that has lost its position may have been owed them.
+    const purged = log.isOfKnownRule ? [] : log.purged ?? [];
+    this.#hidden = stored === undefined ? purged : doneStretches(stored);
     this.#cursor = new AppendCursor(
       log.channel,
-      stored ?? log.start,
+      stored?.offset ?? log.start,
       () => filters,
       log.passed,
       log.passedGap,
@@ -103,8 +116,8 @@ export class LogSource implements BridgeSource {
     const save = saveTo(log.channel.store, reader, clock);
     this.#position = new StoredPosition({
       label: `${reader} on ${log.channel.store.channel}`,
-      stored: { offset: stored ?? 0 },
-      current: () => ({ offset: this.position }),
+      stored: stored ?? { offset: 0 },
+      current: () => withDoneRanges({ offset: this.position }, this.#hidden),
       // Sending waits for these writes, so they get priority over the writes of idle sessions.
       save: (standing) =>
         this.held.storeWith(async () => {
@@ -121,9 +134,9 @@ export class LogSource implements BridgeSource {
 
   /** @throws StorageFailure */
   static async open(rule: OutboundRule, log: Readable, lane: BridgeLane): Promise<LogSource> {
-    const stored = (await log.channel.store.position(rule.reader))?.offset;
+    const stored = await log.channel.store.position(rule.reader);
     const source = new LogSource(rule, log, lane, stored);
-    await source.stream.load(stored);
+    await source.stream.load(stored?.offset);
     await source.held.load(source.position);
     await rule.guarded(log.channel.store.channel, () => source.#position.flush("answering"));
     return source;
@@ -165,6 +178,7 @@ export class LogSource implements BridgeSource {
   async seek(offset: Offset, moving?: () => void): Promise<void> {
     await this.#position.seek(offset, () => {
       moving?.();
+      this.#hidden = [];
       this.queuedTo = offset;
       this.lane.clear();
       this.held.clear();
@@ -211,7 +225,7 @@ export class LogSource implements BridgeSource {
   }
 
   #keep({ offset, message: stored }: StoredRecord): void {
-    if (!this.stream.wants(stored.topic, offset)) return;
+    if (inRanges(this.#hidden, offset) || !this.stream.wants(stored.topic, offset)) return;
     const message = this.rule.takes(stored) ? this.rule.addressed(stored) : undefined;
     if (message === undefined) return;
     const pins = message.payload.buffer.byteLength > SHARED_BYTES;

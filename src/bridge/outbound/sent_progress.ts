@@ -24,7 +24,7 @@ import {
   sizeOf,
   subtract,
   unite,
-} from "../../broker/peers/offset_ranges.ts";
+} from "../../storage/offset_ranges.ts";
 import {
   impliedVersion,
   MOST_RANGES,

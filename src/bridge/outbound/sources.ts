@@ -135,6 +135,7 @@ function readable(
     channel,
     provider: channel.provider,
     start,
+    purged: channel.purged,
     perishable: false,
     passed: (position, floor) => {
       channel.passed(reader, "bridge", position, floor);
