@@ -107,6 +107,13 @@ function stateBadge({ connected, waits_for_right_at: waitsAt }: ReaderState): Co
   return connected === null ? "" : connected ? badge("reading", "good") : badge("offline");
 }
 
+/** The offset after the record that the reader may not read, if it waits for a right. */
+function pastWait(
+  { waits_for_right_at: offset }: Omit<ReaderState, "channel">,
+): number | undefined {
+  return offset ? offset + 1 : undefined;
+}
+
 function waitNote({ channel, waits_for_right_at: offset }: ReaderState): Content {
   return !!offset && h(
     "p.warn",
@@ -152,8 +159,8 @@ const READERS: List<ReaderRow> = {
     waitNote(row),
     row.movable && row.reader.startsWith("group:") && memberList(row.reader.slice("group:".length)),
   ],
-  actions: ({ channel, reader, movable, forgettable }) => [
-    movable && moveButton(channel, reader),
+  actions: ({ channel, reader, movable, forgettable, ...row }) => [
+    movable && moveButton(channel, reader, pastWait(row)),
     forgettable && forgetButton(channel, reader),
   ],
 };
@@ -194,9 +201,9 @@ const GROUPS: List<GroupRow> = {
     }),
   ],
   more: (row) => [waitNote(row), memberList(`${row.group}/${row.filter}`)],
-  actions: ({ channel, group, filter, members }) =>
+  actions: ({ channel, group, filter, members, ...row }) =>
     channel && [
-      moveButton(channel, `group:${group}/${filter}`),
+      moveButton(channel, `group:${group}/${filter}`, pastWait(row)),
       members === 0 && forgetButton(channel, `group:${group}/${filter}`),
     ],
 };

@@ -124,10 +124,7 @@ async function pageOf(
   const place = Math.max(store.floor(), Math.min(asked, end));
   const counts = [from ? 0 : limit, from || at !== null ? limit : 0] as const;
   const { older, newer } = await neighboursOf(channel, place, counts, choice, clock);
-  const above = newer.rows.slice(
-    0,
-    Math.max(Math.min(limit, ROWS_ABOVE + 1), limit - older.rows.length),
-  );
+  const above = newer.rows.slice(0, from ? limit : ROWS_ABOVE + 1);
   const below = older.rows.slice(0, limit - above.length);
   const top = newer.rows[above.length]?.offset ?? newer.reached;
   const bottom = below.length < older.rows.length ? below.at(-1)?.offset ?? place : older.reached;
