@@ -10,15 +10,18 @@ import type { Log } from "../../platform/log/log.ts";
 import type { StoreKind } from "../../storage/contract.ts";
 import { ENTRIES } from "../../storage/database/unclaimed.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
+import { openLeavingNoFile } from "../../storage/sqlite/workers/connection.ts";
 import { channelsOfStores, entriesIn } from "../../storage/unconfigured.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
+
+type Inspector = "start" | "check";
 
 /** Tells a starting broker of its former channels, and warns of those that hold something. */
 export async function findFormerChannels(
   { former, context: { log } }: Broker,
   configuration: Configuration,
 ): Promise<void> {
-  await former.load(await ofClosedProviders(configuration));
+  await former.load(await ofClosedProviders(configuration, "start"));
   logFormerChannels(former.all, configuration, log);
 }
 
@@ -62,9 +65,11 @@ export async function formerChannelWarnings(
   configuration: Configuration,
   read: readonly string[],
 ): Promise<string[]> {
-  const found = await ofClosedProviders(configuration);
+  const found = await ofClosedProviders(configuration, "check");
   for (const name of read) {
-    found.push(...await storedIn(configuration.storage.providers.get(name)!, configuration));
+    found.push(
+      ...await storedIn(configuration.storage.providers.get(name)!, configuration, "check"),
+    );
   }
   return found.filter(holdsEntries).map((each) => formerWarning(each, configuration.channels));
 }
@@ -73,7 +78,10 @@ export async function formerChannelWarnings(
  * A provider that has lost its last channel is not opened. A spare PostgreSQL server is left alone,
  * because it may be out of reach for good, and every start would wait for it.
  */
-async function ofClosedProviders(configuration: Configuration): Promise<FormerChannel[]> {
+async function ofClosedProviders(
+  configuration: Configuration,
+  by: Inspector,
+): Promise<FormerChannel[]> {
   const used = providersInUse(configuration);
   const seen = new Set(inUse(configuration).map((provider) => realPath(placeOf(provider))));
   const found: FormerChannel[] = [];
@@ -81,7 +89,7 @@ async function ofClosedProviders(configuration: Configuration): Promise<FormerCh
     const place = realPath(placeOf(provider));
     if (used.has(provider.name) || place === undefined || seen.has(place)) continue;
     seen.add(place);
-    for (const channel of await storedIn(provider, configuration)) {
+    for (const channel of await storedIn(provider, configuration, by)) {
       if (holdsEntries(channel)) found.push({ ...channel, isClosed: true });
     }
   }
@@ -92,19 +100,27 @@ async function ofClosedProviders(configuration: Configuration): Promise<FormerCh
 async function storedIn(
   provider: ProviderConfiguration,
   configuration: Configuration,
+  by: Inspector,
 ): Promise<FormerChannel[]> {
-  const found = await unconfiguredIn(provider, configuration).catch(() => []);
+  const found = await unconfiguredIn(provider, configuration, by).catch(() => []);
   return found.map((channel) => ({ ...channel, provider: provider.name }));
 }
 
-async function unconfiguredIn(provider: ProviderConfiguration, configuration: Configuration) {
+async function unconfiguredIn(
+  provider: ProviderConfiguration,
+  configuration: Configuration,
+  by: Inspector,
+) {
   const configured = storesOf(configuration, provider.name);
   if (provider.type === "memory") {
     if (provider.snapshotDir === undefined) return [];
     const { unconfiguredSnapshots } = await import("../../storage/snapshot/unconfigured_files.ts");
     return await unconfiguredSnapshots(new FileDirectory(provider.snapshotDir), configured);
   }
-  await using data = await (await import("../../storage/open_stored.ts")).openStored(provider);
+  const { openStored } = await import("../../storage/open_stored.ts");
+  // A copy of the file at each start would wear an SD card.
+  const openFile = (path: string) => openLeavingNoFile(path, by === "start");
+  await using data = await openStored(provider, { openFile });
   // Only the rows of these channels are counted.
   const names = configured.map(({ channel }) => `'${channel.replaceAll("'", "''")}'`);
   const rows = await Array.fromAsync(data.rows(

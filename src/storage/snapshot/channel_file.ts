@@ -41,18 +41,22 @@ export class ChannelFile implements Disposable {
   #window = new ByteReader(new Uint8Array(0));
   #windowAt = BODY_AT;
 
-  /** Reads the file twice: for its checksum, and for the index. Throws a SnapshotFault. */
-  constructor(path: string) {
+  /**
+   * Reads the file twice: for its checksum, and for the index. Throws a SnapshotFault.
+   * @param onlyCounts true to read no further than the number of the last channel's records. The
+   *   checksum is then not checked, and that channel has no index, size or positions.
+   */
+  constructor(path: string, onlyCounts = false) {
     this.#file = Deno.openSync(path);
     try {
       const { size } = this.#file.statSync();
       const beginning = this.#bytes(0, Math.min(size, BODY_AT));
       checkBeginning(beginning, size);
       this.#end = size - CHECKSUM_BYTES;
-      checkSum(this.#checksum(), this.#bytes(this.#end, size));
+      if (!onlyCounts) checkSum(this.#checksum(), this.#bytes(this.#end, size));
       const { header, format } = readHeader(beginning, FileKind.Channels);
       [this.writtenAt, this.#format] = [header.writtenAt, format];
-      this.channels = this.#list(() => this.#channel());
+      this.channels = this.#list((isLast) => this.#channel(onlyCounts && isLast));
     } catch (error) {
       this.#file.close();
       throw error;
@@ -81,13 +85,18 @@ export class ChannelFile implements Disposable {
     return checksum;
   }
 
-  #channel(): IndexedChannel {
+  #channel(onlyCount: boolean): IndexedChannel {
     const counters = this.#next((from) => ({
       name: from.text(),
       kind: STORE_KINDS[from.oneOf(STORE_KINDS.length)],
       next: from.offset(),
       floor: from.offset(),
     }));
+    if (onlyCount) {
+      const records = this.#next((from) => from.u32());
+      const contents = { records, bytes: 0, offsets: undefined, times: undefined };
+      return { ...counters, contents, positions: [], blocks: [] };
+    }
     const records = this.#records(counters);
     const hasPositions = counters.kind === "append";
     const positions = hasPositions ? this.#list(() => this.#next(decodePosition)) : [];
@@ -128,8 +137,9 @@ export class ChannelFile implements Disposable {
     return this.#windowAt + this.#window.at;
   }
 
-  #list<T>(read: () => T): T[] {
-    return Array.from({ length: this.#next((from) => from.u32()) }, read);
+  #list<T>(read: (isLast: boolean) => T): T[] {
+    const length = this.#next((from) => from.u32());
+    return Array.from({ length }, (_, at) => read(at === length - 1));
   }
 
   /** The checksum is right, so a fault means that the item goes on beyond the window. */

@@ -23,7 +23,7 @@ export async function unconfiguredSnapshots(
     if (name === undefined || isOwnStore(name)) continue;
     if (configured.some(({ channel }) => channel === name)) continue;
     try {
-      using opened = new ChannelFile(`${directory.path}/${file}`);
+      using opened = new ChannelFile(`${directory.path}/${file}`, true);
       const stores = opened.channels.map(({ name, kind, contents }) => (
         { channel: name, kind, entries: contents.records }
       ));

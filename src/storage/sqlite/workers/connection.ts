@@ -159,8 +159,9 @@ const MOST_COPIED_BYTES = 32 * 1024 * 1024;
  * its `-wal` and `-shm` files, and the broker could not use those of another user. So if they are
  * missing, a copy is read. A large database is read in place by its owner or root, for whom SQLite
  * makes these files with the right owner and removes them again.
+ * @param avoidsCopy true to read a small database in that way too
  */
-export function openLeavingNoFile(path: string): DatabaseSync {
+export function openLeavingNoFile(path: string, avoidsCopy = false): DatabaseSync {
   const filePath = behindLinks(path);
   refuseEmptied(filePath);
   if (sizeOf(`${filePath}-shm`) > 0 && inodeAt(`${filePath}-wal`) !== undefined) {
@@ -171,9 +172,10 @@ export function openLeavingNoFile(path: string): DatabaseSync {
   const logged = sizeOf(`${filePath}-wal`);
   // If this user may not read the file, the error should say that.
   Deno.openSync(unlessLocked(filePath)).close();
-  if (size + logged <= MOST_COPIED_BYTES) return openCopy(filePath, why, openInPlace);
   const mayWrite = Deno.uid() === 0 || Deno.uid() === uid && (mode! & 0o200) !== 0;
-  if (mayWrite && logged === 0) return openInPlace(filePath);
+  const isSmall = size + logged <= MOST_COPIED_BYTES;
+  if (mayWrite && logged === 0 && (avoidsCopy || !isSmall)) return openInPlace(filePath);
+  if (isSmall) return openCopy(filePath, why, openInPlace);
   throw new Deno.errors.InvalidData(`${why}, and reading it would leave files beside it`);
 }
 
