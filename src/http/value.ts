@@ -96,7 +96,7 @@ async function currentRecord(broker: HttpCore, topic: string): Promise<StoredRec
     );
   }
   if (channel?.kind === "append") {
-    const records = await TopicRecords.open(channel.store, topic, {
+    const records = await TopicRecords.open(channel, topic, {
       from: undefined,
       to: undefined,
     });

@@ -8,7 +8,7 @@ import { setImmediate } from "node:timers";
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { AppendCursor } from "../../broker/channels/append/cursor.ts";
 import type { Context } from "../../broker/context.ts";
-import { inRanges } from "../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges } from "../../storage/offset_ranges.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import {
   checksumOfReceived,
@@ -46,6 +46,8 @@ export class RecordReader {
   /** The newest cursor that is known. Skipped records may have left it behind. */
   #known: RecordCursor | undefined;
   readonly #log: AppendCursor;
+  /** The purged dead letters. A reader with a cursor may have been owed them, and still gets them. */
+  readonly #hidden: OffsetRanges;
   /** The rest of the text of the record that is being taken. */
   #parts: Iterator<string> | undefined;
   #recordBytes = 0;
@@ -63,6 +65,7 @@ export class RecordReader {
     this.#at = start.offset;
     this.#atFloor = start.atFloor;
     this.#known = start.cursor;
+    this.#hidden = start.cursor === undefined ? channel.purged : [];
     const { store, tail } = channel;
     // A publisher may have its answer before the channel has told its subscribers of the record.
     // The store's end includes that record, and like the channel's it counts only commits.
@@ -200,7 +203,7 @@ export class RecordReader {
       const record = this.#peek();
       if (record === undefined) return undefined;
       const { offset, message } = record;
-      const isPurged = inRanges(this.channel.purged, offset);
+      const isPurged = inRanges(this.#hidden, offset);
       const verdict = isPurged ? "skip" : this.rights.judge(message.topic);
       if (verdict === "skip") this.#moveTo(offset + 1);
       else if (verdict === "stop") this.#obstacle = Promise.resolve(this.#denied(offset));

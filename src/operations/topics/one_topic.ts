@@ -149,7 +149,7 @@ export class TopicRequest {
   #stored(): Promise<TopicRecords> {
     const channel = this.#channel;
     if (channel?.kind !== "append") throw new HttpError(404, "no append channel holds this topic");
-    return TopicRecords.open(channel.store, this.#topic, this.#range);
+    return TopicRecords.open(channel, this.#topic, this.#range);
   }
 
   /** Reads from storage unless a complete copy is in memory. */

@@ -57,16 +57,20 @@ export class UnresolvedDeadLetters {
   }
 
   /**
-   * Takes dead letters off the list that were erased with their topic.
-   * @throws StorageFailure
+   * Takes dead letters off the list that were erased with their topic. They are gone even if the note
+   * cannot be stored, so that is only logged. The floor stays, because a reader that asks for a place
+   * below it is refused.
    */
   closeErased(erased: OffsetRanges): Promise<void> {
     return this.#changes.run(async () => {
       if (erased.length === 0) return;
-      // They are gone even if the note cannot be stored, and so no limit of ranges applies.
       this.#closed = this.#stillStored(unite(this.#closed, erased));
-      await this.#notes.write({ closed: this.#closed }, [], true);
-      await this.#trim(this.#closed);
+      await this.#notes.write({ closed: this.#closed }, [], true).catch((error) =>
+        this.log.provider.log.warn("cannot note which dead letters were erased", {
+          channel: this.log.name,
+          error: errorText(error),
+        })
+      );
     });
   }
 
@@ -85,12 +89,7 @@ export class UnresolvedDeadLetters {
         });
       }
     } finally {
-      await this.closeErased(erased).catch((error) =>
-        this.log.provider.log.warn("cannot note which dead letters were erased", {
-          channel: this.log.name,
-          error: errorText(error),
-        })
-      );
+      await this.closeErased(erased);
     }
   }
 
@@ -213,9 +212,9 @@ export class UnresolvedDeadLetters {
 
   #closing(range: OffsetRange): OffsetRanges {
     const merged = this.#stillStored(unite(this.#closed, [range]));
-    // An erasure may have left more ranges. The oldest open letter joins one, or begins the first.
-    if (merged.length <= MOST_RANGES || merged.length <= this.#closed.length) return merged;
-    if (range[0] <= this.log.store.floor()) return merged;
+    // Only an erasure leaves more ranges than the limit, and it must not stop the work on the rest.
+    const isWithin = merged.length <= MOST_RANGES || this.#closed.length > MOST_RANGES;
+    if (isWithin || range[0] <= this.log.store.floor()) return merged;
     const reason =
       `${MOST_RANGES} gaps lie between the open dead letters; deal with the oldest first`;
     throw new StorageFailure("full", reason);
