@@ -19,7 +19,7 @@ import {
   restartWith,
   setChannels,
 } from "./former_channels.ts";
-import { PASSWORD, Plant } from "./plant.ts";
+import { by, PASSWORD, Plant } from "./plant.ts";
 
 const ORDERS = "orders: {type: append, filter: orders/#}";
 const OTHER = "other: {type: latest, filter: other/#}";
@@ -68,6 +68,16 @@ Deno.test("05 17.50 a new bridge does not get a purged dead letter, also after a
   using reader = await WireClient.connected(peer.port);
   await subscribed(reader, "letters/#");
   for (const n of [1, 3]) await taken(reader, `letters/${n}`);
+});
+
+Deno.test("05 17.50 an erasure of the oldest dead letter leaves the floor where it is", async () => {
+  await using plant = await Plant.open({
+    channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
+  });
+  await plant.failJobs(2);
+  assert.equal((await erase(plant, "shop/1")).records, 1);
+  const { floor, rows } = await plant.read("messages/channel?channel=welds__dlq", by("historian"));
+  assert.deepEqual([floor, rows.map(({ offset }) => offset)], [1, [2]]);
 });
 
 Deno.test("05 17.51 what a moved channel leaves is dropped by its provider, or named", async () => {
@@ -145,7 +155,7 @@ Deno.test("05 17.51 the manual's steps rename a channel", async () => {
   const [copy, drop] = examples("rfcs/manual/channels.md")
     .filter(({ heading }) => heading === "Rename or drop a channel")
     .map(({ text }) =>
-      text.replace("saguin.db", broker.database).replace(/^saguin/gm, executable())
+      text.replace("saguin-data/saguin.db", broker.database).replace(/saguin(?= --)/g, executable())
         .replace("operator", `ada:${PASSWORD}`).replace("9883", String(plant.where.port))
     );
   const type = async (text: string) => {
@@ -153,15 +163,22 @@ Deno.test("05 17.51 the manual's steps rename a channel", async () => {
     const { success, stderr } = await shell.output();
     assert.ok(success, new TextDecoder().decode(stderr));
   };
+  const readers = { session: "orders/#", member: "$share/billing/orders/#" };
+  for (const [id, filter] of Object.entries(readers)) {
+    const reader = await kept(plant.port, id);
+    await subscribed(reader, filter);
+    await left(reader);
+  }
   await fill(plant.port, 0, 5, (i) => `orders/${i}`);
   await broker.stop();
-  setChannels(plant, ORDERS.replace("orders:", "sales:"));
+  setChannels(plant, "sales: {type: append, filter: orders/#, start: tail}");
   await type(copy);
   await broker.startAgain();
   assert.deepEqual(await problemsOf(plant, "former_channel"), ["orders"]);
   await type(drop);
   assert.deepEqual(await problemsOf(plant, "former_channel"), []);
-  using reader = await WireClient.connected(plant.port);
-  await subscribed(reader, "orders/#");
-  for (let i = 0; i < 5; i++) await taken(reader, `orders/${i}`);
+  for (const id of Object.keys(readers)) {
+    using reader = await kept(plant.port, id);
+    for (let i = 0; i < 5; i++) await taken(reader, `orders/${i}`);
+  }
 });

@@ -50,6 +50,12 @@ export async function exportChannel(command: ExportCommand, on: CheckStreams): P
       if (!(error instanceof ReadRefusal)) throw error;
       throw new Error(error.message.replace(/\. Start again.*/, `; ${extentOf(channel)}`));
     });
+    if (range.from >= range.end && wanted.from?.kind === "time" && range.from < channel.next) {
+      streams.note(
+        `the record at offset ${range.from} is already later than that range; records that were ` +
+          "imported behind it, or stored after the clock went back, are found only by their offsets",
+      );
+    }
     const closed = await closedLetters(source, channel);
     const work = new ChannelExport(channel, range, wanted.filters, closed, streams);
     return await work.run(source, (wanted.from?.kind ?? "floor") === "floor");

@@ -6,6 +6,7 @@ import { ImportStopped } from "../../import/reading.ts";
 import { RecordAdmission } from "../../import/records/admission.ts";
 import { ImportBatches } from "../../import/records/batches.ts";
 import { RecordFile } from "../../import/records/file.ts";
+import { placeRecipients } from "../../import/records/positions.ts";
 import { ImportRecipients } from "../../import/records/recipients.ts";
 import type { EarlierRecords } from "../../import/records/retention.ts";
 import { demandRoom, maxBytesOf, storeBatch } from "../../import/records/storing.ts";
@@ -16,6 +17,7 @@ import { openChannels, sourceError } from "../../storage/channels/open.ts";
 import { type Provider, StorageFailure, StorageHeld } from "../../storage/contract.ts";
 import { IMPORTED_LINES } from "../../storage/notes/broker_kinds.ts";
 import { removeUnsavedNotes } from "../../storage/notes/imported_lines.ts";
+import { forgetChannelNotes } from "../../storage/notes/of_channel.ts";
 import { FIRST_OFFSET, recordSize } from "../../storage/record.ts";
 import type { ChannelImportCommand } from "../import_arguments.ts";
 import type { Dependencies } from "../main.ts";
@@ -94,18 +96,16 @@ class ChannelImport {
 
   async dryRun(): Promise<string[]> {
     const { configuration, channel, summary } = this;
-    const subscriptions = await this.#inspecting(
-      configuration.session.storage,
-      async (data) => await data?.subscriptions() ?? [],
-    );
+    const subscriptions = await this.#subscriptions();
     return await this.#inspecting(channel.storage, async (data) => {
       const earlier = await this.#storedIn(data);
       const readers = earlier.data === undefined ? [] : await readersOf(earlier.data, earlier);
-      const recipients = new ImportRecipients(configuration, channel, readers, subscriptions);
+      const groups = readers.flatMap(({ kind, name }) => kind === "group" ? name : []);
+      const recipients = new ImportRecipients(configuration, channel, subscriptions, groups);
       const batches = new ImportBatches(this.file, channel, inspectedTarget(data, earlier), false);
       for await (const { messages } of batches.all(this.#showing("tried"))) {
         summary.add(messages);
-        for (const { topic } of messages) recipients.add(topic);
+        recipients.add(messages);
       }
       demandRoom(channel, earlier.bytes, summary.bytes);
       return [
@@ -117,14 +117,15 @@ class ChannelImport {
   }
 
   async run(on: Dependencies): Promise<string[]> {
-    const { channel, summary } = this;
+    const { configuration, channel, summary } = this;
+    const recipients = new ImportRecipients(configuration, channel, await this.#subscriptions());
     let stored!: Awaited<ReturnType<ChannelImport["store"]>>;
     await withStorage(
-      withoutReadThreads(this.configuration),
+      withoutReadThreads(configuration),
       channel.storage,
       on,
       async (provider) => {
-        stored = await this.store(provider);
+        stored = await this.store(provider, recipients);
         this.progress("saving");
       },
     );
@@ -138,7 +139,7 @@ class ChannelImport {
     }
   }
 
-  private async store(provider: Provider) {
+  private async store(provider: Provider, recipients: ImportRecipients) {
     const { channel, file, summary } = this;
     await provider.addStores([{ channel: IMPORTED_LINES.store, kind: "latest" }]);
     // A repeat recognises a note without its records, but not records without their note.
@@ -156,15 +157,23 @@ class ChannelImport {
       }
       demandRoom(channel, bytes, added);
     }
+    // A kill after a drop can leave a memory provider's notes of an earlier channel of this name.
+    if (next === FIRST_OFFSET) await forgetChannelNotes(provider, channel.name);
     await removeUnsavedNotes(provider, channel.name, next);
     const batches = new ImportBatches(file, channel, target, true);
     for await (const batch of batches.all(this.#showing("imported"))) {
+      await placeRecipients(provider, channel, recipients.add(batch.messages), next);
       await storeBatch(provider, channel, batch);
       summary.add(batch.messages);
     }
     await provider.flush?.();
     const earlier = { name: channel.name, kind: channel.type, floor, next, bytes };
     return { counts: batches.counts, earlier };
+  }
+
+  #subscriptions(): Promise<[clientId: string, filter: string][]> {
+    const { storage } = this.configuration.session;
+    return this.#inspecting(storage, async (data) => await data?.subscriptions() ?? []);
   }
 
   #showing(verb: string): (read: number) => void {

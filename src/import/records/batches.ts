@@ -46,7 +46,7 @@ export class ImportBatches {
     private readonly target: ImportTarget,
     private readonly isStored: boolean,
   ) {
-    this.#ledger = new ImportLedger(channel.name, target);
+    this.#ledger = new ImportLedger(channel.name, target, file.wholeHash);
     this.#next = target.next;
   }
 

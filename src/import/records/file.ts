@@ -1,9 +1,10 @@
 /** Reads a file of records twice: first to check every line, and then to store them. */
 import { type Buffer, isUtf8 } from "node:buffer";
+import { createHash, type Hash } from "node:crypto";
 import { ImportFile } from "../file.ts";
 import { ImportStopped } from "../reading.ts";
 import type { RecordAdmission } from "./admission.ts";
-import { readRecordLine, type RecordLine } from "./line.ts";
+import { identityOf, readRecordLine, type RecordLine } from "./line.ts";
 import { recordSize } from "../../storage/record.ts";
 
 const MOST_NAMED = 20;
@@ -18,6 +19,11 @@ export class RecordFile {
   /** Both are known after `check`. */
   records = 0;
   bytes = 0;
+  /**
+   * The hash of all records, if the first has neither an id nor a time. Another file may well begin
+   * with the same line, so such a file is known again only as a whole.
+   */
+  wholeHash = "";
   readonly #file: ImportFile;
 
   constructor(path: string, private readonly admission: RecordAdmission) {
@@ -27,15 +33,19 @@ export class RecordFile {
   /** @throws ImportStopped if a line is bad, after it has named the first few */
   async check(name: (fault: string) => void, progress: (text: string) => void): Promise<void> {
     let bad = 0;
+    let whole: Hash | undefined;
     for await (const lines of this.#lines()) {
       for (const [number, line] of lines) {
         if (typeof line !== "string") {
-          this.records++;
-          this.bytes += recordSize(line.message) + (line.message.messageId ? 0 : ID_BYTES);
+          const { messageId, timestamp } = line.message;
+          if (this.records++ === 0 && !messageId && !timestamp) whole = createHash("sha256");
+          whole?.update(identityOf(line));
+          this.bytes += recordSize(line.message) + (messageId ? 0 : ID_BYTES);
         } else if (++bad <= MOST_NAMED) name(`line ${number}: ${line}`);
       }
       progress(`checked ${this.records + bad} lines`);
     }
+    this.wholeHash = whole?.digest("hex") ?? "";
     if (bad === 0) return;
     throw new ImportStopped(
       `${bad === 1 ? "1 line is" : `${bad} lines are`} bad; nothing is stored`,

@@ -26,7 +26,14 @@ export class ImportLedger {
   #isNew = false;
   #batch: { readonly topic: string; marks: string } | undefined;
 
-  constructor(private readonly channel: string, private readonly target: ImportTarget) {}
+  /** @param wholeHash as in `RecordFile` */
+  constructor(
+    private readonly channel: string,
+    private readonly target: ImportTarget,
+    wholeHash: string,
+  ) {
+    this.#hash.update(wholeHash);
+  }
 
   /** Must be given every line in order. Returns true if an earlier import has dealt with it. */
   advance(identity: string): boolean | Promise<boolean> {

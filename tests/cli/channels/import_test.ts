@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { channelFile } from "../../../src/storage/snapshot/file_names.ts";
-import { BrokerProcess } from "../../support/broker_process.ts";
+import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
 import { outcomeOf } from "../../support/in_process.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -170,4 +170,32 @@ Deno.test("S401 an import whose snapshot a kill has lost is repeated, also after
     await broker.stop();
   }
   assert.match(await site.imports("log", text), /^Imported 2 /);
+});
+
+Deno.test("S401 two files that begin with the same line, without an id or a time, are both stored", async () => {
+  using site = siteOn("sqlite");
+  const file = (...payloads: string[]) =>
+    jsonLines(payloads.map((payload) => ({ topic: "log/door", payload })));
+  for (const last of ["shut", "locked", "shut"]) await site.imports("log", file("open", last));
+  assert.deepEqual(payloadsOf(await site.exports("log")), ["open", "shut", "open", "locked"]);
+});
+
+Deno.test("S401 a bridge without a position sends the values that an import has stored", async () => {
+  const channels = "log: {type: latest}";
+  await using peer = await BrokerProcess.start((place) => configurationText(place, { channels }));
+  using reader = await WireClient.connected(peer.port);
+  await subscribed(reader, "log/#");
+  using site = siteOn("sqlite", channels);
+  const text = site.text({ channels }) +
+    `bridges: {up: {peer: "tcp://127.0.0.1:${peer.port}", client_id: up, ` +
+    "topics: [{direction: out, filter: log/#, topic: log/$#}]}}\n";
+  const args = site.importing("log", jsonLines(numbered(1)));
+  Deno.writeTextFileSync(args.at(-1), text);
+  assert.equal((await outcomeOf(args)).code, 0);
+  const broker = await BrokerProcess.start(() => text, site.place);
+  try {
+    await taken(reader, "log/0", "0");
+  } finally {
+    await broker.kill();
+  }
 });
