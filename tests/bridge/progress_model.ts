@@ -73,7 +73,7 @@ export class Centre {
   arrive(flight) {
     const link = this.#link;
     const { id, topic, step } = flight;
-    const record = link.stream.arrived(step, topic, id, true);
+    const record = link.stream.arrived(step, topic, () => id, true);
     const answer = { flight, accepted: undefined };
     link.answers.push(answer);
     const finish = (accepted) => {

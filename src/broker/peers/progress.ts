@@ -142,7 +142,7 @@ export class ReceivedStreams {
   ): ArrivedRecord | undefined {
     const stream = step && this.#links.get(clientId)?.streams[step[0]];
     if (!stream) return undefined;
-    const print = id && receivedMs !== undefined ? recordPrint(id, receivedMs) : undefined;
+    const print = id && receivedMs !== undefined ? () => recordPrint(id, receivedMs) : undefined;
     return new ArrivedRecord(stream.notes, stream.link.arrived(step, topic, print, qos > 0));
   }
 }

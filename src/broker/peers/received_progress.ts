@@ -40,14 +40,14 @@ export class StreamRecord {
   #key: string | undefined;
 
   /**
-   * @param print its `recordPrint`, if it has one
+   * @param print makes its `recordPrint`, if it has one. Only a witness needs that.
    * @param isAcknowledged false at QoS 0
    */
   constructor(
     readonly link: StreamLink,
     readonly step: StreamStep,
     private readonly topic: string,
-    readonly print: string | undefined,
+    readonly print: (() => string) | undefined,
     readonly isAcknowledged: boolean,
   ) {
     this.isMissing = link.providers.map((each) => step[3] !== StepKind.Again || each.lacks(this));
@@ -166,7 +166,7 @@ export class StreamLink {
   arrived(
     step: StreamStep,
     topic: string,
-    print: string | undefined,
+    print: StreamRecord["print"],
     isAcknowledged: boolean,
   ): StreamRecord {
     this.#next = Math.max(this.#next, step[1] + 1);
@@ -268,8 +268,9 @@ function addSpans(note: ProgressNote, records: readonly StreamRecord[]): void {
   const spans = records.map(({ step: [, offset, span] }) =>
     [offset + 1 - span, offset + 1] as const
   );
-  const own = records.map(({ offset }) => [offset, offset + 1] as const);
-  note.has = unite(note.has, [...withoutOwedHoles(note, spans), ...own]).slice(0, MOST_RANGES);
+  const passed = withoutOwedHoles(note, spans);
+  const own = passed === spans ? [] : records.map(({ offset }) => [offset, offset + 1] as const);
+  note.has = unite(note.has, passed.concat(own)).slice(0, MOST_RANGES);
 }
 
 /**
@@ -290,16 +291,18 @@ function withoutOwedHoles({ has, owed }: ProgressNote, passed: OffsetRanges): Of
   const end = has.at(-1)?.[1] ?? 0;
   if (passed.every(([from]) => from >= end)) return passed;
   const guarded = Object.values(owed).map(([from, lastRefused]) => [lastRefused, from] as const);
-  return subtract(unite([], passed), unite([], guarded));
+  return guarded.length === 0 ? passed : subtract(unite([], passed), unite([], guarded));
 }
 
 function addRecords(note: ProgressNote, records: readonly StreamRecord[], accepted: boolean): void {
   addSpans(note, records);
+  let witness: StreamRecord | undefined;
   for (const record of records) {
-    const { offset, print } = record;
-    if (print !== undefined && offset >= (note.witness?.[0] ?? 0)) note.witness = [offset, print];
+    const highest = witness?.offset ?? note.witness?.[0] ?? 0;
+    if (record.print !== undefined && record.offset >= highest) witness = record;
     setOwed(note, record, owedAfter(owedOf(note, record), record, accepted));
   }
+  if (witness !== undefined) note.witness = [witness.offset, witness.print!()];
 }
 
 function setOwed(note: ProgressNote, record: StreamRecord, owed: OwedOffsets | undefined): void {

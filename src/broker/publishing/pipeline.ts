@@ -105,21 +105,30 @@ export function submitTo(
   { joint, markIn }: Pick<PublishCallback, "joint" | "markIn"> = {},
 ): Provider | undefined {
   const mark = markIn?.(provider);
-  if (mark !== undefined) entry = withMark(entry, mark);
+  if (mark !== undefined) entry = new MarkedEntry(entry, mark);
   if (!joint?.takes(provider, entry)) provider.submit(entry);
   return provider.accepting ? undefined : provider;
 }
 
-function withMark(entry: PublishEntry, mark: NoteMark): PublishEntry {
-  return {
-    rows: entry.rows,
-    bytes: entry.bytes,
-    get reach() {
-      return entry.reach;
-    },
-    marks: [mark],
-    settled: (failure) => entry.settled(failure),
-  };
+/** It is a class, because an object literal with a getter is slow to make. */
+class MarkedEntry implements PublishEntry {
+  readonly rows: PublishEntry["rows"];
+  readonly bytes: number;
+  readonly marks: readonly NoteMark[];
+
+  constructor(private readonly entry: PublishEntry, mark: NoteMark) {
+    this.rows = entry.rows;
+    this.bytes = entry.bytes;
+    this.marks = [mark];
+  }
+
+  get reach(): number | undefined {
+    return this.entry.reach;
+  }
+
+  settled(failure: StorageFailure | undefined): void {
+    this.entry.settled(failure);
+  }
 }
 
 /** A publish that has passed its checks, with everything that it goes to. */
