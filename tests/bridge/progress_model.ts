@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { SentProgress } from "../../src/bridge/outbound/sent_progress.ts";
-import { shortHash } from "../../src/broker/peers/progress_format.ts";
+import { recordPrint, shortHash } from "../../src/broker/peers/progress_format.ts";
 import { findStream } from "../../src/broker/peers/progress_store.ts";
 import {
   emptyNote,
@@ -73,7 +73,7 @@ export class Centre {
   arrive(flight) {
     const link = this.#link;
     const { id, topic, step } = flight;
-    const record = link.stream.arrived(step, topic, () => id, true);
+    const record = link.stream.arrived(step, topic, { id, receivedMs: 0 }, true);
     const answer = { flight, accepted: undefined };
     link.answers.push(answer);
     const finish = (accepted) => {
@@ -216,8 +216,9 @@ export class Gateway {
       if (lost !== undefined) this.losses++;
       if (next === "linked") break;
       if (next !== "prove") continue;
-      const isOfThisLog = ({ version, witness: [offset, id] = [] }) =>
-        version === 0 && !id || offset < this.disk.floor || id && this.disk.log[offset]?.id === id;
+      const isOfThisLog = ({ version, witness: [offset, print] = [] }) =>
+        version === 0 && !print || offset < this.disk.floor ||
+        print && recordPrint(this.disk.log[offset]?.id ?? "", 0) === print;
       const isProved = verdict.found.notes.every(isOfThisLog);
       const placement = this.progress.placement(address, verdict, isProved);
       if (placement !== undefined) this.#move(placement.offset, placement.moving);

@@ -11,7 +11,6 @@ import type { ClientLink } from "../session/link.ts";
 import {
   PROGRESS_TOPIC,
   type ProgressNote,
-  recordPrint,
   shortHash,
   type StreamClaim,
   type StreamVerdict,
@@ -138,12 +137,12 @@ export class ReceivedStreams {
   arrived(
     clientId: string,
     { topic, qos }: PublishRequest,
-    { step, id, receivedMs }: Arrival,
+    arrival: Arrival,
   ): ArrivedRecord | undefined {
+    const { step } = arrival;
     const stream = step && this.#links.get(clientId)?.streams[step[0]];
     if (!stream) return undefined;
-    const print = id && receivedMs !== undefined ? () => recordPrint(id, receivedMs) : undefined;
-    return new ArrivedRecord(stream.notes, stream.link.arrived(step, topic, print, qos > 0));
+    return new ArrivedRecord(stream.notes, stream.link.arrived(step, topic, arrival, qos > 0));
   }
 }
 

@@ -8,6 +8,7 @@ import {
   impliedVersion,
   MOST_RANGES,
   type ProgressNote,
+  recordPrint,
   type Salvage,
   shortHash,
   StepKind,
@@ -34,22 +35,23 @@ export function emptyNote(provider: string): ProgressNote {
 /** One record of a stream, from its arrival to its answer. */
 export class StreamRecord {
   /** By provider, for those that have stored it: the note's version before and after that commit. */
-  readonly commits: { readonly before: number; readonly after: number }[] = [];
+  readonly commits: { readonly before: number; readonly after: number }[];
   /** By provider. Only a record that is sent again can be there already. */
   readonly isMissing: readonly boolean[];
   #key: string | undefined;
 
   /**
-   * @param print makes its `recordPrint`, if it has one. Only a witness needs that.
+   * @param origin what its `recordPrint` is made of
    * @param isAcknowledged false at QoS 0
    */
   constructor(
     readonly link: StreamLink,
     readonly step: StreamStep,
     private readonly topic: string,
-    readonly print: (() => string) | undefined,
+    readonly origin: { readonly id?: string | undefined; readonly receivedMs?: number | undefined },
     readonly isAcknowledged: boolean,
   ) {
+    this.commits = new Array(link.providers.length);
     this.isMissing = link.providers.map((each) => step[3] !== StepKind.Again || each.lacks(this));
   }
 
@@ -166,11 +168,11 @@ export class StreamLink {
   arrived(
     step: StreamStep,
     topic: string,
-    print: StreamRecord["print"],
+    origin: StreamRecord["origin"],
     isAcknowledged: boolean,
   ): StreamRecord {
     this.#next = Math.max(this.#next, step[1] + 1);
-    return new StreamRecord(this, step, topic, print, isAcknowledged);
+    return new StreamRecord(this, step, topic, origin, isAcknowledged);
   }
 
   /** The version that the acknowledgement of `offset` would imply now. */
@@ -298,11 +300,13 @@ function addRecords(note: ProgressNote, records: readonly StreamRecord[], accept
   addSpans(note, records);
   let witness: StreamRecord | undefined;
   for (const record of records) {
-    const highest = witness?.offset ?? note.witness?.[0] ?? 0;
-    if (record.print !== undefined && record.offset >= highest) witness = record;
+    const { offset, origin: { id, receivedMs } } = record;
+    const isHighest = offset >= (witness?.offset ?? note.witness?.[0] ?? 0);
+    if (id && receivedMs !== undefined && isHighest) witness = record;
     setOwed(note, record, owedAfter(owedOf(note, record), record, accepted));
   }
-  if (witness !== undefined) note.witness = [witness.offset, witness.print!()];
+  if (witness === undefined) return;
+  note.witness = [witness.offset, recordPrint(witness.origin.id!, witness.origin.receivedMs!)];
 }
 
 function setOwed(note: ProgressNote, record: StreamRecord, owed: OwedOffsets | undefined): void {
