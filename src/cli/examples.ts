@@ -31,7 +31,7 @@ Example:
 
 Examples:
   saguin --export saguin-data/saguin.db --channel events --from 1234 --to 1235
-  saguin --export backup.db --channel events --from 24h --filter 'events/+/door' > day.jsonl`,
+  saguin --export backup.db --channel events --from 24h --filter 'events/+/door'`,
   "import": `Try --dry-run, then stop the broker. Importing a file again adds only what is missing.
 
 Examples:
