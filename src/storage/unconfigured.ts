@@ -1,9 +1,11 @@
 /** What the providers share about the stores that have data but are not in the configuration. */
-import { DEAD_LETTER_SUFFIX } from "../topics/dead_letter.ts";
+import { withoutDeadLetterSuffix } from "../topics/dead_letter.ts";
 import { isOwnStore } from "./channels/channel_data.ts";
 import type { AppendStore, LatestStore, QueueStore, StoreSpec } from "./contract.ts";
 
 export type AnyStore = AppendStore | LatestStore | QueueStore;
+
+export const ENTRY_NOUNS = { append: "record", latest: "value", queue: "job" };
 
 export interface CountedStore extends StoreSpec {
   readonly entries: number;
@@ -19,8 +21,7 @@ export interface StoredChannelSummary {
 }
 
 export function channelsOfStores(stores: readonly CountedStore[]): StoredChannelSummary[] {
-  const nameOf = ({ channel }: StoreSpec) =>
-    channel.endsWith(DEAD_LETTER_SUFFIX) ? channel.slice(0, -DEAD_LETTER_SUFFIX.length) : channel;
+  const nameOf = ({ channel }: StoreSpec) => withoutDeadLetterSuffix(channel);
   const ofUsers = stores.filter(({ channel }) => !isOwnStore(channel));
   return Array.from(Map.groupBy(ofUsers, nameOf), ([name, stores]) => ({ name, stores }));
 }

@@ -5,6 +5,13 @@ export const DEAD_LETTER_LEVEL = "__dlq";
 
 export const DEAD_LETTER_SUFFIX = "__dlq";
 
+/** Returns the queue of a channel of dead letters, and any other name as it is. */
+export function withoutDeadLetterSuffix(channel: string): string {
+  return channel.endsWith(DEAD_LETTER_SUFFIX)
+    ? channel.slice(0, -DEAD_LETTER_SUFFIX.length)
+    : channel;
+}
+
 /** `jobs/#` gives `jobs/__dlq/#`, and `jobs/+` gives `jobs/+/__dlq`. */
 export function deadLetterFilter(queueFilter: string): string {
   return queueFilter.endsWith("#")

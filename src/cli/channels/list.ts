@@ -3,13 +3,12 @@ import { visible, visibleJson } from "../../platform/text/visible.ts";
 import { fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import type { ChannelCounters, ChannelData } from "../../storage/channels/channel_data.ts";
 import { moment } from "../../storage/snapshot/file_header.ts";
+import { ENTRY_NOUNS } from "../../storage/unconfigured.ts";
 import { counted } from "../counted.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";
 import type { ChannelsCommand } from "./arguments.ts";
 import { type ListedReader, readersOf } from "./readers.ts";
 import { readChannels, snapshotAge } from "./reading.ts";
-
-const NOUNS = { append: "record", latest: "value", queue: "job" };
 
 export function listChannels({ source, json }: ChannelsCommand, on: CheckStreams): Promise<number> {
   return readChannels(source, on, async (source, { write, note, progress }) => {
@@ -48,7 +47,7 @@ function linesOf(channel: Awaited<ReturnType<typeof described>>): string[] {
   const { name, type, records, first_offset, last_offset, first_time, last_time } = channel;
   const timeText = (ms: number | null) => moment(fromMilliseconds(ms!));
   const facts = [
-    counted(records, NOUNS[type], `${NOUNS[type]}s`),
+    counted(records, ENTRY_NOUNS[type], `${ENTRY_NOUNS[type]}s`),
     counted(channel.bytes, "byte", "bytes"),
     records === 0
       ? `next offset ${channel.next_offset}`

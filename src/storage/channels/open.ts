@@ -10,7 +10,13 @@ import { isSnapshotFile } from "../snapshot/file_names.ts";
 import { advisedText } from "../sqlite/damage.ts";
 import { neverHadLog } from "../sqlite/log_file.ts";
 import { SqliteStoredData } from "../sqlite/stored_data.ts";
-import { firstReadFailure, openCopy, openInPlace, sizeOf } from "../sqlite/workers/connection.ts";
+import {
+  firstReadFailure,
+  mayWriteAsOwner,
+  openCopy,
+  openInPlace,
+  sizeOf,
+} from "../sqlite/workers/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema.ts";
 import type { StoredData } from "../stored_data.ts";
 import { refuseUnfinishedDatabase, unfinishedSnapshots } from "../unfinished.ts";
@@ -74,9 +80,7 @@ function openSupported(path: string): DatabaseSync {
  */
 function openUnchanged(path: string): DatabaseSync {
   const hasIndex = sizeOf(`${path}-shm`) > 0;
-  const { uid, mode } = Deno.statSync(path);
-  const mayWrite = Deno.uid() === 0 || Deno.uid() === uid && (mode! & 0o200) !== 0;
-  if (hasIndex || sizeOf(`${path}-wal`) === 0 && (mayWrite || neverHadLog(path))) {
+  if (hasIndex || sizeOf(`${path}-wal`) === 0 && (mayWriteAsOwner(path) || neverHadLog(path))) {
     const database = openInPlace(path, hasIndex);
     if (!isReadOnly(firstReadFailure(database))) return database;
     database.close();

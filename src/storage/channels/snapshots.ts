@@ -1,7 +1,7 @@
 /** The channels in the snapshots of a memory provider, as they were at its last clean stop. */
 import { Buffer } from "node:buffer";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
+import { withoutDeadLetterSuffix } from "../../topics/dead_letter.ts";
 import { StorageFailure } from "../contract.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import { ChannelFile, type IndexedChannel } from "../snapshot/channel_file.ts";
@@ -116,9 +116,7 @@ export class SnapshotChannels implements ChannelData {
 
   /** Dead letters are in the file of their queue. */
   #find(name: string): [ChannelFile, IndexedChannel] | undefined {
-    const queue = name.endsWith(DEAD_LETTER_SUFFIX)
-      ? name.slice(0, -DEAD_LETTER_SUFFIX.length)
-      : name;
+    const queue = withoutDeadLetterSuffix(name);
     const fileName = [name, queue].map(channelFile).find((file) => this.files.includes(file));
     const file = fileName === undefined ? undefined : this.#open(fileName);
     const channel = file?.channels.find((each) => each.name === name);

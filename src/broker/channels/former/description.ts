@@ -1,7 +1,7 @@
 /** Says what a channel that has left the configuration still holds, for the check, the log and the page. */
 import type { ChannelConfiguration } from "../../../config/configuration.ts";
 import { some } from "../../../platform/text/some.ts";
-import type { StoredChannelSummary } from "../../../storage/unconfigured.ts";
+import { ENTRY_NOUNS, type StoredChannelSummary } from "../../../storage/unconfigured.ts";
 import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
 
 /** A channel that a provider has stored, and that the configuration does not place there. */
@@ -11,8 +11,6 @@ export interface FormerChannel extends StoredChannelSummary {
   readonly isClosed?: boolean;
 }
 
-const NOUNS = { append: "record", latest: "value", queue: "job" };
-
 export function holdsEntries({ stores, fault }: StoredChannelSummary): boolean {
   return fault !== undefined || stores.some(({ entries }) => entries > 0);
 }
@@ -21,7 +19,7 @@ export function holdsEntries({ stores, fault }: StoredChannelSummary): boolean {
 export function contentsText({ stores, fault }: StoredChannelSummary): string {
   if (fault !== undefined) return "a snapshot that cannot be read";
   return stores.filter(({ entries }) => entries > 0).map(({ channel, kind, entries }) =>
-    some(entries, channel.endsWith(DEAD_LETTER_SUFFIX) ? "dead letter" : NOUNS[kind])
+    some(entries, channel.endsWith(DEAD_LETTER_SUFFIX) ? "dead letter" : ENTRY_NOUNS[kind])
   ).join(" and ");
 }
 

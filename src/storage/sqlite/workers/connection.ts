@@ -168,15 +168,22 @@ export function openLeavingNoFile(path: string, avoidsCopy = false): DatabaseSyn
     return new DatabaseSync(filePath, { readOnly: true, timeout: BUSY_TIMEOUT_MS });
   }
   const why = "no broker has it open";
-  const { size, uid, mode } = Deno.statSync(filePath);
+  const { size } = Deno.statSync(filePath);
   const logged = sizeOf(`${filePath}-wal`);
   // If this user may not read the file, the error should say that.
   Deno.openSync(unlessLocked(filePath)).close();
-  const mayWrite = Deno.uid() === 0 || Deno.uid() === uid && (mode! & 0o200) !== 0;
   const isSmall = size + logged <= MOST_COPIED_BYTES;
-  if (mayWrite && logged === 0 && (avoidsCopy || !isSmall)) return openInPlace(filePath);
+  if (mayWriteAsOwner(filePath) && logged === 0 && (avoidsCopy || !isSmall)) {
+    return openInPlace(filePath);
+  }
   if (isSmall) return openCopy(filePath, why, openInPlace);
   throw new Deno.errors.InvalidData(`${why}, and reading it would leave files beside it`);
+}
+
+/** Returns true for root, and for the owner of a writable file. */
+export function mayWriteAsOwner(path: string): boolean {
+  const { uid, mode } = Deno.statSync(path);
+  return Deno.uid() === 0 || Deno.uid() === uid && (mode! & 0o200) !== 0;
 }
 
 /** Like `openToInspect`, but the first read fails where that would read a copy. */
