@@ -102,6 +102,19 @@ Deno.test("05 17.51 what a moved channel leaves is dropped by its provider, or n
   assert.deepEqual(await plant.column("overview/channels?filter=orders", "records"), [3]);
 });
 
+Deno.test("05 17.51 an unused provider that cannot be read is logged, and named by a deletion", async () => {
+  await using plant = await Plant.open({
+    channels: ORDERS,
+    otherProviders: ({ directory }) => `cold: {type: sqlite, file_path: ${directory}/cold.db}`,
+  });
+  assert.equal((await erase(plant, "orders/1")).skipped, undefined);
+  Deno.writeTextFileSync(`${plant.broker.directory}/cold.db`, "garbled ".repeat(200));
+  await restartWith(plant, ORDERS);
+  const [{ channel, provider }] = (await erase(plant, "orders/1")).skipped;
+  assert.deepEqual([channel, provider], [undefined, "cold"]);
+  await plant.broker.line(/WARN.*cannot read a provider that nothing uses.*provider=cold/);
+});
+
 Deno.test("05 17.51 a killed drop can be repeated, and a peer gets the next channel whole", async () => {
   await using peer = await BrokerProcess.start((place) =>
     configurationText(place, { channels: ORDERS })

@@ -5,8 +5,9 @@ import {
   formerWarning,
   holdsEntries,
 } from "../../broker/channels/former/description.ts";
+import type { SkippedChannel } from "../../broker/channels/former/former_channels.ts";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
-import type { Log } from "../../platform/log/log.ts";
+import { errorText, type Log } from "../../platform/log/log.ts";
 import type { StoreKind } from "../../storage/contract.ts";
 import { ENTRIES } from "../../storage/database/unclaimed.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
@@ -21,7 +22,11 @@ export async function findFormerChannels(
   { former, context: { log } }: Broker,
   configuration: Configuration,
 ): Promise<void> {
-  await former.load(await ofClosedProviders(configuration, "start"));
+  const { found, unread } = await ofClosedProviders(configuration, "start");
+  for (const { provider, reason } of unread) {
+    log.warn("cannot read a provider that nothing uses", { provider, error: reason });
+  }
+  await former.load(found, unread);
   logFormerChannels(former.all, configuration, log);
 }
 
@@ -65,11 +70,11 @@ export async function formerChannelWarnings(
   configuration: Configuration,
   read: readonly string[],
 ): Promise<string[]> {
-  const found = await ofClosedProviders(configuration, "check");
+  const { found } = await ofClosedProviders(configuration, "check");
   for (const name of read) {
-    found.push(
-      ...await storedIn(configuration.storage.providers.get(name)!, configuration, "check"),
-    );
+    const provider = configuration.storage.providers.get(name)!;
+    // The dry run of a start reports a provider in use that cannot be read.
+    found.push(...await storedIn(provider, configuration, "check").catch(() => []));
   }
   return found.filter(holdsEntries).map((each) => formerWarning(each, configuration.channels));
 }
@@ -78,31 +83,32 @@ export async function formerChannelWarnings(
  * A provider that has lost its last channel is not opened. A spare PostgreSQL server is left alone,
  * because it may be out of reach for good, and every start would wait for it.
  */
-async function ofClosedProviders(
-  configuration: Configuration,
-  by: Inspector,
-): Promise<FormerChannel[]> {
+async function ofClosedProviders(configuration: Configuration, by: Inspector) {
   const used = providersInUse(configuration);
   const seen = new Set(inUse(configuration).map((provider) => realPath(placeOf(provider))));
   const found: FormerChannel[] = [];
+  const unread: SkippedChannel[] = [];
   for (const provider of configuration.storage.providers.values()) {
     const place = realPath(placeOf(provider));
     if (used.has(provider.name) || place === undefined || seen.has(place)) continue;
     seen.add(place);
-    for (const channel of await storedIn(provider, configuration, by)) {
-      if (holdsEntries(channel)) found.push({ ...channel, isClosed: true });
+    try {
+      for (const channel of await storedIn(provider, configuration, by)) {
+        if (holdsEntries(channel)) found.push({ ...channel, isClosed: true });
+      }
+    } catch (error) {
+      unread.push({ provider: provider.name, reason: errorText(error) });
     }
   }
-  return found;
+  return { found, unread };
 }
 
-/** Data that cannot be read gives no finding. If a start needs it, its dry run reports that. */
 async function storedIn(
   provider: ProviderConfiguration,
   configuration: Configuration,
   by: Inspector,
 ): Promise<FormerChannel[]> {
-  const found = await unconfiguredIn(provider, configuration, by).catch(() => []);
+  const found = await unconfiguredIn(provider, configuration, by);
   return found.map((channel) => ({ ...channel, provider: provider.name }));
 }
 

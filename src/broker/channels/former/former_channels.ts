@@ -19,13 +19,15 @@ import { DeadLetterNotes } from "../queue/dead_letter_notes.ts";
 import { type FormerChannel, formerWarning, holdsEntries } from "./description.ts";
 
 export interface SkippedChannel {
-  readonly channel: string;
+  /** Absent if the provider cannot be read, so that its channels are unknown. */
+  readonly channel?: string;
   readonly provider: string;
   readonly reason: string;
 }
 
 export class FormerChannels {
   #all: FormerChannel[] = [];
+  #unread: readonly SkippedChannel[] = [];
   readonly #work = new Serial();
   /** The channel that is being erased from or dropped. */
   #busy: FormerChannel | undefined;
@@ -40,9 +42,11 @@ export class FormerChannels {
 
   /**
    * @param ofClosed the channels of the providers that are not open
+   * @param unread those of these providers that cannot be read
    * @throws StorageFailure
    */
-  async load(ofClosed: readonly FormerChannel[]): Promise<void> {
+  async load(ofClosed: readonly FormerChannel[], unread: readonly SkippedChannel[]): Promise<void> {
+    this.#unread = unread;
     this.#all = [...ofClosed];
     for (const [provider, opened] of this.providers) {
       for (const channel of await opened.unconfigured()) this.#all.push({ ...channel, provider });
@@ -102,7 +106,7 @@ export class FormerChannels {
    */
   erase(filter: string, gone: ErasedCounts): Promise<SkippedChannel[]> {
     return this.#work.run(async () => {
-      const skipped: SkippedChannel[] = [];
+      const skipped = [...this.#unread];
       for (const former of this.all.filter(holdsEntries)) {
         const reason = former.fault ?? this.#obstacle(former) ??
           await this.#change(former, (home) => this.#eraseIn(home, former, filter, gone))
