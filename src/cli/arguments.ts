@@ -10,8 +10,8 @@ import {
   readChannelCommand,
 } from "./channels/arguments.ts";
 import { type Flag, FLAGS } from "./flags.ts";
-import { type MigrateCommand, readMigration } from "./storage/migrate.ts";
-import { type PasswdCommand, readPasswd } from "./passwd.ts";
+import { type MigrateCommand, readMigration } from "./storage/migrate_arguments.ts";
+import { type PasswdCommand, readPasswd } from "./passwd_arguments.ts";
 import {
   DEFAULT_SCHEMA,
   isPostgresqlUrl,

@@ -1,7 +1,8 @@
 /** `--passwd` on real files; a fake only for the keyboard. */
 import assert from "node:assert/strict";
 import { isPassword, readHash } from "../../src/passwords/hash.ts";
-import { passwd, type PasswdCommand, readPasswd } from "../../src/cli/passwd.ts";
+import { passwd } from "../../src/cli/passwd.ts";
+import { type PasswdCommand, readPasswd } from "../../src/cli/passwd_arguments.ts";
 import { cheapHash } from "../auth/support.ts";
 
 const SECRET = "correct horse battery";

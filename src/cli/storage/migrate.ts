@@ -16,26 +16,8 @@ import { MANIFEST_FILE, SESSIONS_FILE } from "../../storage/snapshot/file_names.
 import { REVISION } from "../../version.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
+import type { MigrateCommand } from "./migrate_arguments.ts";
 import { ProgressLine } from "./progress_line.ts";
-
-export interface MigrateCommand {
-  readonly kind: "migrate";
-  readonly flag: "snapshots-to-sqlite" | "sqlite-to-snapshots";
-  readonly from: string;
-  readonly into: string;
-}
-
-export function readMigration(
-  flag: MigrateCommand["flag"],
-  operands: readonly string[],
-): MigrateCommand | { readonly refusal: string } {
-  const wanted = flag === "snapshots-to-sqlite" ? "DIRECTORY DATABASE" : "DATABASE DIRECTORY";
-  const [from, into] = operands;
-  if (operands.length !== 2 || from === "" || into === "") {
-    return { refusal: `--${flag} takes ${wanted}` };
-  }
-  return { kind: "migrate", flag, from, into };
-}
 
 export interface MigrateStreams {
   readonly stdout: (text: string) => void;
