@@ -84,7 +84,7 @@ export function pageAnswers(
     ])),
     "messages/channel": async ({ request, caller }) => {
       topicsFor(request, caller, MESSAGES);
-      const { channelRecords } = await import("../records/route.ts");
+      const { channelRecords } = await import("../records/channel_records.ts");
       return await channelRecords(broker, request.query, caller?.reads);
     },
     "consumers/seek": ({ request: { query } }) => previewSeek(broker, query),
