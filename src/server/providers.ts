@@ -9,11 +9,18 @@ import { behindLinks } from "../platform/files.ts";
 import type { Log, LogFields } from "../platform/log/log.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
-import { MemoryProvider } from "../storage/memory/provider.ts";
+import type { MemoryProvider } from "../storage/memory/provider.ts";
 import type { PostgresqlProvider } from "../storage/postgresql/provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
-import { SqliteProvider, type SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
+import type { SqliteProvider, SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
 import type { Recovery } from "../storage/recovery/recovery.ts";
+
+/** The classes of the providers that a configuration uses. The others' code is not loaded. */
+interface ProviderTypes {
+  memory?: typeof MemoryProvider;
+  sqlite?: typeof SqliteProvider;
+  postgresql?: typeof PostgresqlProvider;
+}
 
 interface ProviderOptions {
   readonly clock: Clock;
@@ -22,21 +29,27 @@ interface ProviderOptions {
   /** Recorded in new databases and in snapshot files. */
   readonly revision: string;
   readonly spawn: (name: string) => Worker;
-  /** Loaded only if the configuration uses PostgreSQL. */
-  readonly postgresql?: typeof PostgresqlProvider;
+  readonly types: ProviderTypes;
   readonly recoveries?: ReadonlyMap<string, Recovery>;
   /** Called when a provider fails permanently. The broker then stops with an error. */
   readonly onFatal: (error: Error) => void;
 }
 
-export async function loadPostgresql(
-  configuration: Configuration,
-): Promise<typeof PostgresqlProvider | undefined> {
-  const types = [...providersInUse(configuration)].map((name) =>
-    configuration.storage.providers.get(name)!.type
-  );
-  if (!types.includes("postgresql")) return undefined;
-  return (await import("../storage/postgresql/provider.ts")).PostgresqlProvider;
+export async function loadProviderTypes(configuration: Configuration): Promise<ProviderTypes> {
+  const types: ProviderTypes = {};
+  for (const name of providersInUse(configuration)) {
+    switch (configuration.storage.providers.get(name)!.type) {
+      case "memory":
+        types.memory = (await import("../storage/memory/provider.ts")).MemoryProvider;
+        break;
+      case "sqlite":
+        types.sqlite = (await import("../storage/sqlite/loop/provider.ts")).SqliteProvider;
+        break;
+      case "postgresql":
+        types.postgresql = (await import("../storage/postgresql/provider.ts")).PostgresqlProvider;
+    }
+  }
+  return types;
 }
 
 /** Creates the providers that the configuration uses, without opening them. */
@@ -91,8 +104,7 @@ function sayWhatIsLost(
 
 /** Gives details only while snapshots are written, because only that step can take minutes. */
 export function stopProgress(providers: ReadonlyMap<string, Provider>): LogFields {
-  for (const [name, provider] of providers) {
-    const saving = provider instanceof MemoryProvider ? provider.saving : undefined;
+  for (const [name, { saving }] of providers) {
     if (saving !== undefined) return { step: "writing snapshots", provider: name, ...saving };
   }
   return { step: "closing connections and storage" };
@@ -116,11 +128,11 @@ function make(
   extensions: Pick<SqliteProviderOptions, "amqp" | "ingest">,
   options: ProviderOptions,
 ): Provider {
-  const { clock, timers, log, revision, spawn, onFatal } = options;
+  const { clock, timers, log, revision, spawn, onFatal, types } = options;
   const { name, maxBytes } = settings;
   if (settings.type === "memory") {
     const { snapshotDir } = settings;
-    return new MemoryProvider({
+    return new types.memory!({
       name,
       maxBytes,
       reserveBytes,
@@ -132,14 +144,14 @@ function make(
     });
   }
   if (settings.type === "postgresql") {
-    return new options.postgresql!({
+    return new types.postgresql!({
       ...settings,
       ...options,
       ...extensions,
       reserveBytes,
     });
   }
-  return new SqliteProvider({
+  return new types.sqlite!({
     name,
     filePath: behindLinks(settings.filePath),
     maxBytes,

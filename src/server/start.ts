@@ -15,7 +15,7 @@ import { MadeFolders } from "./folders.ts";
 import { HealthSocket } from "./health_socket.ts";
 import { limitMemory } from "./services/memory.ts";
 import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
-import { loadPostgresql, makeProviders, stopProgress } from "./providers.ts";
+import { loadProviderTypes, makeProviders, stopProgress } from "./providers.ts";
 import { logRetention, oneAtATime, reload } from "./reload/reload.ts";
 import { Services } from "./services/services.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
@@ -94,7 +94,7 @@ export async function startBroker(
       log,
       revision: REVISION,
       spawn,
-      postgresql: await loadPostgresql(configuration),
+      types: await loadProviderTypes(configuration),
       recoveries: services.recoveries,
       onFatal: (error) => {
         stop.fail(error);

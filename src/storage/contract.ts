@@ -624,6 +624,8 @@ export interface Provider {
   readonly stalled?: boolean;
   /** Why this broker may never write to the database again, as after a takeover. */
   readonly lost?: string | undefined;
+  /** The progress of writing snapshots at shutdown. It is undefined at other times. */
+  readonly saving?: { readonly written: number; readonly stores: number } | undefined;
   /** The stores that have data in the database but were not passed to `open`. */
   readonly unopened?: readonly string[];
   /**

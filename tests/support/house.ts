@@ -14,6 +14,8 @@ import type { Broker } from "../../src/broker/broker.ts";
 import { Counters } from "../../src/broker/diagnostics/counters.ts";
 import type { IngestService } from "../../src/server/services/ingest.ts";
 import { makeProviders } from "../../src/server/providers.ts";
+import { MemoryProvider } from "../../src/storage/memory/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { Admission } from "../../src/listeners/admission.ts";
 import { MqttListener } from "../../src/mqtt/listeners/listener.ts";
@@ -100,6 +102,7 @@ export class House implements AsyncDisposable {
       log: this.log,
       revision: "0".repeat(40),
       spawn: (name) => new Worker(WORKER, { type: "module", name }),
+      types: { memory: MemoryProvider, sqlite: SqliteProvider },
       onFatal: (error) => {
         throw error;
       },

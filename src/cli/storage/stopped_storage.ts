@@ -10,7 +10,7 @@ import { visible } from "../../platform/text/visible.ts";
 import { systemClock as clock } from "../../platform/time/clock.ts";
 import { HeapTimers } from "../../platform/time/timers.ts";
 import { MadeFolders } from "../../server/folders.ts";
-import { loadPostgresql, makeProviders } from "../../server/providers.ts";
+import { loadProviderTypes, makeProviders } from "../../server/providers.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { BESIDE_DATABASE } from "../../storage/migrate/places.ts";
 import { isSnapshotFile, LOCK_FILE, MANIFEST_FILE } from "../../storage/snapshot/file_names.ts";
@@ -42,7 +42,7 @@ export async function withStorage(
     log,
     revision: REVISION,
     spawn: on.spawn!,
-    postgresql: await loadPostgresql(configuration),
+    types: await loadProviderTypes(configuration),
     onFatal: failed,
   }).get(storage)!;
   const handOver = handingOver(settings);

@@ -65,7 +65,6 @@ export class MemoryProvider implements Provider {
   readonly log: Log;
   readonly accepting = true;
   readonly garbled = new GarbledStates();
-  /** The progress of writing snapshots at shutdown. It is undefined at other times. */
   saving: { written: number; readonly stores: number } | undefined;
 
   #count: ByteCount;
