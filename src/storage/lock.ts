@@ -1,25 +1,21 @@
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inheritOwner } from "../platform/file_owner.ts";
+import { createPrivate, inodeAt } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 import { StorageFailure, StorageHeld } from "./contract.ts";
 import { isLocked, markLocked } from "../platform/locked_files.ts";
+import {
+  isReadOnly,
+  SQLITE_BUSY,
+  SQLITE_FULL,
+  SQLITE_NOTADB,
+  sqliteCode,
+} from "./sqlite/result_codes.ts";
 
 const TRY_EVERY_MS = 100;
 
 const NO_LOCK_FILE = "is not a lock file; if nothing uses it, remove it";
-
-const SQLITE_BUSY = 5;
-const SQLITE_READONLY = 8;
-export const SQLITE_CORRUPT = 11;
-const SQLITE_FULL = 13;
-const SQLITE_CANTOPEN = 14;
-export const SQLITE_NOTADB = 26;
-/**
- * SQLite takes EIO for damage. It gives this extended code to other failed reads, such as the EBADMSG
- * of a file system that has found a wrong checksum.
- */
-const SQLITE_IOERR_READ = 266;
 
 /**
  * A file lock which ensures that only one broker at a time uses a database file or snapshot
@@ -181,46 +177,4 @@ export function demandLockFile(path: string, provider: string): void {
     "failed",
     `storage provider "${provider}": lock ${path} ${NO_LOCK_FILE}`,
   );
-}
-
-/** Returns false, without opening the file, if it exists already. */
-export function createPrivate(path: string): boolean {
-  try {
-    Deno.openSync(path, { createNew: true, write: true, mode: 0o600 }).close();
-    return true;
-  } catch (error) {
-    if (error instanceof Deno.errors.AlreadyExists) return false;
-    throw error;
-  }
-}
-
-export function isReadOnly(error: unknown): boolean {
-  const code = sqliteCode(error);
-  return code === SQLITE_READONLY || code === SQLITE_CANTOPEN ||
-    error instanceof Deno.errors.PermissionDenied || /\(os error 30\)/.test(String(error));
-}
-
-export function inodeAt(path: string): number | null | undefined {
-  try {
-    return Deno.statSync(path).ino;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
-  }
-}
-
-/** Returns the primary result code of a SQLite error, or undefined for other errors. */
-export function sqliteCode(error: unknown): number | undefined {
-  const code = (error as { errcode?: unknown } | undefined)?.errcode;
-  return typeof code === "number" ? code & 0xff : undefined;
-}
-
-export function isDamaged(error: unknown): boolean {
-  return sqliteCode(error) === SQLITE_CORRUPT || isFailedRead(error);
-}
-
-/** The file system has failed a read. That may be a bad block, or may pass. */
-export function isFailedRead(error: unknown): boolean {
-  return Object(error).errcode === SQLITE_IOERR_READ ||
-    error instanceof Error && isFailedRead(error.cause);
 }

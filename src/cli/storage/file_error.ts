@@ -1,4 +1,4 @@
-import { sqliteCode } from "../../storage/lock.ts";
+import { sqliteCode } from "../../storage/sqlite/result_codes.ts";
 import { isFileDiskFailure } from "../../storage/migrate/disk_failures.ts";
 
 /** Such an error is shown to the user as a message, and is not a bug in the broker. */

@@ -3,7 +3,7 @@ import { DatabaseSync } from "node:sqlite";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
-import { isReadOnly, sqliteCode } from "../lock.ts";
+import { isReadOnly, sqliteCode } from "../sqlite/result_codes.ts";
 import type { Target } from "../postgresql/connection.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
 import { isSnapshotFile } from "../snapshot/file_names.ts";

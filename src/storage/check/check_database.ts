@@ -1,7 +1,7 @@
 import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED, type StoreKind } from "../contract.ts";
-import { sqliteCode } from "../lock.ts";
+import { sqliteCode } from "../sqlite/result_codes.ts";
 import type { Offset } from "../record.ts";
 import { openToInspect } from "../sqlite/workers/connection.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";

@@ -5,8 +5,14 @@
 import { dirname } from "node:path/posix";
 import type { DatabaseSync } from "node:sqlite";
 import { inheritOwner } from "../../platform/file_owner.ts";
-import { behindLinks, removeIfThere, replaceFile, syncDirectory } from "../../platform/files.ts";
-import { createPrivate, ProviderLock } from "../lock.ts";
+import {
+  behindLinks,
+  createPrivate,
+  removeIfThere,
+  replaceFile,
+  syncDirectory,
+} from "../../platform/files.ts";
+import { ProviderLock } from "../lock.ts";
 import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
 import { createSchema, SCHEMA_VERSION } from "../sqlite/workers/schema.ts";
 import { MOVING } from "../unfinished.ts";

@@ -11,7 +11,7 @@ import {
   type StorageImage,
   type StoreKind,
 } from "../contract.ts";
-import { sqliteCode } from "../lock.ts";
+import { sqliteCode } from "../sqlite/result_codes.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../record.ts";
 import { withoutSessionCursors } from "../readers.ts";
 import { type ChannelsFile, channelsFiles, LOG_FILE } from "../snapshot/file_names.ts";

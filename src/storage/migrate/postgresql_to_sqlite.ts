@@ -2,7 +2,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../config/ingest/names.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { sqliteCode } from "../lock.ts";
+import { sqliteCode } from "../sqlite/result_codes.ts";
 import type { Target } from "../postgresql/connection.ts";
 import { columnTypes, hasTables, TABLES } from "../postgresql/schema.ts";
 import { piecesOf, rowsOf, type Runner } from "../postgresql/statement.ts";

@@ -2,9 +2,8 @@
 import { statfsSync } from "node:fs";
 import { basename, dirname } from "node:path/posix";
 import { inheritOwner } from "../../platform/file_owner.ts";
-import { replaceFile } from "../../platform/files.ts";
+import { inodeAt, replaceFile } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { inodeAt } from "../lock.ts";
 import { freeSpaceOf } from "../sqlite/free_space.ts";
 import { sizeOf } from "../sqlite/workers/connection.ts";
 

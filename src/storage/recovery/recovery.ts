@@ -4,11 +4,10 @@
  * no better.
  */
 import { basename, dirname } from "node:path/posix";
-import { removeIfThere } from "../../platform/files.ts";
+import { inodeAt, removeIfThere } from "../../platform/files.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { type Problem, warning } from "../../platform/problem.ts";
 import type { Timers } from "../../platform/time/timers.ts";
-import { inodeAt } from "../lock.ts";
 import { lookAt } from "../migrate/places.ts";
 import { keepDamagedLog, KEPT_LOG } from "../salvage/damaged_file.ts";
 import { type IgnoredCommits, isEmptied, neverHadLog } from "../sqlite/log_file.ts";

@@ -1,6 +1,6 @@
 /** Reads a damaged table or index by ranges of its key. Behind each damage it tries further keys. */
 import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
-import { isDamaged, sqliteCode } from "../lock.ts";
+import { isDamaged, sqliteCode } from "../sqlite/result_codes.ts";
 import { cached } from "../sqlite/workers/statements.ts";
 
 export type RowCells = SQLOutputValue[];

@@ -5,7 +5,7 @@ import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
 import { backUp, type CopyProgress } from "../backup/copy.ts";
-import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
+import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../sqlite/result_codes.ts";
 import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
 import { pragma } from "../sqlite/workers/connection.ts";
 import { OLDEST_SCHEMA, upgradeSchema } from "../sqlite/workers/schema.ts";

@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../config/ingest/names.ts";
-import { sqliteCode } from "../lock.ts";
+import { sqliteCode } from "../sqlite/result_codes.ts";
 import { cached, iterate } from "../sqlite/workers/statements.ts";
 import type { DamagedFile } from "./damaged_file.ts";
 import { RangeReader, type RowCells, unlessUnreadable } from "./key_ranges.ts";

@@ -1,7 +1,13 @@
 /** Recognises a damaged database by SQLite's code, and tells the main thread of it. */
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
-import { isDamaged, isFailedRead, SQLITE_CORRUPT, SQLITE_NOTADB, sqliteCode } from "../lock.ts";
+import {
+  isDamaged,
+  isFailedRead,
+  SQLITE_CORRUPT,
+  SQLITE_NOTADB,
+  sqliteCode,
+} from "./result_codes.ts";
 
 export const SALVAGE_ADVICE = "saguin --salvage DAMAGED NEW copies what can still be read";
 

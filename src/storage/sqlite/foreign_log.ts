@@ -1,9 +1,9 @@
 /** Decides whether a write-ahead log belongs to the database beside it. */
 import { DatabaseSync } from "node:sqlite";
-import { behindLinks } from "../../platform/files.ts";
+import { behindLinks, inodeAt } from "../../platform/files.ts";
 import { isLocked } from "../../platform/locked_files.ts";
 import { StorageFailure } from "../contract.ts";
-import { inodeAt, isDamaged } from "../lock.ts";
+import { isDamaged } from "./result_codes.ts";
 import { SALVAGING } from "../unfinished.ts";
 import { holdsHeaderOfCopy, neverHadLog } from "./log_file.ts";
 import { firstReadFailure, openToInspect, pragma, sizeOf } from "./workers/connection.ts";

@@ -10,7 +10,7 @@ import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { columnsOf as storedColumns, isIngestTable } from "../check/ingest_tables.ts";
 import { errorOf } from "../database/writes/outcomes.ts";
-import { isReadOnly, sqliteCode } from "../lock.ts";
+import { isReadOnly, sqliteCode } from "./result_codes.ts";
 import { copyRows, SESSION_TABLES } from "../migrate/upgraded_tables.ts";
 import { type OpeningRequest, type StoredData, Unreadable } from "../stored_data.ts";
 import { definitionOf, storedDefinition } from "./tables/column_sql.ts";

@@ -4,13 +4,13 @@ import {
   type Measured,
   type OpenDatabase,
 } from "../../database/provider.ts";
-import { removeIfThere } from "../../../platform/files.ts";
+import { inodeAt, removeIfThere } from "../../../platform/files.ts";
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
 import { type ProviderStatistics, StorageFailure, type StoreSpec } from "../../contract.ts";
-import { inodeAt, ProviderLock } from "../../lock.ts";
+import { ProviderLock } from "../../lock.ts";
 import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";

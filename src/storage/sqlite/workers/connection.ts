@@ -1,8 +1,8 @@
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import { behindLinks } from "../../../platform/files.ts";
+import { behindLinks, inodeAt } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../platform/temporary_folder.ts";
-import { inodeAt, isReadOnly, sqliteCode } from "../../lock.ts";
+import { isReadOnly, sqliteCode } from "../result_codes.ts";
 import type { Failure } from "../../database/messages.ts";
 import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
 import { PAGE_SIZE } from "../page_size.ts";

@@ -1,7 +1,7 @@
 /** Finds a channel's counter below one of its stored offsets, as an older page of counters leaves it. */
 import type { DatabaseSync } from "node:sqlite";
 import type { StoreKind, StoreSpec } from "../../contract.ts";
-import { isDamaged } from "../../lock.ts";
+import { isDamaged } from "../result_codes.ts";
 import { FIRST_OFFSET, type Offset } from "../../record.ts";
 import { BrokenInvariant, reportDamage } from "../damage.ts";
 import { cached } from "./statements.ts";

@@ -1,7 +1,7 @@
 import { DatabaseSync } from "node:sqlite";
-import { removeIfThere } from "../../../platform/files.ts";
+import { createPrivate, removeIfThere } from "../../../platform/files.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
-import { createPrivate, SQLITE_NOTADB, sqliteCode } from "../../lock.ts";
+import { SQLITE_NOTADB, sqliteCode } from "../result_codes.ts";
 import { type Message, recordSize } from "../../record.ts";
 import { BOUNDED_PAGE_SIZE, PAGE_SIZE } from "../page_size.ts";
 import { isFull, openForWriting, pragma, sizeOf } from "./connection.ts";

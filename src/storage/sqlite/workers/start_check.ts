@@ -6,7 +6,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { FAULT, type Fault, faultSql, garbledArguments } from "../../check/faults.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
-import { sqliteCode } from "../../lock.ts";
+import { sqliteCode } from "../result_codes.ts";
 import { addChecksumColumns, GUARDED_TABLES } from "../checksums/columns.ts";
 import { defineSessionTests, FAILED_FILTER } from "../checksums/sessions.ts";
 import { pauseBeforeSecondRead } from "../damage.ts";

@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { ReserveShare } from "../../../database/reserve.ts";
-import { sqliteCode } from "../../../lock.ts";
+import { sqliteCode } from "../../result_codes.ts";
 import { BUSY_TIMEOUT_MS, pragma, SQLITE_BUSY } from "../connection.ts";
 
 /** SQLite's own limit on the number of pages in a database. */

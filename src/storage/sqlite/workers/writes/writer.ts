@@ -35,7 +35,7 @@ import { addStores, indexRecords, type OpenedStore, openStore } from "../opening
 import { type Pack, Unpacker } from "../../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "../reads/reads.ts";
-import { isDamaged, isFailedRead } from "../../../lock.ts";
+import { isDamaged, isFailedRead } from "../../result_codes.ts";
 import { pauseBeforeSecondRead, repeatingFailedRead, reportDamage } from "../../damage.ts";
 import { DamagedRemoval, type Removal } from "./damaged_removals.ts";
 import { WriteRefused } from "./refused.ts";
