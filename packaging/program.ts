@@ -1,4 +1,5 @@
 /** Bundles the program into a directory of JavaScript that needs no cache, lock file or network. */
+import { basename } from "node:path/posix";
 import { WHOLE_WORKER } from "../src/platform/worker_script.ts";
 import type { BuildKind } from "../src/version.ts";
 import { output } from "./command.ts";
@@ -21,31 +22,47 @@ const BUNDLE = ["bundle", "--quiet", "--platform=deno", "--minify", "--frozen"];
 const SOURCES = ["main.ts", "worker.ts", "src", "deno.json", "deno.lock", "package.json"];
 
 /**
- * The names of the modules that only a command, or the start of a broker or thread, imports. A module
- * that a reload or a request can import does not belong here, because an upgrade may have removed
- * its file by then.
+ * The modules that only a command, or the start of a broker or thread, imports. A module that a reload
+ * or a request can import does not belong here, because an upgrade may have removed its file by then.
+ * The bundle keeps only the names of the files, so no such module may share a name with one of these.
  */
-const IMPORTED_AT_START = [
-  "acl",
-  "amqp",
-  "backup",
-  "backups",
-  "check_storage",
-  "from_mosquitto",
-  "health",
-  "http",
-  "init",
-  "keys",
-  "migrate",
-  "migrate_postgresql",
-  "notices",
-  "passwd",
-  "provider",
-  "route",
-  "run_time_users",
-  "source",
-  "worker",
+export const IMPORTED_AT_START = [
+  "src/auth/http/source.ts",
+  "src/auth/jwt/keys.ts",
+  "src/auth/jwt/source.ts",
+  "src/auth/users/source.ts",
+  "src/cli/acl.ts",
+  "src/cli/channels/export.ts",
+  "src/cli/channels/import.ts",
+  "src/cli/channels/list.ts",
+  "src/cli/from_mosquitto.ts",
+  "src/cli/health.ts",
+  "src/cli/import.ts",
+  "src/cli/init.ts",
+  "src/cli/passwd.ts",
+  "src/cli/route.ts",
+  "src/cli/storage/backup.ts",
+  "src/cli/storage/check_storage.ts",
+  "src/cli/storage/migrate.ts",
+  "src/cli/storage/migrate_postgresql.ts",
+  "src/notices.ts",
+  "src/operations/v1/users/run_time_users.ts",
+  "src/server/services/amqp.ts",
+  "src/server/services/backups.ts",
+  "src/server/services/http.ts",
+  "src/server/warnings/for_check.ts",
+  "src/storage/backup/worker.ts",
+  "src/storage/memory/provider.ts",
+  "src/storage/postgresql/provider.ts",
+  "src/storage/recovery/worker.ts",
+  "src/storage/sqlite/loop/provider.ts",
+  "src/storage/sqlite/workers/worker.ts",
 ];
+
+/** Returns the name that the bundle gives the file of a module, without its hash. */
+export function bundledName(path: string): string {
+  return basename(path, ".ts");
+}
 
 /**
  * Bundles the working copy, with the kind of build and the revision written into it. Code splitting
@@ -96,10 +113,11 @@ export async function bundle(
  * memory even if the import never runs. It reads a module with a computed name only on demand.
  */
 export function withComputedImports(code: string): string {
+  const names = IMPORTED_AT_START.map(bundledName);
   return code.replace(
     /\bimport\(("\.\/(\w+)-[A-Z0-9]{8}\.js")\)/g,
     (call, literal: string, name: string) =>
-      IMPORTED_AT_START.includes(name) ? `import(String(${literal}))` : call,
+      names.includes(name) ? `import(String(${literal}))` : call,
   );
 }
 

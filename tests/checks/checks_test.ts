@@ -53,6 +53,8 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [iteration, LOW, 'select[few ? "all" : "iterate"](1);', "would take an error for the last row"],
   [loading, LOW, '\nimport {\n  a,\n} from "../../http/a.ts";', "loads src/http/a.ts"],
   [loading, LOW, '\nexport * from "jose";', "loads jose"],
+  [loading, "worker.ts", 'import "node:fs";', "loads node:fs into every storage thread"],
+  [loading, LOW, 'await import("./route.ts");', "has the name of a module in IMPORTED_AT_START"],
   [
     loading,
     "src/server/services/amqp.ts",

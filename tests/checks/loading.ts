@@ -1,5 +1,6 @@
 /** Checks that the code of an optional feature is reached only through a dynamic import. */
-import { type Check, resolve, search } from "./tree.ts";
+import { bundledName, IMPORTED_AT_START } from "../../packaging/program.ts";
+import { type Check, resolve, search, type Tree } from "./tree.ts";
 
 /** What a broker loads that has none of the features below: its entry, and its other services. */
 const ENTRIES = [
@@ -22,6 +23,8 @@ const OPTIONAL = [
   "src/auth/users/",
   "src/bridge/webhook/",
   "src/broker/presence/",
+  "src/cli/passwd.ts",
+  "src/cli/storage/migrate.ts",
   "src/http/",
   "src/import/",
   "src/mosquitto/",
@@ -31,20 +34,44 @@ const OPTIONAL = [
   "src/server/services/alerts.ts",
   "src/server/services/http.ts",
   "src/server/services/presence.ts",
+  "src/storage/memory/provider.ts",
+  "src/storage/postgresql/provider.ts",
+  "src/storage/sqlite/loop/provider.ts",
 ];
 
-const STATIC_IMPORT = /^(?:import|export) (?!type )(?:[\w\s{},*]+ from )?"([^"]+)"/gm;
+const STORAGE_THREAD = ["worker.ts", "src/storage/sqlite/workers/worker.ts"];
 
-export const loading: Check = (tree) => {
-  const imports = Map.groupBy(search(tree, /^(main\.ts|src\/)/, STATIC_IMPORT), ({ path }) => path);
-  const findings: string[] = [];
-  const loaded = new Set(ENTRIES);
+/** Each of these costs every thread that loads it more than a megabyte. */
+const HEAVY = ["node:crypto", "node:fs", "node:net", "node:stream", "node:zlib"];
+
+const STATIC_IMPORT = /^(?:import|export) (?!type )(?:[\w\s{},*]+ from )?"([^"]+)"/gm;
+const DYNAMIC_IMPORT = /\bimport\("(\.[^"]+)"\)/g;
+const SOURCE = /^(main\.ts|worker\.ts|src\/)/;
+
+export const loading: Check = (tree) => [
+  ...loadedEarly(tree, ENTRIES, OPTIONAL, "even if it is not configured; use import()"),
+  ...loadedEarly(tree, STORAGE_THREAD, HEAVY, "into every storage thread"),
+  ...sharedNames(tree),
+];
+
+function* loadedEarly(tree: Tree, entries: string[], unwanted: string[], says: string) {
+  const imports = Map.groupBy(search(tree, SOURCE, STATIC_IMPORT), ({ path }) => path);
+  const loaded = new Set(entries);
   for (const path of loaded) {
     for (const { place, match: [, written] } of imports.get(path) ?? []) {
       const target = written.startsWith(".") ? resolve(path, written) : written;
-      if (!OPTIONAL.some((optional) => target.startsWith(optional))) loaded.add(target);
-      else findings.push(`${place} loads ${target} even if it is not configured; use import()`);
+      if (!unwanted.some((each) => target.startsWith(each))) loaded.add(target);
+      else yield `${place} loads ${target} ${says}`;
     }
   }
-  return findings;
-};
+}
+
+function* sharedNames(tree: Tree) {
+  const names = IMPORTED_AT_START.map(bundledName);
+  for (const { path, place, match: [, written] } of search(tree, SOURCE, DYNAMIC_IMPORT)) {
+    const target = resolve(path, written);
+    if (names.includes(bundledName(target)) && !IMPORTED_AT_START.includes(target)) {
+      yield `${place} imports ${target}, which has the name of a module in IMPORTED_AT_START`;
+    }
+  }
+}
