@@ -22,11 +22,20 @@ export function sizeOf(ranges: OffsetRanges): number {
   return ranges.reduce((sum, [from, to]) => sum + to - from, 0);
 }
 
+/** The arguments may be unsorted, and may have empty ranges. */
 export function subtract(ranges: OffsetRanges, removed: OffsetRanges): OffsetRanges {
-  for (const [start, end] of removed) {
-    ranges = ranges
-      .flatMap(([from, to]) => [[from, Math.min(to, start)], [Math.max(from, end), to]] as const)
-      .filter(([from, to]) => from < to);
+  const cuts = unite(removed, []);
+  const rest: [Offset, Offset][] = [];
+  let at = 0;
+  for (let [from, to] of unite(ranges, [])) {
+    for (; at < cuts.length && cuts[at][0] < to; at++) {
+      const [start, end] = cuts[at];
+      if (from < start) rest.push([from, start]);
+      from = Math.max(from, end);
+      // The next range may begin within this cut.
+      if (end > to) break;
+    }
+    if (from < to) rest.push([from, to]);
   }
-  return ranges;
+  return rest;
 }

@@ -293,7 +293,7 @@ function withoutOwedHoles({ has, owed }: ProgressNote, passed: OffsetRanges): Of
   const end = has.at(-1)?.[1] ?? 0;
   if (passed.every(([from]) => from >= end)) return passed;
   const guarded = Object.values(owed).map(([from, lastRefused]) => [lastRefused, from] as const);
-  return guarded.length === 0 ? passed : subtract(unite([], passed), unite([], guarded));
+  return guarded.length === 0 ? passed : subtract(passed, guarded);
 }
 
 function addRecords(note: ProgressNote, records: readonly StreamRecord[], accepted: boolean): void {

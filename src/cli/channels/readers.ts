@@ -1,7 +1,9 @@
 /** Lists who has a stored position in a channel. */
+import { owedRanges } from "../../broker/channels/append/acknowledged.ts";
 import type { ChannelCounters, ChannelData } from "../../storage/channels/channel_data.ts";
 import { decodedLevel, VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
 import { parseNote } from "../../storage/notes/kind.ts";
+import { sizeOf, subtract } from "../../storage/offset_ranges.ts";
 import { clientOfReader, groupOfReader } from "../../storage/readers.ts";
 import type { Offset } from "../../storage/record.ts";
 
@@ -31,12 +33,9 @@ async function ofLog(source: ChannelData, channel: ChannelCounters): Promise<Lis
   const positions = await source.positions(channel);
   // A running broker may have moved on, and no position should seem to lie beyond the end.
   const { floor, next } = await source.channel(channel.name) ?? channel;
-  return positions.flatMap(({ reader, offset: position, acknowledgedRanges = [] }) => {
-    let [at, behind] = [position, 0];
-    for (const [i, length] of [...acknowledgedRanges, Infinity].entries()) {
-      if (i % 2 === 0) behind += Math.max(0, Math.min(next, at + length) - Math.max(floor, at));
-      at += length;
-    }
+  return positions.flatMap((standing) => {
+    const { reader, offset: position } = standing;
+    const behind = sizeOf(subtract(owedRanges(standing), [[0, floor], [next, Infinity]]));
     const named = nameOf(reader);
     return named ? { ...named, position, behind, missed: Math.max(0, floor - position) } : [];
   });
