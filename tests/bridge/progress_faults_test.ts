@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { temporaryPlace } from "../support/broker_process.ts";
 
 const SENDER = "../../src/bridge/outbound/sent_progress.ts";
+const START = "../../src/bridge/outbound/first_progress.ts";
 const PLACEMENT = "../../src/bridge/outbound/placement.ts";
 const RECEIVER = "../../src/broker/peers/received_progress.ts";
 const TESTS = "./progress_model_test.ts";
-const COPIED = [SENDER, PLACEMENT, RECEIVER, TESTS, "./progress_model.ts"].map((path) =>
+const COPIED = [SENDER, START, PLACEMENT, RECEIVER, TESTS, "./progress_model.ts"].map((path) =>
   urlOf(path)
 );
 
@@ -20,7 +21,7 @@ const FAULTS = [
   ["a refill ends at once", SENDER, "this.#lowestUnsent) >= loss.end", "this.#lowestUnsent) >= 0"],
   ["acknowledgements imply nothing", SENDER, "if (!isNoted) return;", "return;"],
   ["lost held topics count as sent", SENDER, "state.held[0] > held.length", "false"],
-  ["passed records count as sent", SENDER, "if (takesOver) this.#cutBack(isUnplaced);", ""],
+  ["passed records count as sent", START, "cutBack(reader, noted, isUnplaced)", "noted"],
   ["a lost stream has no past", PLACEMENT, "isGone ? Math.min", "false ? Math.min"],
   ["a note needs no witness", PLACEMENT, "isProved ? notes", "true ? notes"],
   ["the peer proves nothing", PLACEMENT, "isProved ? notes", "false ? notes"],

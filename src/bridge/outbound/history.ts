@@ -81,8 +81,11 @@ export class RuleHistory {
 
   /** Returns true if the rule now carries topics that another one had before. */
   takesOver(rule: OutboundRule): boolean {
-    const existed = this.before.some((old) => isSame(old, rule.settings));
-    return this.#predecessors(rule.settings, existed).length > 0;
+    return this.#predecessors(rule.settings, this.#existed(rule)).length > 0;
+  }
+
+  #existed(rule: OutboundRule): boolean {
+    return this.before.some((old) => isSame(old, rule.settings));
   }
 
   #owns(store: AppendStore): boolean {
@@ -141,7 +144,7 @@ export class RuleHistory {
     positionOf: (reader: string) => Promise<Offset | undefined> | Offset | undefined,
   ): Promise<Offset | undefined> {
     const own = await positionOf(rule.reader);
-    const existed = own !== undefined && this.before.some((old) => isSame(old, rule.settings));
+    const existed = own !== undefined && this.#existed(rule);
     const offsets = existed ? [own] : [];
     for (const old of this.#predecessors(rule.settings, existed)) {
       const offset = await positionOf(readerOf(this.deps.settings.name, old));

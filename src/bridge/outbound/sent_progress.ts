@@ -37,15 +37,9 @@ import {
   type VersionReport,
 } from "../../broker/peers/progress_format.ts";
 import type { Offset } from "../../storage/record.ts";
+import { firstProgress, type StreamStart } from "./first_progress.ts";
 import { firstOf, lower, type PeerLoss } from "./peer_loss.ts";
-import {
-  endedAt,
-  isAt,
-  isSalvaged,
-  newStream,
-  type PeerStream,
-  remembered,
-} from "./peer_stream.ts";
+import { isAt, isSalvaged, newStream, type PeerStream, remembered } from "./peer_stream.ts";
 import { placementBy } from "./placement.ts";
 import type { StreamNote } from "./stream_note.ts";
 
@@ -80,13 +74,6 @@ export interface StreamTerms {
   owedKey(topic: string): string;
 }
 
-export interface StreamStart {
-  /** False if no position is stored, so that the reader begins like a new one. */
-  readonly hasPosition: boolean;
-  /** True if the rule now carries topics that another one has carried until this start. */
-  readonly takesOver: boolean;
-}
-
 export type Mover = "rule" | "operator";
 
 export type StreamState =
@@ -115,12 +102,10 @@ const CURRENT = { name: "current" } as const;
 export class SentProgress {
   state: StreamState = CURRENT;
   /** What cannot be sent again. It stays until `dismiss`. */
-  notices: Pick<StreamNote, "deleted" | "unknownBelow" | "salvaged" | "skippedBelow"> = {
-    deleted: 0,
-  };
+  notices: Pick<StreamNote, "deleted" | "unknownBelow" | "salvaged" | "skippedBelow">;
   #stream: PeerStream;
   /** The streams of the peers that the bridge has left, the last one first. */
-  #former: readonly PeerStream[] = [];
+  #former: readonly PeerStream[];
   /** The rule has read on from here without a seek. */
   #start: Offset;
   #replay: StreamNote["replay"];
@@ -132,48 +117,17 @@ export class SentProgress {
     private readonly reader: ReaderView,
     private readonly terms: StreamTerms,
     note: StreamNote | undefined,
-    { hasPosition, takesOver }: StreamStart,
+    start: StreamStart,
   ) {
-    this.#stream = newStream(this.terms.newId());
-    this.#start = reader.position;
-    // A note without a peer says that nothing has gone to a saguin, or that an operator starts anew.
-    const mayHaveSent = reader.end > reader.floor && note?.peer !== "";
-    const wasUnplaced = note !== undefined && note.unplacedAt === note.top;
-    const isUnplaced = wasUnplaced || !hasPosition && mayHaveSent;
-    if (note !== undefined) this.#load(note, !isUnplaced);
-    if (takesOver) this.#cutBack(isUnplaced);
-    if (isUnplaced && !takesOver) {
-      this.state = { name: "unplaced", held: note?.held };
-      this.#start = Math.min(note?.start ?? reader.position, reader.end);
-    } else if (this.#stream.loss !== undefined) this.#takeLoss();
-  }
-
-  #load(note: StreamNote, hasPosition: boolean): void {
-    const { id, peer, aliases, versions, highest, salvages, loss } = note;
-    const { deleted, unknownBelow, salvaged, skippedBelow, former = [] } = note;
-    const { sent, top } = note;
-    // A salvage can shorten the log, whose offsets are then used again.
-    const stream = { id, peer, aliases, sent, top, versions, highest, salvages, loss };
-    this.#stream = endedAt(stream, this.reader.end);
-    this.#former = former;
-    // A kill can leave a note that has passed a refused record, without the note of its held topic.
-    const [{ position }, end] = [this.reader, this.#stream.top];
-    const mayLackHeld = hasPosition && note.held !== undefined && position < end;
-    this.#replay = note.replay ?? (mayLackHeld ? [position, end] : undefined);
+    const first = firstProgress(reader, note, start, terms.newId());
+    this.#stream = first.stream;
+    this.#start = first.start;
+    this.#replay = first.replay;
+    this.#former = note?.former ?? [];
+    const { deleted = 0, unknownBelow, salvaged, skippedBelow } = note ?? {};
     this.notices = { deleted, unknownBelow, salvaged, skippedBelow };
-  }
-
-  /**
-   * The notes of both ends cover the records that the rule has passed over. Some of those are now its
-   * own, so the notes say nothing from its position on.
-   */
-  #cutBack(isUnplaced: boolean): void {
-    const { loss, peer } = this.#stream;
-    const { position, end } = this.reader;
-    // The peer's notes are cut only by the next claim.
-    if (peer !== "") this.#replay = [Math.min(position, this.#replay?.[0] ?? position), end];
-    if (loss !== undefined && !loss.isOnlyDoubt && !isUnplaced) return;
-    this.#stream = { ...endedAt(this.#stream, position), loss: undefined };
+    if (first.isUnplaced) this.state = { name: "unplaced", held: note?.held };
+    else if (this.#stream.loss !== undefined) this.#takeLoss();
   }
 
   /** Moves a stored loss from the stream into the state. */
