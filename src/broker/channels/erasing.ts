@@ -69,7 +69,9 @@ export async function eraseRecords(log: ErasedLog, filter: string): Promise<Offs
       from = read.belowFloor ? read.floor : read.next;
       if (read.belowFloor || read.records.length === 0) continue;
       const offsets = read.records.map(({ offset }) => offset);
-      await eraseOffsets(log, offsets);
+      await store.erase(offsets);
+      log.tail?.clear();
+      readAhead.forget(store);
       for (const offset of offsets) {
         if (erased.at(-1)?.[1] === offset) erased.at(-1)![1]++;
         else erased.push([offset, offset + 1]);
@@ -77,14 +79,4 @@ export async function eraseRecords(log: ErasedLog, filter: string): Promise<Offs
     }
   }
   return unite(erased, []);
-}
-
-/** @throws StorageFailure */
-export async function eraseOffsets(
-  { store, tail }: ErasedLog,
-  offsets: readonly Offset[],
-): Promise<void> {
-  await store.erase(offsets);
-  tail?.clear();
-  readAhead.forget(store);
 }

@@ -9,7 +9,6 @@ import { jobTopic } from "../../../topics/dead_letter.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { ERASED_TOPIC, isLost } from "../../../storage/erased.ts";
 import { type OffsetRanges, unite } from "../../../storage/offset_ranges.ts";
-import { eraseOffsets } from "../erasing.ts";
 import { DeadLetterNotes } from "./dead_letter_notes.ts";
 
 const BATCH = 256;
@@ -33,7 +32,7 @@ interface DeadLetterSource {
  * Dead letters are stored in a log, and only the oldest record of a log can be deleted. The offsets
  * of handled dead letters are therefore kept in a separate stored list. A handled dead letter is
  * deleted once it is the oldest record and no subscriber needs it. Until then a purged one is
- * emptied, or, if a reader is owed it, hidden from later readers.
+ * hidden from later readers. It is not emptied, because an HTTP reader may hold a cursor before it.
  */
 export class UnresolvedDeadLetters {
   /** The dead letters that an operator has handled. */
@@ -187,13 +186,8 @@ export class UnresolvedDeadLetters {
       // Delete records first, because a full provider has no space for the note.
       await this.#trim(this.#closing(range));
       if (this.count(...range) === 0) return count;
-      if (only !== undefined && only < this.#firstOwed) {
-        await eraseOffsets(this.log, [only]);
-        await this.#store(this.#closing(range), []);
-      } else {
-        const purged = this.#stillStored(unite(this.log.purged, [range]));
-        await this.#store(this.#closing(range), [], purged);
-      }
+      const purged = this.#stillStored(unite(this.log.purged, [range]));
+      await this.#store(this.#closing(range), [], purged);
       return count;
     });
   }
