@@ -7,7 +7,7 @@ import { outcomeOf } from "../../support/in_process.ts";
 import { freePort } from "../../support/ports.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
-import { jsonLines, numbered, parsed, siteOn } from "./site.ts";
+import { HOUR, jsonLines, NOW, numbered, parsed, siteOn } from "./site.ts";
 
 const FIXTURES = new URL("../../../fixtures/stored/", import.meta.url).pathname;
 
@@ -64,6 +64,19 @@ Deno.test("beside a running broker, an export is what the HTTP route answers", a
   } finally {
     await broker.kill();
   }
+});
+
+Deno.test("an empty export says that older records may lie behind newer ones", async () => {
+  using site = siteOn("sqlite");
+  await site.imports(
+    "log",
+    jsonLines(numbered(4, (n) => ({ time: NOW - (n < 3 ? 1 : 30) * HOUR }))),
+  );
+  const { code, stdout, stderr } = await outcomeOf(
+    ["--export", site.source, "--channel", "log", "--from", "40h", "--to", "20h"],
+  );
+  assert.deepEqual([code, stdout], [0, ""]);
+  assert.match(stderr, /offset 1 is already later than that range; .* only by their offsets/);
 });
 
 Deno.test("S405 an export names damaged records, leaves them out and fails", async () => {
