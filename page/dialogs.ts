@@ -84,7 +84,11 @@ export function actionButton(action: Action): Content {
 interface DeletionAnswer {
   readonly done: boolean;
   readonly rows?: number;
-  readonly skipped?: readonly { readonly channel: string; readonly reason: string }[];
+  readonly skipped?: readonly {
+    readonly channel?: string;
+    readonly provider: string;
+    readonly reason: string;
+  }[];
 }
 
 async function send({ name, deletes }: Action, body: ActionBody) {
@@ -97,10 +101,10 @@ async function send({ name, deletes }: Action, body: ActionBody) {
   }
   const { done, rows = 0, skipped = [] } = await ask<DeletionAnswer>(deletes, { method: "DELETE" });
   if (skipped.length > 0) {
-    const names = skipped.map(({ channel, reason }) => `${channel} (${reason})`).join(", ");
-    const error = new Error(
-      `the rest is deleted, but not what these former channels hold: ${names}`,
+    const names = skipped.map(({ channel, provider, reason }) =>
+      `${channel === undefined ? `provider ${provider}` : `former channel ${channel}`} (${reason})`
     );
+    const error = new Error(`the rest is deleted, but not the data in ${names.join(", ")}`);
     throw Object.assign(error, { status: 409 });
   }
   return { done: rows, running: !done };

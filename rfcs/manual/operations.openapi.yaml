@@ -1199,8 +1199,8 @@ paths:
       summary: "Delete the rows, records and values of a topic filter."
       description: >-
         Sparkplug births and dead letters go too, and so does the data of channels that are no longer configured. If such a
-        channel cannot be changed, the answer's list `skipped` has its channel, provider and reason. Rows that arrive meanwhile
-        may remain.
+        channel cannot be changed, the answer's list `skipped` has its channel, provider and reason. An entry without a channel is
+        a provider that nothing uses and that was not read. Rows that arrive meanwhile may remain.
       parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
       responses:
         "200":

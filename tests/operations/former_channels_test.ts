@@ -10,6 +10,7 @@ import {
   runToEnd,
 } from "../support/broker_process.ts";
 import { left, subscribed, taken } from "../support/clients.ts";
+import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import {
@@ -70,6 +71,28 @@ Deno.test("05 17.50 a new bridge does not get a purged dead letter, also after a
   for (const n of [1, 3]) await taken(reader, `letters/${n}`);
 });
 
+Deno.test("05 17.50 over HTTP, only a reader with a cursor gets a purged dead letter", async () => {
+  const port = freePort();
+  await using plant = await Plant.open({
+    channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
+  });
+  await plant.broker.stop();
+  const text = Deno.readTextFileSync(plant.broker.configurationPath);
+  const http = `broker:\n  http: {listen: {tcp: {address: "127.0.0.1:${port}"}}}\n`;
+  plant.broker.configure(() => text.replace("broker:\n", http));
+  await plant.broker.startAgain();
+  const read = async (query: string) => {
+    const url = `http://127.0.0.1:${port}/v1/channels/welds__dlq/records?${query}`;
+    const { records, next } = await (await fetch(url)).json();
+    return { offsets: records.map(({ offset }) => offset), next };
+  };
+  await plant.failJobs(3);
+  const { next } = await read("from=0&limit=1");
+  assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 2 }), [200, 1]);
+  assert.deepEqual((await read("from=0")).offsets, [1, 3]);
+  assert.deepEqual((await read(`from=${next}`)).offsets, [2, 3]);
+});
+
 Deno.test("05 17.50 an erasure of the oldest dead letter leaves the floor where it is", async () => {
   await using plant = await Plant.open({
     channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
@@ -113,6 +136,16 @@ Deno.test("05 17.51 an unused provider that cannot be read is logged, and named 
   const [{ channel, provider }] = (await erase(plant, "orders/1")).skipped;
   assert.deepEqual([channel, provider], [undefined, "cold"]);
   await plant.broker.line(/WARN.*cannot read a provider that nothing uses.*provider=cold/);
+});
+
+Deno.test("05 17.51 a deletion names an unused PostgreSQL server, for which no start waits", async () => {
+  await using plant = await Plant.open({
+    channels: ORDERS,
+    otherProviders: () =>
+      `spare: {type: postgresql, url: "postgres://a@127.0.0.1:${freePort()}/a"}`,
+  });
+  const [{ channel, provider }] = (await erase(plant, "orders/1")).skipped;
+  assert.deepEqual([channel, provider], [undefined, "spare"]);
 });
 
 Deno.test("05 17.51 a killed drop can be repeated, and a peer gets the next channel whole", async () => {

@@ -26,7 +26,7 @@ export async function findFormerChannels(
   for (const { provider, reason } of unread) {
     log.warn("cannot read a provider that nothing uses", { provider, error: reason });
   }
-  await former.load(found, unread);
+  await former.load(found, [...unread, ...spareServers(configuration)]);
   logFormerChannels(former.all, configuration, log);
 }
 
@@ -80,9 +80,19 @@ export async function formerChannelWarnings(
 }
 
 /**
- * A provider that has lost its last channel is not opened. A spare PostgreSQL server is left alone,
- * because it may be out of reach for good, and every start would wait for it.
+ * A PostgreSQL server that nothing uses is not asked for its channels, because it may be out of reach
+ * for good, and every start would wait for it.
  */
+function spareServers(configuration: Configuration): SkippedChannel[] {
+  const used = providersInUse(configuration);
+  const reason =
+    "nothing uses it, so it is not open; delete its data yourself, or take it out of the file";
+  return [...configuration.storage.providers.values()]
+    .filter(({ name, type }) => type === "postgresql" && !used.has(name))
+    .map(({ name }) => ({ provider: name, reason }));
+}
+
+/** Reads the files of the providers that are not opened, because they have lost their last channel. */
 async function ofClosedProviders(configuration: Configuration, by: Inspector) {
   const used = providersInUse(configuration);
   const seen = new Set(inUse(configuration).map((provider) => realPath(placeOf(provider))));

@@ -19,7 +19,7 @@ import { DeadLetterNotes } from "../queue/dead_letter_notes.ts";
 import { type FormerChannel, formerWarning, holdsEntries } from "./description.ts";
 
 export interface SkippedChannel {
-  /** Absent if the provider cannot be read, so that its channels are unknown. */
+  /** Absent if the provider was not read, so that its channels are unknown. */
   readonly channel?: string;
   readonly provider: string;
   readonly reason: string;
@@ -42,7 +42,7 @@ export class FormerChannels {
 
   /**
    * @param ofClosed the channels of the providers that are not open
-   * @param unread those of these providers that cannot be read
+   * @param unread those of these providers that were not read
    * @throws StorageFailure
    */
   async load(ofClosed: readonly FormerChannel[], unread: readonly SkippedChannel[]): Promise<void> {
