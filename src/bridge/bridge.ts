@@ -202,6 +202,10 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     return this.outbox.oldest;
   }
 
+  isHeldUp(): boolean {
+    return this.outbox.isHeldUp;
+  }
+
   ended({ reason, kind }: ConnectionLoss): void {
     const { deps, deps: { settings, connected } } = this;
     const peer = deps.addresses.current.text;

@@ -57,6 +57,8 @@ export interface ConnectionEvents {
   read(): Promise<void> | undefined;
   drained(): void;
   unanswered(): Message | undefined;
+  /** Returns true if a backlog can go on only with an acknowledgement that is still to come. */
+  isHeldUp(): boolean;
   /** Called once when the connection ends. No other event follows. */
   ended(loss: ConnectionLoss): void;
 }
@@ -102,6 +104,8 @@ export class PeerConnection {
   #suspicion: string | undefined;
   #open = false;
   #paused = false;
+  /** True from an acknowledgement until `#prompt` sends its ping. */
+  #mayPrompt = false;
   #timer: Timer | undefined;
   #heardAt = 0;
   #wroteAt = 0;
@@ -188,11 +192,24 @@ export class PeerConnection {
       // The peer's acknowledgements wait behind a large message that is still arriving.
       if (input.inPacket) this.#owed = undefined;
       const pause = this.#ended ? undefined : this.events.read();
+      this.#prompt();
       if (pause === undefined) continue;
       this.#paused = true;
       await pause;
       this.#paused = false;
     }
+  }
+
+  /**
+   * Under Nagle's algorithm, as in mosquitto, the peer holds its next acknowledgement back until TCP has
+   * confirmed the last one. That takes 40 ms if this end sends nothing, and a ping ends the wait.
+   */
+  #prompt(): void {
+    if (!this.#mayPrompt || this.#ended || this.packets.length > 0 || !this.events.isHeldUp()) {
+      return;
+    }
+    this.#mayPrompt = false;
+    this.send(PINGREQ);
   }
 
   #take(packet: PeerAcknowledgement | Incoming): void {
@@ -202,6 +219,7 @@ export class PeerConnection {
       this.end({ reason: `the peer hung up${packet.code ? ": " + refusalText(packet) : ""}` });
     } else if (packet.packetId !== 0) {
       if (this.#defining.size > 0) this.#confirmAlias(packet);
+      this.#mayPrompt = true;
       this.events.answered(packet);
     }
   }

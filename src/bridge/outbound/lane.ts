@@ -476,6 +476,15 @@ export class BridgeLane implements HoldOwner {
     }
   }
 
+  /**
+   * True if a limit of 1 holds up the Sparkplug order. Only then do most acknowledgements let nothing
+   * out, because the next message waits for the one of its own topic.
+   */
+  get isHeldUp(): boolean {
+    return this.#sparkplug.next(this.deps.window) !== undefined && this.ready.length === 0 &&
+      this.#mostPerSparkplugTopic === 1;
+  }
+
   get #mostPerSparkplugTopic(): number {
     const { perTopic, skipping, settings: { wholeWindow, inflightPerTopic } } = this.deps;
     if (skipping && !this.#chainsSparkplug) return 1;

@@ -155,6 +155,10 @@ export class BridgeOutbox {
     return this.#flights.size;
   }
 
+  get isHeldUp(): boolean {
+    return this.#flights.size > 0 && this.#lanes.values().some((lane) => lane.isHeldUp);
+  }
+
   get oldest(): Message | undefined {
     return this.#flights.values().next().value?.parcel.message;
   }
