@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { BridgeReport } from "../../src/bridge/report.ts";
 import { Plant } from "../operations/plant.ts";
-import { temporaryPlace } from "../support/broker_process.ts";
+import { runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
 import { parkSkipAndRetry } from "./parking_scenario.ts";
@@ -54,6 +54,8 @@ Deno.test("D18.11 a parked topic outlives a stop and a kill, and an operator ret
   await report(({ sent }) => sent >= 40);
 
   await plant.broker.stop();
+  const listed = await runToEnd(["--channels", plant.broker.database]);
+  assert.match(listed.stdout, /^log .*\n {2}bridge up .*: position 41, 20 behind$/m);
   await plant.broker.startAgain();
   await publish(plant, "log/no=20", "log/yes=20");
   await report(({ sent, parked_records }) => sent > 0 && parked_records === 41);
@@ -173,6 +175,23 @@ Deno.test("D18.8 under MQTT 5 a skipped record starts its topic again, one recor
   peer.onPublish = () => undefined;
   await publish(site, ...lines);
   assert.equal((await site.bridge(hasTenWaiting)).in_flight, 1);
+});
+
+Deno.test("D18.50 a ping asks for the acknowledgement that holds up the Sparkplug order", async () => {
+  using peer = new ScriptedPeer();
+  peer.onPublish = () => undefined;
+  await using site = await Site.start({
+    bridges: { up: to(peer, EVERYTHING, { inflight_per_topic: 1 }) },
+  });
+  await site.bridge(({ state }) => state === "connected");
+  await publish(site, "spBv1.0/g/NDATA/a=1", "spBv1.0/g/NDATA/b=2", "spBv1.0/g/NDATA/b=3");
+  await site.bridge(({ in_flight, lag_records }) => in_flight === 2 && lag_records === 3);
+  const [first, second] = peer.all("publish");
+  peer.send({ cmd: "puback", messageId: first.messageId });
+  await peer.got("pingreq", 1);
+  peer.send({ cmd: "puback", messageId: second.messageId });
+  await peer.got("publish", 3);
+  assert.equal(peer.all("pingreq").length, 1);
 });
 
 Deno.test("D18.8 a written inflight_per_topic does not slow down topics without keep", async () => {

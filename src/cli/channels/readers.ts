@@ -1,11 +1,12 @@
 /** Lists who has a stored position in a channel. */
 import { owedRanges } from "../../broker/channels/append/acknowledged.ts";
 import type { ChannelCounters, ChannelData } from "../../storage/channels/channel_data.ts";
-import { decodedLevel, VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
-import { parseNote } from "../../storage/notes/kind.ts";
+import { decodedLevel, HELD_TOPIC, VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
+import { type NoteKind, parseNote } from "../../storage/notes/kind.ts";
 import { sizeOf, subtract } from "../../storage/offset_ranges.ts";
 import { clientOfReader, groupOfReader } from "../../storage/readers.ts";
-import type { Offset } from "../../storage/record.ts";
+import type { Message, Offset } from "../../storage/record.ts";
+import { matches } from "../../topics/filter.ts";
 
 export interface ListedReader {
   readonly kind: "session" | "group" | "bridge";
@@ -33,33 +34,57 @@ async function ofLog(source: ChannelData, channel: ChannelCounters): Promise<Lis
   const positions = await source.positions(channel);
   // A running broker may have moved on, and no position should seem to lie beyond the end.
   const { floor, next } = await source.channel(channel.name) ?? channel;
-  return positions.flatMap((standing) => {
+  const readers = positions.flatMap((standing) => {
     const { reader, offset: position } = standing;
     const behind = sizeOf(subtract(owedRanges(standing), [[0, floor], [next, Infinity]]));
     const named = nameOf(reader);
     return named ? { ...named, position, behind, missed: Math.max(0, floor - position) } : [];
   });
+  const bridges = readers.filter(({ kind }) => kind === "bridge");
+  if (bridges.length === 0) return readers;
+  // A bridge's position passes the records of a refused topic, whose note names no rule.
+  for await (const stored of notesOf(source, HELD_TOPIC, "held/+", channel.name, "+")) {
+    const held = parseNote(HELD_TOPIC, stored);
+    if (held === undefined) continue;
+    const bridge = `${decodedLevel(stored.topic, 1)} `;
+    const rules = bridges.filter(({ name }) => name.startsWith(bridge));
+    const rule = rules.find(({ name }) => matches(name.split(" ")[1], held.topic)) ?? rules.at(0);
+    if (rule !== undefined) rule.behind += held.records;
+  }
+  return readers;
 }
 
 /** In a `latest` channel only bridges have positions, and these are notes. */
 async function ofValues(source: ChannelData, channel: ChannelCounters): Promise<ListedReader[]> {
-  const notes = await source.channel(VALUE_POSITION.store);
-  if (notes === undefined) return [];
   const readers: ListedReader[] = [];
-  const filters = [`+/${encodeURIComponent(channel.name)}`];
-  for await (const page of source.pages(notes, { from: 0, end: Infinity, filters })) {
-    for (const { message } of page.filter((each) => "message" in each)) {
-      const { topic } = message;
-      if (!VALUE_POSITION.topics.test(topic) || decodedLevel(topic, 1) !== channel.name) continue;
-      const named = nameOf(decodedLevel(topic, 0) ?? "");
-      if (named === undefined || message.payload.length === 0) continue;
-      // After a garbled note, the bridge sends all values.
-      const position = parseNote(VALUE_POSITION, message) ?? 0;
-      const behind = await source.countValues(channel, position);
-      readers.push({ ...named, position, behind, missed: 0 });
-    }
+  for await (const stored of notesOf(source, VALUE_POSITION, "+", channel.name)) {
+    const named = nameOf(decodedLevel(stored.topic, 0) ?? "");
+    if (named === undefined) continue;
+    // After a garbled note, the bridge sends all values.
+    const position = parseNote(VALUE_POSITION, stored) ?? 0;
+    const behind = await source.countValues(channel, position);
+    readers.push({ ...named, position, behind, missed: 0 });
   }
   return readers;
+}
+
+/** Yields the notes of a kind whose topics have the channel's name between the other levels. */
+async function* notesOf<T>(
+  source: ChannelData,
+  kind: NoteKind<T>,
+  before: string,
+  channel: string,
+  ...after: string[]
+): AsyncGenerator<Message> {
+  const notes = await source.channel(kind.store);
+  if (notes === undefined) return;
+  const filter = [before, encodeURIComponent(channel), ...after].join("/");
+  for await (const page of source.pages(notes, { from: 0, end: Infinity, filters: [filter] })) {
+    for (const { message } of page.filter((each) => "message" in each)) {
+      const { topic, payload } = message;
+      if (payload.length > 0 && kind.topics.test(topic) && matches(filter, topic)) yield message;
+    }
+  }
 }
 
 function nameOf(reader: string): Pick<ListedReader, "kind" | "name"> | undefined {
