@@ -102,7 +102,7 @@ export async function assertFormerChannels(
     assert.equal(check.code, 0, check.stderr);
     assert.match(
       check.stderr,
-      /channel log is not.*2,500 rec.*\n.*state.*300 values.*\n.*300 jobs and 6 dead/,
+      /channel log is not.*2,500 rec.*\n.*state.*300 values.*\n.*300 jobs and 6 dead.*channel welds__dlq/,
     );
     broker.lines.length = 0;
     await broker.startAgain();

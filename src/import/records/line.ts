@@ -121,7 +121,8 @@ function timeOf(name: string, ms: unknown): number | undefined {
   const latest = name === "time" ? LATEST_MS : LATEST_MS + LONGEST_EXPIRY_MS;
   if (ms === undefined) return undefined;
   if (typeof ms === "number" && Number.isInteger(ms) && ms >= 0 && ms <= latest) return ms;
-  throw bad(`${name} is a whole number of milliseconds since 1970`);
+  const hint = typeof ms === "number" && ms > latest ? ", and this one is too large" : "";
+  throw bad(`${name} is a whole number of milliseconds since 1970${hint}`);
 }
 
 /** Returns the interval as it was published. The line's own is only what was left at the export. */

@@ -33,6 +33,10 @@ export function formerWarning(
   const removal = isClosed
     ? `delete the data of provider ${provider}, which nothing uses`
     : "drop it under Channels on the page";
+  const letters = former.stores.find(({ channel, entries }) =>
+    channel === name + DEAD_LETTER_SUFFIX && entries > 0
+  );
+  const hint = letters ? `; its dead letters are exported as channel ${letters.channel}` : "";
   return `channel ${name} ${change}, so nobody can reach what it has in provider ${provider} ` +
-    `(${contentsText(former)}); put it back, or save it with saguin --export and ${removal}`;
+    `(${contentsText(former)}); put it back, or save it with saguin --export and ${removal}${hint}`;
 }

@@ -21,7 +21,8 @@ interface ReaderSeek {
   readonly to: string;
 }
 
-const NO_READER = "no such session or group reads the channel";
+const NO_READER =
+  "no such session or group reads the channel; write mqtt:<client id> or group:<name>/<filter>";
 
 /**
  * Resolves when the position is stored.
