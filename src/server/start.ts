@@ -22,7 +22,7 @@ import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { awaitLeases, standBy } from "./standby.ts";
 import { StopSteps } from "./stop_steps.ts";
 import { placeTemporaryFiles } from "./temporary_files.ts";
-import { forgetUnsavedImports } from "./unsaved_imports.ts";
+import { loadEarlierImports } from "./earlier_imports.ts";
 import { findFormerChannels } from "./warnings/former_channels.ts";
 import { settingWarnings } from "./warnings/settings.ts";
 import { SalvageInterrupted } from "../storage/recovery/recovery.ts";
@@ -121,7 +121,7 @@ export async function startBroker(
       providers,
       services.identities.access,
       async (made) => {
-        await forgetUnsavedImports(made, configuration);
+        await loadEarlierImports(made, configuration);
         await services.join(made, providers);
       },
     );

@@ -578,6 +578,7 @@ export class Sessions {
       if (consumer === undefined || consumer.position >= channel.store.floor()) continue;
       // A session that has unsubscribed is owed only what it has been sent.
       if (!this.deps.joins.reaches(session, channel)) consumer.skipDeleted();
+      consumer.skipDeletedImports();
       if (consumer.position < channel.store.floor()) passed.add(channel);
     }
     return passed;

@@ -12,6 +12,9 @@ import { type Message, recordSize } from "../../storage/record.ts";
 import { moment } from "../../storage/snapshot/file_header.ts";
 import { intersects } from "../../topics/filter.ts";
 import { counted } from "../counted.ts";
+import { type ListedReader, readersOf } from "./readers.ts";
+
+const MOST_NAMED = 10;
 
 /** A time in seconds is read as one of that year. */
 const END_OF_1970 = fromMilliseconds(Date.UTC(1971, 0));
@@ -65,6 +68,9 @@ export class ImportSummary {
     const sentences = await this.#retention.sentences(earlier);
     const { data, floor, next } = earlier;
     if (channel.type === "append" && data !== undefined) {
+      const { earlierFloor } = this.#retention;
+      const readers = earlierFloor > floor ? await readersOf(data, earlier) : [];
+      sentences.push(...overtaken(readers.filter(({ position }) => position < earlierFloor)));
       // The times of a file are whole milliseconds.
       const newer = await data.firstAtOrAfter(earlier, oldest + 1_000_000n, floor);
       if (newer < next) {
@@ -90,4 +96,14 @@ export class ImportSummary {
     }
     return sentences;
   }
+}
+
+function overtaken(readers: readonly ListedReader[]): string[] {
+  if (readers.length === 0) return [];
+  const names = readers.slice(0, MOST_NAMED).map(({ kind, name }) => `${kind} ${name}`);
+  if (readers.length > MOST_NAMED) names.push(`and ${readers.length - MOST_NAMED} more`);
+  return [
+    `These have not read all the earlier records that go: ${names.join(", ")}. ` +
+    "A session that loses a record of its topics starts anew.",
+  ];
 }

@@ -30,6 +30,8 @@ export class RetentionForecast {
   readonly #sizes: Uint32Array;
   readonly #ages: Uint8Array;
   #count = 0;
+  /** The first of the earlier records that stays. It is known after `sentences`. */
+  earlierFloor: Offset = 0;
 
   /** @param most the most records that will be added */
   constructor(
@@ -69,7 +71,7 @@ export class RetentionForecast {
     const { retentionBytes = Infinity, retentionPeriodMs, deadLetterOf } = channel;
     const key = deadLetterOf === undefined ? "retention" : "dlq_retention";
     const excess = earlier.bytes + this.#bytes - retentionBytes;
-    const floor = await floorAfter(earlier, excess);
+    const floor = this.earlierFloor = await floorAfter(earlier, excess);
     let bySize = 0;
     for (let left = excess - earlier.bytes; left > 0;) left -= this.#sizes[bySize++];
     let gone = bySize;

@@ -3,6 +3,7 @@ import type { ChannelConfiguration } from "../../config/configuration.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { type MessageRecordRow, storeRows } from "../../storage/notes.ts";
 import { IMPORTED_LINES } from "../../storage/notes/broker_kinds.ts";
+import { importedOffsetsRow } from "../../storage/notes/imported_lines.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import type { Message } from "../../storage/record.ts";
 import { ImportStopped } from "../reading.ts";
@@ -10,7 +11,7 @@ import type { ImportBatch } from "./batches.ts";
 import { storeOf } from "./target.ts";
 
 /** @throws StorageFailure */
-export function storeBatch(
+export async function storeBatch(
   provider: Provider,
   channel: ChannelConfiguration,
   { writes, note }: ImportBatch,
@@ -22,8 +23,9 @@ export function storeBatch(
       : store.kind === "queue"
       ? { kind: "enqueue", store, message, offset: 0 }
       : { kind: "set", store, message, offset: 0 };
-  const noted = new NoteStore(provider, IMPORTED_LINES).row(...note);
-  return storeRows(provider, [...writes.map(rowOf), noted]);
+  const notes = [new NoteStore(provider, IMPORTED_LINES).row(...note)];
+  if (store.kind === "append") notes.push(await importedOffsetsRow(provider, store, writes.length));
+  await storeRows(provider, [...writes.map(rowOf), ...notes]);
 }
 
 export function maxBytesOf(channel: ChannelConfiguration): number {

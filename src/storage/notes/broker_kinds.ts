@@ -130,11 +130,19 @@ export const MARK_LENGTH = 8;
  */
 export const IMPORTED_LINES = noteKind({
   store: IMPORTED_LINE_NOTES,
-  topics: /^/,
+  topics: /\//,
   shape: fields({ marks: where(text, (marks) => /^([0-9a-f]{8})+$/.test(marks)), end: count }, {
     witness: count,
   }),
   effect: "an import of that file into the channel is refused",
+});
+
+/** The ranges of a log's offsets that imports have filled. The topic is the channel's encoded name. */
+export const IMPORTED_OFFSETS = noteKind({
+  store: IMPORTED_LINE_NOTES,
+  topics: /^[^/]+$/,
+  shape: CLOSED_DEAD_LETTERS.shape,
+  effect: "a session starts anew if retention deletes imported records before it has read them",
 });
 
 export const METRIC_HISTORY = noteKind({

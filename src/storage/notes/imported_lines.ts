@@ -1,6 +1,8 @@
-import type { Provider } from "../contract.ts";
+import type { AppendStore, Provider } from "../contract.ts";
+import type { MessageRecordRow } from "../notes.ts";
+import { type OffsetRanges, subtract, unite } from "../offset_ranges.ts";
 import type { Offset } from "../record.ts";
-import { IMPORTED_LINES } from "./broker_kinds.ts";
+import { IMPORTED_LINES, IMPORTED_OFFSETS } from "./broker_kinds.ts";
 import { parseNote } from "./kind.ts";
 import { NoteStore } from "./store.ts";
 
@@ -17,4 +19,29 @@ export async function removeUnsavedNotes(provider: Provider, channel: string, ne
     if (end > next) unsaved.push({ topic: message.topic, offset });
   }
   await notes.remove(unsaved);
+  const ranges = await importedOffsets(provider, channel);
+  if (ranges.every(([, end]) => end <= next)) return;
+  const saved = subtract(ranges, [[next, Infinity]]);
+  await new NoteStore(provider, IMPORTED_OFFSETS).write(encodeURIComponent(channel), saved);
+}
+
+/** @throws StorageFailure */
+export async function importedOffsets(provider: Provider, channel: string): Promise<OffsetRanges> {
+  const notes = await NoteStore.open(provider, IMPORTED_OFFSETS);
+  return await notes.read(encodeURIComponent(channel)) ?? [];
+}
+
+/**
+ * Returns the row that notes the log's next `count` records as imported, for their transaction.
+ * @throws StorageFailure
+ */
+export async function importedOffsetsRow(
+  provider: Provider,
+  log: AppendStore,
+  count: number,
+): Promise<MessageRecordRow> {
+  // A session may still stand in a range that retention has deleted, so none is forgotten.
+  const earlier = await importedOffsets(provider, log.channel);
+  const ranges = unite(earlier, [[log.next(), log.next() + count]]);
+  return new NoteStore(provider, IMPORTED_OFFSETS).row(encodeURIComponent(log.channel), ranges);
 }

@@ -4,6 +4,7 @@ import { decodedLevel, HELD_TOPIC, SENT_STREAM, VALUE_POSITION } from "./bridge_
 import {
   CLOSED_DEAD_LETTERS,
   IMPORTED_LINES,
+  IMPORTED_OFFSETS,
   PURGED_DEAD_LETTERS,
   RETENTION_MARKS,
 } from "./broker_kinds.ts";
@@ -24,6 +25,7 @@ export async function forgetChannelNotes(provider: Provider, channel: string): P
     [CLOSED_DEAD_LETTERS, `closed/${channel}`],
     [PURGED_DEAD_LETTERS, `purged/${channel}`],
     [IMPORTED_LINES, `${level}/+`],
+    [IMPORTED_OFFSETS, level],
     [RETENTION_MARKS, channel],
     [RETENTION_MARKS, `values/${channel}`],
     [RETENTION_MARKS, `deletions/${channel}`],

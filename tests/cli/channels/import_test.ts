@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { gzipSync } from "node:zlib";
+import { fill, kept } from "../../../bench/support/traffic.ts";
 import { channelFile } from "../../../src/storage/snapshot/file_names.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
@@ -121,6 +122,7 @@ Deno.test("a dry run foretells who gets the records, and what the next start del
     };
     using before = await WireClient.connected(broker.port, session);
     await subscribed(before, "log/9");
+    await subscribed(before, "small/none");
     await left(before);
     const file = jsonLines(numbered(100, (n) => n < 5 || n === 20 ? { time: NOW - 3 * HOUR } : {}));
     const refused = await outcomeOf(site.importing("log", file));
@@ -140,7 +142,7 @@ Deno.test("a dry run foretells who gets the records, and what the next start del
     await site.imports("small", hundreds(8, "a"));
     assert.match(
       await site.imports("small", hundreds(5, "b")),
-      /deletes 0 of these records at once, and 3 of the channel's earlier records/,
+      /deletes 0 of these records at once, and 3 of the channel's earlier records[^]*that go: session \\u202emeter\./,
     );
     await broker.startAgain();
     await broker.line(/retention removed.*channel=log.*removed=5 /);
@@ -152,6 +154,34 @@ Deno.test("a dry run foretells who gets the records, and what the next start del
     await broker.kill();
   }
 });
+
+for (const [provider, start] of [["sqlite", "floor"], ["memory", "tail"]] as const) {
+  Deno.test(`S406 a session outlives imported records that retention deletes, on ${provider}`, async () => {
+    const channels = `log: {type: append, retention_period: 2h, start: ${start}}`;
+    using site = siteOn(provider, channels);
+    const broker = await BrokerProcess.start(() => site.text({ channels }), site.place);
+    try {
+      const before = await kept(broker.port, "meter");
+      await subscribed(before, "log/#");
+      await subscribed(before, "valve");
+      await left(before);
+      await fill(broker.port, 0, 1, () => "valve");
+      await broker.stop();
+      await site.imports(
+        "log",
+        jsonLines(numbered(5, (n) => n < 3 ? { time: NOW - 3 * HOUR } : {})),
+      );
+      await broker.startAgain();
+      await broker.line(/retention removed imported records.*client=meter lost=3/);
+      using after = await kept(broker.port, "meter");
+      const topics = [];
+      for (let n = 0; n < 3; n++) topics.push((await taken(after)).topic);
+      assert.deepEqual(topics.sort(), ["log/3", "log/4", "valve"]);
+    } finally {
+      await broker.kill();
+    }
+  });
+}
 
 Deno.test("S401 an import whose snapshot a kill has lost is repeated, also after a broker has run", async () => {
   const channels = "log: {type: latest}";

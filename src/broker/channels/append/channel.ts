@@ -51,6 +51,8 @@ export class AppendChannel {
   readonly tail = new Tail();
   /** The purged dead letters that are still stored, because earlier readers were owed them. */
   purged: OffsetRanges = [];
+  /** The offsets that imports have filled. */
+  imported: OffsetRanges = [];
   /**
    * The names under which currently configured bridge rules store their read positions in this
    * channel.

@@ -12,6 +12,7 @@ import { logAndRetry } from "../../../platform/async/retry.ts";
 import { Acknowledged, type ReaderProgress, type Standing } from "./acknowledged.ts";
 import type { RowOrigin } from "../../session/channel_rows.ts";
 import { OpenDeliveries } from "./open_deliveries.ts";
+import type { OffsetRanges } from "../../../storage/offset_ranges.ts";
 import type { PositionedReader } from "./retention.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 import { sendUnstored } from "../unstored.ts";
@@ -21,6 +22,7 @@ import { admit, type MessageSource, send } from "../../session/sending.ts";
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
   readonly upgradesQos: boolean;
+  readonly imported: OffsetRanges;
   standingAt(offset: Offset, before?: Standing): Standing;
   downgraded(record: StoredRecord, reader: string): void;
   passed(session: Session, kind: "consumer", position: Offset, floor: Offset): void;
@@ -219,11 +221,31 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   }
 
   /**
+   * Moves on past the imported records that retention has deleted. They keep their old times, so they
+   * may go at once, and an import must not cost a session its subscriptions and queued messages.
+   */
+  skipDeletedImports(): void {
+    const { imported, store, name: channel } = this.channel;
+    const from = this.#next;
+    const range = imported.find(([start, end]) => start <= from && from < end);
+    const to = Math.min(range?.[1] ?? from, store.floor());
+    if (to <= from || this.#reading) return;
+    this.channel.passed(this.session, "consumer", from, to);
+    this.context.log.warn("retention removed imported records before a session had read them", {
+      channel,
+      client: this.session.clientId,
+      lost: to - from,
+    });
+    this.#stepTo(to);
+  }
+
+  /**
    * A consumer may be at the end of the channel while storage still holds an older read position
    * for it. If that older position is below `floor`, a restart would wrongly report that the
    * consumer had lost records. So in that case this method saves the current position.
    */
   trimmed(floor: Offset): void {
+    this.skipDeletedImports();
     if (this.#position.stored.offset < floor) this.storeFollowing();
   }
 
