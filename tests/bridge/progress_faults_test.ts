@@ -22,6 +22,8 @@ const FAULTS = [
   ["acknowledgements imply nothing", SENDER, "if (!isNoted) return;", "return;"],
   ["lost held topics count as sent", SENDER, "state.held[0] > held.length", "false"],
   ["passed records count as sent", START, "cutBack(reader, noted, isUnplaced)", "noted"],
+  ["a takeover hides a loss", SENDER, "this.#noteLossBeforeTakeover(verdict);", ""],
+  ["a late restore goes unseen", SENDER, "this.#asksForRestoredNotes(verdict)", "false"],
   ["a lost stream has no past", PLACEMENT, "isGone ? Math.min", "false ? Math.min"],
   ["a note needs no witness", PLACEMENT, "isProved ? notes", "true ? notes"],
   ["the peer proves nothing", PLACEMENT, "isProved ? notes", "false ? notes"],

@@ -124,11 +124,15 @@ function losePositionAndHeld(fleet) {
   LOST_POSITIONS.losePosition(fleet);
 }
 
-/** The other rule goes, and has sent nothing. Its position is inherited unless that is lost too. */
-function mergeRules({ gateway, centre }) {
+/** The other rule goes, and has sent some records. Its position is inherited unless that is lost too. */
+function mergeRules(fleet, n) {
+  const { gateway, gateway: { disk }, centre } = fleet;
   if (gateway.carriesAll) return;
   for (const at of centre.disks.keys()) centre.commit(at);
-  gateway.disk.position &&= 1;
+  const sentTo = n % 2 === 0 ? 1 : 1 + (n >> 1) % disk.log.length;
+  const sent = disk.log.slice(1, sentTo).filter(({ topic }) => topic === "other");
+  fleet.ledger = fleet.ledger.filter((record) => !sent.includes(record));
+  disk.position &&= Math.min(disk.position, sentTo);
   gateway.start(true);
 }
 
@@ -188,6 +192,41 @@ Deno.test("D18.53 a lost position does not cut a seek short", () =>
     { seekBack, losePosition: LOST_POSITIONS.losePosition, losePositionAndHeld },
     (fleet) => assert.deepEqual(missing(fleet), []),
   ));
+
+Deno.test("D18.30 a rule that has taken topics over refills them, or says where it cannot", () =>
+  afterDays({ ...CENTRE_LOSSES, mergeRules }, (fleet) => {
+    const { progress, disk: { log } } = fleet.gateway;
+    const doubted = log.slice(1, progress.notices.unknownBelow ?? 1).map(({ id }) => id);
+    assert.deepEqual(missing(fleet).filter(({ id }) => !doubted.includes(id)), []);
+  }));
+
+Deno.test("D18.30 a rule that takes topics over during a refill sends them all", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: true });
+  for (const topic of ["other", "a"]) fleet.publish(topic);
+  fleet.run();
+  CENTRE_LOSSES.restoreCentre(fleet, 64, { centres: [] });
+  WORK.send(fleet, 1);
+  mergeRules(fleet, 0);
+  fleet.recover();
+  assert.deepEqual(missing(fleet), []);
+});
+
+Deno.test("D18.30 a centre that starts empty and is then restored gets what its backup owed", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: false });
+  const { centre } = fleet;
+  centre.refused.add("b");
+  for (const topic of ["b", "a"]) fleet.publish(topic);
+  fleet.run();
+  const backup = structuredClone(centre.disks);
+  centre.refused.clear();
+  fleet.run();
+  CENTRE_LOSSES.restoreCentre(fleet, 64, { centres: [] });
+  fleet.run();
+  CENTRE_LOSSES.restoreCentre(fleet, 64, { centres: [backup] });
+  fleet.publish("b");
+  fleet.recover();
+  eachOnce(fleet);
+});
 
 Deno.test("D18.53 a rule that takes topics over does not count what it has passed as sent", () =>
   afterDays({ mergeRules, ...LOST_POSITIONS }, (fleet) => assert.deepEqual(missing(fleet), [])));

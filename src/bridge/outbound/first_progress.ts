@@ -1,4 +1,5 @@
 /** Works out from a stored note how `SentProgress` begins when its rule starts. */
+import { subtract } from "../../storage/offset_ranges.ts";
 import type { Offset } from "../../storage/record.ts";
 import { endedAt, newStream, type PeerStream } from "./peer_stream.ts";
 import type { StreamNote } from "./stream_note.ts";
@@ -9,6 +10,8 @@ export interface StreamStart {
   /** True if the rule now carries topics that another one has carried until this start. */
   readonly takesOver: boolean;
 }
+
+type StoredLoss = NonNullable<PeerStream["loss"]>;
 
 interface StartingReader {
   readonly position: Offset;
@@ -51,9 +54,20 @@ function asNoted(
   note: StreamNote,
   isUnplaced: boolean,
 ): StreamAndReplay {
-  const { id, peer, aliases, sent, top, versions, highest, salvages, loss } = note;
+  const { id, peer, aliases, sent, top, versions, highest, salvages, tookOver, loss } = note;
   // A salvage can shorten the log, whose offsets are then used again.
-  const stream = endedAt({ id, peer, aliases, sent, top, versions, highest, salvages, loss }, end);
+  const stream = endedAt({
+    id,
+    peer,
+    aliases,
+    sent,
+    top,
+    versions,
+    highest,
+    salvages,
+    tookOver,
+    loss,
+  }, end);
   // A kill can leave a note that has passed a refused record, without the note of its held topic.
   const mayLackHeld = !isUnplaced && note.held !== undefined && position < stream.top;
   return { stream, replay: note.replay ?? (mayLackHeld ? [position, stream.top] : undefined) };
@@ -68,8 +82,22 @@ function cutBack(
   { stream, replay }: StreamAndReplay,
   isUnplaced: boolean,
 ): StreamAndReplay {
-  // The peer's notes are cut only by the next claim.
-  if (stream.peer !== "") replay = [Math.min(position, replay?.[0] ?? position), end];
-  const keepsLoss = stream.loss !== undefined && !stream.loss.isOnlyDoubt && !isUnplaced;
-  return { stream: keepsLoss ? stream : { ...endedAt(stream, position), loss: undefined }, replay };
+  if (stream.peer !== "") {
+    // The peer's notes are cut only by the next claim.
+    replay = [Math.min(position, replay?.[0] ?? position), end];
+    stream = { ...stream, tookOver: { end } };
+  }
+  const { loss } = stream;
+  const keepsLoss = loss !== undefined && !loss.isOnlyDoubt && !isUnplaced;
+  const kept = keepsLoss ? lossBelow(loss, position) : undefined;
+  return { stream: { ...endedAt(stream, position), loss: kept }, replay };
+}
+
+function lossBelow(loss: StoredLoss, position: Offset): StoredLoss {
+  return {
+    ...loss,
+    ranges: subtract(loss.ranges, [[position, Infinity]]),
+    until: Math.min(loss.until, position),
+    end: Math.min(loss.end, position),
+  };
 }

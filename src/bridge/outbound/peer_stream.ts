@@ -19,6 +19,11 @@ export interface PeerStream {
   versions: StreamClaim["versions"];
   highest: number;
   salvages?: readonly string[] | undefined;
+  /**
+   * Set once the rule has taken topics over from another. The log then ended at `end`, and no note of
+   * the peer had more than `lastVersion`, which the next connect shows.
+   */
+  tookOver?: { readonly end: Offset; readonly lastVersion?: number | undefined } | undefined;
   readonly loss?: PeerLoss & { readonly resending?: "rule" | "operator" | undefined } | undefined;
 }
 

@@ -128,6 +128,8 @@ export class SentProgress {
     this.notices = { deleted, unknownBelow, salvaged, skippedBelow };
     if (first.isUnplaced) this.state = { name: "unplaced", held: note?.held };
     else if (this.#stream.loss !== undefined) this.#takeLoss();
+    // The rule reads the rest of the loss again, but not the earlier records of its held topics.
+    if (start.takesOver && this.loss && note?.held) this.#doubtBelow(reader.end);
   }
 
   /** Moves a stored loss from the stream into the state. */
@@ -207,6 +209,7 @@ export class SentProgress {
       return { next: "again" };
     }
     if (state.name === "unplaced") return { next: "prove" };
+    if (this.#asksForRestoredNotes(verdict)) return { next: "again" };
     this.#meet(peer);
     this.#link = { index, base: verdict.base, anchors: [] };
     return { next: "linked", lost: this.#take(verdict, isBack) };
@@ -219,6 +222,25 @@ export class SentProgress {
     if (this.#stream.peer === "" && former === undefined) return false;
     this.leavePeer();
     if (former !== undefined) this.state = { name: "returning", former };
+    return true;
+  }
+
+  /**
+   * A peer that had started empty may since have been restored from a backup. It shows what that backup
+   * lacks only if the claim has a higher version than its note.
+   */
+  #asksForRestoredNotes({ versions }: StreamVerdict): boolean {
+    if (this.loss === undefined) return false;
+    const stream = this.#stream;
+    const found = new Map(versions);
+    const isRestored = ([name, known]: StreamClaim["versions"][number]) => {
+      const version = found.get(name) ?? 0;
+      return known === 0 && version > 0 && version < stream.highest;
+    };
+    if (!stream.versions.some(isRestored)) return false;
+    stream.versions = stream.versions.map((each) =>
+      isRestored(each) ? [each[0], stream.highest] : each
+    );
     return true;
   }
 
@@ -256,6 +278,7 @@ export class SentProgress {
       stream.salvages = remembered([...salvages.map(({ id }) => id), ...stream.salvages ?? []]);
     }
     stream.versions = verdict.versions;
+    this.#noteLossBeforeTakeover(verdict);
     const needsSeek = isBack || this.loss?.needsSeek;
     const loss = behind.length > 0 ? this.#lossWith(behind) : undefined;
     if (loss === undefined) return undefined;
@@ -266,8 +289,24 @@ export class SentProgress {
 
   /** A peer that has lost the whole stream may also have lost what was sent before it began. */
   #noteEarlierLoss(): void {
-    const first = this.#stream.sent[0]?.[0] ?? this.reader.position;
-    if (first > this.reader.floor) this.notices.unknownBelow = first;
+    this.#doubtBelow(this.#stream.sent[0]?.[0] ?? this.reader.position);
+  }
+
+  /**
+   * A note from before the rule took topics over covers records that it had only passed over. Without
+   * any note the refill is whole, unless the rule is still reading again, which leaves out held topics.
+   */
+  #noteLossBeforeTakeover({ behind, base }: StreamVerdict): void {
+    if (this.#stream.tookOver === undefined) return;
+    const { end, lastVersion = base } = this.#stream.tookOver;
+    this.#stream.tookOver = { end, lastVersion };
+    const older = behind.filter(({ version }) => version <= lastVersion);
+    if (older.some(({ version }) => version > 0 || this.#replay)) this.#doubtBelow(end);
+  }
+
+  #doubtBelow(offset: Offset): void {
+    if (offset <= this.reader.floor) return;
+    this.notices.unknownBelow = Math.max(this.notices.unknownBelow ?? 0, offset);
   }
 
   /** Joins what the notes lack to the part of an earlier loss that is still missing. */

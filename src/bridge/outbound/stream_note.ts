@@ -5,7 +5,7 @@ import type { PeerStream } from "./peer_stream.ts";
 export interface StreamNote extends PeerStream {
   /** How many lost offsets retention has deleted here. */
   deleted: number;
-  /** Set if a loss may reach back beyond the start of the stream, which is this offset. */
+  /** Set if a loss may include records below this offset, of which the notes say nothing. */
   unknownBelow?: Offset | undefined;
   /** True if the peer has lost records in a salvage. */
   salvaged?: boolean | undefined;
