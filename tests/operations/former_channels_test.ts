@@ -71,7 +71,7 @@ Deno.test("05 17.50 a new bridge does not get a purged dead letter, also after a
   for (const n of [1, 3]) await taken(reader, `letters/${n}`);
 });
 
-Deno.test("05 17.50 over HTTP, only a reader with a cursor gets a purged dead letter", async () => {
+Deno.test("05 17.50 over HTTP, only a reader with an earlier cursor gets a purged dead letter", async () => {
   const port = freePort();
   await using plant = await Plant.open({
     channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
@@ -90,6 +90,8 @@ Deno.test("05 17.50 over HTTP, only a reader with a cursor gets a purged dead le
   const { next } = await read("from=0&limit=1");
   assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 2 }), [200, 1]);
   assert.deepEqual((await read("from=0")).offsets, [1, 3]);
+  const later = await read("from=0&limit=1");
+  assert.deepEqual((await read(`from=${later.next}`)).offsets, [3]);
   assert.deepEqual((await read(`from=${next}`)).offsets, [2, 3]);
 });
 

@@ -15,20 +15,25 @@ export interface RecordCursor {
   readonly checksum: number;
   /** Proves that this process made the cursor. Only readers that may not seek get one. */
   readonly signature?: string;
+  /** The reader began after a purge up to this offset, so it gets no purged dead letter below it. */
+  readonly purgedBelow?: Offset | undefined;
 }
 
-const FORM = /^(\d{1,15})-([0-9a-f]{8})(?:-([0-9a-f]{16}))?$/;
+const FORM = /^(\d{1,15})-([0-9a-f]{8})(?:-([0-9a-f]{16}))?(?:-p(\d{1,15}))?$/;
 const KEY = randomBytes(32);
 
 export function readCursor(text: string): RecordCursor | undefined {
   const match = FORM.exec(text);
   if (match === null) return undefined;
-  return { after: Number(match[1]), checksum: parseInt(match[2], 16), signature: match[3] };
+  const [, after, checksum, signature, purged] = match;
+  const cursor = { after: Number(after), checksum: parseInt(checksum, 16), signature };
+  return purged === undefined ? cursor : { ...cursor, purgedBelow: Number(purged) };
 }
 
-export function cursorText({ after, checksum, signature }: RecordCursor): string {
-  const text = `${after}-${checksum.toString(16).padStart(8, "0")}`;
-  return signature === undefined ? text : `${text}-${signature}`;
+export function cursorText({ after, checksum, signature, purgedBelow = 0 }: RecordCursor): string {
+  let text = `${after}-${checksum.toString(16).padStart(8, "0")}`;
+  if (signature !== undefined) text += `-${signature}`;
+  return purgedBelow > after + 1 ? `${text}-p${purgedBelow}` : text;
 }
 
 /**

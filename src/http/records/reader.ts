@@ -8,7 +8,7 @@ import { setImmediate } from "node:timers";
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { AppendCursor } from "../../broker/channels/append/cursor.ts";
 import type { Context } from "../../broker/context.ts";
-import { inRanges, type OffsetRanges } from "../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges, subtract } from "../../storage/offset_ranges.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import {
   checksumOfReceived,
@@ -46,7 +46,7 @@ export class RecordReader {
   /** The newest cursor that is known. Skipped records may have left it behind. */
   #known: RecordCursor | undefined;
   readonly #log: AppendCursor;
-  /** The purged dead letters. A reader with a cursor may have been owed them, and still gets them. */
+  /** The purged dead letters that it does not get. It was owed those that were purged after it began. */
   readonly #hidden: OffsetRanges;
   /** The rest of the text of the record that is being taken. */
   #parts: Iterator<string> | undefined;
@@ -65,7 +65,8 @@ export class RecordReader {
     this.#at = start.offset;
     this.#atFloor = start.atFloor;
     this.#known = start.cursor;
-    this.#hidden = start.cursor === undefined ? channel.purged : [];
+    const below = start.cursor === undefined ? Infinity : start.cursor.purgedBelow ?? 0;
+    this.#hidden = subtract(channel.purged, [[below, Infinity]]);
     const { store, tail } = channel;
     // A publisher may have its answer before the channel has told its subscribers of the record.
     // The store's end includes that record, and like the channel's it counts only commits.
@@ -185,7 +186,8 @@ export class RecordReader {
   get lastCursor(): string {
     const known = this.#known!;
     const plain = { after: known.after, checksum: known.checksum };
-    return cursorText(this.rights.choosesStart ? plain : signed(this.channel.name, plain));
+    const cursor = this.rights.choosesStart ? plain : signed(this.channel.name, plain);
+    return cursorText({ ...cursor, purgedBelow: this.#hidden.at(-1)?.[1] });
   }
 
   /** Returns the cursor behind everything that was taken or skipped. */
