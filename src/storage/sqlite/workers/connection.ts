@@ -159,7 +159,7 @@ const MOST_COPIED_BYTES = 32 * 1024 * 1024;
  * its `-wal` and `-shm` files, and the broker could not use those of another user. So if they are
  * missing, a copy is read. A large database is read in place by its owner or root, for whom SQLite
  * makes these files with the right owner and removes them again.
- * @param avoidsCopy true to read a small database in that way too
+ * @param avoidsCopy true to read a small database in that way too, unless its folder is read-only
  */
 export function openLeavingNoFile(path: string, avoidsCopy = false): DatabaseSync {
   const filePath = behindLinks(path);
@@ -174,7 +174,7 @@ export function openLeavingNoFile(path: string, avoidsCopy = false): DatabaseSyn
   Deno.openSync(unlessLocked(filePath)).close();
   const isSmall = size + logged <= MOST_COPIED_BYTES;
   if (mayWriteAsOwner(filePath) && logged === 0 && (avoidsCopy || !isSmall)) {
-    return openInPlace(filePath);
+    return isSmall ? openToInspect(filePath) : openInPlace(filePath);
   }
   if (isSmall) return openCopy(filePath, why, openInPlace);
   throw new Deno.errors.InvalidData(`${why}, and reading it would leave files beside it`);
