@@ -28,7 +28,6 @@ const SOURCES = ["main.ts", "worker.ts", "src", "deno.json", "deno.lock", "packa
  */
 export const IMPORTED_AT_START = [
   "src/auth/http/source.ts",
-  "src/auth/jwt/keys.ts",
   "src/auth/jwt/source.ts",
   "src/auth/users/source.ts",
   "src/cli/acl.ts",
