@@ -21,7 +21,7 @@ const FAULTS = [
   ["a refill ends at once", SENDER, "this.#lowestUnsent) >= loss.end", "this.#lowestUnsent) >= 0"],
   ["acknowledgements imply nothing", SENDER, "if (!isNoted) return;", "return;"],
   ["lost held topics count as sent", SENDER, "state.held[0] > held.length", "false"],
-  ["passed records count as sent", START, "cutBack(reader, noted, isUnplaced)", "noted"],
+  ["passed records count as sent", START, "takenOver(noted, from, end, isUnplaced)", "noted"],
   ["a takeover hides a loss", SENDER, "this.#noteLossBeforeTakeover(verdict);", ""],
   ["a late restore goes unseen", SENDER, "this.#asksForRestoredNotes(verdict)", "false"],
   ["a lost stream has no past", PLACEMENT, "isGone ? Math.min", "false ? Math.min"],

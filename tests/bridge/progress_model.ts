@@ -143,10 +143,10 @@ export class Gateway {
     this.start();
   }
 
-  /** @param takesOver true if the rule carries the topic `other` from now on */
-  start(takesOver = false) {
+  /** @param takenFrom set if the rule carries the topic `other` from now on */
+  start(takenFrom) {
     const { disk } = this;
-    this.carriesAll ||= takesOver;
+    this.carriesAll ||= takenFrom !== undefined;
     this.link = undefined;
     this.open = [];
     this.cursor = this.queuedTo = disk.position ?? disk.floor;
@@ -168,7 +168,7 @@ export class Gateway {
       end: { get: () => this.disk.log.length },
       held: { get: () => Array.from(this.held, ([topic, offset]) => ({ topic, offset })) },
     });
-    const start = { hasPosition: disk.position !== undefined, takesOver };
+    const start = { hasPosition: disk.position !== undefined, takenFrom };
     this.progress = new SentProgress(view, terms, stored(disk.note), start);
     this.save();
   }

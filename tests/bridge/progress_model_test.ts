@@ -133,7 +133,7 @@ function mergeRules(fleet, n) {
   const sent = disk.log.slice(1, sentTo).filter(({ topic }) => topic === "other");
   fleet.ledger = fleet.ledger.filter((record) => !sent.includes(record));
   disk.position &&= Math.min(disk.position, sentTo);
-  gateway.start(true);
+  gateway.start(sentTo);
 }
 
 function retain({ gateway: { disk } }, n) {
@@ -209,6 +209,20 @@ Deno.test("D18.30 a rule that takes topics over during a refill sends them all",
   mergeRules(fleet, 0);
   fleet.recover();
   assert.deepEqual(missing(fleet), []);
+});
+
+Deno.test("D18.30 a backup from after a merge of rules with nothing unsent raises no doubt", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: true });
+  fleet.publish("a");
+  fleet.run();
+  fleet.gateway.start(2);
+  const backup = structuredClone(fleet.centre.disks);
+  fleet.publish("other");
+  fleet.run();
+  CENTRE_LOSSES.restoreCentre(fleet, 64, { centres: [backup] });
+  fleet.recover();
+  eachOnce(fleet);
+  assert.equal(fleet.gateway.progress.notices.unknownBelow, undefined);
 });
 
 Deno.test("D18.30 a centre that starts empty and is then restored gets what its backup owed", () => {

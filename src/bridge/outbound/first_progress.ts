@@ -7,8 +7,8 @@ import type { StreamNote } from "./stream_note.ts";
 export interface StreamStart {
   /** False if no position is stored, so that the reader begins like a new one. */
   readonly hasPosition: boolean;
-  /** True if the rule now carries topics that another one has carried until this start. */
-  readonly takesOver: boolean;
+  /** Set if the rule takes topics over from another at this start. That one had come this far. */
+  readonly takenFrom?: Offset | undefined;
 }
 
 type StoredLoss = NonNullable<PeerStream["loss"]>;
@@ -33,7 +33,7 @@ interface FirstProgress extends StreamAndReplay {
 export function firstProgress(
   reader: StartingReader,
   note: StreamNote | undefined,
-  { hasPosition, takesOver }: StreamStart,
+  { hasPosition, takenFrom }: StreamStart,
   id: string,
 ): FirstProgress {
   const { position, floor, end } = reader;
@@ -42,8 +42,9 @@ export function firstProgress(
   const wasUnplaced = note !== undefined && note.unplacedAt === note.top;
   const isUnplaced = wasUnplaced || !hasPosition && mayHaveSent;
   const noted = note === undefined ? { stream: newStream(id) } : asNoted(reader, note, isUnplaced);
-  if (takesOver) {
-    return { ...cutBack(reader, noted, isUnplaced), start: position, isUnplaced: false };
+  if (takenFrom !== undefined) {
+    const from = isUnplaced ? position : Math.max(position, takenFrom);
+    return { ...takenOver(noted, from, end, isUnplaced), start: position, isUnplaced: false };
   }
   const start = isUnplaced ? Math.min(note?.start ?? position, end) : position;
   return { ...noted, start, isUnplaced };
@@ -74,30 +75,33 @@ function asNoted(
 }
 
 /**
- * The notes of both ends cover the records that the rule has passed over. Some of those are now its
- * own, so the notes say nothing from its position on.
+ * The notes of both ends cover the records that the rule has passed over. Those from the offset `from`
+ * on may be unsent and are now its own, so the notes say nothing from there on.
  */
-function cutBack(
-  { position, end }: StartingReader,
+function takenOver(
   { stream, replay }: StreamAndReplay,
+  from: Offset,
+  end: Offset,
   isUnplaced: boolean,
 ): StreamAndReplay {
   if (stream.peer !== "") {
+    const { tookOver, versions, loss } = stream;
+    const isSettled = from >= end && loss === undefined && (!tookOver || tookOver.trusted);
+    stream = { ...stream, tookOver: { end, trusted: isSettled ? versions : undefined } };
     // The peer's notes are cut only by the next claim.
-    replay = [Math.min(position, replay?.[0] ?? position), end];
-    stream = { ...stream, tookOver: { end } };
+    replay = [Math.min(from, replay?.[0] ?? from), end];
   }
   const { loss } = stream;
-  const keepsLoss = loss !== undefined && !loss.isOnlyDoubt && !isUnplaced;
-  const kept = keepsLoss ? lossBelow(loss, position) : undefined;
-  return { stream: { ...endedAt(stream, position), loss: kept }, replay };
+  const keepsLoss = loss !== undefined && !isUnplaced;
+  const kept = keepsLoss ? lossBelow(loss, from) : undefined;
+  return { stream: { ...endedAt(stream, from), loss: kept }, replay };
 }
 
-function lossBelow(loss: StoredLoss, position: Offset): StoredLoss {
+function lossBelow(loss: StoredLoss, offset: Offset): StoredLoss {
   return {
     ...loss,
-    ranges: subtract(loss.ranges, [[position, Infinity]]),
-    until: Math.min(loss.until, position),
-    end: Math.min(loss.end, position),
+    ranges: subtract(loss.ranges, [[offset, Infinity]]),
+    until: Math.min(loss.until, offset),
+    end: Math.min(loss.end, offset),
   };
 }

@@ -79,9 +79,21 @@ export class RuleHistory {
     return this.stored?.rules.some((old) => isSame(old, rule.settings)) ?? false;
   }
 
-  /** Returns true if the rule now carries topics that another one had before. */
-  takesOver(rule: OutboundRule): boolean {
-    return this.#predecessors(rule.settings, this.#existed(rule)).length > 0;
+  /**
+   * Returns the lowest offset that the rules which had some of this rule's topics before have left
+   * unsent in `store`, or undefined if there were no such rules.
+   * @param isStoredThere tells whether the store has topics of a filter
+   */
+  takenFrom(
+    store: AppendStore,
+    rule: OutboundRule,
+    isStoredThere: (filter: string) => boolean,
+  ): Offset | undefined {
+    const positions = new Map(store.readers());
+    const offsets = this.#predecessors(rule.settings, this.#existed(rule))
+      .filter((old) => isStoredThere(intersection(old.filter, rule.filter)!))
+      .map((old) => positions.get(readerOf(this.deps.settings.name, old)) ?? 0);
+    return offsets.length === 0 ? undefined : Math.min(...offsets);
   }
 
   #existed(rule: OutboundRule): boolean {

@@ -38,8 +38,8 @@ export interface Readable {
   readonly purged?: OffsetRanges;
   /** True if the rule was configured before this start, so that it should have a position. */
   readonly isOfKnownRule?: boolean;
-  /** True if the rule now carries topics that another one has carried until this start. */
-  readonly takesOver?: boolean;
+  /** Set if the rule takes topics over from another at this start. That one had come this far. */
+  readonly takenFrom?: Offset | undefined;
   readonly perishable: boolean;
   /** Returns true while older, buffered messages on the same topics must be sent first. */
   readonly waits?: () => boolean;

@@ -20,10 +20,14 @@ export interface PeerStream {
   highest: number;
   salvages?: readonly string[] | undefined;
   /**
-   * Set once the rule has taken topics over from another. The log then ended at `end`, and no note of
-   * the peer had more than `lastVersion`, which the next connect shows.
+   * Set once the rule has taken topics over from another, when the log ended at `end`. A note of the
+   * peer is right about those topics from the `trusted` versions on. If records were unsent then, the
+   * next connect sets them.
    */
-  tookOver?: { readonly end: Offset; readonly lastVersion?: number | undefined } | undefined;
+  tookOver?: {
+    readonly end: Offset;
+    readonly trusted?: StreamClaim["versions"] | undefined;
+  } | undefined;
   readonly loss?: PeerLoss & { readonly resending?: "rule" | "operator" | undefined } | undefined;
 }
 

@@ -129,7 +129,7 @@ export class SentProgress {
     if (first.isUnplaced) this.state = { name: "unplaced", held: note?.held };
     else if (this.#stream.loss !== undefined) this.#takeLoss();
     // The rule reads the rest of the loss again, but not the earlier records of its held topics.
-    if (start.takesOver && this.loss && note?.held) this.#doubtBelow(reader.end);
+    if (start.takenFrom !== undefined && this.loss && note?.held) this.#doubtBelow(reader.end);
   }
 
   /** Moves a stored loss from the stream into the state. */
@@ -293,14 +293,17 @@ export class SentProgress {
   }
 
   /**
-   * A note from before the rule took topics over covers records that it had only passed over. Without
-   * any note the refill is whole, unless the rule is still reading again, which leaves out held topics.
+   * A note from before the rule took topics over covers records that it had only passed over, so the
+   * peer may lack them. A peer without a note gets everything again, but a rule that is still reading
+   * the inherited records skips the earlier ones of its held topics.
    */
-  #noteLossBeforeTakeover({ behind, base }: StreamVerdict): void {
+  #noteLossBeforeTakeover({ behind, versions, base }: StreamVerdict): void {
     if (this.#stream.tookOver === undefined) return;
-    const { end, lastVersion = base } = this.#stream.tookOver;
-    this.#stream.tookOver = { end, lastVersion };
-    const older = behind.filter(({ version }) => version <= lastVersion);
+    const { end, trusted = versions.map(([name]) => [name, base + 1] as const) } =
+      this.#stream.tookOver;
+    this.#stream.tookOver = { end, trusted };
+    const lowest = new Map(trusted);
+    const older = behind.filter(({ provider, version }) => version < (lowest.get(provider) ?? 0));
     if (older.some(({ version }) => version > 0 || this.#replay)) this.#doubtBelow(end);
   }
 

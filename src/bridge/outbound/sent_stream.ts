@@ -69,7 +69,7 @@ export class SentStream {
     };
     // Neither a buffer nor a webhook has a peer that could tell it where it was.
     const hasPosition = position !== undefined || log.perishable || !!rule.deps.settings.webhook;
-    const start = { hasPosition, takesOver: log.takesOver === true };
+    const start = { hasPosition, takenFrom: log.takenFrom };
     this.progress = new SentProgress(this.#view(), terms, note, start);
     // A new stream needs no note until it has something to say.
     this.#stored = text ?? JSON.stringify({ ...this.progress.note(), unplacedAt: undefined });

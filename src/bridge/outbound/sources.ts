@@ -49,8 +49,9 @@ export async function openSources(
       const start = await history.startIn(channel.store, rule) ??
         Math.min(channel.start, addedAt(channel) ?? Infinity);
       const isOfKnownRule = history.knows(rule) && addedAt(channel) === undefined;
-      const takesOver = history.takesOver(rule);
-      const log = { ...readable(rule, channel, start), waits, isOfKnownRule, takesOver };
+      const isStoredThere = (each: string) => routes.touched(each).includes(channel);
+      const takenFrom = history.takenFrom(channel.store, rule, isStoredThere);
+      const log = { ...readable(rule, channel, start), waits, isOfKnownRule, takenFrom };
       const reader = await LogSource.open(rule, log, newLane(true));
       rule.sources.push(new ChannelSource(rule, channel, reader, takesAll(rule, broker, channel)));
     } else {

@@ -93,7 +93,7 @@ const peerStream = {
 const moreOfPeerStream = {
   aliases: listOf(text),
   salvages: listOf(text),
-  tookOver: fields({ end: count }, { lastVersion: count }),
+  tookOver: fields({ end: count }, { trusted: peerStream.versions }),
   loss: fields(
     { ranges, owed: mapOf(integer), until: count, held: mapOf(integer), end: count },
     { resending: oneOf("rule", "operator"), needsSeek: flag, isOnlyDoubt: flag },
