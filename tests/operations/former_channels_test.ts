@@ -93,6 +93,11 @@ Deno.test("05 17.50 over HTTP, only a reader with an earlier cursor gets a purge
   const later = await read("from=0&limit=1");
   assert.deepEqual((await read(`from=${later.next}`)).offsets, [3]);
   assert.deepEqual((await read(`from=${next}`)).offsets, [2, 3]);
+  await plant.failJobs(1);
+  assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 4 }), [200, 1]);
+  const between = await read("from=0&limit=1");
+  assert.deepEqual(await plant.act("purge-dead-letters", { queue: "welds", id: 3 }), [200, 1]);
+  assert.ok((await read(`from=${between.next}`)).offsets.includes(3));
 });
 
 Deno.test("05 17.50 an erasure of the oldest dead letter leaves the floor where it is", async () => {

@@ -7,6 +7,7 @@
 import { Buffer } from "node:buffer";
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { crc32 } from "node:zlib";
+import { type OffsetRanges, sizeOf, subtract } from "../../storage/offset_ranges.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 
 export interface RecordCursor {
@@ -15,25 +16,46 @@ export interface RecordCursor {
   readonly checksum: number;
   /** Proves that this process made the cursor. Only readers that may not seek get one. */
   readonly signature?: string;
-  /** The reader began after a purge up to this offset, so it gets no purged dead letter below it. */
-  readonly purgedBelow?: Offset | undefined;
+  /**
+   * Set while dead letters lie ahead that were purged before the reader began, and that it does not
+   * get: the offset after the last of them, and their number. It is written as `-p<end>.<count>`.
+   */
+  readonly purged?: { readonly end: Offset; readonly count: number } | undefined;
 }
 
-const FORM = /^(\d{1,15})-([0-9a-f]{8})(?:-([0-9a-f]{16}))?(?:-p(\d{1,15}))?$/;
+const FORM = /^(\d{1,15})-([0-9a-f]{8})(?:-([0-9a-f]{16}))?(?:-p(\d{1,15})\.(\d{1,15}))?$/;
 const KEY = randomBytes(32);
 
 export function readCursor(text: string): RecordCursor | undefined {
   const match = FORM.exec(text);
   if (match === null) return undefined;
-  const [, after, checksum, signature, purged] = match;
+  const [, after, checksum, signature, end, count] = match;
   const cursor = { after: Number(after), checksum: parseInt(checksum, 16), signature };
-  return purged === undefined ? cursor : { ...cursor, purgedBelow: Number(purged) };
+  return end === undefined
+    ? cursor
+    : { ...cursor, purged: { end: Number(end), count: Number(count) } };
 }
 
-export function cursorText({ after, checksum, signature, purgedBelow = 0 }: RecordCursor): string {
+export function cursorText({ after, checksum, signature, purged }: RecordCursor): string {
   let text = `${after}-${checksum.toString(16).padStart(8, "0")}`;
   if (signature !== undefined) text += `-${signature}`;
-  return purgedBelow > after + 1 ? `${text}-p${purgedBelow}` : text;
+  return purged === undefined ? text : `${text}-p${purged.end}.${purged.count}`;
+}
+
+/** Returns what a cursor behind the offset `after` says of the purged letters that its reader skips. */
+export function purgedAhead(hidden: OffsetRanges, after: Offset): RecordCursor["purged"] {
+  const end = hidden.at(-1)?.[1] ?? 0;
+  return end > after + 1 ? { end, count: sizeOf(subtract(hidden, [[0, after + 1]])) } : undefined;
+}
+
+/**
+ * Returns the purged letters that the holder of a cursor skips. If their number has changed, the reader
+ * was owed one of them. Nothing says which, so it then gets them all.
+ */
+export function hiddenFrom({ after, purged }: RecordCursor, all: OffsetRanges): OffsetRanges {
+  if (purged === undefined) return [];
+  const hidden = subtract(all, [[0, after + 1], [purged.end, Infinity]]);
+  return sizeOf(hidden) === purged.count ? hidden : [];
 }
 
 /**

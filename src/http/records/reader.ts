@@ -8,12 +8,14 @@ import { setImmediate } from "node:timers";
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { AppendCursor } from "../../broker/channels/append/cursor.ts";
 import type { Context } from "../../broker/context.ts";
-import { inRanges, type OffsetRanges, subtract } from "../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges } from "../../storage/offset_ranges.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import {
   checksumOfReceived,
   checksumOfSkipped,
   cursorText,
+  hiddenFrom,
+  purgedAhead,
   type RecordCursor,
   signed,
 } from "./cursor.ts";
@@ -65,8 +67,7 @@ export class RecordReader {
     this.#at = start.offset;
     this.#atFloor = start.atFloor;
     this.#known = start.cursor;
-    const below = start.cursor === undefined ? Infinity : start.cursor.purgedBelow ?? 0;
-    this.#hidden = subtract(channel.purged, [[below, Infinity]]);
+    this.#hidden = start.cursor ? hiddenFrom(start.cursor, channel.purged) : channel.purged;
     const { store, tail } = channel;
     // A publisher may have its answer before the channel has told its subscribers of the record.
     // The store's end includes that record, and like the channel's it counts only commits.
@@ -187,7 +188,7 @@ export class RecordReader {
     const known = this.#known!;
     const plain = { after: known.after, checksum: known.checksum };
     const cursor = this.rights.choosesStart ? plain : signed(this.channel.name, plain);
-    return cursorText({ ...cursor, purgedBelow: this.#hidden.at(-1)?.[1] });
+    return cursorText({ ...cursor, purged: purgedAhead(this.#hidden, known.after) });
   }
 
   /** Returns the cursor behind everything that was taken or skipped. */
