@@ -55,7 +55,7 @@ Deno.test("D18.11 a parked topic outlives a stop and a kill, and an operator ret
 
   await plant.broker.stop();
   const listed = await runToEnd(["--channels", plant.broker.database]);
-  assert.match(listed.stdout, /^log .*\n {2}bridge up .*: position 41, 20 behind$/m);
+  assert.match(listed.stdout, /^log .*\n {2}bridge up .*: position 1, 20 behind$/m);
   await plant.broker.startAgain();
   await publish(plant, "log/no=20", "log/yes=20");
   await report(({ sent, parked_records }) => sent > 0 && parked_records === 41);

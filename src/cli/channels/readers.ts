@@ -12,6 +12,7 @@ export interface ListedReader {
   readonly kind: "session" | "group" | "bridge";
   /** A client id, a shared subscription, or a bridge's name with its rule. */
   readonly name: string;
+  /** The lowest offset that it has not acknowledged. */
   readonly position: Offset;
   /** The stored records that it has not acknowledged, of any topic. */
   readonly behind: number;
@@ -49,7 +50,9 @@ async function ofLog(source: ChannelData, channel: ChannelCounters): Promise<Lis
     const bridge = `${decodedLevel(stored.topic, 1)} `;
     const rules = bridges.filter(({ name }) => name.startsWith(bridge));
     const rule = rules.find(({ name }) => matches(name.split(" ")[1], held.topic)) ?? rules.at(0);
-    if (rule !== undefined) rule.behind += held.records;
+    if (rule === undefined || held.records === 0) continue;
+    rule.behind += held.records;
+    rule.position = Math.min(rule.position, Math.max(floor, held.offset));
   }
   return readers;
 }
