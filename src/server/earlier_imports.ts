@@ -24,7 +24,9 @@ export async function loadEarlierImports(
     if (!hasNotes) continue;
     try {
       if (folder !== undefined) await removeUnsavedNotes(provider, name, store.next());
-      if (channel.kind === "append") channel.imported = await importedOffsets(provider, name);
+      if (channel.kind === "append") {
+        channel.imported = await importedOffsets(provider, channel.store);
+      }
     } catch (error) {
       log.warn("cannot read the notes of earlier imports", {
         channel: name,

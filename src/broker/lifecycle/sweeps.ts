@@ -204,7 +204,10 @@ export class Sweeps {
   ): Promise<Removed> {
     const { store } = channel;
     if (!channel.hasReaders) return store.trim(before, bytes, kept);
-    return trimInSteps(store, before, bytes, (below) => this.#moveReaders(channel, below), kept);
+    const moveReaders = (below: Offset) => this.#moveReaders(channel, below);
+    // A session that has waited at an import goes on at its end.
+    const stops = channel.imported.map(([, end]) => end);
+    return trimInSteps(store, before, bytes, moveReaders, kept, stops);
   }
 
   /** A failure does not hold retention back, because a damaged record would then fill the disk. */

@@ -19,16 +19,20 @@ export async function removeUnsavedNotes(provider: Provider, channel: string, ne
     if (end > next) unsaved.push({ topic: message.topic, offset });
   }
   await notes.remove(unsaved);
-  const ranges = await importedOffsets(provider, channel);
-  if (ranges.every(([, end]) => end <= next)) return;
-  const saved = subtract(ranges, [[next, Infinity]]);
-  await new NoteStore(provider, IMPORTED_OFFSETS).write(encodeURIComponent(channel), saved);
 }
 
-/** @throws StorageFailure */
-export async function importedOffsets(provider: Provider, channel: string): Promise<OffsetRanges> {
+/**
+ * Forgets the offsets beyond the log's end, which a kill or a salvage can leave and other records take.
+ * @throws StorageFailure
+ */
+export async function importedOffsets(provider: Provider, log: AppendStore): Promise<OffsetRanges> {
   const notes = await NoteStore.open(provider, IMPORTED_OFFSETS);
-  return await notes.read(encodeURIComponent(channel)) ?? [];
+  const topic = encodeURIComponent(log.channel);
+  const noted = await notes.read(topic) ?? [];
+  if (noted.every(([, end]) => end <= log.next())) return noted;
+  const ranges = subtract(noted, [[log.next(), Infinity]]);
+  await notes.write(topic, ranges);
+  return ranges;
 }
 
 /**
@@ -41,7 +45,7 @@ export async function importedOffsetsRow(
   count: number,
 ): Promise<MessageRecordRow> {
   // A session may still stand in a range that retention has deleted, so none is forgotten.
-  const earlier = await importedOffsets(provider, log.channel);
+  const earlier = await importedOffsets(provider, log);
   const ranges = unite(earlier, [[log.next(), log.next() + count]]);
   return new NoteStore(provider, IMPORTED_OFFSETS).row(encodeURIComponent(log.channel), ranges);
 }

@@ -142,7 +142,7 @@ Deno.test("a dry run foretells who gets the records, and what the next start del
     await site.imports("small", hundreds(8, "a"));
     assert.match(
       await site.imports("small", hundreds(5, "b")),
-      /deletes 0 of these records at once, and 3 of the channel's earlier records[^]*that go: session \\u202emeter\./,
+      /deletes 0 of these records at once, and 3 of the channel's earlier records[^]*not read: session \\u202emeter\./,
     );
     await broker.startAgain();
     await broker.line(/retention removed.*channel=log.*removed=5 /);
@@ -172,7 +172,8 @@ for (const [provider, start] of [["sqlite", "floor"], ["memory", "tail"]] as con
         jsonLines(numbered(5, (n) => n < 3 ? { time: NOW - 3 * HOUR } : {})),
       );
       await broker.startAgain();
-      await broker.line(/retention removed imported records.*client=meter lost=3/);
+      await broker.line(/retention removed.*channel=log.*removed=3 /);
+      await broker.line(/retention removed imported records.*client=meter/);
       using after = await kept(broker.port, "meter");
       const topics = [];
       for (let n = 0; n < 3; n++) topics.push((await taken(after)).topic);
@@ -182,6 +183,30 @@ for (const [provider, start] of [["sqlite", "floor"], ["memory", "tail"]] as con
     }
   });
 }
+
+Deno.test("S406 a session outlives an import that retention deletes together with later records", async () => {
+  using site = siteOn("sqlite");
+  const text = (more: string) => site.text({ channels: `log: {type: append${more}}` });
+  const broker = await BrokerProcess.start(() => text(""), site.place);
+  try {
+    const before = await kept(broker.port, "meter");
+    await subscribed(before, "log/0");
+    await left(before);
+    await broker.stop();
+    await site.imports("log", jsonLines(numbered(1)));
+    await broker.startAgain();
+    await fill(broker.port, 0, 200, () => "log/other");
+    await fill(broker.port, 0, 1, () => "log/0", { payload: "live" });
+    await broker.stop();
+    broker.configure(() => text(", retention_bytes: 2000"));
+    await broker.startAgain();
+    await broker.line(/retention removed.*channel=log.*removed=/);
+    using after = await kept(broker.port, "meter");
+    await taken(after, "log/0", "live");
+  } finally {
+    await broker.kill();
+  }
+});
 
 Deno.test("S401 an import whose snapshot a kill has lost is repeated, also after a broker has run", async () => {
   const channels = "log: {type: latest}";

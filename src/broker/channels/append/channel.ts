@@ -178,6 +178,7 @@ export class AppendChannel {
     const readers = [...this.otherReaders];
     const floor = this.store.floor();
     for (const consumer of this.#consumers.values()) {
+      consumer.skipDeletedImports();
       if (consumer.position >= floor && consumer.restartsAt < below) readers.push(consumer);
     }
     return inBatches(readers, (reader) => reader.skipOthers(below));

@@ -229,7 +229,8 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
     const from = this.#next;
     const range = imported.find(([start, end]) => start <= from && from < end);
     const to = Math.min(range?.[1] ?? from, store.floor());
-    if (to <= from || this.#reading) return;
+    const hasUnsubscribed = this.#paused && this.session.lifetime.joined && !this.#chosen;
+    if (to <= from || this.#reading || hasUnsubscribed) return;
     this.channel.passed(this.session, "consumer", from, to);
     this.context.log.warn("retention removed imported records before a session had read them", {
       channel,
