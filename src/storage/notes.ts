@@ -26,7 +26,7 @@ export const SELECT_USERS =
 /** The fetched keys that verify tokens. */
 export const TOKEN_KEY_NOTES = "$saguin/token-keys";
 
-/** Which lines of which files the imports into channels have stored. */
+/** Which lines of which files the imports into channels have stored, and at which offsets. */
 export const IMPORTED_LINE_NOTES = "$saguin/imported-lines";
 
 /** When the rows of each table arrived whose times come from an unset clock. */

@@ -181,7 +181,9 @@ Deno.test("D18.50 a ping asks for the acknowledgement that holds up the Sparkplu
   using peer = new ScriptedPeer();
   peer.onPublish = () => undefined;
   await using site = await Site.start({
-    bridges: { up: to(peer, EVERYTHING, { inflight_per_topic: 1 }) },
+    bridges: {
+      up: to(peer, EVERYTHING, { inflight_per_topic: 1, keep_alive: "1h", publish_timeout: "1h" }),
+    },
   });
   await site.bridge(({ state }) => state === "connected");
   await publish(site, "spBv1.0/g/NDATA/a=1", "spBv1.0/g/NDATA/b=2", "spBv1.0/g/NDATA/b=3");
