@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { makeProviders } from "../../src/server/providers.ts";
 import { HeapTimers } from "../../src/platform/time/timers.ts";
+import { MemoryProvider } from "../../src/storage/memory/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { accepted, load } from "../config/support.ts";
 
@@ -24,6 +26,7 @@ ${providers.map((line) => `      ${line}\n`).join("")}${more}`;
     }),
     log,
     revision: "abc",
+    types: { memory: MemoryProvider, sqlite: SqliteProvider },
     spawn: () => assert.fail("a worker is started before anything is opened"),
     onFatal: (error) => assert.fail(error),
   });
