@@ -77,12 +77,17 @@ export class IngestedCopies implements Copies {
   }
 
   #addDecoded(table: number, message: BorrowedMessage, decoder: PayloadDecoder): void {
-    const { docs, others = [], faults = [] } = decode(decoder, this.message);
+    const { docs, others = [], faults = [], isDeath } = decode(decoder, this.message);
     for (const fault of faults) (this.#faults ??= []).push([table, fault]);
     const bare = bareOf(message);
     const all = [...docs, ...others];
     for (const [i, doc] of all.entries()) {
-      this.#add(table, { ...bare, payload: encoder.encode(doc) }, i > 0, i < docs.length);
+      this.#add(
+        table,
+        { ...bare, payload: encoder.encode(doc) },
+        i > 0,
+        !isDeath && i < docs.length,
+      );
     }
     if (all.length === 0) this.#add(table, bare, false, false);
     if (all.length > 1) {

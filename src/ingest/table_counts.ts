@@ -244,7 +244,7 @@ export class TableCounts {
   }
 
   misfit(
-    { example, ...advice }: PayloadFault,
+    { example, needsBirth: _, ...advice }: PayloadFault,
     { topic, payload, timestamp }: BorrowedMessage,
   ): void {
     this.#count("doc", advice, topic, example ?? exampleOf(payload), toMilliseconds(timestamp));

@@ -19,6 +19,8 @@ export const LONGEST_READ_BYTES = 1024 * 1024;
 export interface PayloadFault extends Advice {
   /** The part of the payload that has the problem. The default is the start of the payload. */
   readonly example?: string;
+  /** True if a new birth of the Sparkplug node would end the fault. */
+  readonly needsBirth?: boolean;
 }
 
 export interface Decoded {
@@ -30,6 +32,10 @@ export interface Decoded {
    */
   readonly others?: readonly string[];
   readonly faults?: readonly PayloadFault[];
+  /** True for a Sparkplug death, whose rows may leave all columns empty. */
+  readonly isDeath?: boolean;
+  /** True for an NDEATH whose bdSeq differs from that of the node's last birth. */
+  readonly isOutdated?: boolean;
 }
 
 export class TooManyRows extends RangeError {

@@ -99,7 +99,8 @@ export class Decoders {
         const { decodeSparkplug } = await import("./sparkplug.ts");
         const { Births } = await import("./sparkplug_births.ts");
         const births = this.births ??= await Births.open(this.provider, this.log);
-        await births.recall(this.provider.ingest(), table);
+        const { recallBirths } = await import("./sparkplug_recall.ts");
+        await recallBirths(births, this.provider, table, this.log);
         const onlyCommands = ofTable.every(({ filter }) => /\/[ND]CMD\//.test(filter));
         const decode = bounded((payload, topic) =>
           decodeSparkplug(payload, topic, births, onlyCommands)

@@ -14,9 +14,10 @@ import {
 import { jsonText, serialised, type SerialisedJson } from "./json_text.ts";
 import type { Births } from "./sparkplug_births.ts";
 import { type Declarations, packDeclarations } from "./sparkplug_declarations.ts";
+import { OUTDATED } from "./sparkplug_marks.ts";
 import { decodePayload, type Payload, type SparkplugMetric } from "./sparkplug_schema.ts";
 import { readSparkplugTopic } from "./sparkplug_topic.ts";
-import { compact, mayBeNegative, propertiesOf, valueOf } from "./sparkplug_values.ts";
+import { bdSeqOf, compact, mayBeNegative, propertiesOf, valueOf } from "./sparkplug_values.ts";
 
 const REBIRTH = "Let the route's filter match the birth messages, and ask the node for a rebirth.";
 
@@ -26,6 +27,17 @@ const UNKNOWN_ALIAS: PayloadFault = {
   reason: "no Sparkplug birth gives the name of an alias",
   fix: REBIRTH,
   setting: null,
+  needsBirth: true,
+};
+
+const MISSED_BIRTH: PayloadFault = {
+  kind: "missed_birth",
+  lost: false,
+  reason:
+    "a Sparkplug birth was missed: data came after a death, and has the names of the old birth",
+  fix: "Ask the node for a rebirth. If a bridge brings the messages, give its rule a size in keep.",
+  setting: null,
+  needsBirth: true,
 };
 
 const UNKNOWN_SIGN: PayloadFault = {
@@ -37,6 +49,9 @@ const UNKNOWN_SIGN: PayloadFault = {
 };
 
 const NO_MEMBERS = serialised({});
+
+/** A caller that only looks at samples need not follow deaths. */
+type KnownBirths = Pick<Births, "remember" | "of"> & Partial<Pick<Births, "died" | "usedAlias">>;
 
 /**
  * A metric's name, or the name of a member below the path of its template. Equal paths of one
@@ -102,7 +117,7 @@ interface RowContent {
 export function decodeSparkplug(
   bytes: Uint8Array,
   topic: string,
-  births: Pick<Births, "remember" | "of">,
+  births: KnownBirths,
   onlyCommands = false,
 ): Decoded {
   // The STATE message of a host application is already JSON.
@@ -111,29 +126,43 @@ export function decodeSparkplug(
   }
   const payload = decodePayload(bytes);
   const { timestamp, seq, metrics } = payload;
-  if (metrics.length === 0 && (timestamp ?? seq) === undefined) {
+  const { kind, sender, node } = readSparkplugTopic(topic);
+  const isDeath = kind === "DEATH";
+  if (
+    metrics.length === 0 && (timestamp ?? seq) === undefined && !(isDeath && bytes.length === 0)
+  ) {
     throw new Error("it has no field of Sparkplug");
   }
-  const { kind, sender, node } = readSparkplugTopic(topic);
-  if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics));
+  // A device has no bdSeq, so a metric of that name is one of its own.
+  const bdSeq = (birth?: Declarations) => sender === node ? bdSeqOf(metrics, birth) : undefined;
+  if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics), bdSeq());
   const reader = new MetricReader(() => births.of(node));
   const birth = births.of(sender);
+  const isOutdated = isDeath && births.died?.(sender, bdSeq(birth)) === false;
   const details = serialised(metrics.map((metric) => reader.read(metric, birth, timestamp)));
   const { samples, values } = reader;
-  const faults = [...reader.faults.values()];
+  // A node that has just sent a birth or a death has no better birth to give.
+  const faults = [...reader.faults.values()]
+    .map((fault) => fault.needsBirth && kind !== "DATA" ? { ...fault, needsBirth: false } : fault);
+  if (kind === "DATA" && reader.byAlias !== undefined && births.usedAlias?.(sender)) {
+    faults.push({ ...MISSED_BIRTH, example: reader.byAlias });
+  }
+  const facts = isDeath ? { faults, isDeath, isOutdated } : { faults };
   const commandKeys: ValueKeys = onlyCommands ? ["metrics", "commands"] : ["commands"];
   const keys: ValueKeys = kind === "CMD" ? commandKeys : ["metrics"];
-  const whole = () => documentOf(payload, { timestamp, values, details }, true, keys);
+  const document = (content: RowContent, isFirst: boolean) =>
+    documentOf(payload, content, isFirst, keys, isOutdated);
+  const whole = () => document({ timestamp, values, details }, true);
   if (kind === "CMD") return { docs: [], others: [whole()] };
-  if (!reader.needsRows) return { docs: [whole()], faults };
+  if (!reader.needsRows) return { ...facts, docs: [whole()] };
   try {
     if (samples === undefined) throw new TooManyRows();
     const rows = rowsOf(samples, timestamp);
-    const docs = rows.values().map((row, i) => documentOf(payload, contentOf(row), i === 0, keys));
-    return { docs: withinLimits(docs, topic), faults };
+    const docs = rows.values().map((row, i) => document(contentOf(row), i === 0));
+    return { ...facts, docs: withinLimits(docs, topic) };
   } catch (error) {
     if (!(error instanceof TooManyRows)) throw error;
-    return { docs: [whole()], faults: [...faults, TOO_MANY_ROWS] };
+    return { ...facts, docs: [whole()], faults: [...faults, TOO_MANY_ROWS] };
   }
 }
 
@@ -150,6 +179,8 @@ class MetricReader {
   needsRows = false;
   /** One example of each kind of fault. */
   readonly faults = new Map<string, PayloadFault>();
+  /** Describes the first value whose name came from the birth. */
+  byAlias: string | undefined;
   readonly #root = new MetricPath();
 
   /** @param nodeBirth returns the edge node's birth, which has the template definitions */
@@ -205,6 +236,7 @@ class MetricReader {
       value: undefined as unknown,
       details: undefined,
     };
+    if (known !== undefined && !metric.name) this.byAlias ??= `alias ${alias} was read as ${name}`;
     if (known === undefined) this.#fault(UNKNOWN_ALIAS, () => name);
     else if (!datatype && mayBeNegative(metric)) {
       this.#fault(UNKNOWN_SIGN, () => sample.path.names().join("."));
@@ -328,11 +360,13 @@ function documentOf(
   { timestamp, values, details }: RowContent,
   isFirst: boolean,
   keys: ValueKeys,
+  isOutdated: boolean,
 ): string {
   return jsonText({
     timestamp: timestamp && BigInt(timestamp),
     seq: payload.seq && BigInt(payload.seq),
     uuid: payload.uuid,
+    [OUTDATED]: isOutdated || undefined,
     body: isFirst ? payload.body : undefined,
     metrics: keys.includes("metrics") ? values : {},
     commands: keys.includes("commands") ? values : undefined,

@@ -1,33 +1,37 @@
 /**
  * Keeps the newest birth message of each Sparkplug node and device. It is needed to decode their
- * data messages, which omit metric names and types.
+ * data messages, which omit metric names and types. Beside each birth it keeps whether the sender has
+ * died since, because its aliases may then have changed.
  *
  * Birth messages are stored, because a device behind a bridge does not resend them when this broker
  * restarts. They are stored outside the tables, so retention does not delete them. A compressed
  * copy stays in memory, because a publish cannot wait for a storage read.
  */
 import { Buffer } from "node:buffer";
-import { errorText, type Log } from "../../platform/log/log.ts";
+import type { Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Provider } from "../../storage/contract.ts";
-import type { IngestStore } from "../../storage/ingest.ts";
 import { type MessageRecordRow, retainedText, storeRows } from "../../storage/notes.ts";
+import type { NoteOf } from "../../storage/notes/kind.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import {
-  BIRTHS_RECALLED,
   type PackedMetric,
   SPARKPLUG_BIRTH,
+  SPARKPLUG_SESSION,
 } from "../../storage/notes/table_kinds.ts";
-import { Declarations, packDeclarations } from "./sparkplug_declarations.ts";
+import { Declarations } from "./sparkplug_declarations.ts";
 import { readSparkplugTopic } from "./sparkplug_topic.ts";
 
 /**
- * The internal store for Sparkplug birth messages has two kinds of entries:
+ * The internal store for Sparkplug birth messages has three kinds of entries:
  * - `birth/<topic>` holds one birth message.
+ * - `session/<topic>` holds that birth's bdSeq, and whether its sender has died. It is absent if
+ *   there is neither.
  * - `recalled/<table>` marks an SQL table as migrated: the birth messages that earlier saguin
  *   versions kept in it have been copied into this store.
  */
 const BIRTH = "birth/";
+const SESSION = "session/";
 
 /** Above this total size of the compressed births, the least recently used one is deleted. */
 const MOST_BYTES = 64 * 1024 * 1024;
@@ -37,13 +41,19 @@ const BYTES_OF_A_BIRTH = 400;
 
 const MOST_CACHED_BYTES = 16 * 1024 * 1024;
 
-const BIRTHS_AT_ONCE = 250;
+export const BIRTHS_AT_ONCE = 250;
+
+type BirthSession = NoteOf<typeof SPARKPLUG_SESSION>;
 
 interface Birth {
   readonly topic: string;
   readonly packed: Uint8Array;
   /** True if the birth is in the database, or is being written to it. */
   saved: boolean;
+  bdSeq?: string;
+  ended?: BirthSession["ended"];
+  /** True if `bdSeq` or `ended` has changed since it was written. */
+  changed?: boolean;
 }
 
 /** These writes become part of the transaction that stores a published message. */
@@ -56,6 +66,10 @@ export interface BirthWrites {
 export class Births {
   /** The map is ordered by the senders' last activity, least recent first. */
   readonly #births = new Map<string, Birth>();
+  /** The births of each node's devices. */
+  readonly #devices = new Map<string, Set<Birth>>();
+  /** The last known births of the senders that have sent data by alias after their death. */
+  readonly #missed = new Set<Birth>();
   readonly #cache = new Map<string, Declarations>();
   /** The topics of the births that were dropped from memory, but are still in the database. */
   readonly #dropped = new Set<string>();
@@ -85,73 +99,62 @@ export class Births {
       const packed = new Uint8Array(payload);
       stored.push([offset, { topic: topic.slice(BIRTH.length), packed, saved: true }]);
     }
+    const sessions = new NoteStore(provider, SPARKPLUG_SESSION).sound(`${SESSION}#`);
+    const byTopic = new Map(stored.map((each) => [each[1].topic, each]));
+    for await (const { topic, offset, note: { bdSeq, ended } } of sessions) {
+      // A release that knows no sessions may have deleted or replaced the birth.
+      const [bornAt, birth] = byTopic.get(topic.slice(SESSION.length)) ?? [0];
+      if (birth === undefined) births.#dropped.add(topic.slice(SESSION.length));
+      else if (offset >= bornAt) Object.assign(birth, { bdSeq, ended });
+    }
     for (const [, birth] of stored.sort(([a], [b]) => a - b)) births.#add(birth);
     return births;
   }
 
-  /**
-   * Migrates births from a table into the store. Earlier saguin versions kept them only as table
-   * rows. Each table is migrated only once.
-   */
-  async recall(tables: IngestStore, table: number): Promise<void> {
-    const { name } = tables.tables[table];
-    const note = `recalled/${name}`;
-    const marks = new NoteStore(this.provider, BIRTHS_RECALLED);
-    if (await marks.read(note)) return;
-    const scan = tables.scan({
-      table: name,
-      time: "_received_at",
-      columns: ["_topic"],
-      newestBy: ["_topic"],
-      among: new Map(),
-      conditions: [],
-    });
-    const topics = new Set<string>();
-    for await (const rows of scan) for (const row of rows) topics.add(row[2] as string);
-    const senders: string[] = [];
-    for (const topic of topics) {
-      const { sender, kind } = readSparkplugTopic(topic);
-      if (kind !== "BIRTH" || this.#births.has(sender)) continue;
-      const { rows: [row] } = await tables.query({ table, topic, conditions: [], limit: 1 });
-      const details = row?.isJson ? JSON.parse(row.doc)?.details : undefined;
-      // During a reload, a new birth can arrive while the row is read.
-      if (!Array.isArray(details) || this.#births.has(sender)) continue;
-      const metrics = details.filter(Boolean).map(({ name, alias, datatype }) => (
-        { name, alias, datatype }
-      ));
-      this.remember(topic, packDeclarations(metrics));
-      senders.push(sender);
-    }
-    await this.#save(senders, marks.row(note, true));
-  }
-
-  /**
-   * A failure is only logged, so that the broker can start even if the disk is full.
-   * @param note a marker that is written last, to record that the migration is complete
-   */
-  async #save(senders: string[], note: MessageRecordRow): Promise<void> {
-    let writes: BirthWrites[] = [];
-    try {
-      while (senders.length > 0) {
-        writes = senders.splice(0, BIRTHS_AT_ONCE).flatMap((sender) => this.#writes(sender) ?? []);
-        await storeRows(this.provider, writes.flatMap(({ rows }) => rows));
-      }
-      await storeRows(this.provider, [note]);
-    } catch (error) {
-      for (const each of writes) each.failed();
-      this.log.warn("cannot store Sparkplug births; the next start tries again", {
-        error: errorText(error),
-      });
-    }
+  has(sender: string): boolean {
+    return this.#births.has(sender);
   }
 
   /** This does not write to storage; use `writesFor` for that. */
-  remember(topic: string, packed: Uint8Array): void {
+  remember(topic: string, packed: Uint8Array, bdSeq?: string): void {
     const known = this.#births.get(readSparkplugTopic(topic).sender);
-    if (known?.topic === topic && Buffer.compare(known.packed, packed) === 0) return;
+    if (known?.topic === topic && Buffer.compare(known.packed, packed) === 0) {
+      known.changed ||= known.bdSeq !== bdSeq;
+      known.bdSeq = bdSeq;
+      return this.#end(known, undefined);
+    }
     if (known !== undefined && known.topic !== topic) this.#dropped.add(known.topic);
     // The topic may be a slice of a larger text, which the copy does not keep in memory.
-    this.#add({ topic: structuredClone(topic), packed, saved: false });
+    this.#add({ topic: structuredClone(topic), packed, saved: false, bdSeq });
+  }
+
+  /**
+   * Notes a death, which for a node is also that of its devices. A repeat gets the same answer.
+   * @returns false if the death belongs to another birth than the last, and so changes nothing
+   */
+  died(sender: string, bdSeq: string | undefined): boolean {
+    const own = this.#births.get(sender);
+    if (bdSeq !== undefined && own?.bdSeq !== undefined && own.bdSeq !== bdSeq) return false;
+    for (const birth of [own, ...this.#devices.get(sender) ?? []]) {
+      if (birth !== undefined && birth.ended === undefined) this.#end(birth, "died");
+    }
+    return true;
+  }
+
+  /** Notes data by alias. Returns true if the sender has died, so that a birth was missed. */
+  usedAlias(sender: string): boolean {
+    const birth = this.#births.get(sender);
+    if (birth?.ended === undefined) return false;
+    this.#end(birth, "missed_birth");
+    return true;
+  }
+
+  #end(birth: Birth, ended: Birth["ended"]): void {
+    if (birth.ended === ended) return;
+    birth.ended = ended;
+    birth.changed = true;
+    if (ended === "missed_birth") this.#missed.add(birth);
+    else this.#missed.delete(birth);
   }
 
   /** Also marks the sender as recently used. */
@@ -182,19 +185,28 @@ export class Births {
 
   /** Returns undefined if there is nothing new to save. */
   writesFor(topic: string): BirthWrites | undefined {
-    return this.#writes(readSparkplugTopic(topic).sender);
-  }
-
-  #writes(sender: string): BirthWrites | undefined {
-    const birth = this.#births.get(sender);
-    if (birth === undefined || birth.saved) return undefined;
-    birth.saved = true;
+    const { kind, sender } = readSparkplugTopic(topic);
+    const own = this.#births.get(sender);
+    const isNew = own?.saved === false;
+    const births = isNew || own?.changed ? [own] : [];
+    // A node's death must not bring back the birth of a device that was erased.
+    for (const device of kind === "DEATH" && this.#devices.get(sender) || []) {
+      if (device.saved && device.changed) births.push(device);
+    }
+    if (births.length === 0) return undefined;
+    if (isNew) own.saved = true;
+    for (const birth of births) birth.changed = false;
     const dropped = [...this.#dropped];
     this.#dropped.clear();
     return {
-      rows: [...dropped.map((topic) => this.#row(topic)), this.#row(birth.topic, birth.packed)],
+      rows: [
+        ...dropped.flatMap((topic) => this.#deletions(topic)),
+        ...isNew ? [this.#row(BIRTH + own.topic, own.packed)] : [],
+        ...births.map((birth) => this.#row(SESSION + birth.topic, sessionOf(birth))),
+      ],
       failed: () => {
-        birth.saved = false;
+        if (isNew) own.saved = false;
+        for (const birth of births) birth.changed = true;
         for (const topic of dropped) {
           const current = this.#births.get(readSparkplugTopic(topic).sender);
           if (current?.topic !== topic) this.#dropped.add(topic);
@@ -212,19 +224,26 @@ export class Births {
     const births = [...this.#births.values()].filter(({ topic }) => matches(topic));
     while (births.length > 0) {
       const some = births.splice(0, BIRTHS_AT_ONCE);
-      for (const birth of some) birth.saved = false;
-      await storeRows(this.provider, some.map(({ topic }) => this.#row(topic)));
+      for (const birth of some) {
+        birth.saved = false;
+        if (birth.ended !== undefined) this.#end(birth, "died");
+      }
+      await storeRows(this.provider, some.flatMap(({ topic }) => this.#deletions(topic)));
     }
   }
 
-  /** If `packed` is omitted, the write deletes the stored birth. */
-  #row(topic: string, packed: Uint8Array = new Uint8Array(0)): MessageRecordRow {
-    const message = { ...retainedText(BIRTH + topic, ""), payload: packed };
+  #deletions(topic: string): MessageRecordRow[] {
+    return [this.#row(BIRTH + topic), this.#row(SESSION + topic)];
+  }
+
+  /** Without a payload, the write deletes the note. */
+  #row(note: string, payload: Uint8Array = new Uint8Array(0)): MessageRecordRow {
+    const message = { ...retainedText(note, ""), payload };
     return { kind: "retain", store: this.notes.values, message, offset: 0 };
   }
 
   #add(birth: Birth): void {
-    const { sender } = readSparkplugTopic(birth.topic);
+    const { sender, node } = readSparkplugTopic(birth.topic);
     this.#remove(sender);
     this.#dropped.delete(birth.topic);
     this.#bytes += sizeOf(birth);
@@ -238,19 +257,31 @@ export class Births {
       });
     }
     this.#births.set(sender, birth);
+    if (node !== sender) this.#devices.getOrInsertComputed(node, () => new Set()).add(birth);
+    if (birth.ended === "missed_birth") this.#missed.add(birth);
   }
 
   #remove(sender: string): void {
     const birth = this.#births.get(sender);
-    if (birth !== undefined) this.#bytes -= sizeOf(birth);
+    if (birth === undefined) return;
+    this.#bytes -= sizeOf(birth);
     this.#births.delete(sender);
+    this.#missed.delete(birth);
     this.#uncache(sender);
+    const { node } = readSparkplugTopic(birth.topic);
+    const devices = this.#devices.get(node);
+    if (devices?.delete(birth) && devices.size === 0) this.#devices.delete(node);
   }
 
   #uncache(sender: string): void {
     this.#cachedBytes -= this.#cache.get(sender)?.bytes ?? 0;
     this.#cache.delete(sender);
   }
+}
+
+function sessionOf({ bdSeq, ended }: Birth): Uint8Array | undefined {
+  if ((bdSeq ?? ended) === undefined) return undefined;
+  return new TextEncoder().encode(JSON.stringify({ bdSeq, ended } satisfies BirthSession));
 }
 
 function sizeOf({ topic, packed }: Birth): number {

@@ -2,6 +2,9 @@
 import type { DocumentPath } from "../../config/ingest/table.ts";
 import { valueAt } from "../../storage/tables/column_values.ts";
 
+/** This key is true in the document of an NDEATH whose bdSeq differs from the last birth's. */
+export const OUTDATED = "outdated";
+
 /** An entry of `details`, or of the members of a template there. */
 interface MetricDetails {
   readonly name?: unknown;

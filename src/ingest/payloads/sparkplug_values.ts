@@ -1,6 +1,7 @@
 /** Converts the protobuf fields of a Sparkplug B value to a JavaScript value. */
 import { serialised } from "./json_text.ts";
-import type { Properties, Valued } from "./sparkplug_schema.ts";
+import type { Declarations } from "./sparkplug_declarations.ts";
+import type { Properties, SparkplugMetric, Valued } from "./sparkplug_schema.ts";
 
 /**
  * Maps the code of each signed Sparkplug integer type to its width in bits. Sparkplug transmits
@@ -44,6 +45,21 @@ export function valueOf(valued: Valued, datatype = valued.datatype ?? 0): unknow
     columns,
     rows: rows.map(({ elements }) => elements.map((each, i) => valueOf(each, types[i]))),
   };
+}
+
+/**
+ * Returns the digits of the number that ties a node's death to its birth. They are those on the wire,
+ * because the two messages may give the number different types.
+ * @param birth gives the name of a metric that has only an alias
+ */
+export function bdSeqOf(
+  metrics: Iterable<SparkplugMetric>,
+  birth: Declarations | undefined,
+): string | undefined {
+  for (const metric of metrics) {
+    if ((metric.name || birth?.find(metric)?.name) !== "bdSeq") continue;
+    return metric.isNull ? undefined : (metric.int ?? metric.long)?.toString();
+  }
 }
 
 export function propertiesOf({ keys, values }: Properties): Map<string, unknown> {

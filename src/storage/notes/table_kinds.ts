@@ -104,6 +104,14 @@ export const SPARKPLUG_BIRTH = noteKind({
   effect: "the device's aliases are unknown until its next birth",
 });
 
+/** The bdSeq of a birth, and whether its sender has died, or has then sent data by alias. */
+export const SPARKPLUG_SESSION = noteKind({
+  store: BIRTHS,
+  topics: /^session\//,
+  shape: fields({}, { bdSeq: text, ended: oneOf("died", "missed_birth") }),
+  effect: "the device counts as alive, and its next death counts whatever its bdSeq",
+});
+
 /** Says that the births in a table's rows were copied into the store. */
 export const BIRTHS_RECALLED = noteKind({
   store: BIRTHS,

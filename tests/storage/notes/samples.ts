@@ -166,6 +166,7 @@ export const SAMPLES: readonly Sample[] = [
     ["speed", "1", 10],
     ["motor", null, 19, ["Motor", [["rpm", null, 3]], []]],
   ]),
+  samples(table.SPARKPLUG_SESSION, "session/spBv1.0/g/NBIRTH/n", { bdSeq: "3" }, { ended: "died" }),
   samples(table.BIRTHS_RECALLED, "recalled/plant", true),
   samples(table.ALERT_CHANGE, "change/7", alert, {
     ...alert,

@@ -1,0 +1,118 @@
+/** What a Sparkplug death means for the messages that follow it. */
+import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
+import { decodeSparkplug } from "../../src/ingest/payloads/sparkplug.ts";
+import { Births } from "../../src/ingest/payloads/sparkplug_births.ts";
+import { packDeclarations } from "../../src/ingest/payloads/sparkplug_declarations.ts";
+import { LogfmtLog } from "../../src/platform/log/log.ts";
+import { systemClock } from "../../src/platform/time/clock.ts";
+import { storeRows } from "../../src/storage/notes.ts";
+import { STORES } from "../storage/conformance/subject.ts";
+import { testProvider } from "../storage/sqlite/support/provider.ts";
+import { temporaryPlace } from "../support/broker_process.ts";
+import { fields, sparkplug } from "./sparkplug.ts";
+
+const NOW = Date.UTC(2026, 6, 1, 10);
+const TEMP = { name: "Temp", alias: 1, int: 20 };
+const BY_ALIAS = sparkplug(NOW, { alias: 1, int: 21 });
+
+const nodeBirth = (bdSeq: number) => sparkplug(NOW, { name: "bdSeq", alias: 9, int: bdSeq }, TEMP);
+/** Its bdSeq is a UInt64, while that of the birth is in the field for 32 bits. */
+const nodeDeath = (bdSeq: number) => fields({ 2: fields({ 1: "bdSeq", 4: 8, 11: bdSeq }) });
+
+/** Every message goes to two tables, and is refused once before it is stored. */
+async function storedBirths() {
+  const { directory, database } = temporaryPlace();
+  const { provider, stop } = testProvider(database);
+  await provider.open(STORES);
+  const log = new LogfmtLog("broker", "warn", systemClock, () => {});
+  const self = {
+    provider,
+    births: await Births.open(provider, log),
+    async restart() {
+      self.births.close();
+      self.births = await Births.open(provider, log);
+    },
+    async send(end: string, payload: Uint8Array) {
+      const topic = `spBv1.0/g/${end}`;
+      const decoded = decodeSparkplug(payload, topic, self.births);
+      self.births.writesFor(topic)?.failed();
+      assert.deepEqual(decodeSparkplug(payload, topic, self.births), decoded);
+      const writes = self.births.writesFor(topic);
+      if (writes !== undefined) await storeRows(provider, writes.rows);
+      return decoded;
+    },
+    async inDoubt(...ends: string[]) {
+      const found = [];
+      for (const end of ends) {
+        const { faults } = await self.send(end, BY_ALIAS);
+        if (faults!.some(({ kind, needsBirth }) => kind === "missed_birth" && needsBirth)) {
+          found.push(end);
+        }
+      }
+      return found;
+    },
+    async [Symbol.asyncDispose]() {
+      self.births.close();
+      await stop();
+      Deno.removeSync(directory, { recursive: true });
+    },
+  };
+  return self;
+}
+
+Deno.test("N80 only an NDEATH whose bdSeq differs from the last birth's is outdated", async () => {
+  await using site = await storedBirths();
+  const isOutdated = async (payload: Uint8Array, end = "NDEATH/n") => {
+    const { docs, isOutdated } = await site.send(end, payload);
+    assert.equal(JSON.parse(docs[0]).outdated, isOutdated || undefined);
+    return isOutdated;
+  };
+  assert.equal(await isOutdated(nodeDeath(3)), false);
+  await site.send("NBIRTH/n", nodeBirth(3));
+  await site.send("NBIRTH/n", nodeBirth(0));
+  await site.restart();
+  assert.equal(await isOutdated(nodeDeath(3)), true);
+  assert.equal(await isOutdated(sparkplug(NOW, { alias: 9, int: 3 })), true);
+  assert.equal(
+    await isOutdated(fields({ 4: "SPBV1.0_COMPRESSED", 5: gzipSync(nodeDeath(3)) })),
+    true,
+  );
+  assert.deepEqual(await site.inDoubt("NDATA/n"), []);
+  assert.equal(await isOutdated(nodeDeath(3), "DDEATH/n/d"), false);
+  assert.equal(await isOutdated(nodeDeath(0)), false);
+  assert.equal(await isOutdated(sparkplug(NOW)), false);
+  assert.equal(await isOutdated(new Uint8Array()), false);
+
+  // An earlier release replaces the birth, and leaves the note with the old bdSeq.
+  const topic = "spBv1.0/g/NBIRTH/n";
+  site.births.remember(topic, packDeclarations([TEMP].map(({ name }) => ({ name }))));
+  await storeRows(site.provider, site.births.writesFor(topic)!.rows.slice(0, 1));
+  await site.restart();
+  assert.equal(await isOutdated(nodeDeath(3)), false);
+});
+
+Deno.test("N81 after a death, aliases are in doubt until the sender's own next birth", async () => {
+  await using site = await storedBirths();
+  const all = ["NDATA/n", "DDATA/n/a", "DDATA/n/b", "DDATA/other/a"];
+  await site.send("NBIRTH/n", nodeBirth(0));
+  for (const end of ["n/a", "n/b", "other/a"]) {
+    await site.send(`DBIRTH/${end}`, sparkplug(NOW, TEMP));
+  }
+  await site.send("DDEATH/n/a", sparkplug(NOW));
+  assert.deepEqual(await site.inDoubt(...all), ["DDATA/n/a"]);
+  await site.send("NDEATH/n", nodeDeath(0));
+  await site.restart();
+  assert.deepEqual((await site.send("NDATA/n", sparkplug(NOW, TEMP))).faults, []);
+  assert.deepEqual(await site.inDoubt(...all), all.slice(0, 3));
+  await site.send("NBIRTH/n", nodeBirth(0));
+  await site.send("DBIRTH/n/a", sparkplug(NOW, TEMP));
+  await site.restart();
+  assert.deepEqual(await site.inDoubt(...all), ["DDATA/n/b"]);
+
+  await site.births.erase((topic) => topic.includes("/DBIRTH/"));
+  await site.send("NDEATH/n", nodeDeath(0));
+  assert.equal(site.provider.latest("$saguin/births").size(), 2);
+  await site.births.erase(() => true);
+  assert.equal(site.provider.latest("$saguin/births").size(), 0);
+});
