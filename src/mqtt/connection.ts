@@ -188,7 +188,8 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     switch (packet.type) {
       case PacketType.Publish:
         this.#publishes++;
-        return this.pacing.stopping || this.#requests!.publish(packet);
+        return this.pacing.stopping ||
+          this.#requests!.publish(this.dialect.received?.(packet) ?? packet);
       case PacketType.Puback:
         this.dialect.acknowledged(packet.packetId);
         this.#session!.outbox.onPuback(packet.packetId, packet.reasonCode >= 0x80);

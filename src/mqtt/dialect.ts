@@ -1,7 +1,7 @@
 import type { BorrowedDelivery } from "../broker/session/link.ts";
 import type { Headers } from "../storage/record.ts";
 import type { OutputQueue } from "./output_queue.ts";
-import type { ConnectPacket, InboundPacket } from "./packet.ts";
+import type { ConnectPacket, InboundPacket, PublishPacket } from "./packet.ts";
 
 /** What a connection speaks after its CONNECT: plain MQTT, or MQTT with extensions. */
 export interface Dialect {
@@ -17,6 +17,8 @@ export interface Dialect {
   ) => boolean;
   /** Returns the delivery with the properties that `deliver` would give it, for measuring. */
   readonly asSent: (delivery: BorrowedDelivery) => BorrowedDelivery;
+  /** Returns a PUBLISH of the client with what the extensions say about it. */
+  received?(packet: PublishPacket): PublishPacket;
   /** Called for each PUBACK, before the session hears of it. */
   acknowledged(packetId: number): void;
 }

@@ -19,6 +19,8 @@ export interface PublishProperties {
   readonly payloadFormat?: 0 | 1;
   /** In seconds, as published. It counts from the time when the broker received the message. */
   readonly messageExpiry?: number;
+  /** The broker's own mark of a Will, which no client sends or gets (see `broker/will_mark.ts`). */
+  readonly will?: true;
 }
 
 export const NO_PROPERTIES: PublishProperties = Object.freeze({});

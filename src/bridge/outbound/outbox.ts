@@ -495,8 +495,10 @@ export class BridgeOutbox {
       connection.publish(forAnotherBroker(delivery, terms.relays), labels, packetId, dup);
     const isWhole = send(labels);
     parcel.hasStep = isWhole && labels?.step !== undefined;
-    // A record that just fits the peer's limit matters more than its step.
-    if (!isWhole && !(labels?.step && send({ ...labels, step: undefined }))) {
+    // A record that just fits the peer's limit matters more than its step, or the label of a Will.
+    const fits = isWhole || labels?.step && send({ ...labels, step: undefined }) ||
+      labels?.will && send({ ...labels, step: undefined, will: false });
+    if (!fits) {
       const most = connection.packets.maximumPacketSize;
       return this.#drop(flight, `it is larger than the ${most} bytes that the peer takes`);
     }

@@ -10,6 +10,7 @@ import { NO_HEADERS, NO_PROPERTIES, type Offset } from "../../storage/record.ts"
 import type { Copying } from "../publishing/copies.ts";
 import { type Publisher, storageRefusal } from "../publishing/publish.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
+import { asWill } from "../will_mark.ts";
 
 const ONLINE = Buffer.from("online");
 
@@ -71,7 +72,7 @@ export class BridgeStatus {
     if (changed) return CHANGING;
     return new Promise((resolve) => {
       const answered = (_token: number, refusal: Refusal | undefined) => resolve(refusal);
-      publisher.publish(offline, clientId, { user, promised: true, answered }, 0);
+      publisher.publish(asWill(offline), clientId, { user, promised: true, answered }, 0);
     });
   }
 }

@@ -11,6 +11,7 @@ import type { Publisher } from "../publishing/publish.ts";
 import { NO_ANSWER, Reason, type Refusal } from "../refusals/reason.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
+import { asWill } from "../will_mark.ts";
 import { type BridgeStatus, offlineFor } from "./bridge_status.ts";
 import { CutWills, keyOf } from "./cut_wills.ts";
 import { WillRetries } from "./will_retries.ts";
@@ -247,7 +248,7 @@ export class Wills {
         resolve(refusal);
       };
       const callback = { user: will.user, promised: true, ...retry, answered } as const;
-      this.publisher.publish({ ...request(will), dup }, clientId, callback, 0, rules);
+      this.publisher.publish(asWill({ ...request(will), dup }), clientId, callback, 0, rules);
     });
   }
 

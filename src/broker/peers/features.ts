@@ -15,8 +15,9 @@ const FEATURES_HEADER = "bridge-features";
  * - `received`: each message carries the time at which it first reached any broker.
  * - `values`: the two brokers can compare their stored topic values. Each message from a channel
  *   also carries its position in that channel.
+ * - `wills`: a Will is labelled as one.
  */
-const KNOWN_FEATURES = ["batch", "values", "received", "progress", "chains"] as const;
+const KNOWN_FEATURES = ["batch", "values", "received", "progress", "chains", "wills"] as const;
 
 type BridgeFeature = (typeof KNOWN_FEATURES)[number];
 export type BridgeFeatures = ReadonlySet<BridgeFeature>;

@@ -35,6 +35,7 @@ import type { JointWrite } from "../publishing/joint_write.ts";
 import { digest } from "../publishing/messages.ts";
 import type { PublishRequest } from "../publishing/pipeline.ts";
 import { firstReceivedMs, RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
+import { isWill, WILL_LABEL } from "../will_mark.ts";
 
 export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 
@@ -109,6 +110,8 @@ export interface RelayLabels {
   readonly turn: SequenceNumbers | undefined;
   readonly receivedMs: number | undefined;
   step?: StreamStep;
+  /** True for a Will, if the receiver has the extension `wills`. */
+  readonly will: boolean;
 }
 
 export function headersOf(labels: RelayLabels, content: TopicAndPayload): Headers {
@@ -118,6 +121,7 @@ export function headersOf(labels: RelayLabels, content: TopicAndPayload): Header
   const headers: [string, string][] = id === undefined ? [] : [[ID_HEADER, id]];
   headers.push([VIA_HEADER, `${digest(content)};${qos};${trail}${place}${step}`]);
   if (receivedMs !== undefined) headers.push([RECEIVED_HEADER, String(receivedMs)]);
+  if (labels.will) headers.push([...WILL_LABEL]);
   return headers;
 }
 
@@ -182,7 +186,8 @@ export class Relays {
     const id = messageId === "" || headers.some(isId) ? undefined : messageId;
     const timed = features.has("received") && timestamp !== 0n &&
       timeIn(headers, RECEIVED_HEADER) === undefined;
-    return { id, qos, trail, turn, receivedMs: timed ? firstReceivedMs(message) : undefined };
+    const receivedMs = timed ? firstReceivedMs(message) : undefined;
+    return { id, qos, trail, turn, receivedMs, will: isWill(message) && features.has("wills") };
   }
 
   /** Returns true if a bridged message has already passed through this broker. */

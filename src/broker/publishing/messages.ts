@@ -62,6 +62,7 @@ function storedProperties(properties: PublishProperties): PublishProperties {
   if (correlationData !== undefined) stored.correlationData = correlationData.slice();
   if (payloadFormat !== undefined) stored.payloadFormat = payloadFormat;
   if (messageExpiry !== undefined) stored.messageExpiry = messageExpiry;
+  if (properties.will === true) stored.will = true;
   return stored;
 }
 

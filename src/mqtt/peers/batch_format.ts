@@ -33,6 +33,7 @@ export const LabelFlag = {
   Trail: 8,
   Turn: 16,
   Step: 32,
+  Will: 64,
 } as const;
 
 /**

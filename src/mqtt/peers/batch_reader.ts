@@ -162,11 +162,14 @@ export class BatchReader implements NestedPackets {
     if (this.#trail.length > LONGEST_TRAIL) this.#fail("has a trail that is too long");
     const trail = this.#trail;
     const step = flags & LabelFlag.Step ? this.#step() : undefined;
-    if (!(flags & LabelFlag.Turn)) return { id, qos, trail, turn: undefined, receivedMs, step };
+    const turn = flags & LabelFlag.Turn ? this.#sequenceNumbers() : undefined;
+    return { id, qos, trail, turn, receivedMs, step, will: (flags & LabelFlag.Will) !== 0 };
+  }
+
+  #sequenceNumbers(): RelayLabels["turn"] {
     const own = this.#turn += this.#difference();
     const back = this.#number();
-    const turn = { own, after: back === 0 ? 0 : own - back + 1 };
-    return { id, qos, trail, turn, receivedMs, step };
+    return { own, after: back === 0 ? 0 : own - back + 1 };
   }
 
   #step(): RelayLabels["step"] {

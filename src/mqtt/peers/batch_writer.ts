@@ -104,8 +104,8 @@ export class BatchWriter {
   }
 
   /** Returns the flags that say which labels were written. */
-  #labels({ id, receivedMs, trail, turn, step }: RelayLabels): number {
-    let flags = 0;
+  #labels({ id, receivedMs, trail, turn, step, will }: RelayLabels): number {
+    let flags = will ? LabelFlag.Will : 0;
     if (id !== undefined && UUID_7.test(id)) {
       flags |= LabelFlag.UuidId;
       this.#time(parseInt(id.slice(0, 8) + id.slice(9, 13), 16));

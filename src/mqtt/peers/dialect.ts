@@ -6,10 +6,12 @@ import { placeLabel, REPLACED_LABEL } from "../../broker/peers/places.ts";
 import { greets, labelled } from "../../broker/peers/relays.ts";
 import { isExpired, isOnlyForNow } from "../../broker/session/delivery.ts";
 import type { BorrowedDelivery } from "../../broker/session/link.ts";
+import { withWillMark } from "../../broker/will_mark.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Headers } from "../../storage/record.ts";
 import { type Dialect, type DialectOf, PLAIN_MQTT, type Wire } from "../dialect.ts";
 import type { OutputQueue } from "../output_queue.ts";
+import type { PublishPacket } from "../packet.ts";
 import { BatchReader } from "./batch_reader.ts";
 import { BatchWriter } from "./batch_writer.ts";
 
@@ -48,13 +50,20 @@ class PeerDialect implements Dialect {
     const place = this.features.has("values") && this.#placeLabel(delivery, packetId);
     delivery = this.#forPeer(delivery, place);
     if (this.#batch?.add(delivery, labels, packetId, dup)) return true;
-    return wire.writePublish(labelled(delivery, labels), packetId, dup);
+    if (wire.writePublish(labelled(delivery, labels), packetId, dup)) return true;
+    // A Will that just fits the bridge's limit matters more than its label.
+    return labels.will &&
+      wire.writePublish(labelled(delivery, { ...labels, will: false }), packetId, dup);
   }
 
   asSent(delivery: BorrowedDelivery): BorrowedDelivery {
     const labels = this.peers.relays.labels(delivery.message, this.features);
     const place = this.features.has("values") && placeLabel(this.peers.routes, delivery);
-    return labelled(this.#forPeer(delivery, place), labels);
+    return labelled(this.#forPeer(delivery, place), { ...labels, will: false });
+  }
+
+  received(packet: PublishPacket): PublishPacket {
+    return this.features.has("wills") ? withWillMark(packet) : packet;
   }
 
   #forPeer(

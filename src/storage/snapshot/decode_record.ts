@@ -8,6 +8,7 @@ import {
   type StoredRecord,
 } from "../record.ts";
 import type { ByteReader } from "./byte_reader.ts";
+import { WILL_SUFFIX } from "./format.ts";
 
 /** The minimum encoded bytes of each kind of list item, for rejecting impossible lengths. */
 export const SMALLEST = {
@@ -34,7 +35,7 @@ export function message(from: ByteReader): Message {
   const timestamp = from.time();
   const userProperties = headers(from);
   const payload = from.bytes();
-  return {
+  const decoded: Message = {
     messageId,
     topic,
     timestamp,
@@ -48,6 +49,9 @@ export function message(from: ByteReader): Message {
     groupCopy: from.bool(),
     onlyFor: from.sharedText(),
   };
+  if (!decoded.bridge.endsWith(WILL_SUFFIX)) return decoded;
+  const bridge = decoded.bridge.slice(0, -WILL_SUFFIX.length);
+  return { ...decoded, bridge, properties: { ...decoded.properties, will: true } };
 }
 
 export function headers(from: ByteReader): Headers {

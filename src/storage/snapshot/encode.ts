@@ -19,7 +19,13 @@ import {
   type StoredRecord,
 } from "../record.ts";
 import type { ByteWriter } from "./byte_writer.ts";
-import { HAS_PREFETCH, IN_FLIGHT_STATES, type ManifestEntry, STORE_KINDS } from "./format.ts";
+import {
+  HAS_PREFETCH,
+  IN_FLIGHT_STATES,
+  type ManifestEntry,
+  STORE_KINDS,
+  WILL_SUFFIX,
+} from "./format.ts";
 
 /** A channel whose oldest records may already be encoded, in `packed`. */
 export type EncodedChannel = ChannelImage & Pick<ChannelSnapshot, "packed">;
@@ -122,7 +128,7 @@ function encodeMessage(out: ByteWriter, message: BorrowedMessage): void {
   out.bytes(message.payload);
   encodeProperties(out, message.properties);
   out.bool(message.retain);
-  out.text(message.bridge);
+  out.text(message.properties.will ? message.bridge + WILL_SUFFIX : message.bridge);
   out.text(message.clientId);
   out.u8(message.qos);
   out.bool(message.groupCopy);

@@ -64,3 +64,9 @@ export class SnapshotFault extends Error {
 /** A file stores an index into each of these two lists, so their order must not change. */
 export const STORE_KINDS = ["append", "latest", "queue"] as const;
 export const IN_FLIGHT_STATES = ["sent", "received"] as const;
+
+/**
+ * A record has no field for the mark of a Will, so its `bridge` ends with this text, which no real
+ * one does. Version 0.4.0 reads it as a trail of brokers, and still forwards the message.
+ */
+export const WILL_SUFFIX = "@(Will)";
