@@ -50,6 +50,7 @@ export class IngestedCopies implements Copies {
   readonly rows: PublishRow[] = [];
   bytes = 0;
   onRefused: (() => void) | undefined;
+  onMissingBirth: ((topic: string) => void) | undefined;
   /** The rows that hold no measurement, such as the row for a Sparkplug command. */
   #others: Set<PublishRow> | undefined;
   #faults: [table: number, fault: PayloadFault][] | undefined;
@@ -134,6 +135,9 @@ export class IngestedCopies implements Copies {
 
   accepted(): void {
     for (const [table, fault] of this.#faults ?? []) this.tables[table].misfit(fault, this.message);
+    if (this.#faults?.some(([, fault]) => fault.needsBirth)) {
+      this.onMissingBirth?.(this.message.topic);
+    }
     for (const row of this.rows) {
       if (row.kind !== "ingest") continue;
       this.tables[row.table].accepted(row.message, !this.#others?.has(row));

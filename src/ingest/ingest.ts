@@ -46,6 +46,8 @@ export class Ingest implements Copying {
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
   watcher: RowWatcher | undefined;
+  /** Gets the topic of each accepted Sparkplug message whose aliases are unknown or in doubt. */
+  onMissingBirth: ((topic: string) => void) | undefined;
   readonly #undatedRows: UndatedRows[] = [];
   readonly #decoders: Decoders;
   readonly #refused = new RefusedReadings();
@@ -235,6 +237,7 @@ export class Ingest implements Copying {
       this.waiting,
     );
     for (const route of routes) copies.enter(route);
+    copies.onMissingBirth = this.onMissingBirth;
     if (this.watcher === undefined) return copies;
     if (request !== undefined) copies.onRefused = () => this.#refused.add(message, request);
     if (request ? this.#refused.take(message, request) : this.#heard.has(message)) return copies;
