@@ -50,6 +50,7 @@ export interface MqttConfiguration extends Fields<"broker.mqtt"> {
   readonly listeners: readonly MqttListenerConfiguration[];
   /** 3 is MQTT 3.1, 4 is MQTT 3.1.1, and 5 is MQTT 5. */
   readonly minProtocolVersion: 3 | 4 | 5;
+  readonly sparkplug: Fields<"broker.mqtt.sparkplug">;
 }
 
 export type MqttListenerConfiguration =

@@ -90,6 +90,7 @@ function resolveMqtt(broker: Block): MqttConfiguration {
       ...credentials(undefined, broker),
     }],
     minProtocolVersion: protocolLevel(mqtt.text("min_protocol_version")),
+    sparkplug: fieldsOf(mqtt.block("sparkplug"), "broker.mqtt.sparkplug"),
   };
 }
 

@@ -84,4 +84,23 @@ export const PROCESS_KEYS = [
     doc: "Whether topics and properties may have control characters. Many clients disconnect on " +
       "them.",
   },
+  {
+    path: "broker.mqtt.sparkplug",
+    kind: block,
+    doc: "What the broker does for Sparkplug beyond MQTT.",
+  },
+  {
+    path: "broker.mqtt.sparkplug.certificates",
+    kind: flag,
+    default: "false",
+    doc: "Whether the newest NBIRTH and DBIRTH of each sender is retained below " +
+      "`$sparkplug/certificates/`.",
+  },
+  {
+    path: "broker.mqtt.sparkplug.request_rebirth",
+    kind: flag,
+    default: "false",
+    doc: "Whether a node is asked for a rebirth when a table gets aliases that are unknown or in " +
+      "doubt.",
+  },
 ] as const satisfies readonly Key[];
