@@ -16,6 +16,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
   const name = subject || undefined;
   const remedies: Record<string, readonly [string, Query?]> = {
     misfit: ["tables", { table: name }],
+    missed_birth: ["tables"],
     bridge: ["bridges"],
     falling_behind: ["bridges"],
     reader_passed: ["readers", { "readers.filter": name }],

@@ -6,7 +6,7 @@
  * Many fields are derived from the schema in `table/`, and are documented there.
  */
 import type { PostgresqlUrl } from "./values/postgresql_url.ts";
-import type { IngestTable } from "./ingest/table.ts";
+import type { DocumentPath, IngestTable } from "./ingest/table.ts";
 import type { Address } from "./values/address.ts";
 import type { AuthConfiguration } from "./resolve/auth.ts";
 import type { LoginSourceName } from "./table/auth.ts";
@@ -172,6 +172,8 @@ export interface IngestRoute {
   readonly payload?: "text" | "binary" | "cbor" | "sparkplug" | "senml" | "influx";
   /** The path of an array whose items become rows. If absent, each payload becomes one row. */
   readonly each?: string;
+  /** A row holds no reading if it has another value at one of these paths. */
+  readonly validIf?: readonly { readonly path: DocumentPath; readonly value: string }[];
   /** If set, a message that arrives over a bridge keeps its original time of receipt. */
   readonly receivedAt?: "origin";
   /** `qos0_commit_interval`. If absent, no row waits. */

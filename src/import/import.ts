@@ -7,6 +7,7 @@ import {
   oldestImported,
   passesIn,
 } from "../ingest/maintenance/imported.ts";
+import { ValidityTest } from "../ingest/payloads/valid_if.ts";
 import { KeptRollup } from "../ingest/rollups/rollup.ts";
 import { fromMilliseconds } from "../platform/time/clock.ts";
 import type { Provider, PublishRow } from "../storage/contract.ts";
@@ -15,7 +16,7 @@ import { retainedText, storeRows } from "../storage/notes.ts";
 import { NoteStore } from "../storage/notes/store.ts";
 import { EXPIRY_NOTED_FROM, IMPORT_PASSES, OLDEST_IMPORTED } from "../storage/notes/table_kinds.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
-import { topicFault } from "../topics/filter.ts";
+import { matches, topicFault } from "../topics/filter.ts";
 import { withColumns } from "./columns.ts";
 import { CsvLines } from "./csv.ts";
 import { Documents } from "./documents.ts";
@@ -40,6 +41,8 @@ const SHOWN_ROWS = 5;
 export class TableImport {
   #documents!: Documents;
   readonly #filters: readonly string[];
+  /** For each route, its `valid_if`. */
+  readonly #tests: readonly (ValidityTest | undefined)[];
   #format: LineFormat = LINE_PROTOCOL;
   #topics!: Topics;
   #headings: FileHeading[] | undefined;
@@ -54,6 +57,7 @@ export class TableImport {
     private readonly report: ImportReport,
   ) {
     this.#filters = routes.map(({ filter }) => filter);
+    this.#tests = routes.map((route) => route.validIf && new ValidityTest(route, table));
   }
 
   /** Finds out what the file is, which needs no storage. */
@@ -244,16 +248,19 @@ export class TableImport {
         : "";
       report.bad(line, `its time lies in the future${hint}`);
     } else {
+      const doc = this.#documents.of(reading);
+      const invalid = this.#tests[this.#filters.findIndex((filter) => matches(filter, topic))]
+        ?.invalidated(doc);
       for (const [name, json] of fields) {
         if (this.#documents.columnOf(name) === undefined) report.withoutColumn(name);
-        else if (this.#documents.isMisfit(name, json)) report.misfit(line, name, json);
+        else if (!invalid && this.#documents.isMisfit(name, json)) report.misfit(line, name, json);
       }
       for (const tag of tags.keys()) {
         const isUsed = tag === "field" || this.#topics.names.includes(tag);
         if (!isUsed && !this.#documents.columnOfTag(tag)) report.unusedTag(tag);
       }
       report.row(line, `${at} ${topic} ${this.#documents.seriesOf(reading)}`);
-      return { topic, at, doc: this.#documents.of(reading), fields };
+      return { topic, at, doc: invalid ?? doc, fields };
     }
   }
 }

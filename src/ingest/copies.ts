@@ -78,7 +78,8 @@ export class IngestedCopies implements Copies {
   }
 
   #addDecoded(table: number, message: BorrowedMessage, decoder: PayloadDecoder): void {
-    const { docs, others = [], faults = [], isDeath } = decode(decoder, this.message);
+    const { docs, others = [], faults = [], isDeath, isUnchanged } = decode(decoder, this.message);
+    if (isUnchanged) return this.#add(table, message, false, true);
     for (const fault of faults) (this.#faults ??= []).push([table, fault]);
     const bare = bareOf(message);
     const all = [...docs, ...others];

@@ -2,6 +2,7 @@ import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
 import type { IngestConfiguration } from "../config/configuration.ts";
 import type { IngestTable } from "../config/ingest/table.ts";
+import type { ProblemWarning } from "../platform/problem.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
@@ -201,6 +202,13 @@ export class Ingest implements Copying {
 
   async eraseBirths(filter: string): Promise<void> {
     await this.#decoders.births?.erase((topic) => matches(filter, topic));
+  }
+
+  problems(): ProblemWarning[] {
+    // Without a route for Sparkplug, no birth could end the problem.
+    const isRead = ({ routes }: TableCounts) =>
+      routes.some(({ payload }) => payload === "sparkplug");
+    return this.tables.some(isRead) ? this.#decoders.births!.problems() : [];
   }
 
   takes(topic: string, origin: Protocol): boolean {

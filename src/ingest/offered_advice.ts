@@ -100,7 +100,9 @@ function conflict(setting: string, { table, routes, column }: Circumstances): st
   const [key] = setting.split(":");
   if (key === "payload" || key === "each") {
     const allowed = key === "each" ? [undefined, "cbor", "influx"] : [undefined];
-    const isFree = routes.every(({ each, payload }) => !each && allowed.includes(payload));
+    const isFree = routes.every(({ each, payload, validIf }) =>
+      !each && allowed.includes(payload) && !(validIf && setting === "payload: sparkplug")
+    );
     return isFree ? undefined : "Compare the route's payload and each with what the device sends.";
   }
   if (key !== "type") return undefined;

@@ -29,6 +29,7 @@ import {
 } from "./misfit_advice.ts";
 import { hasRecentValue, offered, RecentValues } from "./offered_advice.ts";
 import { LONGEST_READ_BYTES, type PayloadFault } from "./payloads/decoded.ts";
+import { invalidPartOf } from "./payloads/invalid_values.ts";
 
 const LONGEST_EXAMPLE = 200;
 
@@ -177,7 +178,7 @@ export class TableCounts {
       this.#recentOf(column.name).add(topic, advice);
       if (advice) this.#count(column.name, advice, topic, row.text(column.source)!, at);
     }
-    if (payload.length === 0 || !isReading) return;
+    if (payload.length === 0 || !isReading || empty && invalidPartOf(value)) return;
     let advice: Advice | undefined;
     if (empty) {
       advice = parsed === undefined

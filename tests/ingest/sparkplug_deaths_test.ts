@@ -10,6 +10,7 @@ import { storeRows } from "../../src/storage/notes.ts";
 import { STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
+import { Plant } from "./plant.ts";
 import { fields, sparkplug } from "./sparkplug.ts";
 
 const NOW = Date.UTC(2026, 6, 1, 10);
@@ -115,4 +116,30 @@ Deno.test("N81 after a death, aliases are in doubt until the sender's own next b
   assert.equal(site.provider.latest("$saguin/births").size(), 2);
   await site.births.erase(() => true);
   assert.equal(site.provider.latest("$saguin/births").size(), 0);
+});
+
+Deno.test("N81 a missed birth is a misfit, and a problem that outlives a kill", async () => {
+  await using plant = await Plant.start({
+    ingest: "routes: [{filter: spBv1.0/#, table: t, payload: sparkplug, " +
+      "columns: {temp: {type: REAL, from: metrics.Temp}}}]",
+  });
+  const misfits = async () =>
+    JSON.parse((await plant.request("ingest/t/misfits")).body).misfits.map(({ kind }) => kind);
+  const isProblem = async () =>
+    /"missed_birth"/.test((await plant.request("overview/status")).body);
+  await plant.publish([
+    ["spBv1.0/g/NBIRTH/n", nodeBirth(0)],
+    ["spBv1.0/g/DDEATH/n/d", new Uint8Array()],
+    ["spBv1.0/g/NDEATH/n", nodeDeath(0)],
+  ]);
+  assert.deepEqual([await misfits(), await isProblem()], [[], false]);
+  await plant.publish([["spBv1.0/g/NDATA/n", BY_ALIAS]]);
+  assert.deepEqual([await misfits(), await isProblem()], [["missed_birth"], true]);
+  assert.deepEqual(plant.sql("SELECT temp FROM t ORDER BY _id DESC LIMIT 1"), [{ temp: 21 }]);
+  await plant.broker.line(/a Sparkplug birth was missed/);
+  await plant.broker.kill();
+  await plant.broker.startAgain();
+  assert.equal(await isProblem(), true);
+  await plant.publish([["spBv1.0/g/NBIRTH/n", nodeBirth(1)]]);
+  assert.equal(await isProblem(), false);
 });

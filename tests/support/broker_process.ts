@@ -52,6 +52,8 @@ export interface BrokerOptions {
   readonly channels?: string;
   /** The lines below `ingest:`, not indented. */
   readonly ingest?: string;
+  /** The lines below `alerts:`, not indented. */
+  readonly alerts?: string;
 }
 
 /** A configuration file's text: one TCP listener on loopback, one provider, keep everything. */
@@ -85,6 +87,7 @@ export function configurationText(place: Place, config: BrokerOptions = {}): str
   if (config.broker !== undefined) lines.push(indented(config.broker, 2));
   if (config.channels !== undefined) lines.push("channels:", indented(config.channels, 2));
   if (config.ingest !== undefined) lines.push("ingest:", indented(config.ingest, 2));
+  if (config.alerts !== undefined) lines.push("alerts:", indented(config.alerts, 2));
   return lines.join("\n") + "\n";
 }
 

@@ -47,7 +47,8 @@ export function checkIngest(settings: Settings, findings: Findings): void {
   for (const route of ingest.list("routes")) {
     const filter = route.settings.get("filter");
     if (filter !== undefined) checkFilter(filter, settings, findings);
-    checkEach(route, findings);
+    checkFormat(route, "each", ["json", "cbor", "influx"], findings);
+    checkFormat(route, "valid_if", ["json", "cbor", "senml", "influx"], findings);
     const table = route.settings.get("table");
     if (table === undefined) continue;
     const fault = tableFault(table.text);
@@ -81,11 +82,17 @@ function checkFilter({ text, place, path }: Setting, settings: Settings, finding
   }
 }
 
-function checkEach(route: Block, findings: Findings): void {
-  const [each, format] = [route.settings.get("each"), route.text("payload") ?? "json"];
-  if (each === undefined || ["json", "cbor", "influx"].includes(format)) return;
+/** @param formats those with which `key` may be written */
+function checkFormat(
+  route: Block,
+  key: string,
+  formats: readonly string[],
+  findings: Findings,
+): void {
+  const [setting, format] = [route.settings.get(key), route.text("payload") ?? "json"];
+  if (setting === undefined || formats.includes(format)) return;
   const says = `does not go with payload: ${format}; remove one of the two`;
-  findings.add(each.place, each.path, says, each.text);
+  findings.add(setting.place, setting.path, says, route.text(key));
 }
 
 function whyNeverMatches(filter: string, settings: Settings): string | undefined {

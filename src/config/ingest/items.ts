@@ -27,12 +27,15 @@ export interface WrittenColumn {
 
 const NO_TYPE = `is not a column type; write ${list(COLUMN_TYPES)}`;
 
+const NO_PATH =
+  `is no path into a payload; write keys with dots between, [0] for an item, and a key with a dot as ["a.b"] or an empty one as [""]`;
+
 const COLUMN_KEYS: ReadonlyMap<string, readonly [fits: (text: string) => boolean, says: string]> =
   new Map([
     ["type", [isType, NO_TYPE]],
     ["from", [
       (text: string) => pathOf(text) !== undefined,
-      `is no path into a payload; write keys with dots between, [0] for an item, and a key with a dot as ["a.b"] or an empty one as [""]`,
+      NO_PATH,
     ]],
     ["decimal", [
       (text: string) => /^(comma|point)$/.test(text),
@@ -71,6 +74,10 @@ export function pathOf(text: string): DocumentPath | undefined {
     keys.find((key) => key !== undefined) ?? Number(item)
   );
   return typeof path[0] === "number" ? ["payload", ...path] : path;
+}
+
+export function pathFault(text: string): string | undefined {
+  return pathOf(text) === undefined ? NO_PATH : undefined;
 }
 
 export function readColumns(node: DocumentNode, refuse: RefuseItem): string[] | undefined {

@@ -4,6 +4,8 @@ import { expandBraces } from "../../topics/braces.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../../topics/dead_letter.ts";
 import { isFault } from "../../topics/filter.ts";
 import { type Address, parseAddress } from "../values/address.ts";
+import { pairsIn } from "../values/pairs.ts";
+import { pathOf } from "../ingest/items.ts";
 import { resolveAlerts } from "./alerts.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
 import { resolveBridge } from "./bridges.ts";
@@ -167,6 +169,10 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
     ...block.text("payload") !== "json" &&
       { payload: block.text("payload") as IngestRoute["payload"] },
     ...block.text("each") !== undefined && { each: block.text("each") },
+    ...block.texts("valid_if").length > 0 && {
+      validIf: pairsIn(block.texts("valid_if"))
+        .map(({ name, value }) => ({ path: pathOf(name)!, value })),
+    },
     ...block.text("received_at") === "origin" && { receivedAt: "origin" as const },
     ...block.number("qos0_commit_interval") !== undefined &&
       { waitMs: block.number("qos0_commit_interval") },

@@ -1,5 +1,6 @@
 /** The configuration keys of ingest, which copies messages into SQL tables. */
 import { widthFault, zoneFault } from "../../platform/time/buckets.ts";
+import { pathFault } from "../ingest/items.ts";
 import { eachFault } from "../values/each_path.ts";
 import { DEFAULT_PERIOD } from "./channels.ts";
 import type { Key } from "./key.ts";
@@ -77,6 +78,12 @@ export const INGEST_KEYS = [
     kind: { of: "text", fault: eachFault },
     doc: "The path of an array whose items each become a row, or `$` if the payload is the " +
       "array. A message whose array is empty or missing becomes one row.",
+  },
+  {
+    path: "ingest.routes.valid_if",
+    kind: { of: "pairs", fault: pathFault, isPublic: () => true },
+    doc: "JSON keys with the values that they have in a good reading, such as `{q: true}`. " +
+      "Other rows get [NULL for their values](sql.md#readings-of-bad-quality).",
   },
   {
     path: "ingest.routes.received_at",

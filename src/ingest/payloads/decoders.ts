@@ -7,15 +7,17 @@ import { eachPathsOf } from "../../config/values/each_path.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import type { Log } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { binaryDocument, textDocument } from "../../storage/tables/document.ts";
+import { binaryDocument, documentOf, textDocument } from "../../storage/tables/document.ts";
 import {
   type Decoded,
   LONGEST_READ_BYTES,
   MOST_ROW_TEXT,
   PayloadTooLarge,
   TooManyRows,
+  withinLimits,
 } from "./decoded.ts";
 import type { Births } from "./sparkplug_births.ts";
+import type { ValidityTest } from "./valid_if.ts";
 
 export interface PayloadDecoder {
   /**
@@ -51,6 +53,19 @@ export class Decoders {
    * @param ofTable all routes that write to the same table
    */
   async of(
+    route: IngestRoute,
+    table: number,
+    ofTable: readonly IngestRoute[],
+  ): Promise<PayloadDecoder | undefined> {
+    const decoder = await this.#ofRows(route, table, ofTable);
+    if (route.validIf === undefined) return decoder;
+    const { ValidityTest } = await import("./valid_if.ts");
+    const test = new ValidityTest(route, this.provider.ingest().tables[table]);
+    if (decoder === undefined) return { decode: bounded(testedJson(test)), readable: true };
+    return { ...decoder, decode: tested(decoder.decode, test) };
+  }
+
+  async #ofRows(
     { payload, each }: IngestRoute,
     table: number,
     ofTable: readonly IngestRoute[],
@@ -123,6 +138,24 @@ function withoutRepeats(decode: Decode): Decode {
   return (payload, topic, receivedMs) => {
     const decoded = decode(payload, topic, receivedMs);
     return decoded.docs.length < 2 ? decoded : { ...decoded, docs: [...new Set(decoded.docs)] };
+  };
+}
+
+/** A valid payload is stored and checked exactly as it is without `valid_if`. */
+function testedJson(test: ValidityTest): Decode {
+  return (payload) => {
+    const { doc, parsed } = documentOf(payload);
+    const invalid = test.invalidated(doc, parsed);
+    return invalid === undefined ? { docs: [], isUnchanged: true } : { docs: [invalid] };
+  };
+}
+
+function tested(decode: Decode, test: ValidityTest): Decode {
+  const stored = (doc: string) => test.invalidated(doc) ?? doc;
+  return (payload, topic, receivedMs) => {
+    const decoded = decode(payload, topic, receivedMs);
+    const docs = withinLimits(decoded.docs.values().map(stored), topic);
+    return { ...decoded, docs, others: decoded.others?.map(stored) };
   };
 }
 

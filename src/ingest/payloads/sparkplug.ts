@@ -11,13 +11,21 @@ import {
   TooManyRows,
   withinLimits,
 } from "./decoded.ts";
+import { INVALID } from "./invalid_values.ts";
 import { jsonText, serialised, type SerialisedJson } from "./json_text.ts";
 import type { Births } from "./sparkplug_births.ts";
 import { type Declarations, packDeclarations } from "./sparkplug_declarations.ts";
 import { OUTDATED } from "./sparkplug_marks.ts";
 import { decodePayload, type Payload, type SparkplugMetric } from "./sparkplug_schema.ts";
 import { readSparkplugTopic } from "./sparkplug_topic.ts";
-import { bdSeqOf, compact, mayBeNegative, propertiesOf, valueOf } from "./sparkplug_values.ts";
+import {
+  bdSeqOf,
+  compact,
+  isBad,
+  mayBeNegative,
+  propertiesOf,
+  valueOf,
+} from "./sparkplug_values.ts";
 
 const REBIRTH = "Let the route's filter match the birth messages, and ask the node for a rebirth.";
 
@@ -82,6 +90,8 @@ interface MetricSample {
   readonly value: unknown;
   readonly timestamp: string | undefined;
   readonly historical: boolean;
+  /** Set if the quality is bad. It is the outermost template that says so, or else `path`. */
+  readonly badFrom: MetricPath | undefined;
   /** If a metric has several values, this is set only on the first. */
   details?: SerialisedJson;
   /** The first value of the same metric of the message, if this is a further member of it. */
@@ -98,9 +108,14 @@ interface SampleRow {
 /** Values by the name of their metric. A template's value is another such map. */
 type MetricValues = Map<string, unknown>;
 
-interface RowContent {
-  readonly timestamp: string | undefined;
+interface RowMetrics {
+  /** A value of bad quality is null here. */
   readonly values: MetricValues;
+  readonly invalid: MetricValues;
+}
+
+interface RowContent extends RowMetrics {
+  readonly timestamp: string | undefined;
   readonly details: SerialisedJson | readonly SerialisedJson[];
 }
 
@@ -136,11 +151,11 @@ export function decodeSparkplug(
   // A device has no bdSeq, so a metric of that name is one of its own.
   const bdSeq = (birth?: Declarations) => sender === node ? bdSeqOf(metrics, birth) : undefined;
   if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics), bdSeq());
-  const reader = new MetricReader(() => births.of(node));
+  const reader = new MetricReader(() => births.of(node), kind !== "CMD");
   const birth = births.of(sender);
   const isOutdated = isDeath && births.died?.(sender, bdSeq(birth)) === false;
   const details = serialised(metrics.map((metric) => reader.read(metric, birth, timestamp)));
-  const { samples, values } = reader;
+  const { samples, values, invalid } = reader;
   // A node that has just sent a birth or a death has no better birth to give.
   const faults = [...reader.faults.values()]
     .map((fault) => fault.needsBirth && kind !== "DATA" ? { ...fault, needsBirth: false } : fault);
@@ -152,7 +167,7 @@ export function decodeSparkplug(
   const keys: ValueKeys = kind === "CMD" ? commandKeys : ["metrics"];
   const document = (content: RowContent, isFirst: boolean) =>
     documentOf(payload, content, isFirst, keys, isOutdated);
-  const whole = () => document({ timestamp, values, details }, true);
+  const whole = () => document({ timestamp, values, invalid, details }, true);
   if (kind === "CMD") return { docs: [], others: [whole()] };
   if (!reader.needsRows) return { ...facts, docs: [whole()] };
   try {
@@ -175,6 +190,7 @@ class MetricReader {
   samples: MetricSample[] | undefined = [];
   /** The last value of each metric. */
   readonly values: MetricValues = new Map();
+  readonly invalid: MetricValues = new Map();
   /** False if all values belong in a single row with the message's timestamp. */
   needsRows = false;
   /** One example of each kind of fault. */
@@ -183,8 +199,14 @@ class MetricReader {
   byAlias: string | undefined;
   readonly #root = new MetricPath();
 
-  /** @param nodeBirth returns the edge node's birth, which has the template definitions */
-  constructor(private readonly nodeBirth: () => Declarations | undefined) {}
+  /**
+   * @param nodeBirth returns the edge node's birth, which has the template definitions
+   * @param isMeasured false for a command, whose values have no quality
+   */
+  constructor(
+    private readonly nodeBirth: () => Declarations | undefined,
+    private readonly isMeasured: boolean,
+  ) {}
 
   /** Returns the metric's entry for `details`. */
   read(
@@ -197,6 +219,7 @@ class MetricReader {
       path: this.#root,
       timestamp,
       historical: false,
+      badFrom: undefined,
     });
     details.value = value;
     const text = serialised(details);
@@ -207,7 +230,7 @@ class MetricReader {
   }
 
   #add(sample: MetricSample): void {
-    setValue(this.values, sample);
+    setValue(this, sample);
     const count = ++sample.path.count;
     this.needsRows ||= sample.historical || count > 1;
     if (count > MOST_ROWS) this.samples = undefined;
@@ -223,16 +246,19 @@ class MetricReader {
     declarations: readonly (Declarations | undefined)[],
     parent: Omit<MetricSample, "value">,
   ): { name: string; value: unknown; details: Record<string, unknown> } {
-    const { alias, properties, template } = metric;
+    const { alias, template } = metric;
+    const properties = metric.properties && propertiesOf(metric.properties);
     const declared = declarations.map((each) => each?.find(metric));
     const known = metric.name || declared.find(Boolean)?.name;
     const name = known ?? `alias ${alias}`;
     const datatype = metric.datatype || declared.find((each) => each?.datatype)?.datatype;
+    const path = parent.path.child(name);
     const sample = {
-      path: parent.path.child(name),
+      path,
       // Some nodes write 0 for a metric that has no time of its own.
       timestamp: metric.timestamp === "0" ? parent.timestamp : metric.timestamp ?? parent.timestamp,
       historical: metric.historical || parent.historical,
+      badFrom: parent.badFrom ?? (this.isMeasured && isBad(properties) ? path : undefined),
       value: undefined as unknown,
       details: undefined,
     };
@@ -247,7 +273,7 @@ class MetricReader {
       timestamp: metric.timestamp && BigInt(metric.timestamp),
       datatype,
       historical: metric.historical || undefined,
-      properties: properties && propertiesOf(properties),
+      properties,
     };
     if (template === undefined || metric.isNull) {
       const value = valueOf(metric, datatype);
@@ -320,8 +346,12 @@ function rowsOf(
   return [...rows.values()].sort((a, b) => timeOf(a) - timeOf(b));
 }
 
-function setValue(values: MetricValues, { path, value }: MetricSample): void {
-  membersAt(values, path.parent!).set(path.name, value);
+function setValue({ values, invalid }: RowMetrics, { path, value, badFrom }: MetricSample): void {
+  membersAt(badFrom ? invalid : values, path.parent!).set(path.name, value);
+  if (badFrom === undefined) return;
+  const outer = membersAt(values, badFrom.parent!);
+  // Another sample of the template may have given this row good members.
+  if (!(outer.get(badFrom.name) instanceof Map)) outer.set(badFrom.name, null);
 }
 
 function membersAt(values: MetricValues, { name, parent }: MetricPath): MetricValues {
@@ -332,9 +362,9 @@ function membersAt(values: MetricValues, { name, parent }: MetricPath): MetricVa
 }
 
 function contentOf({ timestamp, samples }: SampleRow): RowContent {
-  const values: MetricValues = new Map();
-  for (const sample of samples) setValue(values, sample);
-  return { timestamp, values, details: [...detailsOf(samples)] };
+  const metrics: RowMetrics = { values: new Map(), invalid: new Map() };
+  for (const sample of samples) setValue(metrics, sample);
+  return { timestamp, ...metrics, details: [...detailsOf(samples)] };
 }
 
 /** A template's entry is in the row of its first member, so other rows get one for their marks. */
@@ -357,7 +387,7 @@ function marksAt(paths: readonly string[][]): object[] {
 
 function documentOf(
   payload: Payload,
-  { timestamp, values, details }: RowContent,
+  { timestamp, values, invalid, details }: RowContent,
   isFirst: boolean,
   keys: ValueKeys,
   isOutdated: boolean,
@@ -371,5 +401,6 @@ function documentOf(
     metrics: keys.includes("metrics") ? values : {},
     commands: keys.includes("commands") ? values : undefined,
     details,
+    [INVALID]: invalid.size > 0 ? { metrics: invalid } : undefined,
   });
 }

@@ -10,6 +10,7 @@
 import { Buffer } from "node:buffer";
 import type { Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
+import { type ProblemWarning, warning } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { type MessageRecordRow, retainedText, storeRows } from "../../storage/notes.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
@@ -145,8 +146,23 @@ export class Births {
   usedAlias(sender: string): boolean {
     const birth = this.#births.get(sender);
     if (birth?.ended === undefined) return false;
+    if (birth.ended === "died") {
+      this.log.warn("a Sparkplug birth was missed; aliases get the names of the last one", {
+        topic: birth.topic,
+      });
+    }
     this.#end(birth, "missed_birth");
     return true;
+  }
+
+  /** It is an alert too, because values in wrong columns also mislead the rules that watch them. */
+  problems(): ProblemWarning[] {
+    const [first] = this.#missed;
+    if (first === undefined) return [];
+    const others = this.#missed.size > 1 ? ` and ${this.#missed.size - 1} more` : "";
+    const text = `A Sparkplug birth was missed on ${first.topic}${others}, so values may be ` +
+      "stored under the wrong names. Ask the node for a rebirth";
+    return [{ ...warning("missed_birth", "", text), alert: {} }];
   }
 
   #end(birth: Birth, ended: Birth["ended"]): void {

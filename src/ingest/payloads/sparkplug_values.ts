@@ -62,6 +62,12 @@ export function bdSeqOf(
   }
 }
 
+/** Sparkplug's property `Quality` is 0 for bad, 192 for good and 500 for stale. */
+export function isBad(properties: ReadonlyMap<string, unknown> | undefined): boolean {
+  const quality = properties?.get("Quality");
+  return quality === 0n || quality === 0;
+}
+
 export function propertiesOf({ keys, values }: Properties): Map<string, unknown> {
   return new Map(values.map((value, i) => [keys[i], compact(valueOf(value))] as const));
 }

@@ -27,6 +27,7 @@ import {
 import { numberOf, RowValues } from "../../storage/tables/column_values.ts";
 import { matches } from "../../topics/filter.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
+import { invalidPartOf } from "../payloads/invalid_values.ts";
 
 /** The search for keys examines this many of the newest rows, and at most this many topics. */
 const SAMPLE_ROWS = 200;
@@ -89,7 +90,11 @@ export async function findKeys(
   let complete = true;
   const add = (value: unknown, path: string[]) => {
     if (typeof value === "object" && value !== null && !Array.isArray(value)) {
-      for (const [key, inner] of Object.entries(value)) add(inner, [...path, key]);
+      // Invalid values show which keys the table has, but are not found under them.
+      const invalid = path.length === 0 ? invalidPartOf(value) : undefined;
+      for (const [key, inner] of Object.entries(value)) {
+        add(inner, inner === invalid ? [] : [...path, key]);
+      }
       return;
     }
     const plain = columnName(path.join("."));

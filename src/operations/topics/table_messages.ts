@@ -1,6 +1,7 @@
 /** Finds the last message of a topic in the tables, for the time after a restart. */
 import { Buffer } from "node:buffer";
 import { EVERY_ROW } from "../../ingest/maintenance/removal.ts";
+import { withInvalidValues } from "../../ingest/payloads/invalid_values.ts";
 import type { IngestStore } from "../../storage/ingest.ts";
 
 /** The topic tree gets this many topics of each table, those that reported last. */
@@ -20,7 +21,7 @@ export async function newestRow(
 ): Promise<TableMessage | undefined> {
   const [row] = (await store.query({ table, topic, conditions: [], limit: 1 })).rows;
   if (row === undefined) return undefined;
-  const payload = row.isJson ? payloadOf(row.doc) : Buffer.from(row.doc);
+  const payload = row.isJson ? payloadOf(withInvalidValues(row.doc)) : Buffer.from(row.doc);
   return { topic, payload, atMs: row.receivedAt, table: store.tables[table].name };
 }
 

@@ -4,6 +4,7 @@
  * change, unless its opposite is listed below: the newest such line must tell the present state.
  */
 export const REPEATING_MESSAGES: ReadonlySet<string> = new Set([
+  "a Sparkplug birth was missed; aliases get the names of the last one",
   "a bridge cannot check for repeated messages",
   "a bridge cannot store what it knows of its peer",
   "a bridge did not send a record",

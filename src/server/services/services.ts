@@ -142,6 +142,7 @@ export class Services {
     if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);
     yield* problemsOf(this.#warnings);
     yield* this.#broker?.former.problems() ?? [];
+    yield* this.features.ingest?.opened?.problems() ?? [];
   }
 
   /** Opens what the features have stored. The core calls it before it restores the sessions. */

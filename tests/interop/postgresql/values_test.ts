@@ -4,6 +4,7 @@ import { assertAnswers } from "../../ingest/answers.ts";
 import { checkSamples, SAMPLE_TABLES, SAMPLES } from "../../ingest/devices.ts";
 import { assertPaths } from "../../ingest/paths.ts";
 import { Plant } from "../../ingest/plant.ts";
+import { assertQuality } from "../../ingest/quality.ts";
 import { assertReadings } from "../../ingest/readings.ts";
 import { assertNotesLast } from "../../ingest/undated_notes.ts";
 import {
@@ -54,6 +55,11 @@ Deno.test("a path means the same in a column and in a query", async () => {
 Deno.test("N27, N28, N29 several readings become rows, and births outlive a kill", async () => {
   await dropSchema();
   await assertReadings(server.url);
+});
+
+Deno.test("N82, N83 a value of bad quality is no reading", async () => {
+  await dropSchema();
+  await assertQuality(server.url);
 });
 
 Deno.test("F6 N14 the columns and the view of the release get today's values", async () => {
