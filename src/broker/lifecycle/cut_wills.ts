@@ -6,6 +6,9 @@ import type { Session } from "../session/session.ts";
 /** Bounds the runs that a connection takes over from earlier ones of its client id. */
 const MOST_INHERITED_RUNS = 8;
 
+/** A Will that a restart cut off, and the session of its lost connection. */
+export type CutWill = readonly [StoredWill, Session];
+
 /** Lost connections with equal Wills and equal runs. Each belongs to a different device. */
 interface LostConnections {
   readonly runs: readonly number[];
@@ -18,15 +21,36 @@ interface LostConnections {
  *
  * Devices may share a user, a Will topic and a payload, so they can only be counted. A connection
  * counts once in each of its `Login.runs`. Two connections with a run in common are two devices.
+ *
+ * VDA 5050 and Sparkplug's STATE put the time of the CONNECT into a retained Will. So its payload may
+ * differ, if the restart cut off no other Will of that user on that topic.
  */
 export class CutWills {
   readonly #keys = new Map<StoredWill, string>();
   readonly #lost = new Map<string, LostConnections[]>();
+  /** The Wills whose payload may differ, by user and topic. */
+  readonly #sole = new Map<string, CutWill>();
   /** This run's number, which no stored Will has. */
   #run = 0;
 
-  /** Call it before clients connect. Of equal Wills, the one that was added first is taken first. */
-  add(session: Session, will: StoredWill): void {
+  /**
+   * Takes every Will that the restart cut off, before clients connect, and returns those that still
+   * wait. Of equal Wills, the one that comes first in `all` is taken first.
+   */
+  begin(all: readonly CutWill[]): CutWill[] {
+    const waits = ([, session]: CutWill) => session.will.armed !== undefined;
+    // This is decided once. The device of a Will that has been published or dropped could otherwise
+    // return and stand in for the one that is left.
+    const byPlace = Map.groupBy(all, ([will, { lifetime }]) => placeOf(will, lifetime.login));
+    for (const [place, [first, second]] of byPlace) {
+      if (second === undefined && first[0].retain && waits(first)) this.#sole.set(place, first);
+    }
+    const waiting = all.filter(waits);
+    for (const [will, session] of waiting) this.#add(session, will);
+    return waiting;
+  }
+
+  #add(session: Session, will: StoredWill): void {
     const { login } = session.lifetime;
     const [key, runs] = [keyOf(will, login), runsOf(login)];
     const groups = this.#lost.get(key) ?? [];
@@ -48,7 +72,11 @@ export class CutWills {
     if (key === undefined) return;
     this.#keys.delete(will);
     const groups = this.#lost.get(key)!;
-    for (const { sessions } of groups) sessions.delete(will);
+    for (const { sessions } of groups) {
+      const session = sessions.get(will);
+      if (session !== undefined) this.#sole.delete(placeOf(will, session.lifetime.login));
+      sessions.delete(will);
+    }
     const left = groups.filter(({ sessions }) => sessions.size > 0);
     if (left.length === 0) this.#lost.delete(key);
     else this.#lost.set(key, left);
@@ -70,9 +98,14 @@ export class CutWills {
    * Removes and returns the Wills that a connection stands in for. `runs` are the connection's new
    * runs, or undefined if they need not change.
    */
-  take(will: StoredWill, login: Login): { taken: [StoredWill, Session][]; runs?: number[] } {
+  take(will: StoredWill, login: Login): { taken: CutWill[]; runs?: number[] } {
+    const sole = will.retain && this.#sole.size > 0 && this.#sole.get(placeOf(will, login));
+    if (sole) {
+      this.delete(sole[0]);
+      return { taken: [sole] };
+    }
     const runs = [...runsOf(login)];
-    const taken: [StoredWill, Session][] = [];
+    const taken: CutWill[] = [];
     for (const group of this.#equalTo(will, login)) {
       if (group.runs.some((run) => runs.includes(run))) continue;
       const [first] = group.sessions;
@@ -92,9 +125,12 @@ function runsOf(login: Login | undefined): readonly number[] {
   return login?.runs ?? [0];
 }
 
+/** Names a Will's user and topic. All anonymous clients count as one user. */
+function placeOf({ user, topic }: StoredWill, login: Login | undefined): string {
+  return JSON.stringify([isAnonymous({ user, source: login?.source }) ? null : user, topic]);
+}
+
 /** Wills with the same key may be those of one device. */
-export function keyOf({ user, topic, payload }: StoredWill, login: Login | undefined): string {
-  const owner = isAnonymous({ user, source: login?.source }) ? null : user;
-  return createHash("sha256").update(JSON.stringify([owner, topic])).update(payload)
-    .digest("base64");
+export function keyOf(will: StoredWill, login: Login | undefined): string {
+  return createHash("sha256").update(placeOf(will, login)).update(will.payload).digest("base64");
 }

@@ -11,6 +11,7 @@ import type { SessionDropCause } from "../diagnostics/counters.ts";
 import { channelLabels } from "../session/delivery.ts";
 import { LogReader, logReaders } from "../broadcast/log_reader.ts";
 import { LOG_ENTRY_BYTES } from "../session/log_rows.ts";
+import type { CutWill } from "./cut_wills.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Session } from "../session/session.ts";
 import type { Sessions } from "./sessions.ts";
@@ -52,7 +53,7 @@ export class Restoration {
   readonly #returned = new Map<Offset, ShareGroup[]>();
   readonly #channelRows: SessionRow[] = [];
   /** The sessions with a Will whose connection was lost because the broker stopped. */
-  readonly #cut: Session[] = [];
+  readonly #cut: CutWill[] = [];
   readonly #limitGarbage: () => void;
   /**
    * The deliveries that consumer groups had sent to their members and that were still
@@ -277,7 +278,7 @@ export class Restoration {
       const leftMs = session.lifetime.expiry * 1_000 - awayMs;
       if (session.ended) continue;
       const cut = session.will.armed !== undefined && session.will.due === 0n;
-      if (cut) this.#cut.push(session);
+      if (cut) this.#cut.push([session.will.armed!, session]);
       // A non-durable session is kept for as long as its Will is waiting.
       if (cut && !session.durable) continue;
       const cause = this.#endCause(session, leftMs);
@@ -306,18 +307,17 @@ export class Restoration {
    */
   awaitReturns(graceMs: number | undefined): void {
     const { disconnects } = this.sessions;
-    const waitMs = ({ durable, lifetime, will }: Session) =>
+    const waitMs = ([will, { durable, lifetime }]: CutWill) =>
       Math.max(
         willGraceMs(graceMs, lifetime.login?.keepAlive ?? 0),
-        durable ? will.armed!.delay * 1_000 : 0,
+        durable ? will.delay * 1_000 : 0,
       );
     // Of equal Wills, the one that is due first is dropped first, which leaves the others most time.
-    const waiting = this.#cut.filter(({ will }) => will.armed !== undefined)
-      .sort((a, b) => waitMs(a) - waitMs(b));
-    for (const session of waiting) {
-      this.deps.wills.cut.add(session, session.will.armed!);
-      if (session.durable) disconnects.waitWill(session, waitMs(session));
-      else disconnects.armExpiry(session, waitMs(session));
+    const all = this.#cut.sort((a, b) => waitMs(a) - waitMs(b));
+    for (const cut of this.deps.wills.cut.begin(all)) {
+      const [, session] = cut;
+      if (session.durable) disconnects.waitWill(session, waitMs(cut));
+      else disconnects.armExpiry(session, waitMs(cut));
     }
   }
 

@@ -16,8 +16,8 @@ async function silent(house: House, clientId: string, expiry = 0, will = {}) {
     .client;
 }
 
-async function online(house: House, clientId: string, expiry = 0) {
-  const client = await silent(house, clientId, expiry);
+async function online(house: House, clientId: string, expiry = 0, will = {}) {
+  const client = await silent(house, clientId, expiry, will);
   await published(client, WILL.topic, "online");
   await house.settled();
   return client;
@@ -128,7 +128,7 @@ overBoth("D19.19 another Will, another topic or a refused publish drops nothing"
 ) => {
   using _old = await online(house, "old");
   await house.restart();
-  using otherPayload = await silent(house, "payload", 0, { payload: "dead" });
+  using otherPayload = await silent(house, "payload", 0, { payload: "dead", retain: false });
   using otherTopic = await silent(house, "topic", 0, { topic: "log/other" });
   using noWill = await house.client({ clientId: "none" });
   for (const client of [otherPayload, otherTopic, noWill]) await published(client, WILL.topic, "x");
@@ -154,3 +154,59 @@ Deno.test("D19.19 another user's connection drops no Will", async () => {
   const heard = [await bob.expectPublish(), await bob.expectPublish()];
   assert.deepEqual(heard.map(text).sort(), ["offline", "online"]);
 });
+
+/** A Will with the time of its CONNECT, as in VDA 5050. */
+const timed = (time: number, more = {}) => ({ payload: `offline at ${time}`, ...more });
+
+overBoth("D19.22 a user's only retained Will may differ, restart after restart", config, async (
+  house,
+) => {
+  using clients = new DisposableStack();
+  for (const time of [1, 2, 3]) {
+    await house.restart();
+    for (const [n, topic] of ["plain/hub", "log/hub", "state/hub"].entries()) {
+      const id = `${topic} ${time}`;
+      const client = clients.use(await silent(house, id, n % 2 * 3_600, timed(time, { topic })));
+      await published(client, topic, "online");
+    }
+    await house.settled();
+  }
+  assert.equal(await willsPublished(house), 0);
+});
+
+overBoth("D19.22 a Will that is not retained must be equal", config, async (house) => {
+  using _old = await online(house, "old", 0, timed(1, { retain: false }));
+  await house.restart();
+  using _new = await online(house, "new", 0, timed(2));
+  assert.equal(await willsPublished(house), 1);
+}, ["memory"]);
+
+overBoth("D19.22 a Will with a time that waits for storage is dropped", config, async (house) => {
+  using _old = await online(house, "old", 0, timed(1));
+  await house.restart();
+  house.faults.refuse("submit");
+  assert.equal(await willsPublished(house), 0);
+  house.faults.relent("submit");
+  using _new = await online(house, "new", 0, timed(2));
+  assert.equal(await willsPublished(house), 0);
+}, ["sqlite"]);
+
+for (
+  const [how, id, time, downtimeMs, wills] of [
+    ["with a new id and time", "a2", 3, 0, 2],
+    ["with an equal Will", "a2", 1, 0, 1],
+    ["with its client id", "a", 3, 0, 1],
+    ["after the start has published its Will", "a2", 3, 120_000, 2],
+  ] as const
+) {
+  overBoth(`D19.22 a device that returns ${how} does not stand in for another`, config, async (
+    house,
+  ) => {
+    using _returning = await online(house, "a", 60, timed(1));
+    using _gone = await online(house, "b", 0, timed(2));
+    await house.restart(downtimeMs);
+    using back = await online(house, id, 60, timed(time));
+    await published(back, WILL.topic, "online again");
+    assert.equal(await willsPublished(house), wills);
+  }, ["memory"]);
+}
