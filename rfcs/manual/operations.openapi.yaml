@@ -1026,7 +1026,8 @@ paths:
       summary: Get the last values of an ingest table.
       description: >-
         It groups by topic unless by is given. Without to, a row dated more than a day ahead counts only until a normally dated
-        one arrives. The other parameters are those of series.
+        one arrives. A Will outranks what arrived before it, and its sender's next message outranks the Will. The other
+        parameters are those of series.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
         - {name: by, in: query, description: The columns to group by., schema: {type: string}}

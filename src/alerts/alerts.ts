@@ -94,7 +94,8 @@ export class Alerts {
     this.#deps = deps;
     const senders = new Senders(clock, (clientId) => core.sessions.get(clientId));
     const store = () => ingest()!.waiting.commit().then(() => ingest()!.store);
-    this.tables = new TableRules(context, deps, senders, store, notes.signatures);
+    const wills = () => ingest()?.wills;
+    this.tables = new TableRules(context, deps, senders, store, notes.signatures, wills);
     this.#stored = notes.devices;
   }
 

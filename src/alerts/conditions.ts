@@ -25,6 +25,7 @@ export function comparable(rule: AlertRule, cell: ReadingValue): ReadingValue | 
 
 export function meets(rule: AlertRule, value: ReadingValue | undefined): boolean {
   const { condition } = rule;
+  if (value === undefined) return false;
   switch (condition.kind) {
     case "silence":
       return false;
@@ -55,6 +56,7 @@ export function sentenceOf(
     const missing = rule.value ? `no ${rule.value.name}` : "nothing";
     return `${device} has sent ${missing} for ${writeDuration(condition.ms)}`;
   }
+  if (value === undefined && !firing) return `${device} is followed by a birth`;
   const shown = typeof value === "string" ? quoted(value) : value;
   const is = `${rule.value!.name} of ${device} is ${shown}`;
   if (!firing || !meets(rule, value)) return is;
@@ -87,8 +89,9 @@ export function subjectsOf({ table, by, value, written, condition }: AlertRule):
 
 /** Returns a text, which is stored, that changes if the last readings must be judged again. */
 export function signatureOf(rule: AlertRule): string {
-  const { topic, value, condition } = rule;
-  const common = [subjectsOf(rule)[0], topic, value];
+  const { topic, value, condition, hasSparkplug } = rule;
+  // Releases up to 0.4.0 judged each topic of a Sparkplug sender apart.
+  const common = [subjectsOf(rule)[0], topic, value, ...hasSparkplug ? ["by sender"] : []];
   switch (condition.kind) {
     case "silence":
       return JSON.stringify([...common, null, null, null]);

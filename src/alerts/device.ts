@@ -3,6 +3,7 @@ import type { ReadingValue } from "./conditions.ts";
 import type { AlertMessage } from "./messages.ts";
 import type { ArrivedReading, ReadingOrder } from "./order.ts";
 import type { DeviceName } from "./readings.ts";
+import type { SenderStanding } from "./standing.ts";
 
 interface DeviceState extends DeviceName {
   /** The value and the times of the current reading, and the `origin` of its message. */
@@ -52,6 +53,9 @@ export interface DeviceNote extends DeviceState {
 export interface WatchedDevice extends DeviceState, DevicePeriods {
   /** True once the device has reported to this watch. */
   heard: boolean;
+  birth?: SenderStanding["birth"];
+  /** True once a Will, a birth or what followed a death has counted in this run. */
+  isRanked?: boolean;
   /** Under a rule on a value, what is known of its older readings. */
   order?: ReadingOrder;
   /** True while readings that may yet count contradict `holds`. No period runs out meanwhile. */
@@ -74,7 +78,8 @@ export function noteOf(
   subjects: readonly string[],
 ): DeviceNote {
   const { order: _order, inDoubt: _inDoubt, resent: _resent, ...counted } = device;
-  const { heard: _heard, flaps: _flaps, stored, ...rest } = counted;
+  const { birth: _birth, isRanked: _isRanked, heard: _heard, ...kept } = counted;
+  const { flaps: _flaps, stored, ...rest } = kept;
   const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
   const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };
   return { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };

@@ -70,7 +70,7 @@ interface ReadingArrival {
 export type CountedReading = Pick<DeviceReading, "time" | "measuredAt">;
 
 export interface ArrivedReading
-  extends ReadingArrival, CountedReading, Pick<DeviceReading, "value" | "isHistorical"> {
+  extends ReadingArrival, CountedReading, Pick<DeviceReading, "value" | "isHistorical" | "role"> {
   /** True if a bridge or a redelivery may have brought it before. */
   readonly mayBeResent?: boolean;
   /** True if it meets the rule's condition. */

@@ -2,13 +2,15 @@
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
-import { marksOf, type MetricMarks } from "../ingest/payloads/sparkplug_marks.ts";
+import type { TableWills } from "../ingest/facts/wills.ts";
+import { marksOf, type MetricMarks, OUTDATED } from "../ingest/payloads/sparkplug_marks.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
-import { RowValues } from "../storage/tables/column_values.ts";
+import { RowValues, valueAt } from "../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import type { Document } from "../storage/tables/document.ts";
-import { comparable, type ReadingValue } from "./conditions.ts";
+import { comparable, meets, type ReadingValue } from "./conditions.ts";
+import { type WatchedTopic, watchedTopic } from "./watched_topic.ts";
 
 export interface DeviceName {
   readonly topic: string;
@@ -17,14 +19,36 @@ export interface DeviceName {
 }
 
 export interface DeviceReading extends DeviceName, MetricMarks {
-  /** Undefined if the rule names no value. */
+  /** Undefined if the rule names no value, or if a birth ends an alert without one. */
   readonly value?: ReadingValue;
+  /** A Sparkplug death counts as a Will. */
+  readonly role?: "will" | "birth";
+  /** When the last Sparkplug death of the sender, or of its node, was received. */
+  readonly diedAt?: number;
   /** In Unix milliseconds, and never later than the receipt. */
   readonly time: number;
   /** The time that the device gave, if it is valid. */
   readonly dated?: number;
   /** The row's `_received_at`. */
   readonly receivedAt: number;
+}
+
+/** What is known of a row beside its topic and payload. */
+export interface RowFacts extends Pick<DeviceReading, "diedAt"> {
+  readonly isWill?: boolean;
+}
+
+/** A table without a time column has no `wills`, and needs none. */
+export function factsOf(
+  wills: TableWills | undefined,
+  topic: string,
+  receivedAt: number,
+): RowFacts {
+  const will = wills?.ofSender(topic);
+  if (will === undefined) return {};
+  return will.note.isDeath
+    ? { diedAt: will.receivedAt }
+    : { isWill: will.receivedAt === receivedAt };
 }
 
 const keySources = new WeakMap<RuleColumn, ColumnSource>();
@@ -39,13 +63,19 @@ export class WatchedRow {
     readonly receivedAt: number,
     private readonly messageId: string | null,
     private readonly document: () => Pick<Document, "doc" | "parsed">,
+    private readonly facts: RowFacts = {},
   ) {}
 
-  /** Returns undefined if the row lacks the rule's value or device, or has a misfit there. */
+  /**
+   * Returns undefined if the rule does not see the row, or if the row lacks the rule's value or device,
+   * or has a misfit there.
+   */
   readingFor(rule: AlertRule): DeviceReading | undefined {
-    const { topic, receivedAt } = this;
-    const cell = rule.value && this.#cell(rule.value);
-    const value = cell === undefined || cell === null ? cell : comparable(rule, cell);
+    const { receivedAt, facts: { isWill, diedAt } } = this;
+    const watched = watchedTopic(rule, this.topic);
+    if (watched === undefined || watched.kind === "DEATH" && this.#isOutdated) return undefined;
+    const { topic, kind } = watched;
+    const value = this.#valueFor(rule, watched);
     const by = rule.by && this.#cell(rule.by);
     if (value === null || by === null) return undefined;
     const given = rule.time.source && this.#cell(rule.time);
@@ -56,7 +86,41 @@ export class WatchedRow {
     // A query shows true and false as 1 and 0 in a column of numbers.
     const name = typeof by === "boolean" && rule.by!.type !== undefined ? Number(by) : by;
     const marks = rule.hasSparkplug && rule.value ? this.#marksOf(rule.value) : undefined;
-    return { topic, by: name?.toString().toWellFormed(), value, time, dated, receivedAt, ...marks };
+    const role = isWill || kind === "DEATH" ? "will" : kind === "BIRTH" ? "birth" : undefined;
+    return {
+      topic,
+      by: name?.toString().toWellFormed(),
+      value,
+      time,
+      dated,
+      receivedAt,
+      role,
+      diedAt,
+      ...marks,
+    };
+  }
+
+  /** Returns null if the row has no value that the rule may judge. */
+  #valueFor(rule: AlertRule, { ends }: WatchedTopic): ReadingValue | null | undefined {
+    const cell = rule.value && this.#cell(rule.value);
+    const value = cell === undefined || cell === null ? cell : comparable(rule, cell);
+    if (ends === undefined || value !== null && !meets(rule, value)) return value;
+    // A birth ends a death whatever it says, and may well have the same bdSeq or node.
+    return ends === "DEATH" ? undefined : null;
+  }
+
+  get #isOutdated(): boolean {
+    this.#read();
+    return valueAt(this.#parsed, [OUTDATED]) === true;
+  }
+
+  #read(): RowValues {
+    if (this.#values === undefined) {
+      const { doc, parsed } = this.document();
+      this.#parsed = parsed ?? JSON.parse(doc);
+      this.#values = new RowValues(this.topic, doc, this.#parsed);
+    }
+    return this.#values;
   }
 
   /** Call it after `#cell` has read the column. */
@@ -72,12 +136,7 @@ export class WatchedRow {
       if (name === "_received_at") return this.receivedAt;
       return name === "_topic" ? this.topic : this.messageId;
     }
-    if (this.#values === undefined) {
-      const { doc, parsed } = this.document();
-      this.#parsed = parsed ?? JSON.parse(doc);
-      this.#values = new RowValues(this.topic, doc, this.#parsed);
-    }
-    const values = this.#values;
+    const values = this.#read();
     const from = source ?? this.#sourceOfKey(column);
     const found = values.found(from);
     if (typeof found === "object") return null;

@@ -11,6 +11,13 @@ import {
 } from "./order.ts";
 import type { DeviceReading } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
+import {
+  isBeforeBirth,
+  outranks,
+  type SenderStanding,
+  standingAfter,
+  yieldingTo,
+} from "./standing.ts";
 
 /**
  * Returns the last reading that counts, and the state in which the rows leave the device.
@@ -22,24 +29,32 @@ export function replayed(
   rule: AlertRule,
   time: RunningTime,
   waitHasEnded = false,
-): { current: DeviceReading; order: ReadingOrder } {
+): { current: DeviceReading; standing: SenderStanding; order: ReadingOrder } {
   const arrivalOf = (wall: number) => time.running() - Math.max(0, time.wall() - wall);
   let current = rows.at(-1)!;
   let order = UNHEARD;
+  let standing: SenderStanding = { time: 0 };
+  let previous: DeviceReading | undefined;
   const follow = (step: OrderStep) => {
     order = step.order;
-    current = step.counted as DeviceReading | undefined ?? current;
+    const counted = step.counted as DeviceReading | undefined;
+    if (counted === undefined) return;
+    const held = previous !== undefined && meets(rule, current.value);
+    if (!isBeforeBirth(standing, counted)) current = counted;
+    standing = standingAfter(standing, counted, meets(rule, counted.value), held);
   };
   for (const row of rows.toReversed()) {
     const at = arrivalOf(row.receivedAt);
-    follow(afterTime(order, current, at));
+    follow(afterTime(order, standing, at));
+    if (outranks(row, previous?.receivedAt)) standing = yieldingTo(standing, row);
     // With `byOrigin`, the times of receipt may be those of a gateway.
-    const wasSetBack = !rule.byOrigin && row.receivedAt < current.time;
-    const last = wasSetBack ? { time: 0, measuredAt: current.measuredAt } : current;
+    const wasSetBack = !rule.byOrigin && row.receivedAt < standing.time;
+    const last = wasSetBack ? { time: 0, measuredAt: standing.measuredAt } : standing;
     follow(afterReading(order, last, { ...row, at, holds: meets(rule, row.value) }));
+    previous = row;
   }
-  if (waitHasEnded) follow(afterTime(order, current, Infinity));
-  return { current, order };
+  if (waitHasEnded) follow(afterTime(order, standing, Infinity));
+  return { current, standing, order };
 }
 
 /** Returns true if these rows, last arrival first, seem to begin within an upload of stored ones. */

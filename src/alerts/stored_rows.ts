@@ -1,5 +1,7 @@
 /** Reads what a table knew of its devices before a rule began to watch it. */
 import type { AlertRule } from "../config/resolve/alerts.ts";
+import { sparkplugSender } from "../ingest/facts/sender.ts";
+import type { TableWills } from "../ingest/facts/wills.ts";
 import { EVERY_ROW } from "../ingest/maintenance/removal.ts";
 import {
   DOCUMENT,
@@ -9,14 +11,16 @@ import {
   type RowChoice,
 } from "../storage/ingest.ts";
 import { crc32c } from "../storage/snapshot/crc32c.ts";
-import { matches } from "../topics/filter.ts";
-import { deviceKey, type DeviceReading, WatchedRow } from "./readings.ts";
+import { meets } from "./conditions.ts";
+import { deviceKey, type DeviceReading, factsOf, type RowFacts, WatchedRow } from "./readings.ts";
 import { looksStored } from "./replay.ts";
+import { watchedTopic } from "./watched_topic.ts";
 
 /**
  * A last reading is looked for among this many of a topic's newest rows, so that a value that a
  * device never sends does not cost a scan of the table. With `by`, the topics share `inAll` rows.
- * They share `ofUploads` further rows for getting past uploads of stored readings.
+ * They share `ofUploads` further rows for getting past uploads of stored readings, and for going back
+ * to a birth whose value would fire an alert.
  */
 const ROWS_SEARCHED = { ofATopic: 100, inAll: 100_000, ofUploads: 100_000 };
 
@@ -30,6 +34,8 @@ export interface StoredReading extends DeviceReading {
   /** For a rule on a value, all that the search has found of the device, last arrival first. */
   readonly rows?: readonly DeviceReading[];
 }
+
+type FoundReading = StoredReading & { readonly id: number };
 
 /** The last reading of each device, by `deviceKey`. */
 export type LastReadings = Map<string, StoredReading>;
@@ -56,7 +62,8 @@ export async function storedDevices(
       const topic = name as string;
       if (isKey) keepNewer(found, storedRow(topic, time, null, `${cell}`).readingFor(naming));
       else if (cell !== null) {
-        keepNewer(found, { topic, by: cell?.toString(), time, receivedAt: time });
+        const own = watchedTopic(rule, topic)?.topic;
+        if (own) keepNewer(found, { topic: own, by: cell?.toString(), time, receivedAt: time });
       }
     }
   }
@@ -65,7 +72,7 @@ export async function storedDevices(
 
 /**
  * Returns the last readings for each of the rules of one table. Imported rows are left out.
- * @param wanted for each rule the topics to search, or undefined for all that it matches
+ * @param wanted for each rule the topics of the alerts to search for, or undefined for all
  * @param goesOn returns false if the search is to be given up
  * @throws StorageFailure
  */
@@ -73,32 +80,39 @@ export async function lastReadings(
   store: IngestStore,
   rules: readonly AlertRule[],
   wanted: readonly (ReadonlySet<string> | undefined)[],
+  wills: TableWills | undefined,
   goesOn: () => boolean,
 ): Promise<LastReadings[]> {
   const found = rules.map((): LastReadings => new Map());
   if (wanted.every((topics) => topics?.size === 0)) return found;
   const table = store.tables.findIndex(({ name }) => name === rules[0].table);
-  const topics = await storedDevices(store, { ...rules[0], by: undefined }, EVERY_ROW);
+  const ofEachTopic = { ...rules[0], by: undefined, topic: undefined, hasSparkplug: false };
+  const topics = await storedDevices(store, ofEachTopic);
+  const all = rules.map(() => new Map<string, FoundReading[]>());
+  /** For each rule, by the topic of their alert, the last births whose values meet its condition. */
+  const births = rules.map(() => new Map<string, FoundReading[]>());
   const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
   const isSilence = (i: number) => rules[i].condition.kind === "silence";
   const usualRows = (i: number) => rules[i].by ? share : ROWS_SEARCHED.ofATopic;
   let spare = ROWS_SEARCHED.ofUploads;
-  for (const { topic, time } of topics.values()) {
+  for (const { topic, time } of birthsFirst(topics, rules[0])) {
+    const watched = rules.map((rule) => watchedTopic(rule, topic));
     let open = [...rules.keys()].filter((i) =>
-      wanted[i]?.has(topic) ?? matches(rules[i].topic ?? topic, topic)
+      watched[i] !== undefined && (wanted[i]?.has(watched[i].topic) ?? true)
     );
-    const seen = rules.map((): (StoredReading & { id: number })[] => []);
+    const seen = rules.map((): FoundReading[] => []);
     let before: IngestPlace | undefined;
     for (let read = 0, limit = 2; open.length > 0 && goesOn(); limit *= 7) {
       limit = Math.min(limit, LARGEST_PAGE);
       const page = await store.query({ table, topic, to: time + 1, conditions: [], before, limit });
       for (const { id, receivedAt, messageId, doc } of page.rows) {
         if (messageId === IMPORTED_ID) continue;
-        const row = storedRow(topic, receivedAt, messageId, doc);
+        const row = storedRow(topic, receivedAt, messageId, doc, factsOf(wills, topic, receivedAt));
         const checksum = crc32c(encoder.encode(doc));
         for (const i of open) {
           const reading = row.readingFor(rules[i]);
-          if (reading !== undefined) seen[i].push({ ...reading, id, checksum });
+          if (reading === undefined || isSilence(i) && reading.role === "will") continue;
+          seen[i].push({ ...reading, id, checksum });
         }
       }
       before = page.next;
@@ -107,19 +121,45 @@ export async function lastReadings(
       read += limit;
       // No reading is dated after its receipt, so older rows cannot have a later one.
       const isFound = (i: number) =>
-        seen[i].some(({ time, isHistorical }) =>
-          isSilence(i) || !isHistorical && time >= before!.receivedAt
+        seen[i].some(({ time, isHistorical, role }) =>
+          isSilence(i) || role !== undefined || !isHistorical && time >= before!.receivedAt
         );
-      const isInUpload = (i: number) => spare > 0 && !isFound(i) && looksStored(seen[i]);
-      open = open.filter((i) => read < usualRows(i) ? rules[i].by || !isFound(i) : isInUpload(i));
+      const isInUpload = (i: number) => !isFound(i) && looksStored(seen[i]);
+      // A node reports only changes, so the value may have changed in any row since its birth.
+      const isAfterBirth = (i: number) =>
+        births[i].get(watched[i]!.topic)?.some(({ by, receivedAt }) =>
+          receivedAt <= before!.receivedAt &&
+          !seen[i].some((each) => each.by === by && !each.isHistorical)
+        );
+      const goesFurther = (i: number) => spare > 0 && (isInUpload(i) || isAfterBirth(i));
+      open = open.filter((i) => read < usualRows(i) ? rules[i].by || !isFound(i) : goesFurther(i));
     }
-    for (const [i, all] of seen.entries()) {
-      for (const [key, readings] of Map.groupBy(all.sort((a, b) => b.id - a.id), deviceKey)) {
-        found[i].set(key, isSilence(i) ? readings[0] : { ...readings[0], rows: readings });
+    for (const [i, ofTopic] of seen.entries()) {
+      for (const [key, readings] of Map.groupBy(ofTopic, deviceKey)) {
+        const [last] = readings;
+        all[i].set(key, all[i].get(key)?.concat(readings) ?? readings);
+        if (last.role !== "birth" || !meets(rules[i], last.value)) continue;
+        births[i].getOrInsert(last.topic, []).push(last);
       }
     }
   }
+  for (const [i, ofRule] of all.entries()) {
+    for (const [key, rows] of ofRule) {
+      rows.sort((a, b) => b.id - a.id);
+      found[i].set(key, isSilence(i) ? rows[0] : { ...rows[0], rows });
+    }
+  }
   return found;
+}
+
+function birthsFirst(topics: LastReadings, { hasSparkplug }: AlertRule): DeviceReading[] {
+  const isBirth = ({ topic }: DeviceReading) =>
+    hasSparkplug && sparkplugSender(topic)?.kind === "BIRTH";
+  const { births = [], others = [] } = Object.groupBy(
+    topics.values(),
+    (each) => isBirth(each) ? "births" : "others",
+  );
+  return [...births, ...others];
 }
 
 /** @throws StorageFailure */
@@ -135,7 +175,13 @@ function keepNewer(found: LastReadings, reading: DeviceReading | undefined): voi
   if (reading.receivedAt > (found.get(key)?.receivedAt ?? -Infinity)) found.set(key, reading);
 }
 
-function storedRow(topic: string, time: number, id: string | null, doc: string): WatchedRow {
+function storedRow(
+  topic: string,
+  time: number,
+  id: string | null,
+  doc: string,
+  facts?: RowFacts,
+): WatchedRow {
   return new WatchedRow(topic, time, id, () => {
     try {
       return { doc, parsed: JSON.parse(doc) };
@@ -143,5 +189,5 @@ function storedRow(topic: string, time: number, id: string | null, doc: string):
       // Another program has written something that is no JSON, which has no readings.
       return { doc: "{}" };
     }
-  });
+  }, facts);
 }

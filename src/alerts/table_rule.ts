@@ -1,6 +1,6 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { memory } from "../platform/memory/account.ts";
-import { isAlert, matches } from "../topics/filter.ts";
+import { isAlert } from "../topics/filter.ts";
 import { meets, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { deviceText } from "./messages.ts";
@@ -8,6 +8,7 @@ import {
   afterReading,
   afterStart,
   afterTime,
+  type ArrivedReading,
   ignoredForMs,
   isInDoubt,
   isOlder,
@@ -19,14 +20,19 @@ import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings
 import { looksStored, replayed } from "./replay.ts";
 import { showsLife } from "./resent.ts";
 import type { Provenance } from "./senders.ts";
+import { isBeforeBirth, outranks, standingAfter, yieldingTo } from "./standing.ts";
 import type { LastReadings, StoredReading } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
+import { watchedTopic } from "./watched_topic.ts";
 
 /** The most devices that one rule watches. Half of the places are kept for those that are not well. */
 const MOST_DEVICES = 200_000;
 
 /** Most uploads are over sooner. Older readings that go on alone may be all that a device has to say. */
 const TELL_IGNORED_MS = 600_000;
+
+/** The history of an outage comes in several messages, and is taken to be over after this pause. */
+const HISTORY_PAUSE_MS = 5_000;
 
 export const ALERTS_HOLDER = "alerts";
 
@@ -43,6 +49,8 @@ export class TableRule {
   crowdedAt = -Infinity;
   /** The devices whose older readings count unless a current one comes soon. */
   readonly #awaiting = new Set<WatchedDevice>();
+  /** The devices whose history contradicts their birth, and when the birth's value holds again. */
+  readonly #inHistory = new Map<WatchedDevice, number>();
 
   constructor(public rule: AlertRule, private readonly deps: WatchDependencies) {
     this.watch = new RuleWatch(rule.name, termsOf(rule), deps);
@@ -67,18 +75,29 @@ export class TableRule {
   take(row: WatchedRow, from: Provenance): void {
     const { rule, watch } = this;
     this.hasRows = true;
-    if (rule.topic !== undefined && !matches(rule.topic, row.topic)) return;
     const reading = row.readingFor(rule);
     if (reading === undefined) return;
     const known = watch.find(reading);
+    if (this.isSilence && reading.role === "will") return this.#takeWill(known, reading);
     const device = known ?? this.#admit(reading);
     this.matched = true;
     if (device === undefined) return;
+    if (outranks(reading, device.receivedAt)) {
+      Object.assign(device, yieldingTo(device, reading), { isRanked: true });
+    }
     device.receivedAt = reading.receivedAt;
     if (rule.condition.kind !== "silence") return this.#takeValue(device, reading, from);
     this.#takeSignOfLife(device, reading, from, rule.condition.ms);
     // A start may not find a rare value among the rows.
     if (known === undefined && device.heard && rule.value) watch.note(device, undefined, "open");
+  }
+
+  /** A Will is no sign of life, but whatever follows it is one. */
+  #takeWill(device: WatchedDevice | undefined, { receivedAt }: DeviceReading): void {
+    if (device === undefined) return;
+    Object.assign(device, { time: 0, receivedAt });
+    // After a kill, its row would count as the device's last report.
+    this.watch.note(device);
   }
 
   #takeValue(device: WatchedDevice, reading: DeviceReading, from: Provenance): void {
@@ -110,6 +129,13 @@ export class TableRule {
   /** Counts the older readings of devices from which no current one has come. Call it every second. */
   tick(): void {
     if (this.watch.paused) return;
+    for (const [device, dueAt] of this.#inHistory) {
+      if (dueAt > this.deps.time.running()) continue;
+      this.#inHistory.delete(device);
+      const { birth, dismissed } = device;
+      if (birth === undefined || dismissed || this.watch.find(device) !== device) continue;
+      this.watch.report(device, birth.value, meets(this.rule, birth.value));
+    }
     for (const device of this.#awaiting) {
       if (this.watch.find(device) !== device || device.dismissed) this.#awaiting.delete(device);
       else {
@@ -139,7 +165,6 @@ export class TableRule {
       );
       for (const reading of held) this.#count(device, reading, reading.origin);
     }
-    device.measuredAt = counted.measuredAt;
     this.#count(device, counted, origin);
   }
 
@@ -179,14 +204,39 @@ export class TableRule {
 
   #count(
     device: WatchedDevice,
-    { time, value, at }: Pick<DeviceReading, "time" | "value"> & { readonly at?: number },
+    reading: Omit<ArrivedReading, "at"> & { readonly at?: number },
     origin: number | undefined,
   ): void {
     const { rule, watch } = this;
-    device.time = time;
+    const holds = meets(rule, reading.value);
+    const isHistory = !this.isSilence && isBeforeBirth(device, reading);
+    Object.assign(device, standingAfter(device, reading, holds, device.holds));
     device.origin = origin;
+    device.isRanked ||= reading.role !== undefined;
+    // History tells what happened during an outage, but cannot end the alert of the present value.
+    if (isHistory && (meets(rule, device.birth!.value) || device.birth!.isTold)) return;
+    if (isHistory && holds) this.#returnToBirthLater(device);
+    else this.#inHistory.delete(device);
     const isValid = rule.byOrigin && (origin ?? 0) >= FIRST_VALID_TIME;
-    watch.report(device, value, meets(rule, value), isValid ? origin : undefined, at);
+    watch.report(device, reading.value, holds, isValid ? origin : undefined, reading.at);
+  }
+
+  #returnToBirthLater(device: WatchedDevice): void {
+    this.#inHistory.set(device, this.deps.time.running() + HISTORY_PAUSE_MS);
+  }
+
+  /** Ends the alerts on topics that the rule no longer uses, or that an earlier release has used. */
+  endStrays(): void {
+    const { rule, watch } = this;
+    for (const device of watch.devices.values()) {
+      const { topic } = watchedTopic(rule, device.topic) ?? {};
+      if (topic === device.topic) continue;
+      const name = { topic: topic!, by: device.by };
+      if (topic !== undefined && device.dismissed && watch.find(name) === undefined) {
+        watch.end(watch.add(name), "", true);
+      }
+      watch.end(device, topic ? `its sender's alert is on ${topic}` : "the rule was changed");
+    }
   }
 
   /** Returns the topics on which a device has a later row than the rule knows of. */
@@ -220,7 +270,8 @@ export class TableRule {
   }
 
   #recallSilence(device: WatchedDevice, reading: StoredReading): void {
-    const { value, time, dated, receivedAt, checksum } = reading;
+    const { value, dated, receivedAt, checksum } = reading;
+    const time = reading.role === "birth" ? 0 : reading.time;
     if (device.heard || dated !== undefined && dated === device.dated) return;
     if (receivedAt <= (device.receivedAt ?? -Infinity)) return;
     Object.assign(device, { value, time, dated, receivedAt, checksum });
@@ -231,20 +282,23 @@ export class TableRule {
   #recallValue(device: WatchedDevice, reading: StoredReading): void {
     const { rule, deps: { time } } = this;
     const rows = reading.rows ?? [reading];
-    const { current, order } = replayed(rows, rule, time, device.waitHasEnded);
+    const { current, standing, order } = replayed(rows, rule, time, device.waitHasEnded);
     if (device.heard) {
       // What has arrived during the search is newer, unless the table shows that it was late.
-      const canBeLate = rule.time.source !== undefined || rule.byOrigin;
-      if (!canBeLate || current.time <= device.time || current.time > time.wall()) return;
+      const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
+      if (!canBeLate || standing.time <= device.time || standing.time > time.wall()) return;
       if (!device.dismissed) this.watch.report(device, current.value, meets(rule, current.value));
     } else if (isOlder(current, device)) {
       // The search may have ended within an upload, and then the note knows better.
       if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
-      if (order.state !== "fallen" && looksStored(rows)) return;
+      const isKnown = order.state === "fallen" || rows.some(({ role }) => role !== undefined);
+      if (!isKnown && looksStored(rows)) return;
     }
-    device.value = current.value;
-    device.time = current.time;
-    device.measuredAt = current.measuredAt;
+    Object.assign(device, standing, { value: current.value });
+    if (!device.heard) device.receivedAt = reading.receivedAt;
+    // The broker may have stopped within the history of an outage.
+    const { birth } = standing;
+    if (birth && device.holds && !meets(rule, birth.value)) this.#returnToBirthLater(device);
     this.#follow(device, { order: afterStart(order, time.running()) });
   }
 

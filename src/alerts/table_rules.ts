@@ -5,18 +5,21 @@ import { LONGEST_READ_BYTES } from "../ingest/payloads/decoded.ts";
 import { Serial } from "../platform/async/serial.ts";
 import { errorText } from "../platform/log/log.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
+import type { WillNotes } from "../ingest/facts/wills.ts";
+import { isWill } from "../broker/will_mark.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import { documentOf } from "../storage/tables/document.ts";
-import { isAlert, matches } from "../topics/filter.ts";
+import { isAlert } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
 import { signatureOf, subjectsOf } from "./conditions.ts";
 import { erasedTest } from "./erased.ts";
-import { type DeviceName, WatchedRow } from "./readings.ts";
+import { type DeviceName, factsOf, WatchedRow } from "./readings.ts";
 import type { Senders } from "./senders.ts";
 import { hasRows, lastReadings, storedDevices } from "./stored_rows.ts";
 import { TableRule } from "./table_rule.ts";
 import type { WatchDependencies } from "./watch.ts";
+import { watchedTopic } from "./watched_topic.ts";
 
 const READ_AGAIN_MS = 10_000;
 
@@ -39,6 +42,7 @@ export class TableRules {
     /** Resolves to the store once it has the rows that were waiting for a commit. */
     private readonly store: () => Promise<IngestStore>,
     signatures: ReadonlyMap<string, string>,
+    private readonly wills: () => WillNotes | undefined = () => undefined,
   ) {
     this.#signatures = new Map(signatures.entries().filter(([key]) => RULE_NOTE.test(key)));
   }
@@ -91,12 +95,10 @@ export class TableRules {
    */
   async catchUp(isStart: boolean): Promise<void> {
     const rules = [...this.all].filter((each) => isStart ? each.needsRows : each.judging);
-    for (const { rule: { topic }, watch, isSilence } of rules) {
+    for (const each of rules) {
       // A device may have reported between its last note and a kill.
-      if (isStart && isSilence) watch.paused = true;
-      for (const device of topic === undefined ? [] : watch.devices.values()) {
-        if (!matches(topic!, device.topic)) watch.end(device, "the rule was changed");
-      }
+      if (isStart && each.isSilence) each.watch.paused = true;
+      each.endStrays();
     }
     for (const [table, ofTable] of Map.groupBy(rules, ({ rule }) => rule.table)) {
       await this.#read(table, ofTable);
@@ -127,7 +129,8 @@ export class TableRules {
       lastRows.push(rule.value ? undefined : await storedDevices(store, rule));
     }
     const wanted = lastRows.map((rows, i) => rows && all[i].topicsWithNews(rows));
-    const found = await lastReadings(store, rules, wanted, () => !this.#stopped);
+    const wills = this.wills()?.of(table);
+    const found = await lastReadings(store, rules, wanted, wills, () => !this.#stopped);
     for (const [i, watched] of all.entries()) {
       const rule = rules[i];
       const others = lastRows[i] ?? [];
@@ -168,7 +171,9 @@ export class TableRules {
       from ??= this.senders.provenanceOf(message, sending, rows.length);
       const document = () =>
         payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : documentOf(payload);
-      const row = new WatchedRow(topic, toMilliseconds(timestamp), messageId || null, document);
+      const at = toMilliseconds(timestamp);
+      const facts = { ...factsOf(this.wills()?.of(table), topic, at), isWill: isWill(message) };
+      const row = new WatchedRow(topic, at, messageId || null, document, facts);
       for (const rule of rules) rule.take(row, from);
     }
     this.deps.journal.flush();
@@ -180,9 +185,10 @@ export class TableRules {
    */
   dismiss({ topic, by }: DeviceName): boolean {
     let found = false;
-    for (const { watch } of this.all) {
+    for (const { rule, watch } of this.all) {
+      const own = watchedTopic(rule, topic)?.topic;
       for (const device of watch.devices.values()) {
-        if (device.topic !== topic || by !== undefined && device.by !== by) continue;
+        if (device.topic !== own || by !== undefined && device.by !== by) continue;
         watch.end(device, "an operator dismissed it", true);
         found = true;
       }

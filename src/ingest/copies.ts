@@ -2,7 +2,8 @@ import type { Copies } from "../broker/publishing/copies.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow, StorageFailure } from "../storage/contract.ts";
-import type { IngestStore } from "../storage/ingest.ts";
+import type { IngestRow, IngestStore } from "../storage/ingest.ts";
+import type { MessageRecordRow } from "../storage/notes.ts";
 import {
   type BorrowedMessage,
   NO_HEADERS,
@@ -20,6 +21,8 @@ import {
 } from "./payloads/decoded.ts";
 import type { PayloadDecoder } from "./payloads/decoders.ts";
 import type { BirthWrites } from "./payloads/sparkplug_births.ts";
+import type { WillWrites } from "./facts/wills.ts";
+import { isWill } from "../broker/will_mark.ts";
 import type { TableCounts } from "./table_counts.ts";
 import type { WaitingRows } from "../broker/publishing/waiting_rows.ts";
 import { atFirstReceipt } from "../broker/first_receipt.ts";
@@ -33,6 +36,8 @@ export interface TableRoute {
   readonly originTime: boolean;
   /** The route's `qos0_commit_interval`. */
   readonly waitMs: number | undefined;
+  /** Notes that a row of the table is a Will, if the table needs to know. */
+  readonly noteWill?: (row: BorrowedMessage, isDeath: boolean) => WillWrites;
 }
 
 /**
@@ -55,6 +60,7 @@ export class IngestedCopies implements Copies {
   #others: Set<PublishRow> | undefined;
   #faults: [table: number, fault: PayloadFault][] | undefined;
   #birth: BirthWrites | undefined;
+  #wills: WillWrites[] | undefined;
   readonly #routes: TableRoute[] = [];
 
   constructor(
@@ -73,13 +79,23 @@ export class IngestedCopies implements Copies {
     if (waitMs !== undefined) this.waiting.add(table, waitMs);
     this.#routes.push(route);
     const message = originTime ? atFirstReceipt(this.message) : this.message;
-    if (decoder === undefined) this.#add(table, message, false, true);
-    else this.#addDecoded(table, message, decoder);
+    const first = this.rows.length;
+    const decoded = decoder && decode(decoder, this.message);
+    if (decoded === undefined || decoded.isUnchanged) this.#add(table, message, false, true);
+    else this.#addDecoded(table, message, decoded, decoder!.births);
+    const isDeath = decoded?.isDeath === true;
+    if (route.noteWill === undefined || decoded?.isOutdated || !isDeath && !isWill(message)) return;
+    const writes = route.noteWill((this.rows[first] as IngestRow).message, isDeath);
+    (this.#wills ??= []).push(writes);
+    this.#addNotes(writes.rows);
   }
 
-  #addDecoded(table: number, message: BorrowedMessage, decoder: PayloadDecoder): void {
-    const { docs, others = [], faults = [], isDeath, isUnchanged } = decode(decoder, this.message);
-    if (isUnchanged) return this.#add(table, message, false, true);
+  #addDecoded(
+    table: number,
+    message: BorrowedMessage,
+    { docs, others = [], faults = [], isDeath }: Decoded,
+    births: PayloadDecoder["births"],
+  ): void {
     for (const fault of faults) (this.#faults ??= []).push([table, fault]);
     const bare = bareOf(message);
     const all = [...docs, ...others];
@@ -96,10 +112,14 @@ export class IngestedCopies implements Copies {
       this.bytes += all.length * BYTES_OF_A_ROW;
       memory.grew(this.bytes);
     }
-    const birth = decoder.births?.writesFor(message.topic);
+    const birth = births?.writesFor(message.topic);
     if (birth === undefined) return;
     this.#birth = birth;
-    for (const row of birth.rows) {
+    this.#addNotes(birth.rows);
+  }
+
+  #addNotes(rows: readonly MessageRecordRow[]): void {
+    for (const row of rows) {
       this.rows.push(row);
       this.bytes += recordSize(row.message);
     }
@@ -122,6 +142,8 @@ export class IngestedCopies implements Copies {
   defer(lost: (failure: StorageFailure) => void): boolean {
     // Later messages are decoded by a Sparkplug birth, so it is stored at once.
     if (this.#birth !== undefined) return false;
+    // A query looks for a Will's row only once, so the row has to be there when it is accepted.
+    if (this.#wills !== undefined) return false;
     // The wait that `enter` began may have ended, if the publish has stood behind another one.
     for (const { table, waitMs } of this.#routes) {
       if (waitMs === undefined || !this.waiting.add(table, waitMs)) return false;
@@ -135,6 +157,7 @@ export class IngestedCopies implements Copies {
   }
 
   accepted(): void {
+    for (const will of this.#wills ?? []) will.settled();
     for (const [table, fault] of this.#faults ?? []) this.tables[table].misfit(fault, this.message);
     if (this.#faults?.some(([, fault]) => fault.needsBirth)) {
       this.onMissingBirth?.(this.message.topic);
@@ -152,6 +175,7 @@ export class IngestedCopies implements Copies {
    */
   refused(written: boolean): void {
     this.onRefused?.();
+    for (const will of this.#wills ?? []) will.settled();
     if (!written) this.#birth?.failed();
   }
 }

@@ -1,14 +1,16 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
-import type { IngestConfiguration } from "../config/configuration.ts";
-import type { IngestTable } from "../config/ingest/table.ts";
+import type { IngestConfiguration, IngestTableConfiguration } from "../config/configuration.ts";
+import { type IngestTable, timeColumnOf } from "../config/ingest/table.ts";
 import type { ProblemWarning } from "../platform/problem.ts";
 import type { Provider } from "../storage/contract.ts";
-import type { IngestStore } from "../storage/ingest.ts";
+import type { IngestStore, RowChoice } from "../storage/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import { matches } from "../topics/filter.ts";
 import { SubscriptionTree } from "../topics/tree.ts";
 import { IngestedCopies, type TableRoute } from "./copies.ts";
+import type { WillNotes } from "./facts/wills.ts";
+import { unlessFull } from "./maintenance/expired_imports.ts";
 import { oldestImported } from "./maintenance/imported.ts";
 import { Decoders } from "./payloads/decoders.ts";
 import { TableQueries } from "./queries/queries.ts";
@@ -47,6 +49,8 @@ export class Ingest implements Copying {
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
   watcher: RowWatcher | undefined;
+  /** Undefined until a table has a time column. */
+  wills: WillNotes | undefined;
   /** Gets the topic of each accepted Sparkplug message whose aliases are unknown or in doubt. */
   onMissingBirth: ((topic: string) => void) | undefined;
   readonly #undatedRows: UndatedRows[] = [];
@@ -117,7 +121,7 @@ export class Ingest implements Copying {
   }
 
   async #routesOf(
-    { routes }: IngestConfiguration,
+    { routes, tables }: IngestConfiguration,
   ): Promise<SubscriptionTree<OrderedRoute, number>> {
     const tree = new SubscriptionTree<OrderedRoute, number>();
     const byTable = Map.groupBy(routes, ({ table }) => table);
@@ -131,9 +135,22 @@ export class Ingest implements Copying {
         decoder,
         originTime: receivedAt === "origin",
         waitMs,
+        noteWill: await this.#willNoter(table, tables.find((each) => each.name === name)),
       });
     }
     return tree;
+  }
+
+  async #willNoter(
+    table: number,
+    configured: IngestTableConfiguration | undefined,
+  ): Promise<TableRoute["noteWill"]> {
+    const { provider, store, context: { log } } = this;
+    if (timeColumnOf(store.tables[table]) === "_received_at") return undefined;
+    const { WillNotes } = await import("./facts/wills.ts");
+    const wills = this.queries.wills = this.wills ??= await WillNotes.open(provider, store, log);
+    const periodMs = configured?.retentionPeriodMs;
+    return (row, isDeath) => wills.add(store.tables[table], row, isDeath, periodMs);
   }
 
   /**
@@ -184,6 +201,7 @@ export class Ingest implements Copying {
   /** Call it when a clock step has moved the rows of this run. */
   rowsMoved(): void {
     for (const rows of this.#undatedRows) rows.lookAgain();
+    this.wills?.lookAgain();
   }
 
   /** Stores what waits in memory, before a stop. */
@@ -198,6 +216,14 @@ export class Ingest implements Copying {
     this.maintenance.stop();
     this.#retention.stop();
     this.#decoders.births?.close();
+    this.wills?.close();
+  }
+
+  /** Deletes the chosen rows of a table, and their figures. */
+  async erase(table: number, choice: RowChoice): ReturnType<IngestMaintenance["erase"]> {
+    const erased = await this.maintenance.erase(table, choice);
+    await this.wills?.forgetErased(this.store.tables[table].name).catch(unlessFull);
+    return erased;
   }
 
   async eraseBirths(filter: string): Promise<void> {

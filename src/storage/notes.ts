@@ -32,6 +32,9 @@ export const IMPORTED_LINE_NOTES = "$saguin/imported-lines";
 /** When the rows of each table arrived whose times come from an unset clock. */
 export const UNDATED_ROW_NOTES = "$saguin/undated-rows";
 
+/** The last Will of each topic in each table. */
+export const TABLE_WILL_NOTES = "$saguin/table-wills";
+
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {

@@ -36,6 +36,8 @@ export interface AlertRule
   readonly byOrigin: boolean;
   /** True if a route of the table has `payload: sparkplug`. */
   readonly hasSparkplug: boolean;
+  /** The filters of the table's routes. */
+  readonly filters: readonly string[];
 }
 
 /** A column of the table, or a key of the payloads if `type` is undefined. */
@@ -95,6 +97,7 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
     time: ruleColumn(table, timeColumnOf(table))!,
     byOrigin: routes.some((each) => each.text("received_at") === "origin"),
     hasSparkplug: routes.some((each) => each.text("payload") === "sparkplug"),
+    filters: routes.map((each) => each.text("filter")!),
   };
 }
 

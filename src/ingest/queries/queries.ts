@@ -14,6 +14,8 @@ import type {
 } from "../../storage/ingest.ts";
 import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../../storage/tables/times.ts";
+import type { Outranking } from "../facts/after_wills.ts";
+import type { WillNotes } from "../facts/wills.ts";
 import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { type CounterGuess, isIncrease, noteOnGuesses } from "./counters/kinds.ts";
@@ -60,6 +62,7 @@ export class TableQueries {
   oldestImported = (_table: string) => Promise.resolve(Infinity);
   undatedDeletedBefore = (_table: string) => Promise.resolve(-Infinity);
   undatedWitnesses = (_query: TableQuery) => Promise.resolve<readonly number[]>([]);
+  wills: WillNotes | undefined;
   readonly #held: HeldPoints = { points: 0 };
 
   /** @param folder the folder for temporary files, or undefined for the system's temporary folder */
@@ -96,7 +99,7 @@ export class TableQueries {
     try {
       const mayLack = now >= FIRST_VALID_TIME && mayLackUndatedRows(query);
       const witnesses = mayLack ? await this.undatedWitnesses(query) : [];
-      if (kind === "last") return await inquiry.last(now + MOST_AHEAD_MS, witnesses);
+      if (kind === "last") return await inquiry.last(now + MOST_AHEAD_MS, witnesses, this.wills);
       const onClocks = await inquiry.lacksUndatedRows(witnesses) ? [NOTE_ON_UNSET_CLOCK] : [];
       const result = kind === "changes"
         ? await inquiry.changes()
@@ -182,12 +185,17 @@ class Inquiry {
    *   the query has an end time.
    * @param witnesses see `UndatedSpans`
    */
-  async last(horizon: number, witnesses: readonly number[]): Promise<QueryResult> {
+  async last(
+    horizon: number,
+    witnesses: readonly number[],
+    wills: WillNotes | undefined,
+  ): Promise<QueryResult> {
     const { by, values, skipsNull, time, to } = this.query;
     if (to !== undefined || time === "_received_at") horizon = Infinity;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const memory = this.#collect<ScannedRow[], NewestRows>(NewestRows);
     const undated: LaterUndatedRows[] = [];
+    const ranks: (Outranking | undefined)[] = [];
     for (const [index, some] of scans.entries()) {
       const scan = {
         ...this.#scan,
@@ -196,6 +204,7 @@ class Inquiry {
         present: skipsNull ? some[0] : undefined,
       };
       undated.push(await LaterUndatedRows.of(scan, by, witnesses, (s) => this.#pieces(s)));
+      ranks.push(await wills?.outranking(this.#table, scan, (s) => this.#pieces(s)));
       let anyAhead = false;
       const future = new FutureRows(horizon);
       const add = (row: ScannedRow) => {
@@ -221,7 +230,8 @@ class Inquiry {
         const newest = scans.map((_, index): ScannedRow | undefined => {
           const [plausible, ahead] = [found[index], found[scans.length + index]];
           const arrived = found[2 * scans.length + index] ?? plausible;
-          return ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
+          const byTime = ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
+          return byTime && (ranks[index]?.(group, byTime) ?? byTime);
         });
         const time = Math.max(...newest.flatMap((row) => row?.[1] ?? []));
         return [time, ...group, ...newest.flatMap((row) => row?.slice(2 + by.length) ?? null)];

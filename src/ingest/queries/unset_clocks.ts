@@ -13,7 +13,7 @@ export const NOTE_ON_UNSET_CLOCK =
   "This answer may lack readings from a device or gateway whose clock was not set. " +
   "They are dated far in the past, usually in 1970.";
 
-type ScanReader = (scan: IngestScan) => AsyncIterable<readonly ScannedRow[]>;
+export type ScanReader = (scan: IngestScan) => AsyncIterable<readonly ScannedRow[]>;
 
 /** Returns false if the query's range has the times of unset clocks, or no later ones. */
 export function mayLackUndatedRows({ kind, from = -Infinity, to = Infinity }: TableQuery): boolean {

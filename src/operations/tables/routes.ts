@@ -178,9 +178,10 @@ export class TableRoutes {
     return this.#deleting(request, operator, erase());
   }
 
-  #eraseRows({ maintenance, store }: Ingest, table: number, choice: RowChoice) {
-    const erase = () => maintenance.erase(table, choice);
-    return this.alerts?.()?.tables.erasing(store.tables[table].name, choice, erase) ?? erase();
+  #eraseRows(ingest: Ingest, table: number, choice: RowChoice) {
+    const erase = () => ingest.erase(table, choice);
+    const { name } = ingest.store.tables[table];
+    return this.alerts?.()?.tables.erasing(name, choice, erase) ?? erase();
   }
 
   #deleting(

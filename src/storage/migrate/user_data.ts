@@ -9,6 +9,7 @@ import {
   ALERT_NOTES,
   IMPORTED_LINE_NOTES,
   OPERATIONS_NOTES,
+  TABLE_WILL_NOTES,
   TOKEN_KEY_NOTES,
   UNDATED_ROW_NOTES,
 } from "../notes.ts";
@@ -26,6 +27,7 @@ const OWN_STORES = [
   "$saguin/undated",
   "$saguin/undated-deletions",
   UNDATED_ROW_NOTES,
+  TABLE_WILL_NOTES,
   "$bridge/deletions",
   "$bridge/progress",
   "$bridge/receipts",

@@ -1,6 +1,6 @@
 /** The notes about tables, their imports and their alerts. */
 import { inflateRawSync } from "node:zlib";
-import { ALERT_NOTES, UNDATED_ROW_NOTES } from "../notes.ts";
+import { ALERT_NOTES, TABLE_WILL_NOTES, UNDATED_ROW_NOTES } from "../notes.ts";
 import { noteKind } from "./kind.ts";
 import {
   count,
@@ -34,6 +34,14 @@ export const UNDATED_SPANS = noteKind({
   topics: /^/,
   shape: listOf(tuple(text, integer, integer, integer)),
   effect: "an answer may not say that readings of 1970 are missing",
+});
+
+/** Says whether a Will is a Sparkplug death, and which columns of its row are not NULL. */
+export const TABLE_WILL = noteKind({
+  store: TABLE_WILL_NOTES,
+  topics: /^/,
+  shape: fields({ isDeath: flag, columns: listOf(text) }),
+  effect: "the last values of a device may be those from before its Will",
 });
 
 export const OLDEST_IMPORTED = noteKind({

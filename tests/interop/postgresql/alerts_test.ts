@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { assertModel } from "../../alerts/model.ts";
 import { assertStoredReadings } from "../../alerts/stored_readings.ts";
 import { AlertSite } from "../../alerts/site.ts";
+import { assertWillsOutrank } from "../../alerts/wills.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { cheapHash } from "../../auth/cheap_hash.ts";
@@ -21,6 +22,9 @@ Deno.test("K1 K2 K4 K6 on PostgreSQL, the published changes are those of a model
 
 Deno.test("K1 on PostgreSQL, stored readings change no alert, also after a kill", () =>
   assertStoredReadings({ url: server.url, providerKeys: `schema: ${server.schema()}` }));
+
+Deno.test("K19 on PostgreSQL, a Will outranks what arrived before it", () =>
+  assertWillsOutrank({ url: server.url, providerKeys: `schema: ${server.schema()}` }));
 
 Deno.test("K2 a standby continues the alerts of the broker that it replaces", async () => {
   const alerts = { rules: { hot: { table: "plant", value: "temp", above: 8 } } };

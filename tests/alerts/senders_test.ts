@@ -1,0 +1,140 @@
+import assert from "node:assert/strict";
+import { until } from "../support/wait.ts";
+import { INT32, sparkplug } from "../ingest/sparkplug.ts";
+import { AlertSite } from "./site.ts";
+
+const HOUR = 3_600_000;
+
+const ROUTE = {
+  filter: "spBv1.0/#",
+  table: "edge",
+  payload: "sparkplug",
+  levels: { kind: 3, node: 4, device: 5 },
+  columns: { timestamp: "TIMESTAMP", temp: { type: "REAL", from: "metrics.T" } },
+};
+const HOT = { table: "edge", value: "temp", above: 80 };
+const DEAD = { table: "edge", topic: "spBv1.0/+/NDEATH/+", value: "kind", equals: "NDEATH" };
+
+const siteWith = (rules: object) =>
+  AlertSite.start({ rules }, { edit: ({ ingest }) => ingest.routes.push(ROUTE) });
+
+/** Only a node has the metric bdSeq, so `value` is that for a node's birth and death. */
+function said(type: string, sender: string, value?: number, at = Date.now(), historical?: 1) {
+  const name = /^N(BIRTH|DEATH)/.test(type) ? "bdSeq" : "T";
+  const metrics = value === undefined ? [] : [{ name, type: INT32, int: value, at, historical }];
+  return [`spBv1.0/g/${type}/${sender}`, sparkplug(at, ...metrics)] as const;
+}
+
+Deno.test("K17 the births, data and deaths of a Sparkplug sender have one alert", async () => {
+  await using site = await siteWith({
+    hot: HOT,
+    data: { ...HOT, topic: "spBv1.0/g/DDATA/#" },
+    born: { ...HOT, topic: "spBv1.0/g/DBIRTH/#" },
+    dead: DEAD,
+    kind: { ...DEAD, topic: undefined },
+  });
+  await site.publish(said("NBIRTH", "n", 0), said("DBIRTH", "n/vat", 95));
+  await site.expect("hot/spBv1.0/g/DDATA/n/vat firing 95", "born/spBv1.0/g/DBIRTH/n/vat firing 95");
+  // The values are dated by a clock that is behind that of the birth.
+  await site.publish(said("DDATA", "n/vat", 96, Date.now() - 30_000));
+  await site.expect("data/spBv1.0/g/DDATA/n/vat firing 96");
+
+  await site.publish(said("NDEATH", "n", 7), said("DCMD", "n/vat", 0));
+  await site.restart("kill");
+  await site.publish(said("NDEATH", "n", 0, Date.now() - HOUR));
+  await site.expect(
+    "dead/spBv1.0/g/NDEATH/n firing NDEATH",
+    "kind/spBv1.0/g/NDATA/n firing NDEATH",
+  );
+  const last = async (query: string) => (await site.get(`ingest/edge/last?${query}`)).rows;
+  assert.equal((await last("by=node&values=kind"))[0].kind, "NDEATH");
+
+  // The node has lost two hours of its clock.
+  await site.restart("kill");
+  const back = Date.now() - 2 * HOUR;
+  await site.publish(said("NBIRTH", "n", 1, back), said("DBIRTH", "n/vat", 20, back));
+  await site.expect(
+    "dead/spBv1.0/g/NDEATH/n resolved NBIRTH",
+    "kind/spBv1.0/g/NDATA/n resolved NBIRTH",
+    "hot/spBv1.0/g/DDATA/n/vat resolved 20",
+    "data/spBv1.0/g/DDATA/n/vat resolved 20",
+    "born/spBv1.0/g/DBIRTH/n/vat resolved 20",
+  );
+  assert.equal((await last("by=device&device=vat&values=temp"))[0].temp, 20);
+  await site.publish(said("DDATA", "n/vat", 81, back + 1));
+  await site.expect("hot/spBv1.0/g/DDATA/n/vat firing 81", "data/spBv1.0/g/DDATA/n/vat firing 81");
+});
+
+Deno.test("K17 a new rule judges a sender's last row, but no outdated NDEATH", async () => {
+  await using site = await siteWith({ other: { table: "zigbee", silent_for: "1d" } });
+  const others = Array.from({ length: 300 }, () => said("DDATA", "n/cooled"));
+  await site.publish(
+    said("NBIRTH", "n", 3),
+    ...["hot", "cooled", "reborn"].map((name) => said("DBIRTH", `n/${name}`, 90)),
+    said("DDATA", "n/cooled", 20),
+    ...others,
+    said("DDATA", "n/reborn", 91),
+    said("DBIRTH", "n/reborn", 21),
+    said("NDEATH", "n", 2),
+    said("NBIRTH", "m", 0),
+    said("NDEATH", "m", 0, Date.now() - HOUR),
+  );
+  site.document.alerts.rules = { hot: HOT, dead: DEAD };
+  await site.reload();
+  await site.expect("hot/spBv1.0/g/DDATA/n/hot firing 90", "dead/spBv1.0/g/NDEATH/m firing NDEATH");
+});
+
+Deno.test("K17 an alert under a birth's topic moves to that of the data", async () => {
+  await using site = await siteWith({ hot: { ...HOT, topic: "spBv1.0/g/DBIRTH/#" } });
+  await site.publish(said("DBIRTH", "n/a", 90), said("DBIRTH", "n/b", 91), said("DDATA", "n/b", 1));
+  await site.expect("hot/spBv1.0/g/DBIRTH/n/a firing 90", "hot/spBv1.0/g/DBIRTH/n/b firing 91");
+  site.document.alerts.rules.hot = HOT;
+  await site.restart("stop");
+  await site.expect(
+    "hot/spBv1.0/g/DBIRTH/n/a resolved null",
+    "hot/spBv1.0/g/DBIRTH/n/b resolved null",
+    "hot/spBv1.0/g/DDATA/n/a firing 90",
+  );
+});
+
+Deno.test("K17 deaths and commands end no silence, and have none of their own", async () => {
+  await using site = await siteWith({ silent: { table: "edge", silent_for: "1s" } });
+  await site.publish(
+    said("DBIRTH", "n/vat", 1),
+    said("DCMD", "n/other", 1),
+    said("NDEATH", "m", 1),
+  );
+  await site.expect("silent/spBv1.0/g/DDATA/n/vat firing null");
+  await site.publish(said("DCMD", "n/vat", 1), said("DDEATH", "n/vat"), said("NDEATH", "n", 0));
+  site.document.alerts.rules.silent.silent_for = "1h";
+  await site.restart("kill");
+  await site.publish(said("DBIRTH", "n/marker", 1));
+  assert.deepEqual(await site.retained(), { "silent/spBv1.0/g/DDATA/n/vat": "firing" });
+  await site.publish(said("DBIRTH", "n/vat", 1));
+  await site.expect("silent/spBv1.0/g/DDATA/n/vat resolved null");
+});
+
+Deno.test("K18 history after a birth is told once, and the birth's value holds again", async () => {
+  await using site = await siteWith({ hot: HOT });
+  const start = Date.now() - HOUR;
+  const history = (name: string, ...values: number[]) =>
+    values.map((value, n) => said("DDATA", `n/${name}`, value, start + 1_000 * (n + 1), 1));
+  await site.publish(said("DDATA", "n/cooled", 90, start));
+  await site.expect("hot/spBv1.0/g/DDATA/n/cooled firing 90");
+  await site.publish(
+    said("DBIRTH", "n/cooled", 20),
+    ...history("cooled", 91, 21),
+    said("DBIRTH", "n/hot", 92),
+    ...history("hot", 22, 23),
+    said("DBIRTH", "n/thawed", 24),
+    ...history("thawed", 93, 25, 94),
+  );
+  await site.restart("kill");
+  await until("the end of the history", async () => (await site.told()).length >= 7, 20_000, 250);
+  await site.expect(
+    "hot/spBv1.0/g/DDATA/n/cooled resolved 20",
+    "hot/spBv1.0/g/DDATA/n/hot firing 92",
+    ...["firing 93", "resolved 25", "firing 94", "resolved 24"]
+      .map((change) => `hot/spBv1.0/g/DDATA/n/thawed ${change}`),
+  );
+});
