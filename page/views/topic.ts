@@ -264,9 +264,10 @@ function buttons(
   { topic, message, publishable, has_retained: hasRetained, channel_type, tables }: Topic,
 ) {
   const isText = message?.payload_encoding === "text" && !message.payload_cut;
+  const isCertificate = topic.startsWith("$sparkplug/certificates/");
   return [
     publishable && publishButton(topic, isText ? message.payload : ""),
-    publishable && hasRetained && actionButton({
+    (publishable || isCertificate) && hasRetained && actionButton({
       name: "delete-retained",
       label: channel_type === "latest" ? "Delete value" : "Delete retained",
       danger: true,

@@ -223,6 +223,8 @@ export class Broker {
       retained,
       retainedProvider,
       this.sessions,
+      undefined,
+      (topic) => this.routes.isCertificate(topic),
     );
   }
 
@@ -373,6 +375,7 @@ export class Broker {
       this.#providers.get(next.retained.storage)!,
       this.sessions,
       this.#sweeps,
+      (topic) => this.routes.isCertificate(topic),
     );
     void this.#sweeps.start();
   }

@@ -1,5 +1,5 @@
 import { TopicHolders } from "../topics/holder.ts";
-import { isSystem, levels, topicFault } from "../topics/filter.ts";
+import { CERTIFICATES, isSystem, levels, topicFault } from "../topics/filter.ts";
 import { utf8Length } from "../storage/record.ts";
 import type { Limits } from "../config/configuration.ts";
 import { Reason, type Refusal } from "./refusals/reason.ts";
@@ -8,7 +8,7 @@ import { CONTROL_CHARACTER } from "./control_characters.ts";
 
 /**
  * The destination of a publish. It depends only on the topic, and changes only when a configuration
- * reload adds a channel.
+ * reload adds a channel or switches the Sparkplug certificates.
  */
 export type Route =
   | { readonly kind: "channel"; readonly channel: Destination } & TopicTraits
@@ -61,6 +61,7 @@ export class Routes<Channel extends Destination = Destination> {
   #holders!: TopicHolders<Placement<Channel>>;
   readonly #byName = new Map<string, Placement<Channel>>();
   #cache = new Map<string, Route>();
+  #keepsCertificates = false;
 
   constructor(placements: readonly Placement<Channel>[], private readonly limits: Limits) {
     this.add(placements);
@@ -74,6 +75,16 @@ export class Routes<Channel extends Destination = Destination> {
     }
     this.#holders = new TopicHolders(claims);
     this.#cache.clear();
+  }
+
+  set keepsCertificates(isOn: boolean) {
+    this.#keepsCertificates = isOn;
+    this.#cache.clear();
+  }
+
+  /** Returns true if only the broker publishes on `topic`, because it keeps certificates there. */
+  isCertificate(topic: string): boolean {
+    return this.#keepsCertificates && `${topic}/`.startsWith(CERTIFICATES);
   }
 
   channel(name: string): Channel | undefined {
@@ -117,6 +128,9 @@ export class Routes<Channel extends Destination = Destination> {
     const refusal = this.topicRefusal(topic);
     if (refusal !== undefined) return { kind: "refused", refusal };
     if (topic.startsWith(RESERVED)) return this.#control(topic);
+    if (this.isCertificate(topic)) {
+      return refused(Reason.NotAuthorized, `only the broker publishes below ${CERTIFICATES}`);
+    }
     const placement = this.#holders.holder(topic);
     const traits: TopicTraits = CONTROL_CHARACTER.test(topic) ? { hasControlCharacter: true } : {};
     if (placement === undefined) return { kind: "broadcast", ...traits };

@@ -110,17 +110,23 @@ export class UndatedRetention {
     kind: "values" | "deletions",
     now: Nanoseconds,
     periodMs: number | undefined,
+    isKept?: (topic: string) => boolean,
   ): Promise<Removed> {
     if (periodMs === undefined) return { removed: 0, freed: 0 };
     const before = now - fromMilliseconds(periodMs);
     let [lowest, end] = [Infinity, 0];
     const trim = (keptFrom: Offset) =>
-      store.trim(kind === "values" ? before : 0n, kind === "values" ? 0n : before, (offset, at) => {
-        if (offset < keptFrom || !isUndated(at, now)) return false;
-        lowest = Math.min(lowest, offset);
-        end = Math.max(end, offset + 1);
-        return true;
-      });
+      store.trim(
+        kind === "values" ? before : 0n,
+        kind === "values" ? 0n : before,
+        (offset, at, topic) => {
+          if (isKept?.(topic)) return true;
+          if (offset < keptFrom || !isUndated(at, now)) return false;
+          lowest = Math.min(lowest, offset);
+          end = Math.max(end, offset + 1);
+          return true;
+        },
+      );
     const dated = await trim(0);
     const below = end === 0
       ? 0

@@ -331,7 +331,7 @@ export interface TopicScan {
 }
 
 /** Returns true if a value stays although its timestamp is old enough for its removal. */
-export type Spares = (offset: Offset, timestamp: Nanoseconds) => boolean;
+export type Spares = (offset: Offset, timestamp: Nanoseconds, topic: string) => boolean;
 
 /**
  * Retained messages that wait as deferred entries. The store's reads return them at once, with

@@ -1,6 +1,7 @@
 /** Deletes the entries of a store in small transactions, so that publishes can run in between. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { LatestStore, QueueStore } from "./contract.ts";
+import type { Message } from "./record.ts";
 import type { AnyStore } from "./unconfigured.ts";
 
 const ENTRIES_A_WRITE = 250;
@@ -19,16 +20,24 @@ export async function emptyStore(store: AnyStore): Promise<void> {
 
 /**
  * Erases the values whose topic matches `filter`, and returns how many there were.
+ * @param isChosen limits them further, at the cost of reading each one whole
  * @throws StorageFailure
  */
-export async function eraseValues(store: LatestStore, filter: string): Promise<number> {
+export async function eraseValues(
+  store: LatestStore,
+  filter: string,
+  isChosen?: (message: Message) => boolean,
+): Promise<number> {
   await store.deferred?.commit();
-  const scan = store.scan(filter, 0, true, TO_ERASE);
+  const scan = store.scan(filter, 0, true, isChosen === undefined && TO_ERASE);
   for (let erased = 0;; await nextTurn()) {
     const values = await scan.next(ENTRIES_A_WRITE);
     if (values.length === 0) return erased;
     erased += (await store.removeMany(
-      values.map(({ offset, message }) => ({ offset, topic: message.topic })),
+      values.filter(({ message }) => isChosen?.(message) ?? true).map(({ offset, message }) => ({
+        offset,
+        topic: message.topic,
+      })),
     )).removed;
   }
 }

@@ -275,6 +275,9 @@ export function isAlert(topicOrFilter: string): boolean {
   return topicOrFilter.startsWith(ALERTS);
 }
 
+/** The beginning of the topics on which a Sparkplug aware server retains the births. */
+export const CERTIFICATES = "$sparkplug/certificates/";
+
 /**
  * Returns the topic filter after the `$share/<ShareName>/` prefix, or undefined if `filter` is not
  * a valid shared subscription.

@@ -34,6 +34,7 @@ const OPTIONAL = [
   "src/server/services/alerts.ts",
   "src/server/services/http.ts",
   "src/server/services/presence.ts",
+  "src/sparkplug/",
   "src/storage/memory/provider.ts",
   "src/storage/postgresql/provider.ts",
   "src/storage/sqlite/loop/provider.ts",

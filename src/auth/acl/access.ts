@@ -28,6 +28,8 @@ export class AccessControl {
   readonly #takesTokens: boolean;
   /** Adds a back end's decisions about topics to the rules of the ACL file. Its source sets it. */
   withQuestions: ((file: ClientRules, user: string, clientId: string) => ClientRules) | undefined;
+  /** Adds the rights to Sparkplug certificates while there are such. Call `refresh` after a change. */
+  withCertificates: ((rules: ClientRules) => ClientRules) | undefined;
   readonly #onReplaced: ((user?: string) => void)[] = [];
 
   /** `acl` is undefined without an `acl_file`. A client that has logged in may then do anything. */
@@ -105,6 +107,16 @@ export class AccessControl {
     clientId: string | undefined,
     listener?: string,
     login?: Carried,
+  ): ClientRules {
+    const rules = this.#rulesOfLogin(user, clientId, listener, login);
+    return this.withCertificates?.(rules) ?? rules;
+  }
+
+  #rulesOfLogin(
+    user: string,
+    clientId: string | undefined,
+    listener: string | undefined,
+    login: Carried | undefined,
   ): ClientRules {
     const acl = this.#acl?.at(listener);
     const rights = login?.source && this.rightsOf(user, login);

@@ -81,7 +81,7 @@ export class Webhook extends BridgeBase {
       // A consumer of a channel, too, waits at a record unless the ACL narrows wide filters.
       deps.rightTo = (topic) => {
         if (access.rules.mayRead(topic, broker.routes.holder(topic)?.name)) return "send";
-        return access.rules.narrows ? "skip" : "wait";
+        return access.rules.narrows || broker.routes.isCertificate(topic) ? "skip" : "wait";
       };
     }
     this.outbox = new WebhookBatches(deps, webhook, () => this.#plan());

@@ -124,14 +124,20 @@ export async function firstSince(
  * written before this run began, so by then their real age exceeds the period too. The function
  * reads the whole store.
  */
-export async function removeFutureValues(store: LatestStore, clock: Clock): Promise<Removed> {
+export async function removeFutureValues(
+  store: LatestStore,
+  clock: Clock,
+  isKept?: (topic: string) => boolean,
+): Promise<Removed> {
   const total = { removed: 0, freed: 0 };
   const scan = store.scan("#", 0, false);
   for (;;) {
     const page = await scan.next(VALUES_A_PAGE);
     if (page.length === 0) return total;
     const { removed, freed } = await store.removeMany(
-      page.filter(({ message }) => isFromTheFuture(message.timestamp, clock.wall()))
+      page.filter(({ message }) =>
+        isFromTheFuture(message.timestamp, clock.wall()) && !isKept?.(message.topic)
+      )
         .map(({ message: { topic }, offset }) => ({ topic, offset })),
     );
     total.removed += removed;

@@ -64,6 +64,8 @@ export class Sweeps {
     private readonly sessions: Pick<Sessions, "loadPositions">,
     /** The object that this one replaces after a reload. */
     earlier?: Sweeps,
+    /** Returns true for a retained message that stays whatever its age. */
+    private readonly isKept?: (topic: string) => boolean,
   ) {
     this.#startedAt = earlier === undefined ? context.clock.monotonic() : earlier.#startedAt;
     const firsts = new Map(
@@ -152,7 +154,7 @@ export class Sweeps {
     for (const [store, { periodMs, of }] of this.#inherited) {
       if (runMs <= periodMs) continue;
       await this.#sweep(of, "age", async () => {
-        const went = await removeFutureValues(store, clock);
+        const went = await removeFutureValues(store, clock, this.isKept);
         this.#inherited.delete(store);
         return went;
       });
@@ -165,7 +167,7 @@ export class Sweeps {
     await this.#sweep(
       { name: this.retained.channel, retentionRemoved: 0 },
       "age",
-      () => undated.trimLatest(this.retained, "values", now, periodMs),
+      () => undated.trimLatest(this.retained, "values", now, periodMs, this.isKept),
     );
   }
 

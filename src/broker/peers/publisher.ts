@@ -250,7 +250,8 @@ export class PeerPublisher extends Publisher {
     rights: Rights | undefined,
     request?: RelayedRequest,
   ): Accepted {
-    const accepted = super.accept(message, channel, rights, request);
+    let accepted = super.accept(message, channel, rights, request);
+    if (request?.arrival?.repeated) accepted = { ...accepted, isRepeat: true };
     const key = request && receiptKey(request);
     const record = request?.arrival?.record;
     if (key === undefined && record === undefined) return accepted;
@@ -267,7 +268,7 @@ export class PeerPublisher extends Publisher {
     const having = isRepeat ? homes.filter((each) => !record.isMissingIn(each)) : [];
     if (isRepeat && having.length === homes.length) {
       for (const each of accepted.copies) if (!each.permanent) each.refused(false);
-      return { ...UNDELIVERED, message: { ...message, retain: false }, copies: [] };
+      return { ...UNDELIVERED, message: { ...message, retain: false }, copies: [], isRepeat: true };
     }
     if (key === undefined) return accepted;
     const done = [...having, ...receipts.partlyIn(key) ?? []];

@@ -37,7 +37,7 @@ export class TopicValues {
   ) {}
 
   kindOf(topic: string): ValueKind {
-    if (isPresence(topic) || isAlert(topic)) {
+    if (isPresence(topic) || isAlert(topic) || this.routes.isCertificate(topic)) {
       const kind = this.routes.holder(topic)?.kind;
       return kind === undefined ? "retained" : kind === "latest" ? kind : "none";
     }

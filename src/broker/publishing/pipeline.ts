@@ -139,6 +139,8 @@ export interface Accepted {
   readonly subscribers: readonly Session[];
   readonly groups: readonly ShareGroup[];
   readonly copies: readonly Copies[];
+  /** True if a bridge has brought this message before, so that newer ones may have followed it. */
+  readonly isRepeat?: true;
 }
 
 export interface Destinations {

@@ -63,6 +63,25 @@ interface PublishObserver {
   readonly published: (message: AcceptedMessage, clientId: string) => void;
 }
 
+/** Retains a certificate of each Sparkplug birth. */
+export interface CertificateKeeper {
+  isBirth(message: Pick<BorrowedMessage, "topic" | "payload">): boolean;
+  /** Like `Publisher.store`, but the answer also waits for the birth's certificate. */
+  store(
+    birth: Accepted,
+    callback: PublishCallback,
+    token: number,
+    release: Release | undefined,
+  ): Backpressure;
+  /** Deletes the certificate on `topic`, and tells its subscribers. */
+  remove(topic: string): Promise<Refusal | undefined>;
+  /**
+   * Erases the certificates whose own topic or whose birth matches `filter`, and counts them.
+   * @throws StorageFailure
+   */
+  erase(filter: string): Promise<number>;
+}
+
 /**
  * Runs every publish through the same steps: the checks, `accept`, `store`. The publication that
  * `store` starts answers the publisher and delivers the message. A publish is never acknowledged
@@ -74,6 +93,7 @@ export class Publisher implements Pipeline {
   readonly copying: Copying[] = [];
   /** Is told of each new retained message or `latest` value, except that of a retried Will. */
   valueStored: ((topic: string) => void) | undefined;
+  certificates: CertificateKeeper | undefined;
   #observer: PublishObserver | undefined;
   readonly #logHome: Provider;
 
@@ -233,10 +253,12 @@ export class Publisher implements Pipeline {
 
   // --------------------------------------------------------------------------------- destinations
 
-  #isForNobody({ topic, retain, amqpCopies }: PublishRequest): boolean {
+  #isForNobody(request: PublishRequest): boolean {
+    const { topic, retain, amqpCopies } = request;
     const { broadcast, shares } = this.destinations;
     return !retain && amqpCopies === undefined && this.copying.length === 0 &&
-      broadcast.subscribers(topic).length === 0 && shares.matching(topic).length === 0;
+      broadcast.subscribers(topic).length === 0 && shares.matching(topic).length === 0 &&
+      !this.certificates?.isBirth(request);
   }
 
   messageOf(
@@ -286,11 +308,21 @@ export class Publisher implements Pipeline {
 
   // -------------------------------------------------------------------------------------- storing
 
-  /**
-   * Starts the shortest publication that can store and deliver the message.
-   * @param release the write that completes a QoS 2 exchange
-   */
+  /** @param release the write that completes a QoS 2 exchange */
   store(
+    accepted: Accepted,
+    callback: PublishCallback,
+    token: number,
+    release?: Release,
+  ): Backpressure {
+    const { certificates } = this;
+    return certificates?.isBirth(accepted.message) && !accepted.isRepeat
+      ? certificates.store(accepted, callback, token, release)
+      : this.storeAlone(accepted, callback, token, release);
+  }
+
+  /** Starts the shortest publication that can store and deliver the message. */
+  storeAlone(
     accepted: Accepted,
     callback: PublishCallback,
     token: number,

@@ -28,6 +28,8 @@ export class Plugins {
         plugin.head,
         mayRule(plugin)
           ? `cannot be loaded, and ${REFUSED}`
+          : /sparkplug/.test(plugin.head.value)
+          ? "cannot be loaded; for its certificates, write broker.mqtt.sparkplug.certificates: true"
           : "cannot be loaded, and what it stored stays behind; a bridge to mosquitto brings retained messages over",
       );
     }

@@ -1,6 +1,7 @@
 /** The routes that read tables, and those that delete the stored data of a device. */
 import { unescape } from "node:querystring";
 import type { Alerts } from "../../alerts/alerts.ts";
+import { CERTIFICATES } from "../../topics/filter.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
 import type { SkippedChannel } from "../../broker/channels/former/former_channels.ts";
 import { typesOf } from "../../config/ingest/table.ts";
@@ -164,6 +165,11 @@ export class TableRoutes {
         rows: 0,
         figures: 0,
       };
+      const { certificates } = broker.publisher;
+      if (certificates !== undefined) {
+        gone.values += await certificates.erase(filter);
+        await this.topics?.forget(CERTIFICATES + filter);
+      }
       const skipped = await broker.former.erase(filter, gone);
       broker.presence?.erased(filter);
       await this.topics?.forget(filter);

@@ -350,6 +350,9 @@ async function publishMessage(
  */
 async function deleteRetained(broker: OperationsCore, topic: string): Promise<boolean> {
   if (await currentValue(broker, topic) === undefined) return false;
-  await publishMessage(broker, { topic, retain: true });
+  if (broker.routes.isCertificate(topic)) {
+    const refusal = await broker.publisher.certificates!.remove(topic);
+    if (refusal !== undefined) throw new HttpError(409, refusal.reason);
+  } else await publishMessage(broker, { topic, retain: true });
   return true;
 }

@@ -26,6 +26,7 @@ import type { IngestService } from "./ingest.ts";
 import { loadLoginSources } from "../login_sources.ts";
 import type { OperationsService } from "./operations.ts";
 import { PresenceSwitch } from "./presence_switch.ts";
+import { SparkplugSwitch } from "./sparkplug_switch.ts";
 import { type Prepare, reloadListener, reloadLogLevel } from "../reload/reload.ts";
 import { reloadBridges } from "../reload/bridges.ts";
 import { reloadChannels, reloadIngest } from "../reload/data.ts";
@@ -56,6 +57,7 @@ export class Services {
   readonly #certificates: CertificateWatch;
   readonly #presence: PresenceSwitch;
   readonly #alerts: AlertsSwitch;
+  readonly #sparkplug: SparkplugSwitch;
   /** `join` sets these two. A reload runs only after the broker is open. */
   #broker!: Broker;
   #problems!: ProblemList;
@@ -82,6 +84,7 @@ export class Services {
       ingest: () => features.ingest?.tables,
       problems: () => this.#problems.read(),
     }, configuration);
+    this.#sparkplug = new SparkplugSwitch(() => this.#broker, () => features.ingest?.opened);
   }
 
   static async load(
@@ -112,6 +115,7 @@ export class Services {
       ...amqp === undefined ? [] : [() => amqp.reread()],
       this.#presence.reload,
       this.#alerts.reload,
+      this.#sparkplug.reload,
       ...http === undefined
         ? []
         : [(_now: Configuration, next: Configuration) => http.reread(next)],
@@ -138,6 +142,7 @@ export class Services {
     for (const service of [this.#certificates, sources, backups, presence, alerts, bridges, amqp]) {
       yield* service?.problems() ?? [];
     }
+    yield* this.#sparkplug.problems();
     for (const recovery of this.recoveries.values()) yield* recovery.problems();
     if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);
     yield* problemsOf(this.#warnings);
@@ -155,6 +160,7 @@ export class Services {
     await bridges?.join(broker);
     await ingest?.join(broker, providers);
     await this.#alerts.join();
+    await this.#sparkplug.join(this.configuration);
     await amqp?.join(broker, providers);
   }
 
@@ -245,6 +251,7 @@ export class Services {
     if (this.#broker.presence !== undefined) this.#stopAccepting();
     await step("presence", () => this.#presence.stop());
     await step("alerts", () => this.#alerts.service?.stop());
+    this.#sparkplug.stop();
     await step("waiting rows", () => features.ingest?.opened?.finish());
     features.ingest?.stop();
     await step("bridges", () => features.bridges?.stop());

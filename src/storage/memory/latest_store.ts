@@ -120,7 +120,7 @@ export class MemoryLatestStore extends MemoryStore implements LatestStore {
     for (const block of this.#values.blocks((summary) => summary.mayBeDue(due))) {
       for (const record of block.places) {
         if (record === undefined || !isDue(record, due)) continue;
-        if (spares?.(record.offset, record.message.timestamp)) continue;
+        if (spares?.(record.offset, record.message.timestamp, record.message.topic)) continue;
         freed += this.#takeOut(record);
         removed++;
       }

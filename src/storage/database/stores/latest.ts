@@ -203,7 +203,7 @@ export class DatabaseLatest extends DatabaseRecordStore implements LatestStore {
       if (answer === undefined) break;
       // A value that is about to be replaced is not worth a commit.
       const values = answer.values.filter(({ topic, offset, timestamp }) =>
-        this.deferred.get(topic) === undefined && !spares?.(offset, timestamp)
+        this.deferred.get(topic) === undefined && !spares?.(offset, timestamp, topic)
       );
       const went = await this.removeMany(values);
       removed += went.removed;
