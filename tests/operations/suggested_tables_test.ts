@@ -84,6 +84,32 @@ const DEVICES: readonly (readonly [string, string, string, ...Message[]])[] = [
     "v",
     ["kepware/a", { values: [{ id: "T", v: 20, t: now }, { id: "P", v: 22, t: now }] }],
   ],
+  [
+    "iotgateway",
+    "iotgateway",
+    "v",
+    ...[["T", 20, true], ["P", 22, true], ["T", 0, false]].map((
+      [id, v, q],
+    ): Message => ["iotgateway", { timestamp: now, values: [{ id, v, q, t: now }] }]),
+  ],
+  [
+    "ie/d/j/simatic/v1/+/dp/r/+/+",
+    "siemens",
+    "val",
+    ...[20, 22].map((val): Message => [
+      "ie/d/j/simatic/v1/s7c1/dp/r/press/default",
+      { seq: val, vals: [{ id: `1${val}`, qc: 3, ts: new Date(now).toISOString(), val }] },
+    ]),
+  ],
+  [
+    "opcua/+",
+    "opcua",
+    "Value",
+    ...[20, 22].map((Value): Message => [
+      "opcua/a",
+      { Messages: [{ DataSetWriterId: 1, Payload: { [`T${Value}`]: { Value } } }] },
+    ]),
+  ],
   ["rtl_433/+/events", "rtl_433_events", "temperature_C", ["rtl_433/pi/events", {
     model: "Bresser",
     id: 17,

@@ -76,6 +76,74 @@ Deno.test("the suggested route fits the shape of a device's payloads", () => {
   assert.deepEqual(suggested("a", "21.5", "22"), { columns: { payload: "REAL" } });
 });
 
+Deno.test("a list of tags is read by their names, also if it has only one", () => {
+  const { timestamp: t } = JSON.parse(KEPWARE);
+  const ts = new Date(t).toISOString();
+  const dataSet = (T: unknown) => ({
+    DataSetWriterId: 1,
+    SequenceNumber: 7,
+    MetaDataVersion: { MajorVersion: 1, MinorVersion: 0 },
+    Timestamp: ts,
+    Payload: { T },
+  });
+  const network = (Messages: unknown) => ({ MessageId: "27", MessageType: "ua-data", Messages });
+  const dataValue = { Value: 21.5, SourceTimestamp: ts, StatusCode: { Code: 0 } };
+  const metadata = { MessageType: "ua-metadata", MetaData: { Fields: [{ Name: "T", Rank: -1 }] } };
+  const [ua, byWriter] = ["Messages[*].Payload", "tag,DataSetWriterId"];
+  const tag = { name: "T", value: 1 };
+  const cases: [each: string, by: string, values: string, time: string, ...messages: object[]][] = [
+    ["vals", "id", "val", "ts", { seq: 1, vals: [{ id: "101", qc: 3, qx: 0, ts, val: 4 }] }],
+    ["vals", "id", "val", "", { vals: [{ id: "1", val: "RUN" }, { id: "2", val: 4 }] }],
+    ["vals", "id", "val", "", { vals: [{ id: "1", val: 4 }] }, { seq: 2, vals: [] }],
+    ["records[*].vals", "id", "val", "ts", {
+      records: [{ rseq: 1, ts, vals: [{ id: "1", val: 4 }] }],
+    }],
+    [ua, byWriter, "Value", "SourceTimestamp", network([dataSet(dataValue)])],
+    [ua, byWriter, "payload", "Timestamp", network([dataSet(21.5)])],
+    [ua, byWriter, "payload", "Timestamp", network([dataSet(21.5)]), network([{}]), metadata],
+    [ua, byWriter, "Value.Body", "Timestamp", network([dataSet({ Value: { Type: 11, Body: 2 } })])],
+    [ua, "tag", "Value", "", network([{ Payload: { T: { UaType: 11, Value: 2 } } }])],
+    ["Payload", byWriter, "payload", "Timestamp", dataSet(2)],
+    ["$[*].Payload", byWriter, "payload", "Timestamp", [dataSet(2)]],
+    [`$[*].${ua}`, byWriter, "payload", "Timestamp", [network([dataSet(2)])]],
+    ["Messages.Payload", "tag,Messages.DataSetWriterId", "payload", "", network(dataSet(2))],
+    ["$", "NodeId", "Value.Value", "Value.SourceTimestamp", [{ NodeId: "i=2", Value: dataValue }]],
+    ["d", "tag", "value", "ts", { id: "msg-7", ts, d: [{ tag: "T", value: 1, quality: 0 }] }],
+    ["Tags", "TagName", "Value", "", { Tags: [{ TagName: "T", Value: 1 }] }],
+    ["points", "address", "reading", "", { points: [{ address: 40001, reading: 1 }] }],
+    ["data.tags", "name", "value", "", { data: { tags: [tag] } }],
+    ["plcs[*].tags", "name,outer_name", "value", "", { plcs: [{ name: "a", tags: [tag] }] }],
+  ];
+  for (const [each, by, values, time, ...messages] of cases) {
+    const route = routeFor("plc/a", ...messages.map((message) => JSON.stringify(message)));
+    const [rollup] = route.rollups;
+    const times = Object.keys(route.columns).filter((name) => route.columns[name] === "TIMESTAMP");
+    assert.deepEqual(
+      [route.each, rollup.by.slice(1).join(), rollup.values.join(), times.join(), route.valid_if],
+      [each, by, values, time, undefined],
+    );
+  }
+  for (
+    const details of [
+      { temp: 21, weather: [{ id: 800, clouds: 3 }] },
+      { temp: 21, more: { alarms: [tag] } },
+      { data: "AQ==", rxInfo: [{ name: "roof", rssi: -70 }] },
+      { Payload: { temp: 21 } },
+    ]
+  ) assert.equal(suggested("a", JSON.stringify(details)).each, undefined);
+});
+
+Deno.test("Kepware's q becomes valid_if, and unique has no time that two readings could share", () => {
+  const { timestamp: now } = JSON.parse(KEPWARE);
+  const keys = (q: unknown, t: number) => {
+    const route = routeFor("a", JSON.stringify({ values: [{ id: "T", v: 1, q, t }] }));
+    return [route.valid_if, route.unique, route.rollups[0].values];
+  };
+  assert.deepEqual(keys(false, now), [{ q: true }, ["_topic", "id", "t", "q"], ["v"]]);
+  assert.deepEqual(keys(true, now / 1_000), [{ q: true }, undefined, ["v"]]);
+  assert.deepEqual(keys(192, now), [undefined, undefined, ["v"]]);
+});
+
 Deno.test("the rollup keeps the devices of one topic apart, and averages no identifier", () => {
   const [mac, eui, uuid] = [
     "A4:C1:38:0B:5E:ED",

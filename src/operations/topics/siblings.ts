@@ -22,6 +22,7 @@ const KNOWN: readonly Siblings[] = [
   { filter: "tele/+/STATE", name: "tasmota_state" },
   { filter: "+/events/rpc", name: "shelly" },
   { filter: "v3/+/devices/+/up", name: "lorawan" },
+  { filter: "ie/d/j/simatic/v1/+/dp/r/+/+", name: "siemens" },
 ];
 
 /** Matches a level that says what kind of message this is, and so names no device. */

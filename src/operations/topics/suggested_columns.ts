@@ -1,16 +1,13 @@
-/** Finds the format of some payloads, and the columns of a table that would store them. */
+/** Finds the columns of a table that would store some payloads. */
 import { pathOf } from "../../config/ingest/items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest/names.ts";
 import type { DocumentPath } from "../../config/ingest/table.ts";
-import { decodeSparkplug } from "../../ingest/payloads/sparkplug.ts";
-import { Declarations } from "../../ingest/payloads/sparkplug_declarations.ts";
-import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
-import { documentOf, REPAIRED_PAYLOAD } from "../../storage/tables/document.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
 import { deviceFields, isFraction } from "./device_fields.ts";
-import { influxLines, MOST_FIELDS, parsedPayload } from "./fields.ts";
+import { MOST_FIELDS } from "./fields.ts";
 import { isIdentifier, isLabel, measuredFirst } from "./measurements.ts";
-import type { TopicPayload } from "./siblings.ts";
+import { layoutOf, type PayloadLayout, type ReceivedPayload } from "./payload_layout.ts";
+import { isAboutValue, isTagValue } from "./tag_lists.ts";
 import { DEEPEST, numberOf, type PayloadValue } from "./values.ts";
 
 const MOST_COLUMNS = 32;
@@ -25,6 +22,9 @@ const TIME_NAME = /(^|[._])(t|ts|tst|time|timestamp|received_at)$/i;
 /** Matches the time of the message itself. `boot_time` or `alarm.ts` may stand still for months. */
 const OWN_TIME = /^(t|ts|tst|time|timestamp|received_at)$/i;
 
+/** A tag may also have the time at which OPC UA's source measured it. */
+const TAG_TIME = new RegExp(`${OWN_TIME.source}|^(Value\\.)?SourceTimestamp$`, "i");
+
 /** Matches the columns that tell the readings of one topic apart. */
 const ITEM_NAME = /^(id|n|name|measurement|tags\.\w+)$/;
 
@@ -33,118 +33,6 @@ const CLOCK_SLACK_MS = 86_400_000;
 
 /** Matches a word that firmware prints in place of a number when a reading has failed. */
 const FAILED_READING = /^[+-]?(nan(\(ind\))?|inf(inity)?|ovf)$/i;
-
-/** A record of SenML with every key that gets a column. */
-const SENML_RECORD = { n: "name", u: "unit", v: 0, vb: false, vs: "text" };
-
-/** A Shelly reports only what has changed, so its last message may lack these. */
-const SHELLY_SWITCH = { apower: 0, aenergy: { total: 0 } };
-
-export interface ReceivedPayload extends TopicPayload {
-  readonly atMs: number;
-}
-
-type PayloadObject = Record<string, unknown>;
-
-interface PayloadLayout {
-  /** The keys of the route that decode the payloads. */
-  readonly keys: { readonly payload?: string; readonly each?: string };
-  /** Returns the documents of the rows that a payload becomes. */
-  readonly rowsOf: (sample: ReceivedPayload) => readonly unknown[];
-}
-
-function isObjects(value: unknown): value is PayloadObject[] {
-  return Array.isArray(value) && value.length > 0 &&
-    value.every((item) => typeof item === "object" && item !== null && !Array.isArray(item));
-}
-
-function hasOneOf(item: PayloadObject, ...keys: string[]): boolean {
-  return keys.some((key) => key in item);
-}
-
-/**
- * Removes the field with the original payload, which the parser adds when it repairs invalid JSON.
- */
-function ownValues(payload: Uint8Array): PayloadObject {
-  const document = (parsedPayload(payload) ?? {}) as PayloadObject;
-  const isRepaired = Object.keys(document).length > 1 && documentOf(payload).text === undefined;
-  if (!isRepaired) return document;
-  const { payload: _text, payload_b64: _bytes, [REPAIRED_PAYLOAD]: own, ...others } = document;
-  return own === undefined ? others : { ...others, payload: own };
-}
-
-/** Reads the metrics of Sparkplug messages, with the names from the births among `samples`. */
-function sparkplugLayout(samples: readonly ReceivedPayload[]): PayloadLayout {
-  const declared = new Map<string, Declarations>();
-  const births = {
-    of: (sender: string) => declared.get(sender),
-    remember: (topic: string, packed: Uint8Array) =>
-      void declared.set(readSparkplugTopic(topic).sender, Declarations.unpack(packed)),
-  };
-  const isValue = ([name]: [string, unknown]) =>
-    !/^(alias \d+$|bdSeq$|(Node|Device) Control\/|Properties\/)/.test(name);
-  const rowsOf = ({ topic, payload }: ReceivedPayload) => {
-    let docs;
-    try {
-      docs = decodeSparkplug(payload, topic, births).docs;
-    } catch {
-      // The table stores such a payload as bytes, which give no column.
-      return [];
-    }
-    return docs.map((doc) => {
-      const { timestamp, metrics = {} } = JSON.parse(doc);
-      return { timestamp, metrics: Object.fromEntries(Object.entries(metrics).filter(isValue)) };
-    });
-  };
-  for (const sample of samples) if (/\/[ND]BIRTH\//.test(sample.topic)) rowsOf(sample);
-  return { keys: { payload: "sparkplug" }, rowsOf };
-}
-
-/** Leaves out a Shelly's `ts`, which is its uptime just after it wakes. */
-function shellyRows({ payload }: ReceivedPayload): unknown[] {
-  const parts = Object.entries(ownValues(payload).params ?? {}).filter(([key]) => key !== "ts");
-  const whole = parts.map((
-    [key, part],
-  ) => [key, /^(switch|pm1):/.test(key) ? { ...SHELLY_SWITCH, ...part } : part]);
-  return [{ params: Object.fromEntries(whole) }];
-}
-
-/** Detects the format by the filter and by the first sample. */
-function layoutOf(filter: string, samples: readonly ReceivedPayload[]): PayloadLayout {
-  if (/^spBv1\.0\/.*#$/.test(filter)) return sparkplugLayout(samples);
-  const { payload } = samples[0] ?? { payload: new Uint8Array() };
-  const document = ownValues(payload);
-  if (filter.endsWith("/events/rpc") && "params" in document) {
-    return { keys: {}, rowsOf: shellyRows };
-  }
-  if (influxLines(payload, document)) {
-    return {
-      keys: { payload: "influx" },
-      rowsOf: ({ payload, atMs }) =>
-        influxLines(payload, ownValues(payload), Math.floor(atMs)) ?? [],
-    };
-  }
-  // An array of details, such as the gateways that heard a message, gives no rows of its own.
-  const [key, items] =
-    Object.entries(document).find(([key, items]) =>
-      isObjects(items) && PLAIN_PATH.test(key) && !key.includes(".") &&
-      (key === "payload" || items.every((item) => hasOneOf(item, "v", "value")))
-    ) as [string, PayloadObject[]] | undefined ?? [];
-  if (key === undefined) return { keys: {}, rowsOf: ({ payload }) => [ownValues(payload)] };
-  const isWhole = key === "payload" && /^\s*\[/.test(new TextDecoder().decode(payload));
-  const isSenml = isWhole && items!.every((item) => hasOneOf(item, "n", "bn")) &&
-    items!.some((item) => hasOneOf(item, "v", "vb", "vs"));
-  return {
-    keys: isSenml ? { payload: "senml" } : { each: isWhole ? "$" : key },
-    rowsOf({ payload, atMs }) {
-      const { [key]: items, ...outer } = ownValues(payload);
-      if (!isObjects(items)) return [];
-      return items.map((item) =>
-        isSenml ? { t: atMs, ...SENML_RECORD } : { ...item, ...outer, ...item }
-      );
-    },
-  };
-}
 
 /** Formats a path, such as `a.b[0]`, in the syntax of a column's `from` setting. */
 function pathText(path: DocumentPath): string {
@@ -161,7 +49,10 @@ interface SampledField {
   timely: number;
 }
 
-function fieldsOf(documents: readonly (readonly [document: unknown, atMs: number])[]) {
+function fieldsOf(
+  documents: readonly (readonly [document: unknown, atMs: number])[],
+  ownTime = OWN_TIME,
+) {
   const fields = new Map<string, SampledField>();
   const walk = (value: unknown, path: DocumentPath, atMs: number) => {
     if (value === null || value === undefined || path.length > DEEPEST) return;
@@ -178,7 +69,7 @@ function fieldsOf(documents: readonly (readonly [document: unknown, atMs: number
     }
     const field = fields.get(from);
     field?.values.push(value as PayloadValue);
-    if (field === undefined || !OWN_TIME.test(from)) return;
+    if (field === undefined || !ownTime.test(from)) return;
     const time = typeof value === "number"
       ? timeOfNumber(value, undefined)
       : timeOfText(String(value), {});
@@ -226,6 +117,17 @@ function freeName({ path }: SampledField, isTaken: (name: string) => boolean): s
   return names.find((name) => !isTaken(name)) ?? numbered(names[0] ?? "value", isTaken);
 }
 
+/** Returns true if the tags have Kepware's `q`, which is false beside a value that is no reading. */
+function isQuality({ from, values }: SampledField): boolean {
+  return from === "q" && values.every((value) => typeof value === "boolean");
+}
+
+/** Returns true for Kepware's `t`. A coarser time could be the same for two readings of a tag. */
+function isTagTime({ from, values }: SampledField): boolean {
+  return from === "t" &&
+    values.every((value) => typeof value === "number" && timeOfNumber(value, undefined) === value);
+}
+
 export interface SuggestedColumns {
   readonly keys: PayloadLayout["keys"];
   /** The columns as the configuration writes them. */
@@ -234,7 +136,11 @@ export interface SuggestedColumns {
   readonly time: string | undefined;
   /** The columns that tell the readings of one topic apart. */
   readonly items: readonly string[];
-  /** How many readings they have told apart on the first sample's topic. */
+  /** The column of Kepware's `q`, which the route tests with `valid_if`. */
+  readonly quality: string | undefined;
+  /** The column with the time that, with the topic and `items`, identifies a tag's reading. */
+  readonly tagTime: string | undefined;
+  /** How many readings `items` have told apart on the first sample's topic. */
   readonly devices: number;
   /** The columns of numbers that are worth a rollup. */
   readonly values: readonly string[];
@@ -251,11 +157,11 @@ export function suggestColumns(
   samples: readonly ReceivedPayload[],
   reserved: readonly string[],
 ): SuggestedColumns {
-  const { keys, rowsOf } = layoutOf(filter, samples);
+  const { keys, rowsOf, tagNames } = layoutOf(filter, samples);
   const documents = samples.flatMap((sample) =>
     rowsOf(sample).slice(0, MOST_ITEMS).map((document) => [document, sample.atMs] as const)
   );
-  const fields = fieldsOf(documents);
+  const fields = fieldsOf(documents, tagNames && TAG_TIME);
   // Plots leave out a row without its time, and a time without a zone would shift them by hours.
   const time = fields.find(({ timely }) => timely === documents.length);
   const hasItems = keys.each !== undefined || keys.payload === "senml" || keys.payload === "influx";
@@ -263,13 +169,24 @@ export function suggestColumns(
   const own = samples.filter((sample) => sample.topic === topic && keys.payload === undefined)
     .flatMap((sample) => rowsOf(sample).slice(0, MOST_ITEMS))
     .map((row) => new Map(fieldsOf([[row, 0]]).map(({ from, values }) => [from, values[0]])));
-  const listed = fields.map(({ from }) => from).filter((from) => hasItems && ITEM_NAME.test(from));
-  const items = [...listed.sort(measuredFirst), ...deviceFields(topic, own)];
+  // Beside tags with names of another kind, an `id` is that of the message.
+  const listed = tagNames?.some((name) => !ITEM_NAME.test(name))
+    ? tagNames
+    : fields.map(({ from }) => from).filter((from) => hasItems && ITEM_NAME.test(from))
+      .sort(measuredFirst);
+  const items = [...listed, ...deviceFields(topic, own)];
+  const isTags = tagNames !== undefined && fields.some(({ from }) => isTagValue(from));
+  // Tags of all types share one key, and those with texts must not take the plot from the others.
+  const typeIn = (field: SampledField) =>
+    isTags && isTagValue(field.from) && field.values.some((value) => typeof value === "number")
+      ? "REAL"
+      : typeOf(field);
   const isItem = ({ from }: SampledField) => items.includes(from);
   const isMeasured = ({ from, values }: SampledField) =>
     isIdentifier(from) ? values.some(isFraction) : !isLabel(from);
   const isValue = (field: SampledField) =>
-    typeOf(field) === "REAL" && isMeasured(field) && !isItem(field) && !isUnixTime(field);
+    typeIn(field) === "REAL" && isMeasured(field) && !isItem(field) && !isUnixTime(field) &&
+    !(isTags && isAboutValue(field.from));
   // If there are too many fields, those at the end of this order are left out.
   const order = (field: SampledField) =>
     field === time
@@ -292,8 +209,9 @@ export function suggestColumns(
       continue;
     }
     const isPlain = PLAIN_PATH.test(from) && from.length <= LONGEST_COLUMN && !isTaken(from);
-    const type = field === time ? "TIMESTAMP" : isItem(field) ? "TEXT" : typeOf(field);
+    const type = field === time ? "TIMESTAMP" : isItem(field) ? "TEXT" : typeIn(field);
     let name = isPlain ? from : freeName(field, isTaken);
+    if (from === "_key" && isItem(field)) name = numbered("tag", isTaken);
     // The page would draw a line for each value of a text column `id`.
     if (name === "id" && type === "TEXT" && !isItem(field)) name = numbered("payload_id", isTaken);
     taken.add(columnName(name).toLowerCase());
@@ -306,6 +224,8 @@ export function suggestColumns(
     columns,
     time: names.get(time),
     items: named(fields.filter(isItem)),
+    quality: isTags ? names.get(fields.find(isQuality)) : undefined,
+    tagTime: names.get(fields.find(isTagTime)),
     devices: new Set(own.map((row) => items.map((from) => row.get(from)).join())).size,
     values: named(fields.filter(isValue)),
     leftOut,

@@ -5,11 +5,11 @@ import { columnName } from "../../config/ingest/names.ts";
 import { NO_FILE } from "../../config/defaults/overrides.ts";
 import type { Settings } from "../../config/settings.ts";
 import { ingestRoutesOf } from "../tables/list.ts";
+import type { ReceivedPayload } from "./payload_layout.ts";
 import type { Siblings } from "./siblings.ts";
 import {
   identifierOf,
   numbered,
-  type ReceivedPayload,
   suggestColumns,
   type SuggestedColumns,
 } from "./suggested_columns.ts";
@@ -130,17 +130,24 @@ export function suggestRoute(
   const levels = filter.split("/");
   const isOneLevel = levels.filter((level) => level === "+" || level === "#").join() === "+";
   const found = suggestColumns(filter, samples, isOneLevel ? [DEVICE] : []);
-  const { keys, columns, time, items, values } = found;
+  const { keys, columns, time, items, values, quality, tagTime } = found;
   const table = tableName(siblings, stored);
+  const index = ["_topic", ...items.slice(0, 1), time ?? "_received_at"].map(columnName);
+  // `valid_if` spares these columns, so a reading of bad quality keeps the name of its tag.
+  const unique = quality === undefined || tagTime === undefined
+    ? []
+    : ["_topic", ...items, tagTime, quality].map(columnName);
   const route = {
     filter,
     table,
     ...keys,
     ...isOneLevel && { levels: { [DEVICE]: levels.indexOf("+") + 1 } },
     ...columns.size > 0 && { columns },
+    ...quality !== undefined && { valid_if: { q: true } },
+    ...unique.length > 0 && { unique },
     // Every table has an index on the topic and the time of receipt.
-    ...(time !== undefined || items.length > 0) &&
-      { index: [["_topic", ...items.slice(0, 1), time ?? "_received_at"].map(columnName)] },
+    ...(time !== undefined || items.length > 0) && index.some((name, i) => name !== unique[i]) &&
+      { index: [index] },
     retention_period: `${ROW_DAYS}d`,
     qos0_commit_interval: `${WAIT_SECONDS}s`,
     ...values.length > 0 && {
