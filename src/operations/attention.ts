@@ -44,7 +44,9 @@ export async function allProblems(
 /** Returns the lines of the page's "Needs attention". */
 export async function needsAttention(dashboard: Dashboard, namesClients: boolean) {
   const all = (await allProblems(dashboard, await dashboard.stats(), namesClients))
-    .map(({ kind, severity, subject, text }) => ({ kind, severity, subject, text }))
+    .map(({ kind, severity, subject, text, namingText }) => (
+      { kind, severity, subject, text: namesClients && namingText || text }
+    ))
     .sort((a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"));
   return [...Map.groupBy(all, ({ kind, severity }) => kind + severity).values()].flatMap((same) => {
     if (same.length <= MOST_OF_A_KIND + 1) return same;

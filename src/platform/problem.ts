@@ -22,6 +22,8 @@ interface ProblemName {
 
 interface ProblemBase extends ProblemName {
   readonly text: string;
+  /** Replaces `text` in alerts, and for operators who may see topics and client ids. */
+  readonly namingText?: string;
   /** Makes a warning an alert too, and says where the alert's name differs from the problem's. */
   readonly alert?: Partial<ProblemName> & { readonly atOnce?: boolean };
 }
@@ -40,6 +42,7 @@ export type Problem =
 export interface Doubt extends ProblemName {
   readonly severity: "unknown";
   readonly text?: string;
+  readonly namingText?: undefined;
   readonly alert?: undefined;
 }
 

@@ -139,7 +139,15 @@ Deno.test("N81 a missed birth is a misfit, and a problem that outlives a kill", 
   await plant.broker.line(/a Sparkplug birth was missed/);
   await plant.broker.kill();
   await plant.broker.startAgain();
-  assert.equal(await isProblem(), true);
+  assert.match(
+    (await plant.request("overview/status")).body,
+    /was missed on \W+spBv1.0\/g\/NBIRTH\/n/,
+  );
   await plant.publish([["spBv1.0/g/NBIRTH/n", nodeBirth(1)]]);
+  assert.equal(await isProblem(), false);
+
+  await plant.publish([["spBv1.0/g/NDEATH/n", nodeDeath(1)], ["spBv1.0/g/NDATA/n", BY_ALIAS]]);
+  assert.equal(await isProblem(), true);
+  await plant.request("data?topic=spBv1.0/g/NBIRTH/n", "DELETE");
   assert.equal(await isProblem(), false);
 });

@@ -11,6 +11,7 @@ import { Buffer } from "node:buffer";
 import type { Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { type ProblemWarning, warning } from "../../platform/problem.ts";
+import { quoted } from "../../platform/text/visible.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { type MessageRecordRow, retainedText, storeRows } from "../../storage/notes.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
@@ -160,9 +161,11 @@ export class Births {
     const [first] = this.#missed;
     if (first === undefined) return [];
     const others = this.#missed.size > 1 ? ` and ${this.#missed.size - 1} more` : "";
-    const text = `A Sparkplug birth was missed on ${first.topic}${others}, so values may be ` +
-      "stored under the wrong names. Ask the node for a rebirth";
-    return [{ ...warning("missed_birth", "", text), alert: {} }];
+    const says = (where: string) =>
+      `A Sparkplug birth was missed${where}, so values may be stored under the wrong names. ` +
+      "Ask the node for a rebirth";
+    const namingText = says(` on ${quoted(first.topic)}${others}`);
+    return [{ ...warning("missed_birth", "", says("")), namingText, alert: {} }];
   }
 
   #end(birth: Birth, ended: Birth["ended"]): void {

@@ -66,8 +66,8 @@ export class AlertService {
     const examine = () => {
       const findings = this.sources.problems()
         .filter(({ severity, alert }) => severity !== "warning" || alert !== undefined)
-        .map(({ kind, subject, text, alert }) => (
-          { kind, subject: subject || "process", text, ...alert }
+        .map(({ kind, subject, text, namingText, alert }) => (
+          { kind, subject: subject || "process", text: namingText ?? text, ...alert }
         ));
       this.alerts.found(findings);
       this.#examineIn(findings.some(({ text }) => text) ? EXAMINE_MS.wrong : EXAMINE_MS.well);
