@@ -1,29 +1,8 @@
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { INT32, sparkplug } from "../ingest/sparkplug.ts";
-import { AlertSite } from "./site.ts";
+import { DEAD, HOT, said, siteWith } from "./sparkplug_site.ts";
 
 const HOUR = 3_600_000;
-
-const ROUTE = {
-  filter: "spBv1.0/#",
-  table: "edge",
-  payload: "sparkplug",
-  levels: { kind: 3, node: 4, device: 5 },
-  columns: { timestamp: "TIMESTAMP", temp: { type: "REAL", from: "metrics.T" } },
-};
-const HOT = { table: "edge", value: "temp", above: 80 };
-const DEAD = { table: "edge", topic: "spBv1.0/+/NDEATH/+", value: "kind", equals: "NDEATH" };
-
-const siteWith = (rules: object) =>
-  AlertSite.start({ rules }, { edit: ({ ingest }) => ingest.routes.push(ROUTE) });
-
-/** Only a node has the metric bdSeq, so `value` is that for a node's birth and death. */
-function said(type: string, sender: string, value?: number, at = Date.now(), historical?: 1) {
-  const name = /^N(BIRTH|DEATH)/.test(type) ? "bdSeq" : "T";
-  const metrics = value === undefined ? [] : [{ name, type: INT32, int: value, at, historical }];
-  return [`spBv1.0/g/${type}/${sender}`, sparkplug(at, ...metrics)] as const;
-}
 
 Deno.test("K17 the births, data and deaths of a Sparkplug sender have one alert", async () => {
   await using site = await siteWith({
@@ -82,19 +61,6 @@ Deno.test("K17 a new rule judges a sender's last row, but no outdated NDEATH", a
   site.document.alerts.rules = { hot: HOT, dead: DEAD };
   await site.reload();
   await site.expect("hot/spBv1.0/g/DDATA/n/hot firing 90", "dead/spBv1.0/g/NDEATH/m firing NDEATH");
-});
-
-Deno.test("K17 an alert under a birth's topic moves to that of the data", async () => {
-  await using site = await siteWith({ hot: { ...HOT, topic: "spBv1.0/g/DBIRTH/#" } });
-  await site.publish(said("DBIRTH", "n/a", 90), said("DBIRTH", "n/b", 91), said("DDATA", "n/b", 1));
-  await site.expect("hot/spBv1.0/g/DBIRTH/n/a firing 90", "hot/spBv1.0/g/DBIRTH/n/b firing 91");
-  site.document.alerts.rules.hot = HOT;
-  await site.restart("stop");
-  await site.expect(
-    "hot/spBv1.0/g/DBIRTH/n/a resolved null",
-    "hot/spBv1.0/g/DBIRTH/n/b resolved null",
-    "hot/spBv1.0/g/DDATA/n/a firing 90",
-  );
 });
 
 Deno.test("K17 deaths and commands end no silence, and have none of their own", async () => {

@@ -1,5 +1,6 @@
 import { findAlerts, RELEASES_WITH_ALERTS } from "./alerts.ts";
 import { KINDS } from "./contents.ts";
+import { findSparkplugAlerts } from "./sparkplug_alerts.ts";
 
 for (const { commit, folder } of RELEASES_WITH_ALERTS) {
   for (const kind of KINDS) {
@@ -7,3 +8,6 @@ for (const { commit, folder } of RELEASES_WITH_ALERTS) {
       findAlerts(kind, { folder }));
   }
 }
+
+Deno.test("K17 the Sparkplug alerts of release 0ae012c6 end, or move to their sender's data", () =>
+  findSparkplugAlerts());
