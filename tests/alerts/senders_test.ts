@@ -20,6 +20,7 @@ Deno.test("K17 the births, data and deaths of a Sparkplug sender have one alert"
 
   await site.publish(said("NDEATH", "n", 7), said("DCMD", "n/vat", 0));
   await site.restart("kill");
+  assert.deepEqual(await site.retained("$SYS/alerts/dead/#"), {});
   await site.publish(said("NDEATH", "n", 0, Date.now() - HOUR));
   await site.expect(
     "dead/spBv1.0/g/NDEATH/n firing NDEATH",
