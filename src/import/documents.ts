@@ -36,12 +36,16 @@ export class Documents {
   readonly #byName = new Map<string, PayloadColumn | undefined>();
   readonly #timeWriters = new Map<Column, (at: number) => string>();
 
-  /** @param isInflux true if the table's messages are line protocol, whose values are in `fields` */
+  /**
+   * @param isInflux true if the table's messages are line protocol, whose values are in `fields`
+   * @param tested the keys of `valid_if`, which get their values even if they have no column
+   */
   constructor(
     table: IngestTable,
     private readonly isInflux: boolean,
     private readonly remark: ImportRemark,
     private readonly chosen: NonNullable<ImportFlags["columns"]> = [],
+    private readonly tested: readonly DocumentPath[] = [],
   ) {
     this.#columns = columnsOf(table).filter((each): each is PayloadColumn => "path" in each.source);
     const times = [timeColumnOf(table), ...(table.rollups ?? []).map(({ time }) => time)];
@@ -75,20 +79,20 @@ export class Documents {
   #find(field: string): PayloadColumn | undefined {
     const [, chosen] = this.chosen.find(([heading]) => heading === field) ?? [];
     if (chosen) return this.#columns.find(({ name }) => name.toLowerCase() === chosen);
-    const loose = (name: string) => name.toLowerCase().replace(/[. ]/g, "_");
-    const plain = loose(keyOf(field));
-    const names = [loose(field), plain, `fields_${plain}`, `tags_${plain}`];
-    if (plain === "value") names.push("payload");
     const columns = this.#columns.filter(({ source }) => !this.#isChosen(source.path));
-    return columns.find(({ name }) => name === field) ?? names.flatMap((wanted) => [
+    return columns.find(({ name }) => name === field) ?? looseNames(field).flatMap((wanted) => [
       ...columns.filter(({ name }) => loose(name) === wanted),
       ...columns.filter(({ source }) => loose(source.path.join("_")) === wanted),
     ])[0];
   }
 
+  testedPathOf(name: string): DocumentPath | undefined {
+    return this.tested.find((path) => looseNames(name).includes(loose(path.join("_"))));
+  }
+
   pathOf(field: string): DocumentPath {
     const own = (name: string) => this.isInflux ? ["fields", name] : [name];
-    return this.columnOf(field)?.source.path ??
+    return this.columnOf(field)?.source.path ?? this.testedPathOf(field) ??
       own(this.#isChosen(own(field)) ? `${field} (file)` : field);
   }
 
@@ -106,7 +110,7 @@ export class Documents {
     return `${[...tags].filter(([tag]) => this.columnOfTag(tag))} ${cells}`;
   }
 
-  /** Every field is stored, and a tag only if a column has its name. */
+  /** Every field is stored, and a tag only if a column or a tested key has its name. */
   of({ at, tags, fields }: FileReading): string {
     const tree: JsonTree = new Map();
     const filled = new Set<Column | undefined>();
@@ -115,7 +119,8 @@ export class Documents {
     for (const [name, text] of tags) {
       const column = this.columnOfTag(name);
       filled.add(column);
-      if (column !== undefined && !put(tree, column.source.path, JSON.stringify(text))) lost(name);
+      const path = column?.source.path ?? this.testedPathOf(name);
+      if (path !== undefined && !put(tree, path, JSON.stringify(text))) lost(name);
     }
     for (const column of this.timeColumns) {
       put(tree, column.source.path, this.#timeWriters.get(column)!(at));
@@ -146,6 +151,17 @@ export class Documents {
     }
     return textOf(tree);
   }
+}
+
+function loose(name: string): string {
+  return name.toLowerCase().replace(/[. ]/g, "_");
+}
+
+/** Returns the names of the columns or keys that a field may mean, the likeliest first. */
+function looseNames(field: string): string[] {
+  const plain = loose(keyOf(field));
+  const names = [loose(field), plain, `fields_${plain}`, `tags_${plain}`];
+  return plain === "value" ? [...names, "payload"] : names;
 }
 
 /** Returns the name in lower case, without a unit in brackets. */

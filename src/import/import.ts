@@ -68,7 +68,8 @@ export class TableImport {
     const filters = this.#filters;
     const { file, report: { remark } } = this;
     const isInflux = this.routes.every(({ payload }) => payload === "influx");
-    this.#documents = new Documents(this.table, isInflux, remark, flags.columns);
+    const tested = this.routes.flatMap(({ validIf = [] }) => validIf.map(({ path }) => path));
+    this.#documents = new Documents(this.table, isInflux, remark, flags.columns, tested);
     const written = flags.topic
       ? [flags.topic]
       : ["{topic}", ...templatesOfLevels(this.table, filters)];
@@ -256,7 +257,8 @@ export class TableImport {
         else if (!invalid && this.#documents.isMisfit(name, json)) report.misfit(line, name, json);
       }
       for (const tag of tags.keys()) {
-        const isUsed = tag === "field" || this.#topics.names.includes(tag);
+        const isUsed = tag === "field" || this.#topics.names.includes(tag) ||
+          this.#documents.testedPathOf(tag) !== undefined;
         if (!isUsed && !this.#documents.columnOfTag(tag)) report.unusedTag(tag);
       }
       report.row(line, `${at} ${topic} ${this.#documents.seriesOf(reading)}`);

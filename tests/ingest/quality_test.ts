@@ -9,6 +9,7 @@ import { RowValues } from "../../src/storage/tables/column_values.ts";
 import { documentOf } from "../../src/storage/tables/document.ts";
 import { accepted, findings, LEAST, load } from "../config/support.ts";
 import { runToEnd } from "../support/broker_process.ts";
+import { until } from "../support/wait.ts";
 import { Plant } from "./plant.ts";
 import { assertQuality, quality } from "./quality.ts";
 import { sparkplug } from "./sparkplug.ts";
@@ -114,24 +115,34 @@ Deno.test("N83 the check refuses a valid_if that cannot work", () => {
 
 Deno.test("N83 an import leaves out the values that its route finds invalid", async () => {
   await using plant = await Plant.start({
-    ingest: "routes: [{filter: a, table: t, columns: {v: REAL}, valid_if: {q: true}}, " +
-      "{filter: b, table: t}]",
+    ingest: "routes: [{filter: a, table: t, columns: {v: REAL}, valid_if: {s.q: true}}, " +
+      "{filter: b, table: t, retention_period: none}]",
   });
   await plant.broker.stop();
   const file = `${plant.broker.directory}/old.csv`;
   const lines = ["a,1,true", "a,2,FALSE", "a,3,", "b,4,false"];
   Deno.writeTextFileSync(
     file,
-    ["time,topic,v,q", ...lines.map((line, i) => `2026-03-01T14:00:0${i}Z,${line}`)].join("\n"),
+    ["time,topic,v,S.Q", ...lines.map((line, i) => `2026-03-01T14:00:0${i}Z,${line}`)].join("\n"),
   );
-  const run = await runToEnd([
+  const args = [
     "--import",
     file,
     "--table",
     "t",
     "--config",
     `${plant.broker.directory}/saguin.yaml`,
-  ]);
+  ];
+  const run = await runToEnd(args);
   assert.equal(run.code, 0, run.stderr);
   assert.deepEqual(plant.sql("SELECT v FROM t ORDER BY _id").map(({ v }) => v), [1, null, 3, 4]);
+
+  Deno.writeTextFileSync(file, "m,topic=a,s_q=false v=5 1772373700000000000\n");
+  await runToEnd(args);
+  assert.deepEqual(plant.sql("SELECT v FROM t WHERE _id = 5"), [{ v: null }]);
+  // After a start, the page has the last message as it was sent.
+  await plant.broker.startAgain();
+  const last = async () => (await plant.request("messages/last?topic=a", "GET", "viewer")).body;
+  await until("the topic's last message", async () => (await last()).includes('["v",5]'));
+  assert.doesNotMatch(await last(), /_invalid/);
 });
