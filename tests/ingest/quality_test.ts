@@ -5,6 +5,7 @@ import { columnsOf } from "../../src/config/ingest/table.ts";
 import { withInvalidValues } from "../../src/ingest/payloads/invalid_values.ts";
 import { decodeSparkplug } from "../../src/ingest/payloads/sparkplug.ts";
 import { ValidityTest } from "../../src/ingest/payloads/valid_if.ts";
+import { suggestColumns } from "../../src/operations/topics/suggested_columns.ts";
 import { RowValues } from "../../src/storage/tables/column_values.ts";
 import { documentOf } from "../../src/storage/tables/document.ts";
 import { accepted, findings, LEAST, load } from "../config/support.ts";
@@ -59,6 +60,13 @@ Deno.test("N82 quality covers members, whole templates and each sample of a metr
     [{ T: 6 }, undefined],
   ]);
   assert.deepEqual(rows("NCMD", of("T", 5, 0)).map(values), [[{ T: 5 }, undefined]]);
+});
+
+Deno.test("N82 a suggested table has a column for a metric that is bad at its birth", () => {
+  const payload = sparkplug(9, { name: "Temp", int: 0, properties: quality(0) });
+  const birth = { topic: "spBv1.0/g/NBIRTH/n", payload, atMs: 9 };
+  const { values } = suggestColumns("spBv1.0/#", [birth], []);
+  assert.deepEqual(values, ["metrics.Temp"]);
 });
 
 Deno.test("N83 every tested key must have its value, in any spelling, or be absent", () => {

@@ -1,4 +1,5 @@
 /** Finds the format of some payloads, and the rows that a table would make of them. */
+import { withInvalidValues } from "../../ingest/payloads/invalid_values.ts";
 import { decodeSparkplug } from "../../ingest/payloads/sparkplug.ts";
 import { Declarations } from "../../ingest/payloads/sparkplug_declarations.ts";
 import { readSparkplugTopic } from "../../ingest/payloads/sparkplug_topic.ts";
@@ -60,7 +61,8 @@ function sparkplugLayout(samples: readonly ReceivedPayload[]): PayloadLayout {
       return [];
     }
     return docs.map((doc) => {
-      const { timestamp, metrics = {} } = JSON.parse(doc);
+      // A metric needs its column although its sensor is out of order now.
+      const { timestamp, metrics = {} } = JSON.parse(withInvalidValues(doc));
       return { timestamp, metrics: Object.fromEntries(Object.entries(metrics).filter(isValue)) };
     });
   };
