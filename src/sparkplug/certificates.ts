@@ -62,10 +62,7 @@ export class Certificates implements CertificateKeeper {
     };
     if (own === undefined) storeBirth();
     else own.add(storeBirth);
-    if (sharesCommit && !isAnswered) {
-      if (own === undefined) write.join(joint!);
-      else own.add(() => write.join(own));
-    }
+    if (sharesCommit && !isAnswered) joint!.add(() => write.join(joint!));
     own?.submit();
     const { home } = this.#writes;
     const overloaded = backpressure.overloaded ?? (home.accepting ? undefined : home);
