@@ -89,7 +89,7 @@ Deno.test("a list of tags is read by their names, also if it has only one", () =
   const network = (Messages: unknown) => ({ MessageId: "27", MessageType: "ua-data", Messages });
   const dataValue = { Value: 21.5, SourceTimestamp: ts, StatusCode: { Code: 0 } };
   const metadata = { MessageType: "ua-metadata", MetaData: { Fields: [{ Name: "T", Rank: -1 }] } };
-  const [ua, byWriter] = ["Messages[*].Payload", "tag,DataSetWriterId"];
+  const [ua, byWriter] = ["Messages[*].Payload", "_key,DataSetWriterId"];
   const tag = { name: "T", value: 1 };
   const cases: [each: string, by: string, values: string, time: string, ...messages: object[]][] = [
     ["vals", "id", "val", "ts", { seq: 1, vals: [{ id: "101", qc: 3, qx: 0, ts, val: 4 }] }],
@@ -102,11 +102,11 @@ Deno.test("a list of tags is read by their names, also if it has only one", () =
     [ua, byWriter, "payload", "Timestamp", network([dataSet(21.5)])],
     [ua, byWriter, "payload", "Timestamp", network([dataSet(21.5)]), network([{}]), metadata],
     [ua, byWriter, "Value.Body", "Timestamp", network([dataSet({ Value: { Type: 11, Body: 2 } })])],
-    [ua, "tag", "Value", "", network([{ Payload: { T: { UaType: 11, Value: 2 } } }])],
+    [ua, "_key", "Value", "", network([{ Payload: { T: { UaType: 11, Value: 2 } } }])],
     ["Payload", byWriter, "payload", "Timestamp", dataSet(2)],
     ["$[*].Payload", byWriter, "payload", "Timestamp", [dataSet(2)]],
     [`$[*].${ua}`, byWriter, "payload", "Timestamp", [network([dataSet(2)])]],
-    ["Messages.Payload", "tag,Messages.DataSetWriterId", "payload", "", network(dataSet(2))],
+    ["Messages.Payload", "_key,Messages.DataSetWriterId", "payload", "", network(dataSet(2))],
     ["$", "NodeId", "Value.Value", "Value.SourceTimestamp", [{ NodeId: "i=2", Value: dataValue }]],
     ["d", "tag", "value", "ts", { id: "msg-7", ts, d: [{ tag: "T", value: 1, quality: 0 }] }],
     ["Tags", "TagName", "Value", "", { Tags: [{ TagName: "T", Value: 1 }] }],

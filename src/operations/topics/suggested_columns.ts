@@ -208,10 +208,11 @@ export function suggestColumns(
       leftOut.push(from);
       continue;
     }
-    const isPlain = PLAIN_PATH.test(from) && from.length <= LONGEST_COLUMN && !isTaken(from);
+    // By the name `_key`, the page draws a line for each tag even without a rollup.
+    const isPlain = (PLAIN_PATH.test(from) || from === "_key" && isItem(field)) &&
+      from.length <= LONGEST_COLUMN && !isTaken(from);
     const type = field === time ? "TIMESTAMP" : isItem(field) ? "TEXT" : typeIn(field);
     let name = isPlain ? from : freeName(field, isTaken);
-    if (from === "_key" && isItem(field)) name = numbered("tag", isTaken);
     // The page would draw a line for each value of a text column `id`.
     if (name === "id" && type === "TEXT" && !isItem(field)) name = numbered("payload_id", isTaken);
     taken.add(columnName(name).toLowerCase());
