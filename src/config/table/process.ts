@@ -87,7 +87,7 @@ export const PROCESS_KEYS = [
   {
     path: "broker.mqtt.sparkplug",
     kind: block,
-    doc: "What the broker does for Sparkplug beyond MQTT.",
+    doc: "The [Sparkplug aware server](plant.md#missed-births).",
   },
   {
     path: "broker.mqtt.sparkplug.certificates",
