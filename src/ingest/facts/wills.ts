@@ -22,7 +22,7 @@ import { documentOf } from "../../storage/tables/document.ts";
 import { EVERY_ROW, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { LONGEST_READ_BYTES } from "../payloads/decoded.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
-import { type Outranking, outranking } from "./after_wills.ts";
+import { AfterWills } from "./after_wills.ts";
 import { sparkplugSender } from "./sender.ts";
 
 /** Beyond this many topics with a Will in one table, the oldest Will counts as an ordinary row. */
@@ -137,13 +137,13 @@ export class WillNotes {
    * Returns undefined if no Will can change the answer of a scan for last values.
    * @throws StorageFailure
    */
-  async outranking(
+  async appliedTo(
     table: IngestTable,
     scan: IngestScan,
     read: ScanReader,
-  ): Promise<Outranking | undefined> {
+  ): Promise<AfterWills | undefined> {
     if (scan.time === "_received_at" || this.of(table.name).size === 0) return undefined;
-    return await outranking(await this.#located(table.name), table, scan, read);
+    return new AfterWills(await this.#located(table.name), table, scan, read);
   }
 
   /**

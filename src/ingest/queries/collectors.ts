@@ -55,10 +55,18 @@ export class NewestRows implements Collector<ScannedRow[]> {
 
   constructor(private readonly charge: Charge) {}
 
-  add(group: readonly Cell[], scan: number, row: ScannedRow): void {
+  /** @param watcher is told if the row is the newest so far */
+  add(
+    group: readonly Cell[],
+    scan: number,
+    row: ScannedRow,
+    watcher?: { add(row: ScannedRow, replaced: ScannedRow | undefined): void },
+  ): void {
     const newest = this.#groups.of(group);
-    if (newest[scan] === undefined) this.charge(row, row.length - 2 - group.length);
+    const before = newest[scan];
+    if (before === undefined) this.charge(row, row.length - 2 - group.length);
     keepNewer(newest, scan, row);
+    if (newest[scan] === row) watcher?.add(row, before);
   }
 
   take(): Iterable<Entry<ScannedRow[]>> {

@@ -14,7 +14,7 @@ import type {
 } from "../../storage/ingest.ts";
 import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../../storage/tables/times.ts";
-import type { Outranking } from "../facts/after_wills.ts";
+import type { AfterWills } from "../facts/after_wills.ts";
 import type { WillNotes } from "../facts/wills.ts";
 import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
@@ -195,7 +195,7 @@ class Inquiry {
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const memory = this.#collect<ScannedRow[], NewestRows>(NewestRows);
     const undated: LaterUndatedRows[] = [];
-    const ranks: (Outranking | undefined)[] = [];
+    const afterWills: (AfterWills | undefined)[] = [];
     for (const [index, some] of scans.entries()) {
       const scan = {
         ...this.#scan,
@@ -204,7 +204,7 @@ class Inquiry {
         present: skipsNull ? some[0] : undefined,
       };
       undated.push(await LaterUndatedRows.of(scan, by, witnesses, (s) => this.#pieces(s)));
-      ranks.push(await wills?.outranking(this.#table, scan, (s) => this.#pieces(s)));
+      afterWills.push(await wills?.appliedTo(this.#table, scan, (s) => this.#pieces(s)));
       let anyAhead = false;
       const future = new FutureRows(horizon);
       const add = (row: ScannedRow) => {
@@ -213,7 +213,7 @@ class Inquiry {
         const group = this.#groupOf(row);
         future.add(group, row);
         undated[index].add(row);
-        memory.collector.add(group, isAhead ? scans.length + index : index, row);
+        memory.collector.add(group, isAhead ? scans.length + index : index, row, afterWills[index]);
       };
       await this.#read(scan, add);
       if (!anyAhead) continue;
@@ -222,6 +222,7 @@ class Inquiry {
         memory.collector.add(group, 2 * scans.length + index, [id, id, ...group]);
       }
     }
+    for (const each of afterWills) await each?.finish();
     const result = await resultOf(
       this.#scan.table,
       this.#scan.columns,
@@ -231,7 +232,7 @@ class Inquiry {
           const [plausible, ahead] = [found[index], found[scans.length + index]];
           const arrived = found[2 * scans.length + index] ?? plausible;
           const byTime = ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
-          return byTime && (ranks[index]?.(group, byTime) ?? byTime);
+          return byTime && (afterWills[index]?.answer(group, byTime) ?? byTime);
         });
         const time = Math.max(...newest.flatMap((row) => row?.[1] ?? []));
         return [time, ...group, ...newest.flatMap((row) => row?.slice(2 + by.length) ?? null)];
