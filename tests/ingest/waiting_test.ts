@@ -40,3 +40,12 @@ Deno.test("N35 waiting rows that the table refuses are reported, and the others 
   assert.deepEqual(plant.sql("SELECT n FROM readings ORDER BY _id"), [{ n: 0 }, { n: 2 }]);
   assert.match((await plant.request("refused/list")).body, /plant\/bad/);
 });
+
+Deno.test("a new rollup counts its first stored row without the route's wait", async () => {
+  await using plant = await Plant.start({ ingest: waitingRoutes("1m") });
+  // A query waits for the update that follows the start.
+  await plant.ask("series?every=1h&values=n");
+  await plant.publish([["plant/a", { n: 1 }]]);
+  using database = openDatabase(plant.broker.database);
+  await until("the figures", () => database.prepare("SELECT 1 FROM hourly").get());
+});

@@ -223,7 +223,9 @@ export class IngestMaintenance {
   }
 
   async #keepRollups(table: number, passed: number): Promise<void> {
-    const wait = this.waiting.endOf(table);
+    // Whoever has just added a rollup looks for its first figures, so these do not wait.
+    const isNew = this.rollups[table].some(({ isNew }) => isNew);
+    const wait = isNew ? undefined : this.waiting.endOf(table);
     if (wait !== undefined) await wait;
     if (this.#stopped) return;
     const passes = wait === undefined && passed < MOST_TURNS_PASSED &&

@@ -83,6 +83,11 @@ export class KeptRollup {
     return unreadable.some((column) => [time, ...by, ...values].includes(column));
   }
 
+  /** True if it is known to have counted no row yet. */
+  get isNew(): boolean {
+    return this.#state?.upTo === 0;
+  }
+
   get isRead(): boolean {
     return this.#readers.size > 0;
   }
