@@ -18,6 +18,10 @@ interface DeviceState extends DeviceName {
   checksum?: number;
   /** True from a wait's end by time to the next reading. No row shows that its readings have counted. */
   waitHasEnded?: boolean;
+  /** That of the sender's last Sparkplug birth. */
+  birthId?: string;
+  /** True while `holds` comes from the history that follows a birth, and not from the birth. */
+  isInHistory?: boolean;
   holds: boolean;
   /** The origin time of the reading that last changed `holds`, if the table has origin times. */
   changedAtOrigin?: number;

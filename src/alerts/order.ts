@@ -70,7 +70,10 @@ interface ReadingArrival {
 export type CountedReading = Pick<DeviceReading, "time" | "measuredAt">;
 
 export interface ArrivedReading
-  extends ReadingArrival, CountedReading, Pick<DeviceReading, "value" | "isHistorical" | "role"> {
+  extends
+    ReadingArrival,
+    CountedReading,
+    Pick<DeviceReading, "value" | "isHistorical" | "role" | "birthId"> {
   /** True if a bridge or a redelivery may have brought it before. */
   readonly mayBeResent?: boolean;
   /** True if it meets the rule's condition. */

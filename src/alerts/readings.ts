@@ -2,7 +2,7 @@
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
-import type { TableWills } from "../ingest/facts/wills.ts";
+import type { TableWills } from "../ingest/facts/known_wills.ts";
 import { marksOf, type MetricMarks, OUTDATED } from "../ingest/payloads/sparkplug_marks.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
@@ -25,6 +25,10 @@ export interface DeviceReading extends DeviceName, MetricMarks {
   readonly role?: "will" | "birth";
   /** When the last Sparkplug death of the sender, or of its node, was received. */
   readonly diedAt?: number;
+  /** The bdSeq of a Sparkplug birth or death. */
+  readonly bdSeq?: unknown;
+  /** Equal for a birth and its repeats. Undefined if it has no valid time to tell it from the next. */
+  readonly birthId?: string;
   /** In Unix milliseconds, and never later than the receipt. */
   readonly time: number;
   /** The time that the device gave, if it is valid. */
@@ -46,7 +50,7 @@ export function factsOf(
 ): RowFacts {
   const will = wills?.ofSender(topic);
   if (will === undefined) return {};
-  return will.note.isDeath
+  return will.note.kind === "death"
     ? { diedAt: will.receivedAt }
     : { isWill: will.receivedAt === receivedAt };
 }
@@ -86,7 +90,8 @@ export class WatchedRow {
     // A query shows true and false as 1 and 0 in a column of numbers.
     const name = typeof by === "boolean" && rule.by!.type !== undefined ? Number(by) : by;
     const marks = rule.hasSparkplug && rule.value ? this.#marksOf(rule.value) : undefined;
-    const role = isWill || kind === "DEATH" ? "will" : kind === "BIRTH" ? "birth" : undefined;
+    const isBirth = kind === "BIRTH" && !marks?.isHistorical;
+    const role = isWill || kind === "DEATH" ? "will" : isBirth ? "birth" : undefined;
     return {
       topic,
       by: name?.toString().toWellFormed(),
@@ -97,6 +102,7 @@ export class WatchedRow {
       role,
       diedAt,
       ...marks,
+      ...role && kind && this.#session(isBirth, value),
     };
   }
 
@@ -107,6 +113,14 @@ export class WatchedRow {
     if (ends === undefined || value !== null && !meets(rule, value)) return value;
     // A birth ends a death whatever it says, and may well have the same bdSeq or node.
     return ends === "DEATH" ? undefined : null;
+  }
+
+  #session(isBirth: boolean, value?: ReadingValue): Pick<DeviceReading, "bdSeq" | "birthId"> {
+    this.#read();
+    const [time, seq, bdSeq] = [["timestamp"], ["seq"], ["metrics", "bdSeq"]]
+      .map((path) => valueAt(this.#parsed, path) ?? undefined);
+    const hasId = isBirth && Number(time) >= FIRST_VALID_TIME;
+    return { bdSeq, birthId: hasId ? `${[time, seq, bdSeq, value]}` : undefined };
   }
 
   get #isOutdated(): boolean {

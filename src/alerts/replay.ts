@@ -13,6 +13,7 @@ import type { DeviceReading } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
 import {
   isBeforeBirth,
+  isRepeated,
   outranks,
   type SenderStanding,
   standingAfter,
@@ -43,10 +44,17 @@ export function replayed(
     if (!isBeforeBirth(standing, counted)) current = counted;
     standing = standingAfter(standing, counted, meets(rule, counted.value), held);
   };
+  let bdSeq: unknown;
   for (const row of rows.toReversed()) {
+    if (isRepeated(standing, row)) continue;
+    if (row.role === "birth") bdSeq = row.bdSeq;
+    // Releases up to 0.4.0 did not mark an NDEATH as outdated.
+    if (bdSeq !== undefined && (row.bdSeq ?? bdSeq) !== bdSeq) continue;
     const at = arrivalOf(row.receivedAt);
     follow(afterTime(order, standing, at));
-    if (outranks(row, previous?.receivedAt)) standing = yieldingTo(standing, row);
+    if (outranks(row, previous?.receivedAt)) {
+      standing = { ...standing, ...yieldingTo(standing, row) };
+    }
     // With `byOrigin`, the times of receipt may be those of a gateway.
     const wasSetBack = !rule.byOrigin && row.receivedAt < standing.time;
     const last = wasSetBack ? { time: 0, measuredAt: standing.measuredAt } : standing;

@@ -2,34 +2,47 @@
  * Ranks a sender's readings by what their messages say they are, before `order.ts` looks at times.
  *
  * - A Will outranks what arrived before it, and any live reading after it outranks the Will.
- * - A birth has the sender's present value, but does not make its other messages older ones. Their
- *   times may come from another clock, and the history of an outage follows it.
+ * - A birth has the sender's present value whatever its time is, but does not make its other messages
+ *   older ones. Their times may come from another clock, and the history of an outage follows it.
  */
+import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import type { ReadingValue } from "./conditions.ts";
 import type { CountedReading } from "./order.ts";
 import type { DeviceReading } from "./readings.ts";
 
-type RankedReading = CountedReading & Pick<DeviceReading, "value" | "isHistorical" | "role">;
+type RankedReading =
+  & CountedReading
+  & Pick<DeviceReading, "value" | "isHistorical" | "role" | "birthId">;
 
 /** What a sender's next reading is compared with. */
 export interface SenderStanding extends CountedReading {
+  readonly birthId?: string;
   /** The last birth, until a reading that was measured after it counts. */
   readonly birth?: {
     readonly value: ReadingValue | undefined;
     readonly measuredAt: number;
+    /** The time of the last data before it, if that is valid and earlier than its own. */
+    readonly lastDataAt: number | undefined;
     /** True while the history continues an alert from before the birth, which was told already. */
     readonly isTold: boolean;
   };
 }
 
+/** A bridge may bring a retained birth again, or the last data from before a birth. */
+export function isRepeated({ birthId, birth }: SenderStanding, reading: DeviceReading): boolean {
+  if (reading.role === "birth") return birthId !== undefined && reading.birthId === birthId;
+  return reading.role === undefined && birth?.lastDataAt !== undefined &&
+    reading.measuredAt === birth.lastDataAt;
+}
+
 /** @param lastReceivedAt when the sender's previous row was received */
 export function outranks(reading: DeviceReading, lastReceivedAt = Infinity): boolean {
   const { role, diedAt = -Infinity, receivedAt, isHistorical } = reading;
-  return role === "will" || !isHistorical && lastReceivedAt <= diedAt && diedAt <= receivedAt;
+  return role !== undefined || !isHistorical && lastReceivedAt <= diedAt && diedAt <= receivedAt;
 }
 
-/** Returns a standing by which `reading` is no older one. */
-export function yieldingTo(last: SenderStanding, reading: CountedReading): SenderStanding {
+/** Returns the times by which `reading` is no older one. */
+export function yieldingTo(last: CountedReading, reading: CountedReading): CountedReading {
   const measuredAt = last.measuredAt && Math.min(last.measuredAt, reading.measuredAt ?? Infinity);
   return { time: Math.min(last.time, reading.time), measuredAt };
 }
@@ -51,11 +64,16 @@ export function standingAfter(
   held: boolean,
 ): SenderStanding {
   const { role, value, time, measuredAt } = reading;
-  if (role === "will") return { time: 0, measuredAt: last.measuredAt, birth: undefined };
+  const { birthId } = last;
+  if (role === "will") return { time: 0, measuredAt: last.measuredAt, birthId, birth: undefined };
   if (role === "birth") {
-    const birth = { value, measuredAt: measuredAt ?? time, isTold: held };
-    return { ...yieldingTo(last, reading), birth };
+    const times = yieldingTo(last, reading);
+    const isDistinct = times.measuredAt! >= FIRST_VALID_TIME && times.measuredAt !== measuredAt;
+    const lastDataAt = isDistinct ? times.measuredAt : undefined;
+    const birth = { value, measuredAt: measuredAt ?? time, lastDataAt, isTold: held };
+    return { ...times, birthId: reading.birthId, birth };
   }
-  const birth = isBeforeBirth(last, reading) ? last.birth : undefined;
-  return { time, measuredAt, birth: birth && { ...birth, isTold: birth.isTold && holds } };
+  const before = isBeforeBirth(last, reading) ? last.birth : undefined;
+  const birth = before && { ...before, isTold: before.isTold && holds };
+  return { time, measuredAt, birthId, birth };
 }

@@ -1,7 +1,7 @@
 /** Reads what a table knew of its devices before a rule began to watch it. */
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { sparkplugSender } from "../ingest/facts/sender.ts";
-import type { TableWills } from "../ingest/facts/wills.ts";
+import type { TableWills } from "../ingest/facts/known_wills.ts";
 import { EVERY_ROW } from "../ingest/maintenance/removal.ts";
 import {
   DOCUMENT,
@@ -121,9 +121,12 @@ export async function lastReadings(
       read += limit;
       // No reading is dated after its receipt, so older rows cannot have a later one.
       const isFound = (i: number) =>
-        seen[i].some(({ time, isHistorical, role }) =>
-          isSilence(i) || role !== undefined || !isHistorical && time >= before!.receivedAt
-        );
+        seen[i].some(({ time, isHistorical, role, birthId }) => {
+          if (isSilence(i) || role === "will") return true;
+          // The last births may be repeats of one that came before the last data.
+          if (birthId !== undefined) return birthId !== seen[i][0].birthId;
+          return !isHistorical && time >= before!.receivedAt;
+        });
       const isInUpload = (i: number) => !isFound(i) && looksStored(seen[i]);
       // A node reports only changes, so the value may have changed in any row since its birth.
       const isAfterBirth = (i: number) =>

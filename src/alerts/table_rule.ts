@@ -20,7 +20,7 @@ import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings
 import { looksStored, replayed } from "./replay.ts";
 import { showsLife } from "./resent.ts";
 import type { Provenance } from "./senders.ts";
-import { isBeforeBirth, outranks, standingAfter, yieldingTo } from "./standing.ts";
+import { isBeforeBirth, isRepeated, outranks, standingAfter, yieldingTo } from "./standing.ts";
 import type { LastReadings, StoredReading } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
 import { watchedTopic } from "./watched_topic.ts";
@@ -81,21 +81,27 @@ export class TableRule {
     if (this.isSilence && reading.role === "will") return this.#takeWill(known, reading);
     const device = known ?? this.#admit(reading);
     this.matched = true;
-    if (device === undefined) return;
+    if (device === undefined || isRepeated(device, reading)) return;
+    const { birthId } = device;
     if (outranks(reading, device.receivedAt)) {
       Object.assign(device, yieldingTo(device, reading), { isRanked: true });
     }
     device.receivedAt = reading.receivedAt;
-    if (rule.condition.kind !== "silence") return this.#takeValue(device, reading, from);
+    if (rule.condition.kind !== "silence") {
+      this.#takeValue(device, reading, from);
+      if (device.birthId !== birthId && device.holds) watch.note(device);
+      return;
+    }
     this.#takeSignOfLife(device, reading, from, rule.condition.ms);
-    // A start may not find a rare value among the rows.
-    if (known === undefined && device.heard && rule.value) watch.note(device, undefined, "open");
+    // A start may not find a rare value among the rows, and does not look for the last birth.
+    const isNew = known === undefined && rule.value || device.birthId !== birthId;
+    if (isNew && device.heard) watch.note(device, undefined, "open");
   }
 
   /** A Will is no sign of life, but whatever follows it is one. */
   #takeWill(device: WatchedDevice | undefined, { receivedAt }: DeviceReading): void {
     if (device === undefined) return;
-    Object.assign(device, { time: 0, receivedAt });
+    Object.assign(device, { time: 0, dated: undefined, receivedAt });
     // After a kill, its row would count as the device's last report.
     this.watch.note(device);
   }
@@ -131,7 +137,7 @@ export class TableRule {
     if (this.watch.paused) return;
     for (const [device, dueAt] of this.#inHistory) {
       if (dueAt > this.deps.time.running()) continue;
-      this.#inHistory.delete(device);
+      this.#leaveHistory(device);
       const { birth, dismissed } = device;
       if (birth === undefined || dismissed || this.watch.find(device) !== device) continue;
       this.watch.report(device, birth.value, meets(this.rule, birth.value));
@@ -216,13 +222,21 @@ export class TableRule {
     // History tells what happened during an outage, but cannot end the alert of the present value.
     if (isHistory && (meets(rule, device.birth!.value) || device.birth!.isTold)) return;
     if (isHistory && holds) this.#returnToBirthLater(device);
-    else this.#inHistory.delete(device);
+    else this.#leaveHistory(device);
     const isValid = rule.byOrigin && (origin ?? 0) >= FIRST_VALID_TIME;
     watch.report(device, reading.value, holds, isValid ? origin : undefined, reading.at);
   }
 
   #returnToBirthLater(device: WatchedDevice): void {
+    device.isInHistory = true;
     this.#inHistory.set(device, this.deps.time.running() + HISTORY_PAUSE_MS);
+  }
+
+  #leaveHistory(device: WatchedDevice): void {
+    if (!device.isInHistory) return;
+    device.isInHistory = undefined;
+    this.#inHistory.delete(device);
+    if (this.watch.find(device) === device) this.watch.note(device);
   }
 
   /** Ends the alerts on topics that the rule no longer uses, or that an earlier release has used. */
@@ -288,17 +302,20 @@ export class TableRule {
       const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
       if (!canBeLate || standing.time <= device.time || standing.time > time.wall()) return;
       if (!device.dismissed) this.watch.report(device, current.value, meets(rule, current.value));
+    } else if (current.role !== undefined && reading.receivedAt < (device.receivedAt ?? 0)) {
+      // The search has not found the reading that has followed this birth or Will.
+      return;
     } else if (isOlder(current, device)) {
       // The search may have ended within an upload, and then the note knows better.
       if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
       const isKnown = order.state === "fallen" || rows.some(({ role }) => role !== undefined);
       if (!isKnown && looksStored(rows)) return;
     }
-    Object.assign(device, standing, { value: current.value });
+    const birthId = standing.birthId ?? device.birthId;
+    Object.assign(device, standing, { value: current.value, birthId });
     if (!device.heard) device.receivedAt = reading.receivedAt;
     // The broker may have stopped within the history of an outage.
-    const { birth } = standing;
-    if (birth && device.holds && !meets(rule, birth.value)) this.#returnToBirthLater(device);
+    if (device.isInHistory) this.#returnToBirthLater(device);
     this.#follow(device, { order: afterStart(order, time.running()) });
   }
 

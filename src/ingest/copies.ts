@@ -21,6 +21,7 @@ import {
 } from "./payloads/decoded.ts";
 import type { PayloadDecoder } from "./payloads/decoders.ts";
 import type { BirthWrites } from "./payloads/sparkplug_births.ts";
+import type { WillNote } from "./facts/known_wills.ts";
 import type { WillWrites } from "./facts/wills.ts";
 import { isWill } from "../broker/will_mark.ts";
 import type { TableCounts } from "./table_counts.ts";
@@ -37,7 +38,7 @@ export interface TableRoute {
   /** The route's `qos0_commit_interval`. */
   readonly waitMs: number | undefined;
   /** Notes that a row of the table is a Will, if the table needs to know. */
-  readonly noteWill?: (row: BorrowedMessage, isDeath: boolean) => WillWrites;
+  readonly noteWill?: (row: BorrowedMessage, kind: WillNote["kind"]) => WillWrites | undefined;
 }
 
 /**
@@ -83,9 +84,10 @@ export class IngestedCopies implements Copies {
     const decoded = decoder && decode(decoder, this.message);
     if (decoded === undefined || decoded.isUnchanged) this.#add(table, message, false, true);
     else this.#addDecoded(table, message, decoded, decoder!.births);
-    const isDeath = decoded?.isDeath === true;
-    if (route.noteWill === undefined || decoded?.isOutdated || !isDeath && !isWill(message)) return;
-    const writes = route.noteWill((this.rows[first] as IngestRow).message, isDeath);
+    if (route.noteWill === undefined || !decoded?.isDeath && !isWill(message)) return;
+    const kind = decoded?.isOutdated ? "outdated" : decoded?.isDeath ? "death" : "will";
+    const writes = route.noteWill((this.rows[first] as IngestRow).message, kind);
+    if (writes === undefined) return;
     (this.#wills ??= []).push(writes);
     this.#addNotes(writes.rows);
   }

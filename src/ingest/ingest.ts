@@ -1,6 +1,10 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
-import type { IngestConfiguration, IngestTableConfiguration } from "../config/configuration.ts";
+import type {
+  IngestConfiguration,
+  IngestRoute,
+  IngestTableConfiguration,
+} from "../config/configuration.ts";
 import { type IngestTable, timeColumnOf } from "../config/ingest/table.ts";
 import type { ProblemWarning } from "../platform/problem.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -49,7 +53,7 @@ export class Ingest implements Copying {
   readonly maintenance: IngestMaintenance;
   readonly queries: TableQueries;
   watcher: RowWatcher | undefined;
-  /** Undefined until a table has a time column. */
+  /** Undefined until a table has a time column or takes Sparkplug. */
   wills: WillNotes | undefined;
   /** Gets the topic of each accepted Sparkplug message whose aliases are unknown or in doubt. */
   onMissingBirth: ((topic: string) => void) | undefined;
@@ -135,22 +139,24 @@ export class Ingest implements Copying {
         decoder,
         originTime: receivedAt === "origin",
         waitMs,
-        noteWill: await this.#willNoter(table, tables.find((each) => each.name === name)),
+        noteWill: await this.#willNoter(route, table, tables.find((each) => each.name === name)),
       });
     }
     return tree;
   }
 
   async #willNoter(
+    { payload }: IngestRoute,
     table: number,
     configured: IngestTableConfiguration | undefined,
   ): Promise<TableRoute["noteWill"]> {
     const { provider, store, context: { log } } = this;
-    if (timeColumnOf(store.tables[table]) === "_received_at") return undefined;
+    const hasTimes = timeColumnOf(store.tables[table]) !== "_received_at";
+    if (!hasTimes && payload !== "sparkplug") return undefined;
     const { WillNotes } = await import("./facts/wills.ts");
     const wills = this.queries.wills = this.wills ??= await WillNotes.open(provider, store, log);
     const periodMs = configured?.retentionPeriodMs;
-    return (row, isDeath) => wills.add(store.tables[table], row, isDeath, periodMs);
+    return (row, kind) => wills.add(store.tables[table], row, kind, periodMs);
   }
 
   /**
@@ -222,7 +228,7 @@ export class Ingest implements Copying {
   /** Deletes the chosen rows of a table, and their figures. */
   async erase(table: number, choice: RowChoice): ReturnType<IngestMaintenance["erase"]> {
     const erased = await this.maintenance.erase(table, choice);
-    await this.wills?.forgetErased(this.store.tables[table].name).catch(unlessFull);
+    await this.wills?.forgetErased(this.store.tables[table]).catch(unlessFull);
     return erased;
   }
 

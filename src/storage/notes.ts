@@ -32,7 +32,7 @@ export const IMPORTED_LINE_NOTES = "$saguin/imported-lines";
 /** When the rows of each table arrived whose times come from an unset clock. */
 export const UNDATED_ROW_NOTES = "$saguin/undated-rows";
 
-/** The last Will of each topic in each table. */
+/** The last Will of each device in each table. */
 export const TABLE_WILL_NOTES = "$saguin/table-wills";
 
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;

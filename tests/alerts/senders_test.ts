@@ -21,12 +21,13 @@ Deno.test("K17 the births, data and deaths of a Sparkplug sender have one alert"
   await site.publish(said("NDEATH", "n", 7), said("DCMD", "n/vat", 0));
   await site.restart("kill");
   assert.deepEqual(await site.retained("$SYS/alerts/dead/#"), {});
+  const last = async (query: string) => (await site.get(`ingest/edge/last?${query}`)).rows;
+  assert.deepEqual(await last("topic=spBv1.0/g/NDEATH/n"), []);
   await site.publish(said("NDEATH", "n", 0, Date.now() - HOUR));
   await site.expect(
     "dead/spBv1.0/g/NDEATH/n firing NDEATH",
     "kind/spBv1.0/g/NDATA/n firing NDEATH",
   );
-  const last = async (query: string) => (await site.get(`ingest/edge/last?${query}`)).rows;
   assert.equal((await last("by=node&values=kind"))[0].kind, "NDEATH");
 
   // The node has lost two hours of its clock.
@@ -62,6 +63,32 @@ Deno.test("K17 a new rule judges a sender's last row, but no outdated NDEATH", a
   site.document.alerts.rules = { hot: HOT, dead: DEAD };
   await site.reload();
   await site.expect("hot/spBv1.0/g/DDATA/n/hot firing 90", "dead/spBv1.0/g/NDEATH/m firing NDEATH");
+});
+
+Deno.test("K17 a birth counts whatever its time is, but no repeat or restart undoes later data", async () => {
+  await using site = await siteWith({ hot: HOT });
+  const now = Date.now();
+  const [birth, data] = [said("DBIRTH", "n/a", 20, now), said("DDATA", "n/b", 21, now - 1_000)];
+  await site.publish(
+    ...[birth, said("DDATA", "n/a", 90), said("DDEATH", "n/a"), birth, birth],
+    ...[data, said("DDEATH", "n/b"), said("DBIRTH", "n/b", 91), data],
+    ...[said("DDATA", "n/c", 22), said("DBIRTH", "n/c", 92, now - HOUR)],
+    said("DBIRTH", "n/d", 23),
+  );
+  await site.publish(
+    said("DDATA", "n/d", 93, now - 60_000),
+    ...Array.from({ length: 200 }, () => said("DDATA", "n/d")),
+    said("DDATA", "n/b", 7, now - HOUR, 1),
+  );
+  const names = ["a", "b", "c", "d"];
+  await site.expect(...names.map((name, n) => `hot/spBv1.0/g/DDATA/n/${name} firing ${90 + n}`));
+  assert.equal((await site.get("ingest/edge/last?topic=%2B/g/DDATA/n/b")).rows[0].temp, 21);
+
+  // A changed rule judges the stored rows again.
+  site.document.alerts.rules.hot = { ...HOT, above: 81 };
+  await site.restart("kill");
+  await site.publish(birth, said("DDATA", "n/marker", 99));
+  await site.expect("hot/spBv1.0/g/DDATA/n/marker firing 99");
 });
 
 Deno.test("K17 deaths and commands end no silence, and have none of their own", async () => {

@@ -63,6 +63,7 @@ export async function assertWillsOutrank(options?: SiteOptions) {
   assert.deepEqual(await last("topic=links/early"), ["up"]);
 
   await site.publish(...["a", "b", "c"].map((id) => ["links/all", { ts: now, id, state: "up" }]));
+  await site.publish(["links/all", { ts: now - HOUR, id: "c", state: "stored" }]);
   for (const id of ["a", "b"]) await dies(site, "links/all", { ts: now - HOUR, id, state: "off" });
   assert.deepEqual(await last("topic=links/all&by=id"), ["off", "off", "up"]);
   await site.expect();

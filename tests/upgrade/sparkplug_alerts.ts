@@ -17,6 +17,7 @@ const RULES = { hot: HOT, dead: DEAD };
 const LEFT = [
   "dead/spBv1.0/g/NDEATH/back firing NDEATH",
   "dead/spBv1.0/g/NDEATH/gone firing NDEATH",
+  "dead/spBv1.0/g/NDEATH/alive firing NDEATH",
   "hot/spBv1.0/g/DBIRTH/back/still firing 90",
   "hot/spBv1.0/g/DBIRTH/back/cooled firing 91",
   "hot/spBv1.0/g/DDATA/back/reborn firing 92",
@@ -30,6 +31,7 @@ export async function findSparkplugAlerts() {
   await site.expect(
     ...LEFT,
     "dead/spBv1.0/g/NDEATH/back resolved NBIRTH",
+    "dead/spBv1.0/g/NDEATH/alive resolved NBIRTH",
     "hot/spBv1.0/g/DBIRTH/back/still resolved null",
     "hot/spBv1.0/g/DDATA/back/still firing 90",
     "hot/spBv1.0/g/DBIRTH/back/cooled resolved null",
@@ -44,6 +46,8 @@ if (import.meta.main) {
     said("NBIRTH", "back", 1),
     said("NBIRTH", "gone", 1),
     said("NDEATH", "gone", 1),
+    said("NBIRTH", "alive", 1),
+    said("NDEATH", "alive", 0),
     said("DBIRTH", "back/still", 90),
     said("DBIRTH", "back/cooled", 91),
     said("DDATA", "back/cooled", 20),

@@ -1,55 +1,80 @@
 /**
  * Applies Wills to one scan for last values. A Will outranks what arrived before it, and the sender's
- * next message outranks the Will. So if a series' newest row by time is not later than its sender's
- * last Will by arrival, the row that arrived last is the answer. Only such senders are read again.
+ * next live message outranks the Will. So if a series' newest row by time is not later than its
+ * sender's last Will by arrival, the row that arrived last is the answer. Only such senders are read
+ * again.
  */
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
-import type { Cell, IngestScan, ScannedRow } from "../../storage/ingest.ts";
-import { matches } from "../../topics/filter.ts";
+import { type Cell, DOCUMENT, type IngestScan, type ScannedRow } from "../../storage/ingest.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import { inOrder } from "../queries/collectors.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
+import { type KnownWill, notedCell, type TableWills } from "./known_wills.ts";
 import { sparkplugSender } from "./sender.ts";
-import type { KnownWill, TableWills } from "./wills.ts";
 
 /** The most ids or senders that one scan lists. */
 const LISTED = 200;
 
+/** The broker writes a Sparkplug row's document, so this text is in it only as such a mark. */
+const HISTORICAL = '"historical":true';
+
+type Outranked = readonly [topic: string, will: KnownWill];
+
 export class AfterWills {
-  /** The series' newest rows by time, if a Will has arrived after them. */
-  readonly #earlyIds = new Set<number>();
+  /** The query's scan, without the newest outdated NDEATHs. */
+  readonly scan: IngestScan;
+  /** The series' newest rows by time, by their ids, if any Will has arrived after them. */
+  readonly #early = new Map<number, ScannedRow>();
   readonly #series = new Map<string, { last: ScannedRow; willId: number }>();
   readonly #by: readonly string[];
-  /** True if a column of the payload tells the devices of one topic apart. */
-  readonly #sharesTopics: boolean;
-  /** The columns without which a row is in no series. */
-  readonly #needed: readonly string[];
-  readonly #lastWillId: number;
+  /** The columns among `#by` that tell the devices of one topic apart. */
+  readonly #naming: readonly string[];
+  /** The last Will of each device that is a row of its series. Deaths are not listed. */
+  readonly #ofDevices = new Map<string, KnownWill>();
+  #lastWillId = 0;
 
   /** @param wills with their ids */
   constructor(
     private readonly wills: TableWills,
     table: IngestTable,
-    private readonly scan: IngestScan,
+    scan: IngestScan,
     private readonly read: ScanReader,
   ) {
-    const by = this.#by = scan.newestBy ?? [];
     const ofPayload = columnsOf(table).flatMap(({ name, source }) => "path" in source ? name : []);
-    this.#sharesTopics = by.some((name) => ofPayload.includes(name));
-    this.#needed = ofPayload.filter((name) => name === scan.present || by.includes(name));
-    this.#lastWillId = wills.values().filter((will) => this.#applies(will))
-      .reduce((last, { id }) => Math.max(last, id!), 0);
+    this.#by = scan.newestBy ?? [];
+    this.#naming = this.#by.filter((name) => ofPayload.includes(name));
+    const outdated = [...wills.all.values()].filter(({ id, note, topic }) =>
+      note.kind === "outdated" && id && id !== wills.ofSender(topic)?.id
+    );
+    const among = new Map([["_id", outdated.slice(-LISTED).map(({ id }) => id!)]]);
+    this.scan = outdated.length === 0 ? scan : { ...scan, except: { ...EVERY_ROW, among } };
+    if (scan.time === "_received_at") return;
+    const needsValue = ofPayload.includes(scan.present!);
+    for (const will of wills.all.values()) {
+      const { kind } = will.note;
+      if (kind === "outdated" || !this.#isInRange(will)) continue;
+      // A death ends all values of its sender. Any other Will speaks only of those that it has.
+      if (kind === "will" && needsValue && will.cell(scan.present!) === undefined) continue;
+      const device = [will.topic, ...this.#naming.map((name) => will.cell(name))];
+      if (kind === "will") this.#ofDevices.set(JSON.stringify(device), will);
+      this.#lastWillId = Math.max(this.#lastWillId, will.id!);
+    }
   }
 
   /** Takes a row of the scan that is its series' newest so far, in place of `replaced`. */
   add(row: ScannedRow, replaced: ScannedRow | undefined): void {
-    if (replaced && replaced[0] <= this.#lastWillId) this.#earlyIds.delete(replaced[0]);
-    if (row[0] <= this.#lastWillId) this.#earlyIds.add(row[0]);
+    if (replaced && replaced[0] <= this.#lastWillId) this.#early.delete(replaced[0]);
+    if (row[0] <= this.#lastWillId) this.#early.set(row[0], row);
   }
 
   /** Call it when the scan has ended. */
   async finish(): Promise<void> {
-    const outranked = await this.#outrankedTopics();
+    const found = new Map<string, Outranked>();
+    for await (const [row, topic] of this.#earlyRows()) {
+      const will = this.#willOf(row, topic);
+      if (will !== undefined && row[0] <= will.id!) found.set(`${will.id} ${topic}`, [topic, will]);
+    }
+    const outranked = [...found.values()].sort(([, a], [, b]) => a.receivedAt - b.receivedAt);
     while (outranked.length > 0) await this.#readArrivals(outranked.splice(0, LISTED));
   }
 
@@ -62,68 +87,58 @@ export class AfterWills {
     return [id, typeof time === "number" ? time : receivedAt, ...cells.slice(0, -2)];
   }
 
-  /** A death ends all values of its sender. Any other Will speaks only of those that it has. */
-  #applies({ id, receivedAt, topic, note: { isDeath, columns } }: KnownWill): boolean {
-    const { filter = topic, to = Infinity } = this.scan;
-    return Boolean(id) && receivedAt < to &&
-      (isDeath || matches(filter, topic) && this.#needed.every((name) => columns.includes(name)));
+  #isInRange({ id, receivedAt }: KnownWill): boolean {
+    return Boolean(id) && receivedAt < (this.scan.to ?? Infinity);
   }
 
-  #willOf(topic: string): KnownWill | undefined {
-    const will = this.wills.ofSender(topic);
-    return will && this.#applies(will) ? will : undefined;
+  #willOf(row: ScannedRow, topic: string): KnownWill | undefined {
+    const last = this.wills.ofSender(topic);
+    if (last?.note.kind === "death") return this.#isInRange(last) ? last : undefined;
+    const cells = this.#naming.map((name) => notedCell(row[2 + this.#by.indexOf(name)]));
+    return this.#ofDevices.get(JSON.stringify([topic, ...cells]));
   }
 
-  /** Where devices share a topic, its last Will stands for the earlier ones of the other devices. */
-  #isShared({ note }: KnownWill): boolean {
-    return this.#sharesTopics && !note.isDeath;
-  }
-
-  /** Returns the topics whose newest rows a Will outranks, in the order of those Wills. */
-  async #outrankedTopics(): Promise<[topic: string, will: KnownWill][]> {
-    const found = new Map<string, KnownWill>();
-    const scan = {
-      ...EVERY_ROW,
-      table: this.scan.table,
-      time: "_received_at",
-      columns: ["_topic"],
-    };
-    for (const ids = [...this.#earlyIds]; ids.length > 0;) {
+  async *#earlyRows(): AsyncIterable<[row: ScannedRow, topic: string]> {
+    const place = this.#by.indexOf("_topic");
+    if (place >= 0) return yield* this.#early.values().map((row) => [row, `${row[2 + place]}`]);
+    const { table } = this.scan;
+    for (const ids = [...this.#early.keys()]; ids.length > 0;) {
       const among = new Map([["_id", ids.splice(-LISTED)]]);
-      for await (const rows of this.read({ ...scan, among })) {
-        for (const [id, , topic] of rows) {
-          const will = this.#willOf(topic as string);
-          if (will !== undefined && id <= will.id!) found.set(topic as string, will);
-        }
+      const scan = { ...EVERY_ROW, among, table, time: "_received_at", columns: ["_topic"] };
+      for await (const rows of this.read(scan)) {
+        for (const [id, , topic] of rows) yield [this.#early.get(id)!, `${topic}`];
       }
     }
-    return [...found].sort(([, a], [, b]) => a.receivedAt - b.receivedAt);
   }
 
-  async #readArrivals(outranked: readonly [topic: string, will: KnownWill][]): Promise<void> {
+  async #readArrivals(outranked: readonly Outranked[]): Promise<void> {
     const { scan, scan: { among, columns, time, to = Infinity } } = this;
     const topics = new Set(outranked.flatMap(([topic, will]) => {
-      const sender = will.note.isDeath ? sparkplugSender(topic) : undefined;
+      const sender = will.note.kind === "death" ? sparkplugSender(topic) : undefined;
       return sender ? [sender.topicOf("BIRTH"), sender.topicOf("DATA"), ...sender.deaths] : topic;
     }));
     const chosen = [...topics].filter((topic) => among.get("_topic")?.includes(topic) ?? true);
-    const isShared = outranked.some(([, will]) => this.#isShared(will));
+    const hasDeaths = outranked.some(([, will]) => will.note.kind === "death");
     const arrivals = this.read({
       ...scan,
       among: new Map(among).set("_topic", chosen),
       time: "_received_at",
-      from: isShared ? undefined : outranked[0][1].receivedAt,
-      columns: [...columns, "_topic", time],
+      from: outranked[0][1].receivedAt,
+      columns: [...columns, "_topic", time, ...hasDeaths ? [DOCUMENT] : []],
       newestBy: [...new Set(["_topic", ...this.#by])],
     });
     for await (const rows of arrivals) {
-      for (const row of rows) if (Number(row.at(-1)) < to) this.#addArrival(row);
+      for (const whole of rows) {
+        if (hasDeaths && `${whole.at(-1)}`.includes(HISTORICAL)) continue;
+        const row = hasDeaths ? whole.slice(0, -1) as unknown as ScannedRow : whole;
+        if (Number(row.at(-1)) < to) this.#addArrival(row);
+      }
     }
   }
 
   #addArrival(row: ScannedRow): void {
-    const will = this.#willOf(row.at(-2) as string);
-    if (will === undefined || row[0] < will.id! && !this.#isShared(will)) return;
+    const will = this.#willOf(row, row.at(-2) as string);
+    if (will === undefined || row[0] < will.id!) return;
     const key = JSON.stringify(row.slice(2, 2 + this.#by.length));
     const { last = row, willId = 0 } = this.#series.get(key) ?? {};
     this.#series.set(key, {

@@ -220,7 +220,8 @@ export class KeyReader {
   }
 
   #chosen(scan: IngestScan, rows: readonly IngestedRow[]): ScannedRow[] {
-    const { filter, conditions, among, present, columns } = scan;
+    const { filter, conditions, among, present, columns, except } = scan;
+    const leftOut = except?.among.get("_id");
     const lists = [...among];
     const readers = columns.map((name) => this.#readerOf(name));
     const wanted = present === undefined ? undefined : this.#readerOf(present);
@@ -233,6 +234,7 @@ export class KeyReader {
     const chosen: ScannedRow[] = [];
     for (const row of rows) {
       if (filter !== undefined && !matches(filter, row.topic)) continue;
+      if (leftOut?.includes(row.id)) continue;
       const values = valuesOf(row);
       if (!takesAll && !meetsAll(row, values) || wanted?.(row, values) === null) continue;
       const cells = new Array<Cell>(2 + readers.length);

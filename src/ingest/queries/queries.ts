@@ -197,14 +197,15 @@ class Inquiry {
     const undated: LaterUndatedRows[] = [];
     const afterWills: (AfterWills | undefined)[] = [];
     for (const [index, some] of scans.entries()) {
-      const scan = {
+      const asked = {
         ...this.#scan,
         columns: [...by, ...some],
         newestBy: by,
         present: skipsNull ? some[0] : undefined,
       };
+      afterWills.push(await wills?.appliedTo(this.#table, asked, (s) => this.#pieces(s)));
+      const scan = afterWills[index]?.scan ?? asked;
       undated.push(await LaterUndatedRows.of(scan, by, witnesses, (s) => this.#pieces(s)));
-      afterWills.push(await wills?.appliedTo(this.#table, scan, (s) => this.#pieces(s)));
       let anyAhead = false;
       const future = new FutureRows(horizon);
       const add = (row: ScannedRow) => {

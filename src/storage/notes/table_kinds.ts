@@ -36,11 +36,11 @@ export const UNDATED_SPANS = noteKind({
   effect: "an answer may not say that readings of 1970 are missing",
 });
 
-/** Says whether a Will is a Sparkplug death, and which columns of its row are not NULL. */
+/** A Will or a Sparkplug death in a table. A Will has its values that are not NULL, by column. */
 export const TABLE_WILL = noteKind({
   store: TABLE_WILL_NOTES,
   topics: /^/,
-  shape: fields({ isDeath: flag, columns: listOf(text) }),
+  shape: fields({ kind: oneOf("will", "death", "outdated"), cells: mapOf(text) }),
   effect: "the last values of a device may be those from before its Will",
 });
 
@@ -169,6 +169,8 @@ export const ALERT_DEVICE = noteKind({
     receivedAt: figure,
     checksum: figure,
     waitHasEnded: flag,
+    birthId: text,
+    isInHistory: flag,
     changedAtOrigin: figure,
     announced: ALERT_MESSAGE,
     aliases: listOf(text),

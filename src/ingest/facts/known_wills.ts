@@ -1,0 +1,104 @@
+/** What is in memory of the Wills of one table. */
+import { columnsOf, indexesOf, type IngestTable } from "../../config/ingest/table.ts";
+import { adjustForClockStep, type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
+import type { Cell } from "../../storage/ingest.ts";
+import type { NoteOf } from "../../storage/notes/kind.ts";
+import type { TABLE_WILL } from "../../storage/notes/table_kinds.ts";
+import type { BorrowedMessage } from "../../storage/record.ts";
+import { crc32c } from "../../storage/snapshot/crc32c.ts";
+import { RowValues } from "../../storage/tables/column_values.ts";
+import { documentOf } from "../../storage/tables/document.ts";
+import { LONGEST_READ_BYTES } from "../payloads/decoded.ts";
+import { sparkplugSender } from "./sender.ts";
+
+export type WillNote = NoteOf<typeof TABLE_WILL>;
+
+const LONGEST_NOTED_CELL = 200;
+
+export class KnownWill {
+  /** Its row's `_id`, once a query has looked for it. */
+  id: number | undefined;
+
+  /** @param key a checksum that tells it from the other Wills of its topic, a slash, and the topic */
+  constructor(
+    readonly key: string,
+    readonly note: WillNote,
+    private readonly stamp: Nanoseconds,
+    /** False until storage has answered. */
+    public isSettled: boolean,
+  ) {}
+
+  /** A device's next Will replaces its last, but the devices that share a topic each keep theirs. */
+  static of(table: IngestTable, row: BorrowedMessage, kind: WillNote["kind"]): KnownWill {
+    const cells = kind === "will" ? cellsOf(table, row) : {};
+    const name = kind === "outdated" ? `${row.timestamp}` : `${namingCells(table, cells)}`;
+    // The topic may be a slice of a larger text, which the copy does not keep in memory.
+    const key = structuredClone(`${crc32c(new TextEncoder().encode(name))}/${row.topic}`);
+    return new KnownWill(key, { kind, cells }, row.timestamp, false);
+  }
+
+  get topic(): string {
+    return this.key.slice(this.key.indexOf("/") + 1);
+  }
+
+  get receivedAt(): number {
+    return toMilliseconds(adjustForClockStep(this.stamp));
+  }
+
+  /** Returns undefined if the Will has no value for this column of the payload. */
+  cell(column: string): string | undefined {
+    return Object.hasOwn(this.note.cells, column) ? this.note.cells[column] : undefined;
+  }
+}
+
+export class TableWills {
+  /** By key, oldest first. */
+  readonly all = new Map<string, KnownWill>();
+  /** By topic, the last one that is not outdated. */
+  readonly #last = new Map<string, KnownWill>();
+
+  add(will: KnownWill): void {
+    this.all.delete(will.key);
+    this.all.set(will.key, will);
+    if (will.note.kind !== "outdated") this.#last.set(will.topic, will);
+  }
+
+  delete(will: KnownWill): void {
+    this.all.delete(will.key);
+    if (this.#last.get(will.topic) === will) this.#last.delete(will.topic);
+  }
+
+  /** Returns the last Will that has ended the session of a topic's sender. */
+  ofSender(topic: string): KnownWill | undefined {
+    const last = this.#last;
+    if (last.size === 0) return undefined;
+    const [own, ofNode] = sparkplugSender(topic)?.deaths.map((each) => last.get(each)) ?? [];
+    if (own === undefined || ofNode === undefined) return own ?? ofNode ?? last.get(topic);
+    return own.receivedAt > ofNode.receivedAt ? own : ofNode;
+  }
+}
+
+/** Returns a value as a note has it. */
+export function notedCell(cell: Cell): string | undefined {
+  return cell?.toString().slice(0, LONGEST_NOTED_CELL).toWellFormed();
+}
+
+function cellsOf(table: IngestTable, { topic, payload }: BorrowedMessage): Record<string, string> {
+  const { doc, parsed } = payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : documentOf(payload);
+  const values = new RowValues(topic, doc, parsed);
+  const cells = columnsOf(table).filter(({ source }) => "path" in source)
+    .map((column) => [column.name, notedCell(values.cell(column))]);
+  return structuredClone(Object.fromEntries(cells.filter(([, cell]) => cell !== undefined)));
+}
+
+/** A number may count the device's messages, so it names a device only if the table looks it up. */
+function namingCells(table: IngestTable, cells: Record<string, string>): string[] {
+  const keys = [
+    ...indexesOf(table).map(({ columns }) => columns),
+    table.rollups?.flatMap(({ by }) => by),
+  ]
+    .flat();
+  return columnsOf(table)
+    .filter(({ name, type }) => type === "TEXT" || type !== "TIMESTAMP" && keys.includes(name))
+    .map(({ name }) => cells[name]);
+}
