@@ -15,7 +15,9 @@ function recipe(page: string, table: string): string {
 }
 
 const ROUTES = "routes:\n" + ["tags", "senml", "air"].map((name) => recipe("sql", name)).join("") +
-  recipe("devices", "sparkplug") +
+  "- {filter: spBv1.0/#, table: sparkplug, payload: sparkplug, levels: {kind: 3, node: 4, device: 5}, " +
+  "columns: {timestamp: TIMESTAMP, temperature: {type: REAL, from: metrics.Oven/Temperature}, " +
+  "freezer: {type: INTEGER, from: metrics.Freezer.Temp}}}\n" +
   "- {filter: spBv1.0/+/DCMD/#, table: orders, payload: sparkplug, columns: {timestamp: TIMESTAMP, " +
   `wanted: {type: REAL, from: 'metrics["Oven/Temperature"]'}}}\n` +
   "- {filter: batch, table: batch, each: v, columns: {ts: TIMESTAMP, payload: REAL}, unique: [ts]}\n";
