@@ -297,6 +297,7 @@ export class TableRule {
     const { rule, deps: { time } } = this;
     const rows = reading.rows ?? [reading];
     const { current, standing, order } = replayed(rows, rule, time, device.waitHasEnded);
+    const isOutdatedDeath = reading.role === "will" && current.role === "birth";
     if (device.heard) {
       // What has arrived during the search is newer, unless the table shows that it was late.
       const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
@@ -305,7 +306,7 @@ export class TableRule {
     } else if (current.role !== undefined && reading.receivedAt < (device.receivedAt ?? 0)) {
       // The search has not found the reading that has followed this birth or Will.
       return;
-    } else if (isOlder(current, device)) {
+    } else if (isOlder(current, device) && !isOutdatedDeath) {
       // The search may have ended within an upload, and then the note knows better.
       if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
       const isKnown = order.state === "fallen" || rows.some(({ role }) => role !== undefined);
@@ -314,6 +315,10 @@ export class TableRule {
     const birthId = standing.birthId ?? device.birthId;
     Object.assign(device, standing, { value: current.value, birthId });
     if (!device.heard) device.receivedAt = reading.receivedAt;
+    // A birth that ends a death may have no value by which `recall` could judge it.
+    if (this.judging && current.value === undefined && device.holds) {
+      this.watch.judge(device, false);
+    }
     // The broker may have stopped within the history of an outage.
     if (device.isInHistory) this.#returnToBirthLater(device);
     this.#follow(device, { order: afterStart(order, time.running()) });

@@ -12,9 +12,11 @@ const FILE = new URL(
   import.meta.url,
 );
 
-const RULES = { hot: HOT, dead: DEAD };
+const BY_NODE = { ...DEAD, topic: "spBv1.0/g/NDEATH/back", value: "node", equals: "back" };
+const RULES = { hot: HOT, dead: DEAD, node: BY_NODE };
 
 const LEFT = [
+  "node/spBv1.0/g/NDEATH/back firing back",
   "dead/spBv1.0/g/NDEATH/back firing NDEATH",
   "dead/spBv1.0/g/NDEATH/gone firing NDEATH",
   "dead/spBv1.0/g/NDEATH/alive firing NDEATH",
@@ -30,6 +32,7 @@ export async function findSparkplugAlerts() {
   await using site = await siteWith(RULES, database);
   await site.expect(
     ...LEFT,
+    "node/spBv1.0/g/NDEATH/back resolved null",
     "dead/spBv1.0/g/NDEATH/back resolved NBIRTH",
     "dead/spBv1.0/g/NDEATH/alive resolved NBIRTH",
     "hot/spBv1.0/g/DBIRTH/back/still resolved null",
