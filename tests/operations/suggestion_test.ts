@@ -113,6 +113,13 @@ Deno.test("a list of tags is read by their names, also if it has only one", () =
     ["points", "address", "reading", "", { points: [{ address: 40001, reading: 1 }] }],
     ["data.tags", "name", "value", "", { data: { tags: [tag] } }],
     ["plcs[*].tags", "name,outer_name", "value", "", { plcs: [{ name: "a", tags: [tag] }] }],
+    ["vals", "id", "val,cpu", "", { seq: 1, mdHashVer: 5, cpu: 3, vals: [{ id: "1", val: 4 }] }],
+    ["list", "id", "val,msgCount", "t", { t, msgCount: 5, list: [{ id: "1", val: 4 }] }],
+    ["Payload", "_key", "Value", "", { SequenceNumber: 4, Payload: { T: { Value: 2 } } }],
+    ['["tag-list"]', "id", "val", "", { "tag-list": [{ id: "A", val: 4 }] }],
+    ['a[*]["b.c"]', "id", "val", "", { a: [{ "b.c": [{ id: "A", val: 4 }] }] }],
+    ["_tags", "id", "val", "", { _tags: [{ id: "A", val: 4 }] }],
+    ["phases", "id", "v,q", "", { phases: [{ id: 1, v: 230.1, q: 12.5 }] }],
   ];
   for (const [each, by, values, time, ...messages] of cases) {
     const route = routeFor("plc/a", ...messages.map((message) => JSON.stringify(message)));
@@ -129,8 +136,14 @@ Deno.test("a list of tags is read by their names, also if it has only one", () =
       { temp: 21, more: { alarms: [tag] } },
       { data: "AQ==", rxInfo: [{ name: "roof", rssi: -70 }] },
       { Payload: { temp: 21 } },
+      { temp: 21.5, alarms: [{ id: 7, val: 80 }] },
+      { energy: 33.5, errors: [{ code: 7, value: 80 }, { code: 9 }] },
+      { leak: false, seen_by: [{ name: "hall", distance: 2.5 }] },
+      { state: "LOCK", users: [{ id: 1, pin_length: 4 }] },
+      { temp: "21.5", hum: "40", wifi: [{ name: "ap", freq: 2412 }] },
+      { SequenceNumber: 4, Payload: { temp: 21.5, door: "open" } },
     ]
-  ) assert.equal(suggested("a", JSON.stringify(details)).each, undefined);
+  ) assert.equal(suggested("a", JSON.stringify(details)).each, undefined, JSON.stringify(details));
 });
 
 Deno.test("Kepware's q becomes valid_if, and unique has no time that two readings could share", () => {
@@ -141,7 +154,12 @@ Deno.test("Kepware's q becomes valid_if, and unique has no time that two reading
   };
   assert.deepEqual(keys(false, now), [{ q: true }, ["_topic", "id", "t", "q"], ["v"]]);
   assert.deepEqual(keys(true, now / 1_000), [{ q: true }, undefined, ["v"]]);
-  assert.deepEqual(keys(192, now), [undefined, undefined, ["v"]]);
+  assert.deepEqual(keys(192, now), [undefined, undefined, ["v", "q"]]);
+  for (const v of [1, null, ""]) {
+    const body = { changed: [{ id: "T", v, q: false, t: now }] };
+    const { each, valid_if, columns } = routeFor("a", JSON.stringify({ counter: 5, body }));
+    assert.deepEqual([each, valid_if, columns.v], ["body.changed", { q: true }, "REAL"]);
+  }
 });
 
 Deno.test("the rollup keeps the devices of one topic apart, and averages no identifier", () => {

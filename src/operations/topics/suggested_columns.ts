@@ -51,12 +51,15 @@ interface SampledField {
 
 function fieldsOf(
   documents: readonly (readonly [document: unknown, atMs: number])[],
-  ownTime = OWN_TIME,
+  ofTags = false,
 ) {
+  const ownTime = ofTags ? TAG_TIME : OWN_TIME;
   const fields = new Map<string, SampledField>();
   const walk = (value: unknown, path: DocumentPath, atMs: number) => {
-    if (value === null || value === undefined || path.length > DEEPEST) return;
-    if (typeof value === "object") {
+    // A tag of bad quality has no value, but needs the column for its next one.
+    const isAbsent = ofTags && (value === null || value === "") && isTagValue(pathText(path));
+    if (value === null && !isAbsent || value === undefined || path.length > DEEPEST) return;
+    if (typeof value === "object" && value !== null) {
       const members = Array.isArray(value)
         ? value.slice(0, MOST_ITEMS).entries()
         : Object.entries(value);
@@ -67,6 +70,7 @@ function fieldsOf(
     if (!fields.has(from) && fields.size < MOST_FIELDS) {
       fields.set(from, { from, path, values: [], timely: 0 });
     }
+    if (isAbsent) return;
     const field = fields.get(from);
     field?.values.push(value as PayloadValue);
     if (field === undefined || !ownTime.test(from)) return;
@@ -161,7 +165,7 @@ export function suggestColumns(
   const documents = samples.flatMap((sample) =>
     rowsOf(sample).slice(0, MOST_ITEMS).map((document) => [document, sample.atMs] as const)
   );
-  const fields = fieldsOf(documents, tagNames && TAG_TIME);
+  const fields = fieldsOf(documents, tagNames !== undefined);
   // Plots leave out a row without its time, and a time without a zone would shift them by hours.
   const time = fields.find(({ timely }) => timely === documents.length);
   const hasItems = keys.each !== undefined || keys.payload === "senml" || keys.payload === "influx";
@@ -186,7 +190,7 @@ export function suggestColumns(
     isIdentifier(from) ? values.some(isFraction) : !isLabel(from);
   const isValue = (field: SampledField) =>
     typeIn(field) === "REAL" && isMeasured(field) && !isItem(field) && !isUnixTime(field) &&
-    !(isTags && isAboutValue(field.from));
+    !(isTags && (isAboutValue(field.from) || isQuality(field)));
   // If there are too many fields, those at the end of this order are left out.
   const order = (field: SampledField) =>
     field === time

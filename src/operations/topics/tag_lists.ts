@@ -5,9 +5,10 @@
 import { eachPathsOf } from "../../config/values/each_path.ts";
 import { TooManyRows } from "../../ingest/payloads/decoded.ts";
 import { splitEach } from "../../ingest/payloads/each.ts";
+import { timeOfNumber } from "../../storage/tables/times.ts";
 import { isFraction } from "./device_fields.ts";
-import { isLabel, isSideline } from "./measurements.ts";
-import { type PayloadValue, visitValues } from "./values.ts";
+import { isLabel, isSideline, soundsLikeState } from "./measurements.ts";
+import { numberOf, type PayloadValue, visitValues } from "./values.ts";
 
 export type PayloadObject = Record<string, unknown>;
 
@@ -28,7 +29,19 @@ const VALUE_PATH = /^(v|val|payload|body|(tag|data|measurement)?_?value(\.(body|
 
 /** Matches the numbers that say how good a value is, or how it is encoded. */
 const ABOUT_VALUE =
-  /^(q|qc|qx|quality|rseq|mdHashVer|(value\.)?(status(code)?(\.code)?|(ua|data)?_?type))$|version$|picoseconds$/i;
+  /^(qc|qx|quality|rseq|mdHashVer|(value\.)?(status(code)?(\.code)?|(ua|data)?_?type))$|version$|picoseconds$/i;
+
+/** Matches what a gateway says about a message or its link, beside the list. */
+const ENVELOPE = /^(cycle|(msg|message|scan|tag)_?(count(er)?|no|num(ber)?)|rssi|snr|lqi)$/i;
+
+/** Match the keys of a list, and of its items, that only a list of tags has. */
+const LIST_OF_TAGS =
+  /^[\W_]*(tags?|vals|values?|metrics|(data)?_?points|signals|variables|registers|readings|measurements|data)[\W_]*(list|values)?$/i;
+const KEY_OF_TAG =
+  /^(qc|quality|StatusCode|(tag|(data)?_?point|variable)_?(id|name|path)?|NodeId)$/i;
+
+/** Matches a key that the route's `each` can name. */
+const NAMEABLE = /^[^"\\[\]${\p{Cc}]+$/u;
 
 /** The keys of an OPC UA DataSetMessage that name its writer. A field's name is unique only there. */
 const WRITERS = ["DataSetWriterId", "DataSetWriterName"];
@@ -41,6 +54,8 @@ export interface TagList {
   readonly each: string;
   /** The paths in a row that tell the tags apart. */
   readonly names: readonly string[];
+  /** True if the list is plainly one of tags, whatever stands beside it. */
+  readonly isPlain: boolean;
 }
 
 function isObject(value: unknown): value is PayloadObject {
@@ -69,6 +84,19 @@ function measures(value: unknown): boolean {
   return found;
 }
 
+/** Returns true if `value` has anything that a device may be there to report, such as a leak. */
+function hasReadings(value: unknown): boolean {
+  let found = false;
+  visitValues(value, (name, each) => {
+    const key = name.split(".").at(-1)!;
+    // A `t` may also be a temperature.
+    if (key === "t" && typeof each === "number" && timeOfNumber(each, undefined) !== null) return;
+    found ||= (numberOf(each) !== undefined || soundsLikeState(name)) && !isLabel(name) &&
+      !isAboutValue(key) && !ENVELOPE.test(key);
+  });
+  return found;
+}
+
 /** Returns the keys by which every item says what it is. */
 function namesOf(items: readonly PayloadObject[]): string[] {
   const isName = (value: unknown) =>
@@ -81,27 +109,31 @@ function namesOf(items: readonly PayloadObject[]): string[] {
 
 /** @param at the `each` that leads to `value` */
 function searched(value: PayloadObject, at: string, depth: number): TagList | undefined {
-  const below = (key: string) => at === "" ? key : `${at}.${key}`;
+  const below = (key: string) =>
+    !/^\w+$/.test(key) ? `${at}["${key}"]` : at === "" ? key : `${at}.${key}`;
   const writer = WRITERS.filter((key) => key in value).slice(0, 1);
-  const isDataSet = writer.length > 0 || "SequenceNumber" in value ||
-    "MetaDataVersion" in value || /(^|\.)Messages(\[\*\])?$/.test(at);
-  if (isDataSet && isObject(value.Payload)) {
+  if (isObject(value.Payload) && (writer.length > 0 || isDataSet(value, value.Payload, at))) {
     // A row has the writer at its top only if that is where the split document had it.
-    const inRow = (key: string) => below(key).replace(/^.*\[\*\]\./, "");
-    return { each: below("Payload"), names: ["_key", ...writer.map(inRow)] };
+    const inRow = (key: string) => below(key).replace(/^.*\[\*\]\.?/, "");
+    return { each: below("Payload"), names: ["_key", ...writer.map(inRow)], isPlain: true };
   }
   if (depth === DEEPEST_LIST) return;
   for (const [key, member] of Object.entries(value)) {
-    if (!/^[A-Za-z]\w*$/.test(key) || !isObject(member) && !isObjects(member)) continue;
+    if (!NAMEABLE.test(key) || !isObject(member) && !isObjects(member)) continue;
     const found = isObjects(member)
-      ? inArray(member, below(key), depth)
+      ? inArray(member, key, below(key), depth)
       : searched(member, below(key), depth + 1);
     if (found === undefined) continue;
     // Beside other readings, a list is a detail of the message, unless it is plainly one of tags.
-    const isPlain = found.names[0] === "_key" ||
-      depth === 0 && found.each === key && hasValues(member as PayloadObject[]);
-    if (isPlain || !measures({ ...value, [key]: null })) return found;
+    if (found.isPlain || !hasReadings({ ...value, [key]: null })) return found;
   }
+}
+
+/** Recognises an OPC UA DataSetMessage without a writer. Other formats have a `SequenceNumber` too. */
+function isDataSet(message: PayloadObject, payload: PayloadObject, at: string): boolean {
+  return "MetaDataVersion" in message || /(^|\.)Messages(\[\*\])?$/.test(at) ||
+    "SequenceNumber" in message &&
+      Object.values(payload).some((field) => isObject(field) && "Value" in field);
 }
 
 /** A tag of bad quality may come without its value, so one value is enough. */
@@ -109,19 +141,31 @@ function hasValues(items: readonly PayloadObject[]): boolean {
   return items.some((item) => Object.keys(item).some((key) => VALUE.test(key)));
 }
 
-function inArray(items: readonly PayloadObject[], at: string, depth: number): TagList | undefined {
+/** Alarms and settings have names and values too, but no quality. */
+function isTag(item: PayloadObject): boolean {
+  return typeof item.q === "boolean" || Object.keys(item).some((key) => KEY_OF_TAG.test(key));
+}
+
+function inArray(
+  items: readonly PayloadObject[],
+  listKey: string,
+  at: string,
+  depth: number,
+): TagList | undefined {
   const names = namesOf(items);
-  if (names.length > 0 && hasValues(items)) return { each: at, names };
+  if (names.length > 0 && hasValues(items)) {
+    return { each: at, names, isPlain: LIST_OF_TAGS.test(listKey) || items.some(isTag) };
+  }
   for (const item of items.slice(0, MOST_SEARCHED)) {
     const inner = searched(item, `${at}[*]`, depth + 1);
     if (inner === undefined) continue;
     if (inner.names[0] === "_key") return inner;
     // These items are groups, such as devices, whose tags may have the same names.
     const groups = names.map((key) => inner.names.includes(key) ? `_outer.${key}` : key);
-    return { each: inner.each, names: [...inner.names, ...groups] };
+    return { ...inner, names: [...inner.names, ...groups] };
   }
   const isReadings = depth === 0 && names.length > 0 && items.some(measures);
-  return isReadings ? { each: at, names } : undefined;
+  return isReadings ? { each: at, names, isPlain: false } : undefined;
 }
 
 /**
