@@ -23,21 +23,25 @@ interface LostConnections {
  * counts once in each of its `Login.runs`. Two connections with a run in common are two devices.
  *
  * VDA 5050 and Sparkplug's STATE put the time of the CONNECT into a retained Will. So its payload may
- * differ, if the restart cut off no other Will of that user on that topic.
+ * differ, if the restart cut off no other Will of that user on that topic. A client id that had a
+ * session of its own at the start is another device, and needs an equal payload.
  */
 export class CutWills {
   readonly #keys = new Map<StoredWill, string>();
   readonly #lost = new Map<string, LostConnections[]>();
   /** The Wills whose payload may differ, by user and topic. */
   readonly #sole = new Map<string, CutWill>();
+  /** The client ids that had a stored session at the start. It is empty while `#sole` is. */
+  #known = new Set<string>();
   /** This run's number, which no stored Will has. */
   #run = 0;
 
   /**
    * Takes every Will that the restart cut off, before clients connect, and returns those that still
    * wait. Of equal Wills, the one that comes first in `all` is taken first.
+   * @param stored every session that the start has found, with or without a Will
    */
-  begin(all: readonly CutWill[]): CutWill[] {
+  begin(all: readonly CutWill[], stored: IteratorObject<Session>): CutWill[] {
     const waits = ([, session]: CutWill) => session.will.armed !== undefined;
     // This is decided once. The device of a Will that has been published or dropped could otherwise
     // return and stand in for the one that is left.
@@ -45,6 +49,7 @@ export class CutWills {
     for (const [place, [first, second]] of byPlace) {
       if (second === undefined && first[0].retain && waits(first)) this.#sole.set(place, first);
     }
+    if (this.#sole.size > 0) this.#known = new Set(stored.map(({ clientId }) => clientId));
     const waiting = all.filter(waits);
     for (const [will, session] of waiting) this.#add(session, will);
     return waiting;
@@ -77,6 +82,7 @@ export class CutWills {
       if (session !== undefined) this.#sole.delete(placeOf(will, session.lifetime.login));
       sessions.delete(will);
     }
+    if (this.#sole.size === 0) this.#known.clear();
     const left = groups.filter(({ sessions }) => sessions.size > 0);
     if (left.length === 0) this.#lost.delete(key);
     else this.#lost.set(key, left);
@@ -98,9 +104,9 @@ export class CutWills {
    * Removes and returns the Wills that a connection stands in for. `runs` are the connection's new
    * runs, or undefined if they need not change.
    */
-  take(will: StoredWill, login: Login): { taken: CutWill[]; runs?: number[] } {
+  take(will: StoredWill, login: Login, clientId: string): { taken: CutWill[]; runs?: number[] } {
     const sole = will.retain && this.#sole.size > 0 && this.#sole.get(placeOf(will, login));
-    if (sole) {
+    if (sole && (sole[1].clientId === clientId || !this.#known.has(clientId))) {
       this.delete(sole[0]);
       return { taken: [sole] };
     }

@@ -314,7 +314,7 @@ export class Restoration {
       );
     // Of equal Wills, the one that is due first is dropped first, which leaves the others most time.
     const all = this.#cut.sort((a, b) => waitMs(a) - waitMs(b));
-    for (const cut of this.deps.wills.cut.begin(all)) {
+    for (const cut of this.deps.wills.cut.begin(all, this.#sessions.keys())) {
       const [, session] = cut;
       if (session.durable) disconnects.waitWill(session, waitMs(cut));
       else disconnects.armExpiry(session, waitMs(cut));

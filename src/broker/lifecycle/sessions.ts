@@ -134,7 +134,7 @@ export class Sessions {
     const { link, lifetime, lifetime: { login }, will: { armed } } = session;
     if (link === undefined || login === undefined || armed === undefined) return;
     this.deps.wills.publishedOnTopicOf(armed, login);
-    const { taken, runs } = this.deps.wills.cut.take(armed, login);
+    const { taken, runs } = this.deps.wills.cut.take(armed, login, session.clientId);
     if (runs !== undefined) lifetime.login = { ...login, runs };
     await Promise.all(taken.map(async ([will, lost]) => {
       this.context.log.info("dropped a Will because its client is back under another id", {

@@ -1,6 +1,6 @@
 /** Wills that a restart cut off, of devices that return under a new client id. */
 import assert from "node:assert/strict";
-import { durable, pinged, published, subscribed } from "../../support/clients.ts";
+import { durable, left, pinged, published, subscribed } from "../../support/clients.ts";
 import { Guarded } from "../../support/guarded.ts";
 import { type House, overBoth, text } from "../../support/house.ts";
 
@@ -209,4 +209,17 @@ for (
     await published(back, WILL.topic, "online again");
     assert.equal(await willsPublished(house), wills);
   }, ["memory"]);
+}
+
+for (const [how, cleanStart] of [["resumes", false], ["replaces", true]] as const) {
+  overBoth(`D19.22 a device that ${how} its own stored session is another one`, config, async (
+    house,
+  ) => {
+    using _gone = await online(house, "a", 0, timed(1));
+    await left(await online(house, "b", 60, timed(2)));
+    await house.restart();
+    using back = await house.client({ clientId: "b", cleanStart, will: { ...WILL, ...timed(2) } });
+    await published(back, WILL.topic, "online");
+    assert.equal(await willsPublished(house), 1);
+  }, ["sqlite"]);
 }
