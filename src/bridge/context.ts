@@ -23,8 +23,11 @@ export class BridgeContext {
   probing = false;
   /** True after a webhook's receiver has answered 410. Nothing is sent until a reload. */
   gone = false;
-  /** What the ACL makes of a local topic. It is `send` except for a webhook with `local_user`. */
-  rightTo: (topic: string) => "send" | "wait" | "skip" = () => "send";
+  /**
+   * What the ACL makes of a message, by its local topic and its publisher. It is `send` except for a
+   * webhook with `local_user`.
+   */
+  rightTo: (topic: string, clientId: string) => "send" | "wait" | "skip" = () => "send";
   /**
    * True if the remote broker keeps each topic's messages in order itself, which only saguin does.
    * The bridge can then send several messages of a topic without waiting for each acknowledgement.
@@ -93,8 +96,8 @@ export class BridgeContext {
   }
 
   /** Returns true, and counts a drop, if the ACL leaves out a message of this local topic. */
-  skips(topic: string): boolean {
-    if (this.rightTo(topic) !== "skip") return false;
+  skips(topic: string, clientId: string): boolean {
+    if (this.rightTo(topic, clientId) !== "skip") return false;
     this.notSent("denied", topic, UNREADABLE);
     return true;
   }

@@ -9,12 +9,12 @@ import type { Accepted, Backpressure, PublishCallback } from "../broker/publishi
 import type { CertificateKeeper, Publisher } from "../broker/publishing/publish.ts";
 import type { Refusal } from "../broker/refusals/reason.ts";
 import { RESERVED_PREFIX } from "../broker/session/delivery.ts";
+import { SPARKPLUG_SENDER } from "../broker/sparkplug_sender.ts";
 import type { Problem } from "../platform/problem.ts";
 import { eraseValues } from "../storage/emptying.ts";
 import { type BorrowedMessage, type Message, NO_PROPERTIES } from "../storage/record.ts";
 import { CERTIFICATES } from "../topics/filter.ts";
 import { CertificateWrites } from "./certificate_writes.ts";
-import { SPARKPLUG_SENDER } from "./sender.ts";
 
 /** A bridge may have put levels before the namespace. */
 const BIRTH = /(^|\/)spBv1\.0\/[^/]+\/(NBIRTH|DBIRTH\/[^/]+)\/[^/]+$/;

@@ -4,11 +4,11 @@ import type { Context } from "../broker/context.ts";
 import type { Copies, Copying } from "../broker/publishing/copies.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import type { Refusal } from "../broker/refusals/reason.ts";
+import { SPARKPLUG_SENDER } from "../broker/sparkplug_sender.ts";
 import { readSparkplugTopic } from "../ingest/payloads/sparkplug_topic.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import { type BorrowedMessage, NO_PROPERTIES } from "../storage/record.ts";
 import { RebirthSchedule } from "./rebirth_schedule.ts";
-import { SPARKPLUG_SENDER } from "./sender.ts";
 
 /** The fields of a Sparkplug B payload that a request has. A command has no `seq`. */
 const COMMAND = protobuf.parse(`

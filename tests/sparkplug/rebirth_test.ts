@@ -47,6 +47,20 @@ Deno.test("N94 a centre asks a node behind a gateway for a rebirth, once", async
   assert.equal(await centre.said(/asked a Sparkplug node for a rebirth/), 3);
 });
 
+Deno.test("a channel with start: tail passes a request on, and does not replay it", async () => {
+  await using site = await Site.start({
+    mqtt: ON,
+    ingest: 'routes: [{filter: "spBv1.0/#", table: plant, payload: sparkplug}]',
+    channels: 'plant: {type: append, filter: "spBv1.0/#", start: tail}',
+  });
+  const payload = sparkplug(1, { alias: 1, int: 5 });
+  for (const node of ["first", "second"]) {
+    using nodes = await Ear.at(site, "spBv1.0/+/NCMD/+");
+    await publish(site, { topic: `spBv1.0/g/NDATA/${node}`, payload });
+    assert.equal((await nodes.next()).topic, `spBv1.0/g/NCMD/${node}`);
+  }
+});
+
 /** Returns the minutes at which a node is asked. `second` runs once a second. */
 function minutesAsked(minutes: number, second: (schedule: RebirthSchedule, at: number) => void) {
   const time = new ManualTime();

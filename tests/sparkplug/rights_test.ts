@@ -1,11 +1,13 @@
 /** The right to read a certificate is the right to read its birth. */
 import assert from "node:assert/strict";
 import { status, TestBackEnd } from "../auth/http/back_end.ts";
+import { Receiver } from "../bridge/receiver.ts";
+import { publish, Site } from "../bridge/sites.ts";
 import { Gateway } from "../http/gateway.ts";
-import { taken } from "../support/clients.ts";
+import { left, taken } from "../support/clients.ts";
 import { acl, Guarded, SECRET } from "../support/guarded.ts";
 import { basic } from "../support/http.ts";
-import type { WireClient } from "../support/wire.ts";
+import { WireClient } from "../support/wire.ts";
 import { AWARE, C } from "./aware.ts";
 
 const NOT_AUTHORIZED = 0x87;
@@ -117,3 +119,53 @@ Deno.test("N93 a login back end is asked about the birth, and not about its cert
   assert.deepEqual([...new Set(heard)], ["dairy"]);
   assert.ok(backEnd.questions.every(({ fields }) => !`${fields.topic}`.includes("$sparkplug")));
 });
+
+for (const how of ["reload", "crash"] as const) {
+  Deno.test(`N93 queued certificates reach nobody after a ${how} has switched them off`, async () => {
+    using receiver = new Receiver();
+    receiver.answer = () => 503;
+    const plan = (curious: string, mqtt?: string) => ({
+      provider: "sqlite" as const,
+      mqtt,
+      users: ["curious"],
+      listener: "allow_anonymous: true",
+      acl: `roles:
+  node: [{topic: "#", allow: [write]}, {topic: "$sparkplug/#", allow: [write]}]
+  curious: [${reads("$sparkplug/#")}, ${reads(curious)}]
+users: {curious: [curious]}
+anonymous: [node]`,
+      bridges: { hook: receiver.webhook([`${C}#`], { local_user: "curious" }) },
+    });
+    await using site = await Site.start(plan("spBv1.0/#", AWARE));
+    const connect = (clientId: string) =>
+      WireClient.connected(site.port, {
+        ...{ clientId, userName: "curious", password: SECRET },
+        ...{ cleanStart: false, properties: { sessionExpiry: 3_600 } },
+      });
+    const filters = { offline: `${C}#`, member: `$share/g/${C}#`, unacknowledged: `${C}#` };
+    using clients = new DisposableStack();
+    for (const [id, filter] of Object.entries(filters)) {
+      const client = clients.use(await connect(id));
+      await client.subscribe({ subscriptions: [{ filter, qos: 1 }] });
+      await client.expectSuback(1, [1]);
+      if (id === "unacknowledged") {
+        await publish(site, `${birthOf("mill")}=secret`);
+        await client.expectPublish(C + birthOf("mill"));
+      }
+      await left(client);
+    }
+    await site.bridge(({ state }) => state === "down", "hook");
+
+    await site[how](plan("other/#"));
+    // A request that was on its way during the reload is still refused.
+    const count = receiver.posts.length;
+    receiver.answer = () => receiver.posts.length > count + 1 ? 200 : 503;
+    const end = `${C}${birthOf("end")}=a client's own`;
+    await publish(site, end);
+    const heard = { hook: await receiver.upTo(end) };
+    for (const id of Object.keys(filters)) {
+      heard[id] = await groupsHeard(clients.use(await connect(id)));
+    }
+    assert.deepEqual(heard, { hook: [end], offline: [], member: [], unacknowledged: [] });
+  });
+}

@@ -75,7 +75,7 @@ export async function openSources(
     takes: (topic) => rule.carries(topic),
     copies: (message) =>
       routes.holder(message.topic) === undefined && rule.takes(message) &&
-        !rule.deps.skips(message.topic)
+        !rule.deps.skips(message.topic, message.clientId)
         ? source.copies(message)
         : undefined,
     passOn: (message, told) => {

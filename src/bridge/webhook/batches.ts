@@ -237,19 +237,19 @@ export class WebhookBatches {
   }
 
   #mayLeave({ parcel }: Omit<BatchedRecord, "json">): boolean {
-    const { localTopic, topic } = parcel.message;
+    const { localTopic, topic, clientId } = parcel.message;
     return !parcel.finished && !this.#isExpired(parcel) &&
-      this.deps.rightTo(localTopic ?? topic) === "send";
+      this.deps.rightTo(localTopic ?? topic, clientId) === "send";
   }
 
   /** Drops a record that may not leave, or holds its topic until the ACL is corrected. */
   #withhold({ lane, parcel }: Omit<BatchedRecord, "json">): void {
     if (parcel.finished) return;
     const { deps } = this;
-    const { topic, localTopic = topic } = parcel.message;
+    const { topic, localTopic = topic, clientId } = parcel.message;
     if (this.#isExpired(parcel)) deps.unsent.expired++;
     else if (!lane.stored) deps.notSent("denied", localTopic, UNREADABLE);
-    else if (!deps.skips(localTopic)) return lane.pause(parcel, NO_RIGHT);
+    else if (!deps.skips(localTopic, clientId)) return lane.pause(parcel, NO_RIGHT);
     lane.finish(parcel);
   }
 

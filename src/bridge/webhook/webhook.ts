@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { isWithdrawnCertificate } from "../../broker/sparkplug_sender.ts";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { WebhookConfiguration } from "../../config/resolve/webhooks.ts";
 import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
@@ -79,7 +80,8 @@ export class Webhook extends BridgeBase {
     if (localUser !== undefined) {
       const access = broker.access.client(localUser, name);
       // A consumer of a channel, too, waits at a record unless the ACL narrows wide filters.
-      deps.rightTo = (topic) => {
+      deps.rightTo = (topic, clientId) => {
+        if (isWithdrawnCertificate(context, { topic, clientId })) return "skip";
         if (access.rules.mayRead(topic, broker.routes.holder(topic)?.name)) return "send";
         return access.rules.narrows || broker.routes.isCertificate(topic) ? "skip" : "wait";
       };

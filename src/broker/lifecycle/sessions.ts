@@ -339,7 +339,7 @@ export class Sessions {
         session.lifetime.lackedRoom ||= foundNoRoom;
         if (session.lifetime.lackedRoom) fallBackOnMemory(session);
         this.#rejoin(session);
-        resume(session, link);
+        resume(session, link, this.context);
         if (!stored) this.#lateWrites.storeLater(session, link);
         settle({ sessionPresent: true });
       },

@@ -13,6 +13,7 @@ import { type BorrowedMessage, type Message, NO_HEADERS, type QoS } from "../../
 import type { Context } from "../context.ts";
 import { isHiddenDeletion } from "../control_characters.ts";
 import { reportControlCharacters } from "../refusals/refusing.ts";
+import { type CertificateContext, isWithdrawnCertificate } from "../sparkplug_sender.ts";
 import type { RowOrigin } from "./channel_rows.ts";
 import {
   channelExpiry,
@@ -83,6 +84,7 @@ export function screen(
 ): "send" | "skip" | "expired" {
   const { message } = outgoing;
   if (source.kind === "latest" && isHiddenDeletion(source.context, message)) return "skip";
+  if (isWithdrawnCertificate(source.context, message)) return "skip";
   return hasExpired(source, outgoing) ? "expired" : "send";
 }
 
@@ -217,14 +219,15 @@ export function sendReserved({ outbox }: Session, entry: WindowEntry): void {
 }
 
 /** Gives a session its new connection, and resends the deliveries that it may still read. */
-export function resume(session: Session, link: ClientLink): void {
-  session.outbox.resume(link, (entry) => staysInFlight(session, entry));
+export function resume(session: Session, link: ClientLink, context: CertificateContext = {}): void {
+  session.outbox.resume(link, (entry) => staysInFlight(session, entry, context));
 }
 
-function staysInFlight(session: Session, entry: WindowEntry): boolean {
-  const { source, delivery: { message: { topic } } } = entry;
+function staysInFlight(session: Session, entry: WindowEntry, context: CertificateContext): boolean {
+  const { source, delivery: { message, message: { topic } } } = entry;
   const denied = entry.state === "sent" &&
-    !session.mayRead(topic, source.channelName ?? session.access?.channelOf(topic));
+    (isWithdrawnCertificate(context, message) ||
+      !session.mayRead(topic, source.channelName ?? session.access?.channelOf(topic)));
   if (source.resend?.(entry, denied) === false) return false;
   if (!denied || entry.state !== "sent") return true;
   // At QoS 2, a PUBREL goes in place of the PUBLISH, so that the client frees the packet identifier.

@@ -74,9 +74,9 @@ export class SparkplugSwitch {
   }
 
   #apply({ certificates, requestRebirth }: SparkplugSettings): void {
-    const { publisher, routes } = this.broker();
+    const { publisher, routes, context } = this.broker();
     publisher.certificates = certificates ? this.#certificates : undefined;
-    routes.keepsCertificates = certificates;
+    routes.keepsCertificates = context.keepsCertificates = certificates;
     if (certificates) this.#guard(true);
     this.#requestRebirths(requestRebirth);
   }
