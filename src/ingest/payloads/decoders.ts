@@ -5,7 +5,7 @@
 import type { IngestRoute } from "../../config/configuration.ts";
 import { eachPathsOf } from "../../config/values/each_path.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
-import type { Log } from "../../platform/log/log.ts";
+import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { binaryDocument, documentOf, textDocument } from "../../storage/tables/document.ts";
 import {
@@ -117,8 +117,11 @@ export class Decoders {
         const { recallBirths } = await import("./sparkplug_recall.ts");
         await recallBirths(births, this.provider, table, this.log);
         const onlyCommands = ofTable.every(({ filter }) => /\/[ND]CMD\//.test(filter));
-        const decode = bounded((payload, topic) =>
-          decodeSparkplug(payload, topic, births, onlyCommands)
+        const decode = bounded(
+          namingFormat(
+            "Sparkplug B",
+            (payload, topic) => decodeSparkplug(payload, topic, births, onlyCommands),
+          ),
         );
         return { decode, births };
       }
@@ -180,6 +183,18 @@ function withFewEscapes(payload: Uint8Array): Uint8Array {
 
 function single(convert: (payload: Uint8Array) => string): Decode {
   return (payload) => ({ docs: [convert(payload)] });
+}
+
+/** A library's error, such as "index out of range", does not say what was expected. */
+function namingFormat(format: string, decode: Decode): Decode {
+  return (payload, topic, receivedMs) => {
+    try {
+      return decode(payload, topic, receivedMs);
+    } catch (cause) {
+      if (cause instanceof TooManyRows || cause instanceof PayloadTooLarge) throw cause;
+      throw new Error(`the payload cannot be read as ${format}: ${errorText(cause)}`, { cause });
+    }
+  };
 }
 
 function bounded(decode: Decode): Decode {

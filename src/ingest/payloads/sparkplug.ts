@@ -36,7 +36,11 @@ import {
   valueOf,
 } from "./sparkplug_values.ts";
 
-const REBIRTH = "Let the route's filter match the birth messages, and ask the node for a rebirth.";
+const WHO_ASKS =
+  "Your Sparkplug host application can ask, or the broker with broker.mqtt.sparkplug.request_rebirth: true.";
+
+const REBIRTH =
+  "Let the route's filter match the birth messages, and ask the node for a rebirth. " + WHO_ASKS;
 
 const UNKNOWN_ALIAS: PayloadFault = {
   kind: "unknown_alias",
@@ -52,7 +56,8 @@ const MISSED_BIRTH: PayloadFault = {
   lost: false,
   reason:
     "a Sparkplug birth was missed: data came after a death, and has the names of the old birth",
-  fix: "Ask the node for a rebirth. If a bridge brings the messages, give its rule a size in keep.",
+  fix: `Ask the node for a rebirth. ${WHO_ASKS} ` +
+    "If a bridge brings the messages, give its rule a size in keep.",
   setting: null,
   needsBirth: true,
 };

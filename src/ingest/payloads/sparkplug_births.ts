@@ -163,7 +163,7 @@ export class Births {
     const others = this.#missed.size > 1 ? ` and ${this.#missed.size - 1} more` : "";
     const says = (where: string) =>
       `A Sparkplug birth was missed${where}, so values may be stored under the wrong names. ` +
-      "Ask the node for a rebirth";
+      "Ask the node for a rebirth from your host application, or set broker.mqtt.sparkplug.request_rebirth";
     const namingText = says(` on ${quoted(first.topic)}${others}`);
     return [{ ...warning("missed_birth", "", says("")), namingText, alert: {} }];
   }
