@@ -1030,7 +1030,7 @@ paths:
         parameters are those of series.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
-        - {name: by, in: query, description: The columns to group by., schema: {type: string}}
+        - {name: by, in: query, description: "The columns to group by, or _sender on a Sparkplug table.", schema: {type: string}}
         - {name: values, in: query, description: The columns to return., schema: {type: string}}
         - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
         - {name: from, in: query, description: "The start, as RFC 3339, a date, milliseconds since 1970, or relative as -24h.", schema: {type: string}}
@@ -1070,7 +1070,7 @@ paths:
         after 4,096 characters or at a NUL, and integers above 2^53 come as text. In CSV, what looks like a formula gets an apostrophe.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
-        - {name: by, in: query, description: The columns to group by., schema: {type: string}}
+        - {name: by, in: query, description: "The columns to group by, or _sender on a Sparkplug table.", schema: {type: string}}
         - {name: values, in: query, description: The columns to return., schema: {type: string}}
         - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
         - {name: from, in: query, description: "The start, as RFC 3339, a date, milliseconds since 1970, or relative as -24h.", schema: {type: string}}
@@ -1110,7 +1110,7 @@ paths:
         Each series begins with its last row before from. It groups by topic unless by is given.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
-        - {name: by, in: query, description: The columns to group by., schema: {type: string}}
+        - {name: by, in: query, description: "The columns to group by, or _sender on a Sparkplug table.", schema: {type: string}}
         - {name: values, in: query, required: true, description: One column., schema: {type: string}}
         - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
         - {name: from, in: query, description: "The start, as RFC 3339, a date, milliseconds since 1970, or relative as -24h.", schema: {type: string}}
@@ -1147,7 +1147,8 @@ paths:
       summary: Get each topic's newest values among its recent rows.
       description: >-
         _silent is 1 after five times a device's usual pause, and at least ten minutes. total counts all devices, and booleans
-        names the columns that hold true and false.
+        names the columns that hold only true and false. row_marks has each row's own booleans, and in of_birth the columns that may
+        have changed since a Sparkplug birth. With by=_sender, _dead is 1 after a death, and null if time ran out before it was read.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
         - {name: topic, in: query, description: A topic filter., schema: {type: string}}
@@ -1171,6 +1172,7 @@ paths:
                   returned: {type: number}
                   total: {type: number}
                   booleans: {type: array, items: {}}
+                  row_marks: {type: array, items: {}}
                   took_ms: {type: number}
                   notes: {type: array, items: {}}
         "4XX": {$ref: "#/components/responses/Refused"}

@@ -84,6 +84,7 @@ export function routesOf(
   const { tables, data } = new TableRoutes(
     broker,
     deps.ingest,
+    deps.settings,
     actions,
     dashboard.topics,
     deps.alerts,

@@ -16,6 +16,7 @@ import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../../storage/tables/times.ts";
 import type { AfterWills } from "../facts/after_wills.ts";
 import type { WillNotes } from "../facts/wills.ts";
+import { asSenders } from "./by_sender.ts";
 import { changesIn } from "./changes.ts";
 import { Aggregates, type Charge, type Collector, EveryRow, NewestRows } from "./collectors.ts";
 import { type CounterGuess, isIncrease, noteOnGuesses } from "./counters/kinds.ts";
@@ -521,7 +522,7 @@ class Inquiry {
           } s; ask for a shorter span, or give the table the index [${index}] or a rollup`,
         );
       }
-      yield rows;
+      yield this.query.bySender ? asSenders(scan, rows) : rows;
       for (const memory of this.#memories) if (await memory.makeRoom()) this.#prolong();
     }
   }

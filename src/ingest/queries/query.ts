@@ -18,6 +18,8 @@ export interface TableQuery {
   readonly to: number | undefined;
   /** The columns to group by. Each combination of their values is one series. */
   readonly by: readonly string[];
+  /** True if `_topic` in `by` stands for a Sparkplug sender. */
+  readonly bySender?: boolean;
   readonly values: readonly string[];
   /**
    * If true, a query for the latest values returns the newest non-NULL value of each column,

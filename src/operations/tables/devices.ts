@@ -3,12 +3,13 @@
  * gone silent. A device may send only what has changed, so its last row is not enough.
  */
 import { type Column, columnsOf } from "../../config/ingest/table.ts";
+import { sparkplugSender } from "../../ingest/facts/sender.ts";
 import type { QueryResult, TableQuery } from "../../ingest/queries/query.ts";
 import { compareGroups } from "../../ingest/queries/tally.ts";
 import { type Cell, type IngestStore, LONGEST_CELL } from "../../storage/ingest.ts";
-import { RowValues } from "../../storage/tables/column_values.ts";
 import { isSilence } from "../topics/measurements.ts";
 import { BadParameter, readLimit, single, splitKeys } from "./parameters.ts";
+import { RecentReader, type RecentRow, type RecentRows } from "./recent_rows.ts";
 
 const OWN_PARAMETERS = ["sort", "has", "limit"];
 const PARAMETERS = ["topic", "by", "time", ...OWN_PARAMETERS];
@@ -24,12 +25,18 @@ const [FEWEST_ROWS, MOST_ROWS, ROWS_OF_ALL] = [20, 500, 1_500];
 /** After this time, the remaining devices are listed with their last row. */
 const LONGEST_MS = 3_000;
 
-interface RecentRow {
-  readonly receivedAt: number;
-  readonly values: RowValues;
-}
+/** After this time, no more searches begin for what a sender has changed since its birth. */
+const LONGEST_SEARCHES_MS = 300;
 
 type DeviceRow = [time: number, ...cells: Cell[]];
+
+/** Names the columns of one device whose cells need a word of explanation. */
+interface CellMarks {
+  /** All recent values are `true` or `false`. */
+  readonly booleans: Set<string>;
+  /** The value is from the sender's birth, and older data may have changed it. */
+  readonly ofBirth: Set<string>;
+}
 
 /** Returns the parameters of the query for each device's last row. */
 export function parametersOfLast(parameters: URLSearchParams): URLSearchParams {
@@ -45,27 +52,40 @@ export function parametersOfLast(parameters: URLSearchParams): URLSearchParams {
 }
 
 export class DeviceList {
-  /** The columns in which a recent payload has `true` or `false`. */
-  readonly #booleans = new Set<string>();
+  /** The columns in which any device has a value other than `true` and `false`. */
+  readonly #notBoolean = new Set<string>();
+  readonly #marks = new Map<DeviceRow, CellMarks>();
+  #listed: readonly DeviceRow[] = [];
+  readonly #reader: RecentReader;
   readonly #began = performance.now();
   #total = 0;
   readonly #names: readonly string[];
   readonly #columns: ReadonlyMap<string, Column>;
 
   constructor(
-    private readonly store: IngestStore,
+    store: IngestStore,
     private readonly query: TableQuery,
     private readonly parameters: URLSearchParams,
     private readonly now: number,
+    private readonly isSparkplug: boolean,
   ) {
     this.#names = ["_time", ...query.by, ...query.values];
     const columns = [...columnsOf(store.tables[query.table]), ...query.keys ?? []];
     this.#columns = new Map(columns.map((column) => [column.name, column]));
+    const time = this.#columns.get(query.time);
+    this.#reader = new RecentReader(store, query.table, time, query.bySender ?? false);
   }
 
   summary(): object {
     const tookMs = Math.round(performance.now() - this.#began);
-    return { total: this.#total, booleans: [...this.#booleans], took_ms: tookMs };
+    const booleans = new Set(this.#marks.values().flatMap((each) => each.booleans));
+    return {
+      total: this.#total,
+      booleans: [...booleans.difference(this.#notBoolean)],
+      row_marks: this.#listed.map((row) => this.#marksOf(row))
+        .map(({ booleans, ofBirth }) => ({ booleans: [...booleans], of_birth: [...ofBirth] })),
+      took_ms: tookMs,
+    };
   }
 
   /** @param last the last row of each device. It is disposed here. */
@@ -84,24 +104,13 @@ export class DeviceList {
     const examined = Math.max(sorted, wanted) > this.query.by.length ? MOST_DEVICES : limit;
     for await (const batch of last.batches) {
       this.#total += batch.length;
+      for (const row of batch) this.#noteNumbers(row);
       rows = [...rows, ...batch as DeviceRow[]].sort(order).slice(0, examined);
     }
-    const until = performance.now() + LONGEST_MS;
-    const share = Math.max(FEWEST_ROWS, Math.min(MOST_ROWS, Math.floor(ROWS_OF_ALL / rows.length)));
-    for (const [topic, devices] of Map.groupBy(rows, (row) => String(row[1]))) {
-      let recent: RecentRow[] = [];
-      for (const each of new Set([FEWEST_ROWS, share])) {
-        if (performance.now() > until) break;
-        const asked = Math.min(ROWS_OF_ALL, each * devices.length);
-        recent = await this.#recent(topic, asked);
-        for (const row of devices) this.#fill(row, this.#own(row, recent));
-        if (recent.length < asked || !devices.some((row) => row.includes(null))) break;
-      }
-      for (const row of devices) row.push(Number(this.#isSilent(row, this.#own(row, recent))));
-    }
-    const listed = rows.filter((row) => !lacks(row, wanted)).sort(order).slice(0, limit);
-    const batches = ReadableStream.from([listed]);
-    const columns = [...last.columns, "_silent"];
+    await this.#complete(rows);
+    this.#listed = rows.filter((row) => !lacks(row, wanted)).sort(order).slice(0, limit);
+    const batches = ReadableStream.from([this.#listed]);
+    const columns = [...last.columns, "_silent", ...this.query.bySender ? ["_dead"] : []];
     const { source, notes } = last;
     return { source, notes, columns, batches, large: false, [Symbol.dispose]() {} };
   }
@@ -116,15 +125,46 @@ export class DeviceList {
     );
   }
 
-  /** Returns the rows that a topic got last, with the newest time first. */
-  async #recent(topic: string, limit: number): Promise<RecentRow[]> {
-    const { table, time } = this.query;
-    const { rows } = await this.store.query({ table, topic, conditions: [], limit });
-    const column = this.#columns.get(time);
-    return rows.filter(({ isJson }) => isJson).map(({ receivedAt, doc }) => {
-      const values = new RowValues(topic, doc);
-      return { receivedAt, values, at: Number((column && values.cell(column)) ?? receivedAt) };
-    }).sort((a, b) => b.at - a.at);
+  /** A device that is not listed, or whose rows are not read, may show that a column has numbers. */
+  #noteNumbers(row: readonly Cell[]): void {
+    const { by, values } = this.query;
+    values.forEach((name, i) => {
+      const cell = row[1 + by.length + i];
+      if (typeof cell === "number" && cell !== 0 && cell !== 1) this.#notBoolean.add(name);
+    });
+  }
+
+  /** Fills the gaps in the devices' last rows, and adds whether they are silent or dead. */
+  async #complete(rows: readonly DeviceRow[]): Promise<void> {
+    const until = performance.now() + LONGEST_MS;
+    const share = Math.max(FEWEST_ROWS, Math.min(MOST_ROWS, Math.floor(ROWS_OF_ALL / rows.length)));
+    const births = new Map<DeviceRow, RecentRow[]>();
+    for (const [topic, devices] of Map.groupBy(rows, (row) => String(row[1]))) {
+      let recent: RecentRows | undefined;
+      for (const each of new Set([FEWEST_ROWS, share])) {
+        if (performance.now() > until) break;
+        recent = await this.#reader.of(topic, Math.min(ROWS_OF_ALL, each * devices.length));
+        for (const row of devices) this.#fill(row, this.#own(row, recent.rows));
+        if (recent.isAll || !devices.some((row) => row.includes(null))) break;
+      }
+      for (const row of devices) {
+        births.set(row, this.#own(row, recent?.distantBirth ?? []));
+        row.push(Number(this.#isSilent(row, recent)));
+        if (!this.query.bySender) continue;
+        // The time in a Will is from when its node connected.
+        row[0] = recent?.diedAt ?? row[0];
+        row.push(recent ? Number(recent.diedAt !== undefined) : null);
+      }
+    }
+    const searchUntil = performance.now() + LONGEST_SEARCHES_MS;
+    for (const [row, birth] of births) await this.#fillFromBirth(row, birth, searchUntil);
+  }
+
+  #marksOf(row: DeviceRow): CellMarks {
+    return this.#marks.getOrInsertComputed(
+      row,
+      () => ({ booleans: new Set(), ofBirth: new Set() }),
+    );
   }
 
   #own(row: DeviceRow, recent: readonly RecentRow[]): RecentRow[] {
@@ -135,20 +175,52 @@ export class DeviceList {
   }
 
   #fill(row: DeviceRow, recent: readonly RecentRow[]): void {
-    const { by, values: names } = this.query;
-    names.forEach((name, i) => {
+    for (const i of this.query.values.keys()) this.#fillCell(row, i, recent);
+  }
+
+  /** @param i the place of the column among the query's values */
+  #fillCell(row: DeviceRow, i: number, recent: readonly RecentRow[]): void {
+    const { by, values: { [i]: name }, bySender } = this.query;
+    const [column, place] = [this.#columns.get(name)!, 1 + by.length + i];
+    const having = recent.filter(({ values }) => values.cell(column) !== null);
+    if (having.length === 0) return;
+    const cell = having[0].values.cell(column);
+    // A sender's last row by time may be from before its birth.
+    if (bySender) row[place] = null;
+    row[place] ??= typeof cell === "string" ? cell.slice(0, LONGEST_CELL) : cell;
+    const { booleans } = this.#marksOf(row);
+    const isBoolean = (typeof row[place] !== "number" || [0, 1].includes(row[place])) &&
+      having.every(({ values }) => typeof values.found(column.source) === "boolean");
+    if (isBoolean) booleans.add(name);
+    else {
+      booleans.delete(name);
+      this.#notBoolean.add(name);
+    }
+  }
+
+  /** A sender reports only changes, so a value that its recent rows lack may be its birth's. */
+  async #fillFromBirth(row: DeviceRow, birth: readonly RecentRow[], until: number): Promise<void> {
+    const { by, values: names, keys = [] } = this.query;
+    const canSearch = by.length === 1 && keys.length === 0;
+    for (const [i, name] of names.entries()) {
       const column = this.#columns.get(name)!;
-      const newest = recent.find(({ values }) => values.cell(column) !== null)?.values;
-      if (newest === undefined) return;
-      if (typeof newest.found(column.source) === "boolean") this.#booleans.add(name);
-      const cell = newest.cell(column);
-      row[1 + by.length + i] ??= typeof cell === "string" ? cell.slice(0, LONGEST_CELL) : cell;
-    });
+      const born = birth.find(({ values }) => values.cell(column) !== null);
+      if (born === undefined || row[1 + by.length + i] !== null) continue;
+      const change = canSearch && performance.now() < until
+        ? await this.#reader.changeAfter(born, String(row[1]), column)
+        : undefined;
+      if (change === undefined) this.#marksOf(row).ofBirth.add(name);
+      this.#fillCell(row, i, [change ?? born]);
+    }
   }
 
   /** Goes by the times of receipt, because a device's own clock may be wrong. */
-  #isSilent([time]: DeviceRow, recent: readonly RecentRow[]): boolean {
-    const times = recent.map(({ receivedAt }) => receivedAt).sort((a, b) => a - b);
-    return isSilence(this.now - (times.at(-1) ?? time), times);
+  #isSilent(row: DeviceRow, recent: RecentRows | undefined): boolean {
+    // Only data is ever due, and none from a sender that is dead.
+    const kind = this.isSparkplug ? sparkplugSender(String(row[1]))?.kind : undefined;
+    if ((kind ?? "DATA") !== "DATA" || recent?.reports === false || recent?.diedAt) return false;
+    const times = this.#own(row, recent?.rows ?? []).map(({ receivedAt }) => receivedAt)
+      .sort((a, b) => a - b);
+    return isSilence(this.now - (times.at(-1) ?? row[0]), times);
   }
 }

@@ -6,8 +6,19 @@ import { Buckets, Zone } from "../../platform/time/buckets.ts";
 
 export function ingestRoutesOf(settings: Settings) {
   return (settings.blocks.get("ingest")?.list("routes") ?? []).map((route) => (
-    { filter: route.text("filter")!, table: route.text("table")!, place: route.place }
+    {
+      filter: route.text("filter")!,
+      table: route.text("table")!,
+      payload: route.text("payload"),
+      place: route.place,
+    }
   ));
+}
+
+const isSparkplug = ({ payload }: { payload?: string }) => payload === "sparkplug";
+
+export function readsSparkplug(settings: Settings, table: string): boolean {
+  return ingestRoutesOf(settings).some((each) => each.table === table && isSparkplug(each));
 }
 
 export function retentionFields(settings: Settings) {
@@ -39,6 +50,7 @@ export function tableRows(ingest: Ingest | undefined, settings: Settings): objec
     return {
       table: table.name,
       filters,
+      sparkplug: routes.get(table.name)?.some(isSparkplug) || undefined,
       columns: columnsOf(table).map(({ name, type, source }) => (
         { name, type, ..."level" in source ? { level: source.level } : { path: source.path } }
       )),

@@ -11,6 +11,8 @@ import {
   typesOf,
 } from "../../config/ingest/table.ts";
 import { list } from "../../config/values/reading.ts";
+import { withWholeSenders } from "../../ingest/queries/by_sender.ts";
+import { isIncrease } from "../../ingest/queries/counters/kinds.ts";
 import { FIGURES, type TableQuery, USUAL_FIGURES } from "../../ingest/queries/query.ts";
 import { EARLIEST, LATEST, widthFault, Zone, zoneFault } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
@@ -107,6 +109,26 @@ export function readTableQuery(
     figures,
     limit: kind === "changes" ? readLimit(parameters, MOST_CHANGES, MOST_CHANGES) : undefined,
   };
+}
+
+/** Writes `_topic` for `_sender` in `by`. Returns undefined if the parameters do not have it. */
+export function withTopicForSender(
+  table: IngestTable,
+  parameters: URLSearchParams,
+): URLSearchParams | undefined {
+  const by = parameters.getAll("by").flatMap(splitKeys);
+  if (!by.includes("_sender") || typesOf(table).has("_sender")) return undefined;
+  const changed = new URLSearchParams(parameters);
+  changed.set("by", by.map((name) => name === "_sender" ? "_topic" : name).join());
+  return changed;
+}
+
+export function groupedBySender(query: TableQuery): TableQuery {
+  // A rollup has births and data in rows of their own, whose rises would both count.
+  if (query.figures.some(isIncrease)) {
+    throw new BadParameter("an increase is counted for each topic; write by=_topic");
+  }
+  return { ...query, bySender: true, choice: withWholeSenders(query.choice) };
 }
 
 export function readZone(parameters: URLSearchParams): Zone {

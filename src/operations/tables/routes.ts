@@ -5,6 +5,7 @@ import { CERTIFICATES } from "../../topics/filter.ts";
 import { eraseTopics } from "../../broker/channels/erasing.ts";
 import type { SkippedChannel } from "../../broker/channels/former/former_channels.ts";
 import { typesOf } from "../../config/ingest/table.ts";
+import type { Settings } from "../../config/settings.ts";
 import { KeyReader } from "../../ingest/queries/document_keys.ts";
 import { notesOnTimes } from "../../ingest/queries/gaps.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
@@ -27,12 +28,15 @@ import type { HttpRoute, OperationsCall } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { DeviceList, parametersOfLast } from "./devices.ts";
 import { tableWithKeys, withColumnNames } from "./keys.ts";
+import { readsSparkplug } from "./list.ts";
 import {
   BadParameter,
+  groupedBySender,
   readCsvFormat,
   readDeletion,
   readFilter,
   readTableQuery,
+  withTopicForSender,
 } from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
 import type { TopicsRoute } from "../topics/route.ts";
@@ -57,6 +61,7 @@ export class TableRoutes {
   constructor(
     private readonly broker: OperationsCore,
     private readonly tablesNow: () => Ingest | undefined,
+    private readonly settings: () => Settings,
     private readonly actions: Actions,
     private readonly topics: TopicsRoute | undefined,
     private readonly alerts?: () => Alerts | undefined,
@@ -126,16 +131,21 @@ export class TableRoutes {
     if (kind !== "last" && kind !== "series" && kind !== "changes" && kind !== "devices") {
       return textResponse(404, "a table is asked for last or series, or for changes or devices\n");
     }
+    const isSparkplug = readsSparkplug(this.settings(), name);
+    const ofSenders = isSparkplug ? withTopicForSender(table, query) : undefined;
     const [asked, parameters] = kind === "devices"
-      ? ["last", parametersOfLast(query)] as const
-      : [kind, query] as const;
+      ? ["last", parametersOfLast(ofSenders ?? query)] as const
+      : [kind, ofSenders ?? query] as const;
     const keyed = await tableWithKeys(store, place, asked, parameters);
-    const tableQuery = {
+    const written = {
       ...readTableQuery(asked, place, keyed.table, parameters, now),
       keys: keyed.keys,
     };
+    const tableQuery = ofSenders ? groupedBySender(written) : written;
     const csv = readCsvFormat(query);
-    const devices = kind === "devices" ? new DeviceList(store, tableQuery, query, now) : undefined;
+    const devices = kind === "devices"
+      ? new DeviceList(store, tableQuery, query, now, isSparkplug)
+      : undefined;
     const { range, untimed } = await notesOnTimes(store, ingest.tables[place], tableQuery);
     const found = await ingest.queries.ask(tableQuery, () => request.progress());
     const answer = await devices?.of(found) ?? found;
