@@ -1,4 +1,5 @@
 // A table as the views and the plots see it: its columns, its devices, and what can be plotted.
+import { sparkplugSender } from "../src/ingest/facts/sender.ts";
 import {
   isFavourite,
   isLabel,
@@ -35,6 +36,7 @@ export interface Rollup {
 export interface TableRow {
   readonly table: string;
   readonly filters: readonly string[];
+  readonly sparkplug?: true;
   readonly columns: readonly TableColumn[];
   readonly rows: number;
   readonly misfits: number;
@@ -56,8 +58,10 @@ export interface QueryAnswer {
 
 export interface DeviceAnswer extends QueryAnswer {
   readonly total: number;
-  /** The columns that hold true and false. */
+  /** The columns that hold only true and false. */
   readonly booleans: readonly string[];
+  /** For each row, its own such columns, and those whose value may have changed since a birth. */
+  readonly row_marks: readonly Record<"booleans" | "of_birth", readonly string[]>[];
 }
 
 export interface StoredRow {
@@ -77,6 +81,8 @@ export interface SelectedTable extends TableRow {
   readonly route: string;
   /** The columns that tell the readings of one topic apart, such as the name of a tag. */
   readonly items: readonly string[];
+  /** True if a Sparkplug sender is one device, which goes by the topic of its data. */
+  readonly bySender: boolean;
   /** The query parameters that select a topic, and a value of the first of `items`. */
   readonly selection: Query & { readonly topic?: string };
   /** The `time` parameter of the queries. Without it, they use the table's time column. */
@@ -131,7 +137,7 @@ export const isNumeric = (cell: Cells[string]) => !isStateValue(cell ?? "");
 /** Returns the keys in the last values of a table that declares no columns for its payloads. */
 function keysIn(rows: readonly Cells[], levels: readonly TableColumn[]): TableColumn[] {
   return Object.keys(rows[0] ?? {}).slice(1).filter((name) =>
-    name !== "_topic" && name !== "_silent"
+    !["_topic", "_silent", "_dead"].includes(name)
   ).map((name) => ({
     name,
     type: levels.find((level) => level.name === name)?.type ??
@@ -152,26 +158,41 @@ export function tableFeed(name: string): Feed<unknown> & { readonly table?: Tabl
   return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
 }
 
+/** Commands have no sender of their own, and a table of one kind of message has nothing to join. */
+function joinsSenders({ sparkplug, filters }: TableRow, topic = ""): boolean {
+  const [first, ...rest] = filters.map((filter) => sparkplugSender(filter)?.kind);
+  const isOneKind = first !== undefined && rest.every((kind) => kind === first);
+  return !!sparkplug && !isOneKind && sparkplugSender(topic)?.kind !== "CMD";
+}
+
+/** Returns the column that names a tag, and in OPC UA that of the writer, whose name it is. */
+function tagColumns(texts: readonly TableColumn[]): TableColumn[] {
+  const first = (pattern: RegExp) => texts.filter(({ name }) => pattern.test(name)).slice(0, 1);
+  const tag = first(/^(id|n|_key)$/);
+  return [...tag, ...tag[0]?.name === "_key" ? first(/^DataSetWriter(Id|Name)$/) : []];
+}
+
 export function selected(table: TableRow, { topic, by, is, time }: PlotSource): SelectedTable {
   const texts = table.columns.filter(({ type }) => type === "TEXT");
   // A link's `is` means the first of these, so their order must stay.
   const rolled = [...texts, ...table.columns.filter(isNumber)]
     .filter(({ name, level }) => !level && table.rollups[0]?.by.includes(name));
+  const usual = rolled.length > 0 ? rolled : tagColumns(texts);
   const items =
-    (by !== undefined && by !== rolled[0]?.name
+    (by !== undefined && by !== usual[0]?.name
       ? table.columns.filter(({ name }) => name === by)
-      : rolled.length > 0
-      ? rolled
-      : texts.filter(({ name }) => /^(id|n|_key)$/.test(name)).slice(0, 1)).map(({ name }) => name);
+      : usual).map(({ name }) => name);
+  const bySender = joinsSenders(table, topic);
   const selection = { topic, ...items[0] && { [`${items[0]}.eq`]: is } };
-  return { ...table, route: routeOf(table.table), items, selection, time };
+  return { ...table, route: routeOf(table.table), items, bySender, selection, time };
 }
 
 export function devicesQuery(
-  { route, selection: { topic }, items, time }: SelectedTable,
+  { route, selection: { topic }, items, bySender, time }: SelectedTable,
   more: Query = {},
 ): string {
-  return withQuery(`${route}/devices`, { topic, time, by: items.join() || undefined, ...more });
+  const by = [...bySender ? ["_sender"] : [], ...items].join() || undefined;
+  return withQuery(`${route}/devices`, { topic, time, by, ...more });
 }
 
 /** @param sort the order of the devices, of which only the first are read */

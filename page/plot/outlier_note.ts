@@ -17,10 +17,10 @@ function showRow({ source, trace, data }: DrawnLine, { point, value }: Outlier):
     ...timeColumn ? [{ [`${timeColumn}.gte`]: from, [`${timeColumn}.lt`]: to }] : [],
     { from, to },
   ];
-  showReading(
-    source.table!,
-    times.map((each) => ({ ...trace.rows, ...each, [`${field}.eq`]: value })),
-  );
+  const searches = times.map((each) => ({ ...trace.rows, ...each, [`${field}.eq`]: value }));
+  const topic = trace.birthTopic;
+  const inBirths = topic === undefined ? [] : searches.map((each) => ({ ...each, topic }));
+  showReading(source.table!, [...searches, ...inBirths]);
 }
 
 export function outlierNote(line: DrawnLine, outlier: Outlier, when: string): Content {

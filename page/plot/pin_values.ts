@@ -30,7 +30,9 @@ function staleSince({ name, trace: { points, lastTimes }, data }: DrawnLine): nu
   const { devices, per, bucketMs = per ? PERIODS[per] : 0 } = data;
   const answer = devices && feed<DeviceAnswer>(devices.route, devices.route, { everyMs: 30_000 });
   const own = answer?.body?.rows.filter((row) => devices!.nameOf(row) === name) ?? [];
-  if (own.length > 0 && own.every((row) => row._silent === 1)) return Math.max(...own.map(timeOf));
+  if (own.length > 0 && own.every((row) => row._silent === 1 || row._dead === 1)) {
+    return Math.max(...own.map(timeOf));
+  }
   // A device may go on without this field. The points show that, though buckets show it late.
   if (data.kind === "state" || points.length === 0) return undefined;
   const end = points.at(-1)!.at + bucketMs;

@@ -1,7 +1,7 @@
 // The large plot of a table's or a topic's view, with its toolbars.
 import { MOST_LINES } from "../chart.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
-import { notes } from "../open_table.ts";
+import { notes, type SelectedTable } from "../open_table.ts";
 import { place, setQuery } from "../state.ts";
 import { ruleButton } from "../views/alerts.ts";
 import { addButton } from "./add_value.ts";
@@ -63,12 +63,12 @@ function addedValue(plot: Plot, index: number, data: SourceData | undefined): Co
 /**
  * @param first the source that the view has chosen. The address may add others.
  * @param choice draws the buttons that choose the first source's field
- * @param by the column that tells one topic's devices apart, for an alert
+ * @param table the table of the first source, for an alert
  */
 export function plotSectionOf(
   first: PlotSource,
   choice: (data: SourceData | undefined) => Content,
-  { by, footer }: { by?: string; footer?: Content } = {},
+  { table, footer }: { table?: SelectedTable; footer?: Content } = {},
 ): Content {
   const plot = plotIn(place().query, first);
   const feeds = plot.sources.map((_, index) => sourceFeed(plot, index));
@@ -123,15 +123,8 @@ export function plotSectionOf(
         pinButton(plot, all),
         addButton(plot),
         groups.length > 0 && plotExportButton(groups.flatMap(({ drawn }) => drawn), all),
-        first.table !== undefined && !first.source &&
-          ruleButton({
-            table: first.table,
-            topic: first.topic,
-            field: first.field,
-            by,
-            kind: data?.kind,
-            value,
-          }),
+        table && !first.source &&
+          ruleButton(table, { field: first.field, kind: data?.kind, value }),
       ),
     ),
     feeds.slice(1).map(({ body }, i) => addedValue(plot, i + 1, body)),

@@ -1,4 +1,6 @@
 // Reads a column of a table, with a trace for each device. Later reads ask only for the newest part.
+import { sparkplugSender } from "../../src/ingest/facts/sender.ts";
+import { filterOfSender } from "../../src/ingest/facts/sender_filter.ts";
 import { MOST_LINES } from "../chart.ts";
 import { duration, keptFor, localZone } from "../figures.ts";
 import {
@@ -103,6 +105,15 @@ function conditionsFor(by: readonly string[], devices: readonly Cells[]): Query 
   );
 }
 
+/** A birth repeats a value that may have been counted, so bars are made of data alone. */
+function senderQuery(kind: ValueKind, { by }: SeriesPlan, topic: string | undefined): Query {
+  if (hasBars(kind)) return { topic: topic && (sparkplugSender(topic)?.topicOf("DATA") ?? topic) };
+  return {
+    topic: topic && filterOfSender(topic),
+    by: by.map((name) => name === "_topic" ? "_sender" : name).join(),
+  };
+}
+
 function devicesWith(table: SelectedTable, field: string): string {
   return devicesQuery(table, { ...table.selection, has: field, limit: MOST_IN_LEGEND });
 }
@@ -163,6 +174,7 @@ class ColumnReader {
       ...plan.query,
       time: source.time,
       by: plan.by.join(),
+      ...this.table.bySender && senderQuery(kind, plan, selection.topic),
       values: source.field,
     };
     const answer = isNarrowed && wanted.length === 0
@@ -198,7 +210,8 @@ class ColumnReader {
   }
 
   #traces({ kind, plan: { by, ms, per = "day" }, answer }: Answered): Trace[] {
-    const { source: { field }, table: { selection }, devices: { known, isBoolean } } = this;
+    const { source: { field }, table: { selection, bySender }, devices: { known, isBoolean } } =
+      this;
     const rows = answer.rows.filter((row) => !isBirth(row, selection));
     const stateOf = (row: Cells) => String(isBoolean ? row[field] === 1 : row[field]);
     const shown = kind === "counter" ? figureOf(this.source) : kind === "sum" ? "sum" : "avg";
@@ -221,8 +234,10 @@ class ColumnReader {
         ...Object.fromEntries(
           by.map((name) => [name === "_topic" ? "topic" : `${name}.eq`, own[0][name] ?? undefined]),
         ),
-        ...selection.topic && !/[+#]/.test(selection.topic) && { topic: selection.topic },
+        ...selection.topic && !/[+#]/.test(selection.topic) && !(bySender && own[0]._topic) &&
+          { topic: selection.topic },
       },
+      birthTopic: bySender ? sparkplugSender(String(own[0]._topic))?.topicOf("BIRTH") : undefined,
     })).filter(({ points, changes }) => points.length + changes.length > 0);
   }
 
@@ -308,7 +323,7 @@ class ColumnReader {
   }
 }
 
-/** Returns true for a Sparkplug birth, which would give each device a second line. */
+/** Returns true for a Sparkplug birth that was not joined to its sender, and would be a second line. */
 function isBirth({ _topic: topic }: Cells, { topic: chosen }: SelectedTable["selection"]): boolean {
   return topic !== chosen && /^spBv1\.0\/[^/]*\/[ND]BIRTH\//.test(String(topic));
 }

@@ -36,6 +36,8 @@ export interface Trace {
   readonly totals?: { count: number; avg?: number };
   /** The conditions that select the device's rows, if the values are a table's column. */
   readonly rows?: Query;
+  /** The topic on which a Sparkplug sender has further rows. */
+  readonly birthTopic?: string;
 }
 
 export interface SourceData {

@@ -1,8 +1,10 @@
 // Draws the firing alerts on the overview, and offers the lines of a rule for a plot.
+import { filterOfSender } from "../../src/ingest/facts/sender_filter.ts";
 import { code, howToReload, steps } from "../closed.ts";
 import { actionButton, showDetails, snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { some } from "../figures.ts";
+import type { SelectedTable } from "../open_table.ts";
 import { statusFeed } from "../plots.ts";
 import { state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
@@ -165,6 +167,27 @@ function draftOf({ value }: Plotted, condition: RuleDraft["condition"]): RuleDra
   return { condition, limit, for: condition === "equals" ? "" : "10m" };
 }
 
+/** A rule selects by topic only, and groups by one column, so it may cover more than the plot. */
+function scopeNote({ items: [by, ...others], selection }: SelectedTable): Content {
+  const chosen = selection[`${by}.eq`];
+  const isWider = chosen !== undefined || others.length > 0;
+  return by !== undefined && h(
+    "p",
+    {
+      key: "scope",
+      id: "rule-scope",
+      class: isWider && "warn",
+    },
+    ["The rule applies to every ", code(by), selection.topic ? " on the topic" : " in the table"],
+    chosen !== undefined && [", not only to ", code(String(chosen))],
+    ". Each gets an alert of its own.",
+    others.length > 0 &&
+      [" Readings that differ only in ", code(others.join(" or ")), " share an alert."],
+    isWider &&
+      " To watch one alone, give it a table of its own, as the manual's page “A plant” shows.",
+  );
+}
+
 function howToApply(): Content {
   const { files, alert_rules: rules } = state.me;
   const file = files ? code(files.configuration) : "the configuration file";
@@ -179,14 +202,25 @@ function howToApply(): Content {
   );
 }
 
-export function ruleButton(plotted: Plotted): Content {
+export function ruleButton(
+  source: SelectedTable,
+  shown: Pick<Plotted, "field" | "kind" | "value">,
+): Content {
+  const { table, items: [by], bySender, selection: { topic } } = source;
+  // A rule on one kind of message would miss the values of the other.
+  const plotted = { ...shown, table, by, topic: topic && bySender ? filterOfSender(topic) : topic };
   // The configuration would take a device's `${env:...}` for a variable, even in quotes.
   if (JSON.stringify(plotted).includes("${env:")) return undefined;
   const onclick = () => {
     const isState = plotted.kind === "state" || typeof (plotted.value ?? 0) !== "number";
     const draft = draftOf(plotted, isState ? "equals" : "above");
     showDetails("Add an alert", () => ({
-      more: [ruleForm(plotted, draft), snippet(ruleLines(plotted, draft)), howToApply()],
+      more: [
+        ruleForm(plotted, draft),
+        scopeNote(source),
+        snippet(ruleLines(plotted, draft)),
+        howToApply(),
+      ],
     }));
   };
   return h("button", { key: "alert", id: "add-alert", onclick }, "Add an alert");

@@ -81,9 +81,7 @@ function seriesSection(open: OpenTable): Content {
   const source = { ...sourceIn(place().query), source: undefined };
   const field = [...fields, ...others].find((name) => name === source.field) ?? first;
   return field !== undefined &&
-    plotSectionOf({ ...source, field }, () => fieldChoice(fields, field, others), {
-      by: open.items[0],
-    });
+    plotSectionOf({ ...source, field }, () => fieldChoice(fields, field, others), { table: open });
 }
 
 function retentionNote({ retention, rollups }: TableRow): Content {
@@ -98,7 +96,8 @@ function retentionNote({ retention, rollups }: TableRow): Content {
 }
 
 /** Draws the menu that splits the last values of each topic by a text or an identifier. */
-function groupChoice({ columns }: TableRow, by: string | undefined): Content {
+function groupChoice({ columns }: TableRow, { items: [by], bySender }: OpenTable): Content {
+  const each = `One row per ${bySender ? "sender" : "topic"}`;
   const texts = columns.filter(({ name, type, level }) =>
     !level && (type === "TEXT" || isIdentifier(name) || name === by)
   );
@@ -110,8 +109,8 @@ function groupChoice({ columns }: TableRow, by: string | undefined): Content {
       onchange: ({ target }: FieldEvent) =>
         setQuery({ by: target.value, is: undefined, line: undefined, before: undefined }),
     },
-    h("option", { value: "" }, "One row per topic"),
-    texts.map(({ name }) => h("option", { value: name }, `One row per topic and ${name}`)),
+    h("option", { value: "" }, each),
+    texts.map(({ name }) => h("option", { value: name }, `${each} and ${name}`)),
   );
 }
 
@@ -125,12 +124,14 @@ function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Co
       setQuery({ topic: String(row._topic), is, line: undefined, before: undefined });
     return h("button.plain.name", { onclick, title: nameOf(row) }, h("bdi", null, nameOf(row)));
   };
-  const cell = (name: string, value: Cells[string]) =>
-    typeof value !== "number"
-      ? value ?? "–"
-      : body!.booleans.includes(name)
-      ? String(value === 1)
-      : measured(value);
+  const cell = (row: Cells, name: string) => {
+    const [value, marks] = [row[name], body!.row_marks[body!.rows.indexOf(row)]];
+    const isBoolean = body!.booleans.includes(name) || marks.booleans.includes(name);
+    return [
+      marks.of_birth.includes(name) && h("span.quiet", null, "at birth "),
+      typeof value !== "number" ? value ?? "–" : isBoolean ? String(value === 1) : measured(value),
+    ];
+  };
   const age = (ms: number) => ms > state.me.now_ms + 60_000 ? fullTime(ms) : ago(ms);
   // The answer has the table's time column under the name `time`.
   const shown = columns.filter(({ name, level }) =>
@@ -140,7 +141,7 @@ function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Co
     label: column.name,
     kind: isNumber(column) ? "number" : "words",
     on: "phone",
-    show: (row) => cell(column.name, row[column.name]),
+    show: (row) => cell(row, column.name),
   }));
   const list: List<Cells> = {
     ...{ id: "last", title: "Last values", route, key: nameOf, link },
@@ -148,7 +149,13 @@ function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Co
       words("_topic", "Topic"),
       words("_time", "Time", {
         on: "phone",
-        show: (row) => [age(timeOf(row)), row._silent === 1 && badge("silent", "bad")],
+        show: (
+          row,
+        ) => [
+          age(timeOf(row)),
+          row._silent === 1 && badge("silent", "bad"),
+          row._dead === 1 && badge("dead", "bad"),
+        ],
       }),
       ...shown,
     ],
@@ -239,7 +246,7 @@ export function tablesView(): Content {
         retentionNote(open),
         seriesSection(open),
         misfitSection(open.route),
-        lastValues(open, groupChoice(table, open.items[0])),
+        lastValues(open, groupChoice(table, open)),
         storedRows(open),
       ]
       : answer.body

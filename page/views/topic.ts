@@ -193,7 +193,7 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
     { ...chosen, table: open.table, field: column ?? wanted, source: column ? undefined : "rows" },
     () => [choice, column && h("div.ranges", null, timeChoice(open))],
     {
-      by: open.items[0],
+      table: open,
       footer: isStored && link(`Plot the records of the channel ${topic.channel}`, "channel"),
     },
   );
