@@ -18,9 +18,10 @@ Deno.test("plant-gateway.yaml has the keys, tables, alerts and bridge of the man
   const { broker, ingest, alerts, bridges } = YAML.parse(
     text.replace(/^#bridges:[^]*/m, (lines) => lines.replace(/^#/gm, "")),
   );
-  for (const route of ingest.routes) delete route.retention_period;
+  const manual = manualDocument();
+  for (const route of [...ingest.routes, ...manual.ingest.routes]) delete route.retention_period;
   const mqtt = { sparkplug: broker.mqtt.sparkplug };
-  assert.deepEqual({ broker: { mqtt }, ingest, alerts, bridges }, manualDocument());
+  assert.deepEqual({ broker: { mqtt }, ingest, alerts, bridges }, manual);
 });
 
 Deno.test("the manual's tables have a row for each tag, and no value of bad quality", async () => {
@@ -28,6 +29,9 @@ Deno.test("the manual's tables have a row for each tag, and no value of bad qual
     const opcua = JSON.stringify(routes.find(({ table }: { table: string }) => table === "opcua"));
     const bare = opcua.replaceAll("SourceTimestamp", "Timestamp").replace('"Value"', '"payload"');
     routes.push({ ...JSON.parse(bare), filter: "bare", table: "bare" });
+    const reversible = JSON.parse(opcua.replaceAll(".Code", ""));
+    reversible.columns.Value = { type: "REAL", from: "Value.Body" };
+    routes.push({ ...reversible, filter: "reversible", table: "reversible" });
   }));
   using plc = await WireClient.connected(broker.port);
   const t = Date.now();
@@ -45,9 +49,25 @@ Deno.test("the manual's tables have a row for each tag, and no value of bad qual
       "opcua/json/data/press/group",
       dataSet({
         T: { Value: 21.5, SourceTimestamp: ts },
-        P: { StatusCode: { Code: 0x80310000 }, SourceTimestamp: ts },
+        P: { Value: 0, StatusCode: { Code: 0x80310000 }, SourceTimestamp: ts },
       }),
       "_key, SourceTimestamp, Value FROM opcua",
+    ],
+    [
+      "opcua/json/data/standard",
+      dataSet({
+        T: { Value: 21.5, Status: { Code: 0, Symbol: "Good" }, SourceTimestamp: ts },
+        P: { Value: 0, Status: { Code: 0x80000000, Symbol: "Bad" }, SourceTimestamp: ts },
+      }),
+      "_key, SourceTimestamp, Value FROM opcua WHERE _topic LIKE '%standard' AND DataSetWriterId = '1'",
+    ],
+    [
+      "reversible",
+      dataSet({
+        T: { Value: { Type: 11, Body: 21.5 }, SourceTimestamp: ts },
+        P: { Value: { Type: 11, Body: 0 }, Status: 0x80000000, SourceTimestamp: ts },
+      }),
+      "_key, SourceTimestamp, Value FROM reversible",
     ],
     ["bare", dataSet({ T: 21.5, P: null }), "_key, Timestamp, payload FROM bare"],
     ["ie/d/j/simatic/v1/s7c1/dp/r/press/default", {
@@ -60,6 +80,25 @@ Deno.test("the manual's tables have a row for each tag, and no value of bad qual
     const rows = select(broker, `SELECT ${query} ORDER BY _id`);
     assert.deepEqual(rows, [["T", t, 21.5], ["P", t, null]], topic);
   }
+});
+
+Deno.test("the manual's rules watch every tag of a topic, or one tag alone", async () => {
+  await using broker = await BrokerProcess.start(manualText("plant"));
+  using plc = await WireClient.connected(broker.port);
+  let t = Date.now() - 1_000;
+  const send = (...tags: [id: string, v: number, q?: boolean][]) => {
+    const values = tags.map(([id, v, q = true]) => ({ id, v, q, t: t++ }));
+    return published(plc, "iotgateway/temperatures", JSON.stringify({ values }));
+  };
+  await send(["Line.Kiln.T", 280], ["Line.Oven.T", 20]);
+  await send(["Line.Oven.T", 260], ["Line.Kiln.T", 20]);
+  await send(["Line.Oven.T", 0, false], ["Line.Kiln.T", 310]);
+  const expected = {
+    "oven_hot/iotgateway/temperatures": ["firing"],
+    "any_tag_hot/iotgateway/temperatures/Line.Kiln.T": ["firing"],
+  };
+  await until("both alerts", () => Object.keys(told(broker)).length === 2);
+  assert.deepEqual(told(broker), expected);
 });
 
 Deno.test("the manual's mosquitto keeps births through an outage, and passes on Wills and requests", async () => {
