@@ -20,8 +20,8 @@ interface DeviceState extends DeviceName {
   waitHasEnded?: boolean;
   /** That of the sender's last Sparkplug birth. */
   birthId?: string;
-  /** True while `holds` comes from the history that follows a birth, and not from the birth. */
-  isInHistory?: boolean;
+  /** The birth's value, while `holds` comes from the history that has followed that birth. */
+  returnsTo?: ReadingValue;
   holds: boolean;
   /** The origin time of the reading that last changed `holds`, if the table has origin times. */
   changedAtOrigin?: number;
@@ -58,6 +58,7 @@ export interface WatchedDevice extends DeviceState, DevicePeriods {
   /** True once the device has reported to this watch. */
   heard: boolean;
   birth?: SenderStanding["birth"];
+  dataValue?: SenderStanding["dataValue"];
   /** True once a Will, a birth or what followed a death has counted in this run. */
   isRanked?: boolean;
   /** Under a rule on a value, what is known of its older readings. */
@@ -82,7 +83,8 @@ export function noteOf(
   subjects: readonly string[],
 ): DeviceNote {
   const { order: _order, inDoubt: _inDoubt, resent: _resent, ...counted } = device;
-  const { birth: _birth, isRanked: _isRanked, heard: _heard, ...kept } = counted;
+  const { birth: _birth, dataValue: _dataValue, isRanked: _isRanked, heard: _heard, ...kept } =
+    counted;
   const { flaps: _flaps, stored, ...rest } = kept;
   const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
   const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };

@@ -2,7 +2,6 @@
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
-import type { TableWills } from "../ingest/facts/known_wills.ts";
 import { marksOf, type MetricMarks, OUTDATED } from "../ingest/payloads/sparkplug_marks.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
@@ -40,19 +39,6 @@ export interface DeviceReading extends DeviceName, MetricMarks {
 /** What is known of a row beside its topic and payload. */
 export interface RowFacts extends Pick<DeviceReading, "diedAt"> {
   readonly isWill?: boolean;
-}
-
-/** A table without a time column has no `wills`, and needs none. */
-export function factsOf(
-  wills: TableWills | undefined,
-  topic: string,
-  receivedAt: number,
-): RowFacts {
-  const will = wills?.ofSender(topic);
-  if (will === undefined) return {};
-  return will.note.kind === "death"
-    ? { diedAt: will.receivedAt }
-    : { isWill: will.receivedAt === receivedAt };
 }
 
 const keySources = new WeakMap<RuleColumn, ColumnSource>();

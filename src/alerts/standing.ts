@@ -17,6 +17,8 @@ type RankedReading =
 /** What a sender's next reading is compared with. */
 export interface SenderStanding extends CountedReading {
   readonly birthId?: string;
+  /** The value of the last data, which births and Wills do not change. */
+  readonly dataValue?: ReadingValue;
   /** The last birth, until a reading that was measured after it counts. */
   readonly birth?: {
     readonly value: ReadingValue | undefined;
@@ -29,10 +31,11 @@ export interface SenderStanding extends CountedReading {
 }
 
 /** A bridge may bring a retained birth again, or the last data from before a birth. */
-export function isRepeated({ birthId, birth }: SenderStanding, reading: DeviceReading): boolean {
+export function isRepeated(last: SenderStanding, reading: DeviceReading): boolean {
+  const { birthId, birth, dataValue } = last;
   if (reading.role === "birth") return birthId !== undefined && reading.birthId === birthId;
   return reading.role === undefined && birth?.lastDataAt !== undefined &&
-    reading.measuredAt === birth.lastDataAt;
+    reading.measuredAt === birth.lastDataAt && reading.value === dataValue;
 }
 
 /** @param lastReceivedAt when the sender's previous row was received */
@@ -64,16 +67,18 @@ export function standingAfter(
   held: boolean,
 ): SenderStanding {
   const { role, value, time, measuredAt } = reading;
-  const { birthId } = last;
-  if (role === "will") return { time: 0, measuredAt: last.measuredAt, birthId, birth: undefined };
+  const { birthId, dataValue } = last;
+  if (role === "will") {
+    return { time: 0, measuredAt: last.measuredAt, birthId, dataValue, birth: undefined };
+  }
   if (role === "birth") {
     const times = yieldingTo(last, reading);
     const isDistinct = times.measuredAt! >= FIRST_VALID_TIME && times.measuredAt !== measuredAt;
     const lastDataAt = isDistinct ? times.measuredAt : undefined;
     const birth = { value, measuredAt: measuredAt ?? time, lastDataAt, isTold: held };
-    return { ...times, birthId: reading.birthId, birth };
+    return { ...times, birthId: reading.birthId, dataValue, birth };
   }
   const before = isBeforeBirth(last, reading) ? last.birth : undefined;
   const birth = before && { ...before, isTold: before.isTold && holds };
-  return { time, measuredAt, birthId, birth };
+  return { time, measuredAt, birthId, dataValue: value, birth };
 }

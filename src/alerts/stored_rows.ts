@@ -12,7 +12,7 @@ import {
 } from "../storage/ingest.ts";
 import { crc32c } from "../storage/snapshot/crc32c.ts";
 import { meets } from "./conditions.ts";
-import { deviceKey, type DeviceReading, factsOf, type RowFacts, WatchedRow } from "./readings.ts";
+import { deviceKey, type DeviceReading, type RowFacts, WatchedRow } from "./readings.ts";
 import { looksStored } from "./replay.ts";
 import { watchedTopic } from "./watched_topic.ts";
 
@@ -31,6 +31,8 @@ const IMPORTED: RowChoice = { ...EVERY_ROW, among: new Map([["_message_id", [IMP
 export interface StoredReading extends DeviceReading {
   /** The checksum of the row's document, which for JSON is that of the payload. */
   readonly checksum?: number;
+  /** That of the sender's last birth. */
+  readonly birthId?: string;
   /** For a rule on a value, all that the search has found of the device, last arrival first. */
   readonly rows?: readonly DeviceReading[];
 }
@@ -73,6 +75,7 @@ export async function storedDevices(
 /**
  * Returns the last readings for each of the rules of one table. Imported rows are left out.
  * @param wanted for each rule the topics of the alerts to search for, or undefined for all
+ * @param wills with their ids, if the table notes any
  * @param goesOn returns false if the search is to be given up
  * @throws StorageFailure
  */
@@ -94,12 +97,14 @@ export async function lastReadings(
   const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
   const isSilence = (i: number) => rules[i].condition.kind === "silence";
   const usualRows = (i: number) => rules[i].by ? share : ROWS_SEARCHED.ofATopic;
+  const willIds = new Set(wills?.all.values().map(({ id, note }) => note.kind === "will" && id));
   let spare = ROWS_SEARCHED.ofUploads;
   for (const { topic, time } of birthsFirst(topics, rules[0])) {
     const watched = rules.map((rule) => watchedTopic(rule, topic));
     let open = [...rules.keys()].filter((i) =>
       watched[i] !== undefined && (wanted[i]?.has(watched[i].topic) ?? true)
     );
+    const diedAt = wills?.diedAt(topic);
     const seen = rules.map((): FoundReading[] => []);
     let before: IngestPlace | undefined;
     for (let read = 0, limit = 2; open.length > 0 && goesOn(); limit *= 7) {
@@ -107,7 +112,10 @@ export async function lastReadings(
       const page = await store.query({ table, topic, to: time + 1, conditions: [], before, limit });
       for (const { id, receivedAt, messageId, doc } of page.rows) {
         if (messageId === IMPORTED_ID) continue;
-        const row = storedRow(topic, receivedAt, messageId, doc, factsOf(wills, topic, receivedAt));
+        const row = storedRow(topic, receivedAt, messageId, doc, {
+          diedAt,
+          isWill: willIds.has(id),
+        });
         const checksum = crc32c(encoder.encode(doc));
         for (const i of open) {
           const reading = row.readingFor(rules[i]);
@@ -149,7 +157,8 @@ export async function lastReadings(
   for (const [i, ofRule] of all.entries()) {
     for (const [key, rows] of ofRule) {
       rows.sort((a, b) => b.id - a.id);
-      found[i].set(key, isSilence(i) ? rows[0] : { ...rows[0], rows });
+      const birthId = rows.find(({ role }) => role === "birth")?.birthId;
+      found[i].set(key, { ...rows[0], birthId, rows: isSilence(i) ? undefined : rows });
     }
   }
   return found;

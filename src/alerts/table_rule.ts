@@ -1,7 +1,7 @@
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { memory } from "../platform/memory/account.ts";
 import { isAlert } from "../topics/filter.ts";
-import { meets, sentenceOf, subjectsOf } from "./conditions.ts";
+import { meets, type ReadingValue, sentenceOf, subjectsOf } from "./conditions.ts";
 import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { deviceText } from "./messages.ts";
 import {
@@ -81,7 +81,8 @@ export class TableRule {
     if (this.isSilence && reading.role === "will") return this.#takeWill(known, reading);
     const device = known ?? this.#admit(reading);
     this.matched = true;
-    if (device === undefined || isRepeated(device, reading)) return;
+    if (device === undefined) return;
+    if (isRepeated(device, reading)) return this.#passOver(device, reading);
     const { birthId } = device;
     if (outranks(reading, device.receivedAt)) {
       Object.assign(device, yieldingTo(device, reading), { isRanked: true });
@@ -99,10 +100,16 @@ export class TableRule {
   }
 
   /** A Will is no sign of life, but whatever follows it is one. */
-  #takeWill(device: WatchedDevice | undefined, { receivedAt }: DeviceReading): void {
+  #takeWill(device: WatchedDevice | undefined, reading: DeviceReading): void {
     if (device === undefined) return;
-    Object.assign(device, { time: 0, dated: undefined, receivedAt });
-    // After a kill, its row would count as the device's last report.
+    Object.assign(device, { time: 0, dated: undefined });
+    this.#passOver(device, reading);
+  }
+
+  /** Keeps a row that is no sign of life from counting as the device's last report after a kill. */
+  #passOver(device: WatchedDevice, { receivedAt }: DeviceReading): void {
+    if (!this.isSilence) return;
+    device.receivedAt = receivedAt;
     this.watch.note(device);
   }
 
@@ -137,10 +144,10 @@ export class TableRule {
     if (this.watch.paused) return;
     for (const [device, dueAt] of this.#inHistory) {
       if (dueAt > this.deps.time.running()) continue;
+      const { returnsTo, dismissed } = device;
       this.#leaveHistory(device);
-      const { birth, dismissed } = device;
-      if (birth === undefined || dismissed || this.watch.find(device) !== device) continue;
-      this.watch.report(device, birth.value, meets(this.rule, birth.value));
+      if (dismissed || this.watch.find(device) !== device) continue;
+      this.watch.report(device, returnsTo, meets(this.rule, returnsTo));
     }
     for (const device of this.#awaiting) {
       if (this.watch.find(device) !== device || device.dismissed) this.#awaiting.delete(device);
@@ -221,20 +228,20 @@ export class TableRule {
     device.isRanked ||= reading.role !== undefined;
     // History tells what happened during an outage, but cannot end the alert of the present value.
     if (isHistory && (meets(rule, device.birth!.value) || device.birth!.isTold)) return;
-    if (isHistory && holds) this.#returnToBirthLater(device);
+    if (isHistory && holds) this.#returnLater(device, device.birth!.value);
     else this.#leaveHistory(device);
     const isValid = rule.byOrigin && (origin ?? 0) >= FIRST_VALID_TIME;
     watch.report(device, reading.value, holds, isValid ? origin : undefined, reading.at);
   }
 
-  #returnToBirthLater(device: WatchedDevice): void {
-    device.isInHistory = true;
+  #returnLater(device: WatchedDevice, value: ReadingValue | undefined): void {
+    device.returnsTo = value;
     this.#inHistory.set(device, this.deps.time.running() + HISTORY_PAUSE_MS);
   }
 
   #leaveHistory(device: WatchedDevice): void {
-    if (!device.isInHistory) return;
-    device.isInHistory = undefined;
+    if (device.returnsTo === undefined) return;
+    device.returnsTo = undefined;
     this.#inHistory.delete(device);
     if (this.watch.find(device) === device) this.watch.note(device);
   }
@@ -268,12 +275,15 @@ export class TableRule {
       this.matched = true;
       const device = watch.find(reading) ?? this.#admit(reading);
       if (device === undefined) continue;
+      this.#recallBirth(device, reading);
       if (this.isSilence) this.#recallSilence(device, reading);
       else this.#recallValue(device, reading);
       if (this.judging && !device.heard && isDismissed(device)) watch.end(device, "", true);
     }
     for (const [key, device] of watch.devices) {
       this.matched = true;
+      // The broker may have stopped within the history of an outage.
+      if (device.returnsTo !== undefined) this.#returnLater(device, device.returnsTo);
       if (device.dismissed) {
         if (!readings.has(key)) watch.end(device, "");
       } else if (this.judging && !this.isSilence && device.value !== undefined) {
@@ -281,6 +291,13 @@ export class TableRule {
         if (holds !== device.holds) watch.judge(device, holds);
       }
     }
+  }
+
+  #recallBirth(device: WatchedDevice, { birthId }: StoredReading): void {
+    if (birthId === undefined || birthId === device.birthId || device.isRanked) return;
+    device.birthId = birthId;
+    // A later start reads only the senders that have news.
+    if (this.isSilence && device.receivedAt !== undefined) this.watch.note(device);
   }
 
   #recallSilence(device: WatchedDevice, reading: StoredReading): void {
@@ -312,15 +329,12 @@ export class TableRule {
       const isKnown = order.state === "fallen" || rows.some(({ role }) => role !== undefined);
       if (!isKnown && looksStored(rows)) return;
     }
-    const birthId = standing.birthId ?? device.birthId;
-    Object.assign(device, standing, { value: current.value, birthId });
+    Object.assign(device, standing, { value: current.value, birthId: device.birthId });
     if (!device.heard) device.receivedAt = reading.receivedAt;
     // A birth that ends a death may have no value by which `recall` could judge it.
     if (this.judging && current.value === undefined && device.holds) {
       this.watch.judge(device, false);
     }
-    // The broker may have stopped within the history of an outage.
-    if (device.isInHistory) this.#returnToBirthLater(device);
     this.#follow(device, { order: afterStart(order, time.running()) });
   }
 

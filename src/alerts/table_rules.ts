@@ -14,7 +14,7 @@ import { isAlert } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
 import { signatureOf, subjectsOf } from "./conditions.ts";
 import { erasedTest } from "./erased.ts";
-import { type DeviceName, factsOf, WatchedRow } from "./readings.ts";
+import { type DeviceName, WatchedRow } from "./readings.ts";
 import type { Senders } from "./senders.ts";
 import { hasRows, lastReadings, storedDevices } from "./stored_rows.ts";
 import { TableRule } from "./table_rule.ts";
@@ -128,8 +128,11 @@ export class TableRules {
     for (const rule of rules) {
       lastRows.push(rule.value ? undefined : await storedDevices(store, rule));
     }
-    const wanted = lastRows.map((rows, i) => rows && all[i].topicsWithNews(rows));
-    const wills = this.wills()?.of(table);
+    // A new rule has to learn each Sparkplug sender's last birth, to know its repeats.
+    const wanted = lastRows.map((rows, i) =>
+      all[i].judging && rules[i].hasSparkplug ? undefined : rows && all[i].topicsWithNews(rows)
+    );
+    const wills = await this.wills()?.located(store.tables.find(({ name }) => name === table)!);
     const found = await lastReadings(store, rules, wanted, wills, () => !this.#stopped);
     for (const [i, watched] of all.entries()) {
       const rule = rules[i];
@@ -172,7 +175,7 @@ export class TableRules {
       const document = () =>
         payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : documentOf(payload);
       const at = toMilliseconds(timestamp);
-      const facts = { ...factsOf(this.wills()?.of(table), topic, at), isWill: isWill(message) };
+      const facts = { diedAt: this.wills()?.of(table).diedAt(topic), isWill: isWill(message) };
       const row = new WatchedRow(topic, at, messageId || null, document, facts);
       for (const rule of rules) rule.take(row, from);
     }

@@ -2,7 +2,7 @@ import type { Copies } from "../broker/publishing/copies.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow, StorageFailure } from "../storage/contract.ts";
-import type { IngestRow, IngestStore } from "../storage/ingest.ts";
+import type { IngestStore } from "../storage/ingest.ts";
 import type { MessageRecordRow } from "../storage/notes.ts";
 import {
   type BorrowedMessage,
@@ -86,10 +86,12 @@ export class IngestedCopies implements Copies {
     else this.#addDecoded(table, message, decoded, decoder!.births);
     if (route.noteWill === undefined || !decoded?.isDeath && !isWill(message)) return;
     const kind = decoded?.isOutdated ? "outdated" : decoded?.isDeath ? "death" : "will";
-    const writes = route.noteWill((this.rows[first] as IngestRow).message, kind);
-    if (writes === undefined) return;
-    (this.#wills ??= []).push(writes);
-    this.#addNotes(writes.rows);
+    for (const row of this.rows.slice(first)) {
+      const writes = row.kind === "ingest" ? route.noteWill(row.message, kind) : undefined;
+      if (writes === undefined) continue;
+      (this.#wills ??= []).push(writes);
+      this.#addNotes(writes.rows);
+    }
   }
 
   #addDecoded(

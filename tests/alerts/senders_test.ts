@@ -68,7 +68,10 @@ Deno.test("K17 a new rule judges a sender's last row, but no outdated NDEATH", a
 Deno.test("K17 a birth counts whatever its time is, but no repeat or restart undoes later data", async () => {
   await using site = await siteWith({ hot: HOT });
   const now = Date.now();
-  const [birth, data] = [said("DBIRTH", "n/a", 20, now), said("DDATA", "n/b", 21, now - 1_000)];
+  const [birth, data] = [
+    said("DBIRTH", "n/a", 20, now - 1_000),
+    said("DDATA", "n/b", 21, now - 1_000),
+  ];
   await site.publish(
     ...[birth, said("DDATA", "n/a", 90), said("DDEATH", "n/a"), birth, birth],
     ...[data, said("DDEATH", "n/b"), said("DBIRTH", "n/b", 91), data],
@@ -82,13 +85,29 @@ Deno.test("K17 a birth counts whatever its time is, but no repeat or restart und
   );
   const names = ["a", "b", "c", "d"];
   await site.expect(...names.map((name, n) => `hot/spBv1.0/g/DDATA/n/${name} firing ${90 + n}`));
-  assert.equal((await site.get("ingest/edge/last?topic=%2B/g/DDATA/n/b")).rows[0].temp, 21);
+  const temps = async (path: string) => (await site.get(path)).rows.map(({ temp }) => temp);
+  assert.deepEqual(await temps("ingest/edge/last?topic=%2B/g/DDATA/n/b"), [21]);
+  assert.deepEqual(await temps("ingest/edge/last?by=device&device=a&values=temp"), [90]);
+  assert.deepEqual(await temps("ingest/edge/devices?by=_sender&topic=%2B/g/DDATA/n/a"), [90]);
 
   // A changed rule judges the stored rows again.
   site.document.alerts.rules.hot = { ...HOT, above: 81 };
   await site.restart("kill");
   await site.publish(birth, said("DDATA", "n/marker", 99));
   await site.expect("hot/spBv1.0/g/DDATA/n/marker firing 99");
+});
+
+Deno.test("K17 a new rule on silence knows a repeated birth", async () => {
+  await using site = await siteWith({ hot: HOT });
+  const birth = said("DBIRTH", "n/vat", 1, Date.now() - 1_000);
+  await site.publish(birth, said("DDATA", "n/vat", 2));
+  site.document.alerts.rules.silent = { table: "edge", silent_for: "1s" };
+  await site.reload();
+  await site.expect("silent/spBv1.0/g/DDATA/n/vat firing null");
+  await site.restart("kill");
+  await site.publish(birth, said("DDATA", "n/marker", 99));
+  assert.equal((await site.retained())["silent/spBv1.0/g/DDATA/n/vat"], "firing");
+  assert.ok((await site.told()).every(({ state }) => state === "firing"));
 });
 
 Deno.test("K17 deaths and commands end no silence, and have none of their own", async () => {

@@ -24,7 +24,8 @@ export async function dies(site: AlertSite, topic: string, said: object) {
 export function siteWithLinks(rules: object, options?: SiteOptions) {
   return AlertSite.start({ rules }, {
     ...options,
-    edit: ({ ingest }) => ingest.routes.push(LINKS),
+    edit: ({ ingest }) =>
+      ingest.routes.push(LINKS, { filter: "hubs/+", table: "links", each: "items" }),
   });
 }
 
@@ -66,5 +67,15 @@ export async function assertWillsOutrank(options?: SiteOptions) {
   await site.publish(["links/all", { ts: now - HOUR, id: "c", state: "stored" }]);
   for (const id of ["a", "b"]) await dies(site, "links/all", { ts: now - HOUR, id, state: "off" });
   assert.deepEqual(await last("topic=links/all&by=id"), ["off", "off", "up"]);
-  await site.expect();
+  site.document.alerts.rules = { off: { ...lost, by: "id", equals: "off" } };
+  await site.restart("kill");
+  await site.expect("off/links/all/a firing off", "off/links/all/b firing off");
+  await site.publish(["links/all", { ts: now - 2 * HOUR, id: "a", state: "back" }]);
+  await site.expect("off/links/all/a resolved back");
+
+  const items = ["d", "e"].map((id) => ({ id, state: "up" }));
+  await site.publish(["hubs/h", { ts: now, items }]);
+  const gone = items.map((item) => ({ ...item, state: "gone" }));
+  await dies(site, "hubs/h", { ts: now - HOUR, items: gone });
+  assert.deepEqual(await last("topic=hubs/h&by=id"), ["gone", "gone"]);
 }

@@ -6,7 +6,9 @@
  */
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { type Cell, DOCUMENT, type IngestScan, type ScannedRow } from "../../storage/ingest.ts";
+import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
+import { isHistoricalRow } from "../payloads/sparkplug_marks.ts";
 import { inOrder } from "../queries/collectors.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
 import { type KnownWill, notedCell, type TableWills } from "./known_wills.ts";
@@ -14,9 +16,6 @@ import { sparkplugSender } from "./sender.ts";
 
 /** The most ids or senders that one scan lists. */
 const LISTED = 200;
-
-/** The broker writes a Sparkplug row's document, so this text is in it only as such a mark. */
-const HISTORICAL = '"historical":true';
 
 type Outranked = readonly [topic: string, will: KnownWill];
 
@@ -43,8 +42,8 @@ export class AfterWills {
     const ofPayload = columnsOf(table).flatMap(({ name, source }) => "path" in source ? name : []);
     this.#by = scan.newestBy ?? [];
     this.#naming = this.#by.filter((name) => ofPayload.includes(name));
-    const outdated = [...wills.all.values()].filter(({ id, note, topic }) =>
-      note.kind === "outdated" && id && id !== wills.ofSender(topic)?.id
+    const outdated = [...wills.all.values()].filter(({ id, note }) =>
+      note.kind === "outdated" && id
     );
     const among = new Map([["_id", outdated.slice(-LISTED).map(({ id }) => id!)]]);
     this.scan = outdated.length === 0 ? scan : { ...scan, except: { ...EVERY_ROW, among } };
@@ -127,12 +126,34 @@ export class AfterWills {
       columns: [...columns, "_topic", time, ...hasDeaths ? [DOCUMENT] : []],
       newestBy: [...new Set(["_topic", ...this.#by])],
     });
+    const births: ScannedRow[] = [];
     for await (const rows of arrivals) {
       for (const whole of rows) {
-        if (hasDeaths && `${whole.at(-1)}`.includes(HISTORICAL)) continue;
         const row = hasDeaths ? whole.slice(0, -1) as unknown as ScannedRow : whole;
-        if (Number(row.at(-1)) < to) this.#addArrival(row);
+        if (Number(row.at(-1)) >= to || hasDeaths && isHistoricalRow(`${whole.at(-1)}`)) continue;
+        const isBirth = hasDeaths && sparkplugSender(`${row.at(-2)}`)?.kind === "BIRTH";
+        if (isBirth && Number(row.at(-1)) >= FIRST_VALID_TIME) births.push(row);
+        else this.#addArrival(row);
       }
+    }
+    if (births.length > 0) await this.#addNewBirths(births);
+  }
+
+  /** A bridge may bring a retained birth again. It then has the time of one from before the death. */
+  async #addNewBirths(births: readonly ScannedRow[]): Promise<void> {
+    const { table, time } = this.scan;
+    const listed = (at: number) => [...new Set(births.map((row) => row.at(at)!))];
+    const among = new Map([["_topic", listed(-2)], [time, listed(-1)]]);
+    const scan = { ...EVERY_ROW, among, table, time: "_received_at", columns: ["_topic", time] };
+    const firstIds = new Map<string, number>();
+    for await (const rows of this.read(scan)) {
+      for (const [id, , ...birth] of rows) {
+        firstIds.set(`${birth}`, Math.min(id, firstIds.get(`${birth}`) ?? id));
+      }
+    }
+    for (const row of births) {
+      const deathId = this.#willOf(row, `${row.at(-2)}`)?.id ?? 0;
+      if ((firstIds.get(`${row.slice(-2)}`) ?? row[0]) > deathId) this.#addArrival(row);
     }
   }
 

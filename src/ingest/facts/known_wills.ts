@@ -68,6 +68,12 @@ export class TableWills {
     if (this.#last.get(will.topic) === will) this.#last.delete(will.topic);
   }
 
+  /** Returns when the last Sparkplug death of a topic's sender, or of its node, was received. */
+  diedAt(topic: string): number | undefined {
+    const will = this.ofSender(topic);
+    return will?.note.kind === "death" ? will.receivedAt : undefined;
+  }
+
   /** Returns the last Will that has ended the session of a topic's sender. */
   ofSender(topic: string): KnownWill | undefined {
     const last = this.#last;

@@ -10,12 +10,19 @@ import { columnsOf, type IngestTable, timeColumnOf } from "../../config/ingest/t
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
 import type { Provider } from "../../storage/contract.ts";
-import type { IngestScan, IngestStore, ScannedRow } from "../../storage/ingest.ts";
+import {
+  type Cell,
+  DOCUMENT,
+  type IngestScan,
+  type IngestStore,
+  type ScannedRow,
+} from "../../storage/ingest.ts";
 import { type MessageRecordRow, storeRows } from "../../storage/notes.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import { TABLE_WILL } from "../../storage/notes/table_kinds.ts";
 import type { BorrowedMessage } from "../../storage/record.ts";
 import { EVERY_ROW, ROWS_A_WRITE } from "../maintenance/removal.ts";
+import { isOutdatedRow } from "../payloads/sparkplug_marks.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
 import { AfterWills } from "./after_wills.ts";
 import { KnownWill, notedCell, TableWills, type WillNote } from "./known_wills.ts";
@@ -32,6 +39,8 @@ const BYTES_OF_A_WILL = 500;
 
 /** The id of a Will whose row was deleted, or never stored. */
 const NO_ROW = 0;
+
+type WillPlace = { readonly will: KnownWill; readonly at: number };
 
 /** These rows become part of the transaction that stores a Will. */
 export interface WillWrites {
@@ -105,14 +114,15 @@ export class WillNotes {
     read: ScanReader,
   ): Promise<AfterWills | undefined> {
     if (this.of(table.name).all.size === 0) return undefined;
-    return new AfterWills(await this.#located(table), table, scan, read);
+    return new AfterWills(await this.located(table), table, scan, read);
   }
 
   /**
    * Finds the ids of a table's Wills by their topics and times of receipt. Among the rows of one
    * millisecond the values decide, unless the columns have changed since.
+   * @throws StorageFailure
    */
-  async #located(table: IngestTable): Promise<TableWills> {
+  async located(table: IngestTable): Promise<TableWills> {
     const wills = this.of(table.name);
     const unknown = [...wills.all.values().filter(({ id }) => id === undefined)];
     const unreadable = this.store.unreadable?.(table.name) ?? [];
@@ -122,30 +132,34 @@ export class WillNotes {
     while (unknown.length > 0) {
       const some = unknown.splice(0, WILLS_A_SCAN)
         .map((will) => ({ will, at: will.receivedAt, isSettled: will.isSettled }));
-      const rows = await this.#rowsAt(table, some.map(({ at }) => at), columns);
+      const rows = await this.#rowsAt(table, some, [...columns, DOCUMENT]);
       for (const { will, at, isSettled } of some) {
         const found = rows.get(`${at} ${will.topic}`) ?? [];
         const isWill = (row: ScannedRow) =>
-          columns.every((name, i) => notedCell(row[3 + i]) === will.cell(name));
+          will.note.kind === "will"
+            ? columns.every((name, i) => notedCell(row[3 + i]) === will.cell(name))
+            : isOutdatedRow(`${row.at(-1)}`) === (will.note.kind === "outdated");
         will.id = (found.findLast(isWill) ?? found.at(-1))?.[0] ?? (isSettled ? NO_ROW : undefined);
       }
     }
     return wills;
   }
 
-  /** Returns the rows in the order of their ids, by their time of receipt and topic. */
-  async #rowsAt({ name }: IngestTable, times: readonly number[], columns: readonly string[]) {
-    const batches = await Array.fromAsync(this.store.scan({
-      ...EVERY_ROW,
-      among: new Map([["_received_at", [...new Set(times)]]]),
-      table: name,
-      time: "_received_at",
-      columns: ["_topic", ...columns],
-    }));
-    return Map.groupBy(
-      batches.flat().sort(([a], [b]) => a - b),
-      ([, at, topic]) => `${at} ${topic}`,
+  /** Returns the rows of these Wills' topics and times, in the order of their ids. */
+  async #rowsAt({ name }: IngestTable, places: readonly WillPlace[], columns: readonly string[]) {
+    const found = new Map(
+      places.map(({ at, will }) => [`${at} ${will.topic}`, [] as ScannedRow[]]),
     );
+    const among = new Map<string, Cell[]>([
+      ["_received_at", [...new Set(places.map(({ at }) => at))]],
+      ["_topic", [...new Set(places.map(({ will }) => will.topic))]],
+    ]);
+    const scan = { ...EVERY_ROW, among, table: name, time: "_received_at" };
+    for await (const rows of this.store.scan({ ...scan, columns: ["_topic", ...columns] })) {
+      for (const row of rows) found.get(`${row[1]} ${row[2]}`)?.push(row);
+    }
+    for (const rows of found.values()) rows.sort(([a], [b]) => a - b);
+    return found;
   }
 
   /** Call it when a clock step has moved rows, which a search may have missed meanwhile. */
@@ -162,7 +176,7 @@ export class WillNotes {
   async forgetErased(table: IngestTable): Promise<void> {
     const { all } = this.of(table.name);
     for (const will of all.values()) will.id = undefined;
-    await this.#located(table);
+    await this.located(table);
     const gone = [...all.values().filter(({ id }) => id === NO_ROW)];
     while (gone.length > 0) {
       const some = gone.splice(0, ROWS_A_WRITE).filter((will) => all.get(will.key) === will);

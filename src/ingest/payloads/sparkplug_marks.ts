@@ -5,6 +5,10 @@ import { valueAt } from "../../storage/tables/column_values.ts";
 /** This key is true in the document of an NDEATH whose bdSeq differs from the last birth's. */
 export const OUTDATED = "outdated";
 
+/** The broker writes a Sparkplug row's document, so these texts are in it only as marks. */
+export const isOutdatedRow = (doc: string) => doc.includes(`"${OUTDATED}":true`);
+export const isHistoricalRow = (doc: string) => doc.includes('"historical":true');
+
 /** An entry of `details`, or of the members of a template there. */
 interface MetricDetails {
   readonly name?: unknown;

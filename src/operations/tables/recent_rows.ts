@@ -1,7 +1,7 @@
 /** Reads the rows that a topic or a Sparkplug sender got last, for the list of devices. */
 import type { Column } from "../../config/ingest/table.ts";
 import { type SparkplugSender, sparkplugSender } from "../../ingest/facts/sender.ts";
-import { OUTDATED } from "../../ingest/payloads/sparkplug_marks.ts";
+import { isHistoricalRow, isOutdatedRow } from "../../ingest/payloads/sparkplug_marks.ts";
 import type { IngestQuery, IngestStore } from "../../storage/ingest.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
@@ -14,6 +14,7 @@ export interface RecentRow {
   readonly receivedAt: number;
   /** The value of the query's time column, or else the time of receipt. */
   readonly at: number;
+  readonly doc: string;
   readonly values: RowValues;
 }
 
@@ -29,6 +30,8 @@ export interface RecentRows {
   /** When the death arrived that ended the sender's last session. */
   readonly diedAt?: number;
 }
+
+const SENT_AT = { path: ["timestamp"], decimalComma: false };
 
 const has = ({ values }: RecentRow, key: string) =>
   values.found({ path: [key], decimalComma: false }) !== null;
@@ -67,9 +70,7 @@ export class RecentReader {
     const conditions = [{ column: name, is: ">=", value: least } as const];
     const from = birth.receivedAt;
     const { rows, next } = await this.#read({ topic, conditions, from, limit: FEW_ROWS });
-    const later = rows.filter((row) =>
-      row.id > birth.id && plausibleTime(row) >= plausibleTime(birth)
-    );
+    const later = rows.filter(({ id, doc }) => id > birth.id && !isHistoricalRow(doc));
     return later.sort((a, b) => plausibleTime(b) - plausibleTime(a)).at(0) ??
       (next === undefined ? null : undefined);
   }
@@ -82,22 +83,18 @@ export class RecentReader {
     );
     const bornId = birth.at(-1)?.id ?? 0;
     const isDistant = !isAll && data.every(({ id }) => id > bornId);
-    const bornAt = Math.max(...birth.map(plausibleTime));
-    // A node may send the history of an outage after its birth.
-    const rows =
-      (isDistant ? data.filter((row) => plausibleTime(row) >= bornAt) : [...data, ...birth]).sort((
-        a,
-        b,
-      ) =>
-        Number(b.id >= bornId) - Number(a.id >= bornId) || plausibleTime(b) - plausibleTime(a) ||
-        b.id - a.id
-      );
+    const births = new Set(birth);
+    // A node may send the history of an outage after its birth, and date its data by another clock.
+    const rank = (row: RecentRow) =>
+      row.id < bornId ? 0 : isHistoricalRow(row.doc) ? 1 : births.has(row) ? 2 : 3;
+    const rows = (isDistant ? data.filter((row) => rank(row) === 3) : [...data, ...birth])
+      .sort((a, b) => rank(b) - rank(a) || plausibleTime(b) - plausibleTime(a) || b.id - a.id);
     const deaths = await Promise.all(
       sender.deaths.map((each) =>
         this.#known.getOrInsertComputed(each, (topic) => this.#deaths(topic))
       ),
     );
-    const heardId = Math.max(bornId, ...data.map(({ id }) => id));
+    const heardId = Math.max(birth[0]?.id ?? 0, ...data.map(({ id }) => id));
     const [death] = deaths.flat().filter(({ id }) => id > heardId).sort((a, b) => a.id - b.id);
     return {
       rows,
@@ -108,22 +105,25 @@ export class RecentReader {
     };
   }
 
-  /** A birth can be large, so older ones are read only if the last cannot be decoded. */
+  /** A birth can be large, so older ones are read only if the last is a repeat or cannot be decoded. */
   async #lastBirth(topic: string): Promise<RecentRow[]> {
-    for (const limit of [1, FEW_ROWS]) {
+    for (const limit of [2, FEW_ROWS]) {
       const { rows, next } = await this.#read({ topic, limit });
-      const from = rows.find(isDecoded)?.receivedAt;
-      if (from !== undefined) {
-        return (await this.#read({ topic, from, limit: ROWS_OF_A_BIRTH })).rows.filter(isDecoded);
-      }
-      if (next === undefined) break;
+      const last = rows.find(isDecoded);
+      const isDated = last && Number(last.values.found(SENT_AT)) >= FIRST_VALID_TIME;
+      const first = isDated ? rows.findLast(({ doc }) => doc === last.doc) : last;
+      const isWhole = next === undefined || limit === FEW_ROWS;
+      if (!isWhole && (first === undefined || first !== last)) continue;
+      if (first === undefined) break;
+      const at = { from: first.receivedAt, to: first.receivedAt + 1 };
+      return (await this.#read({ topic, ...at, limit: ROWS_OF_A_BIRTH })).rows.filter(isDecoded);
     }
     return [];
   }
 
   async #deaths(topic: string): Promise<RecentRow[]> {
     const { rows } = await this.#read({ topic, limit: FEW_ROWS });
-    return rows.filter((row) => isDecoded(row) && !has(row, OUTDATED));
+    return rows.filter((row) => isDecoded(row) && !isOutdatedRow(row.doc));
   }
 
   /** The rows begin with the one that arrived last. */
@@ -132,7 +132,7 @@ export class RecentReader {
     const answer = await this.store.query({ table, conditions: [], ...query });
     const rows = answer.rows.filter(({ isJson }) => isJson).map(({ id, receivedAt, doc }) => {
       const values = new RowValues(query.topic, doc);
-      return { id, receivedAt, values, at: Number((time && values.cell(time)) ?? receivedAt) };
+      return { id, receivedAt, doc, values, at: Number((time && values.cell(time)) ?? receivedAt) };
     });
     return { rows, next: answer.next };
   }

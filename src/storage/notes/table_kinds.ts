@@ -170,7 +170,7 @@ export const ALERT_DEVICE = noteKind({
     checksum: figure,
     waitHasEnded: flag,
     birthId: text,
-    isInHistory: flag,
+    returnsTo: reading,
     changedAtOrigin: figure,
     announced: ALERT_MESSAGE,
     aliases: listOf(text),
