@@ -15,7 +15,7 @@ import { acl } from "./v1/users/acl.ts";
 import { alertsFor } from "./v1/alerts.ts";
 import { ConfigRoute } from "./v1/config.ts";
 import { consumers } from "./v1/channels/consumers.ts";
-import { TableRoutes } from "./tables/routes.ts";
+import type { TableRoutes } from "./tables/routes.ts";
 import { Overview } from "./v1/overview.ts";
 import { positionLost } from "./v1/channels/position_lost.ts";
 import { queue } from "./v1/channels/queues.ts";
@@ -81,14 +81,20 @@ export function routesOf(
     broker.context.log,
     clock,
   );
-  const { tables, data } = new TableRoutes(
-    broker,
-    deps.ingest,
-    deps.settings,
-    actions,
-    dashboard.topics,
-    deps.alerts,
-  );
+  let loaded: Promise<TableRoutes> | undefined;
+  // A broker whose tables nobody asks for does not pay for the code of queries.
+  const tableRoutes = () =>
+    loaded ??= import("./tables/routes.ts").then(({ TableRoutes }) =>
+      new TableRoutes(broker, deps.ingest, deps.settings, actions, dashboard.topics, deps.alerts)
+    );
+  const tables: HttpRoute = {
+    methods: ["GET", "DELETE"],
+    answer: async (call) => (await tableRoutes()).table(call),
+  };
+  const data: HttpRoute = {
+    methods: ["DELETE"],
+    answer: async (call) => (await tableRoutes()).data(call),
+  };
   const unguarded = () =>
     credentials().acl === undefined &&
     configuration.amqp!.listeners.some((listener) =>

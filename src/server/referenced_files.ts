@@ -1,4 +1,3 @@
-import { parseDefinitions } from "../amqp/definitions/document.ts";
 import { type Credentials, loadCredentials } from "../auth/credentials.ts";
 import { readSecrets } from "../bridge/client/secrets.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
@@ -49,6 +48,7 @@ export async function readReferencedFiles(
   }
   const definitionsFile = configuration.amqp?.definitionsFile;
   if (definitionsFile !== undefined) {
+    const { parseDefinitions } = await import("../amqp/definitions/document.ts");
     const bytes = files.read(definitionsFile, readFile, findings);
     const definitions = bytes && parseDefinitions(bytes);
     if (typeof definitions === "string") files.refuse(definitionsFile, definitions, findings);

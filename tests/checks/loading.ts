@@ -28,6 +28,7 @@ const OPTIONAL = [
   "src/http/",
   "src/import/",
   "src/mosquitto/",
+  "src/operations/tables/routes.ts",
   "src/operations/v1/users/run_time_users.ts",
   "src/platform/http/client.ts",
   "src/platform/http/connection_pool.ts",

@@ -34,7 +34,11 @@ const TYPOS: readonly (readonly [RegExp, (found: string) => string])[] = [
   ],
   [/^(```)/d, () => "is the fence of a Markdown block; remove the line"],
   [/^ *([a-z_]\w*) *=(?!=*$)/d, (key) => `has = after ${key}; write "${key}: " and then the value`],
-  [/: +([“”„‘’])/d, (mark) => `has the typographic quotation mark ${mark}; write a plain "`],
+  // The marks are escaped, since one character beyond ASCII doubles the memory of its whole bundle file.
+  [
+    /: +([\u201c\u201d\u201e\u2018\u2019])/d,
+    (mark) => `has the typographic quotation mark ${mark}; write a plain "`,
+  ],
   [/(\r)./d, () => "ends a line with a carriage return alone; save the file with Unix line ends"],
 ];
 

@@ -24,7 +24,7 @@ import {
   textResponse,
 } from "../../listeners/http/message.ts";
 import { Spool } from "../../listeners/http/spool.ts";
-import type { HttpRoute, OperationsCall } from "../router.ts";
+import type { OperationsCall } from "../router.ts";
 import { answerResponse } from "./answer_text.ts";
 import { DeviceList, parametersOfLast } from "./devices.ts";
 import { tableWithKeys, withColumnNames } from "./keys.ts";
@@ -76,20 +76,14 @@ export class TableRoutes {
   }
 
   /** Serves `ingest/<table>` and the paths below it. */
-  readonly tables: HttpRoute = {
-    methods: ["GET", "DELETE"],
-    answer: (call) => answered(() => this.#table(call)),
-  };
+  table(call: OperationsCall): Promise<HttpResponse> {
+    return answered(() => this.#table(call));
+  }
 
-  readonly data: HttpRoute = {
-    methods: ["DELETE"],
-    answer: ({ request, operator }) =>
-      this.actions.run(
-        request,
-        operator,
-        () => answered(() => this.#eraseTopics(request, operator)),
-      ),
-  };
+  data({ request, operator }: OperationsCall): HttpResponse | Promise<HttpResponse> {
+    const erase = () => answered(() => this.#eraseTopics(request, operator));
+    return this.actions.run(request, operator, erase);
+  }
 
   async #table({ request, names, operator }: OperationsCall): Promise<HttpResponse> {
     const ingest = this.tablesNow();
