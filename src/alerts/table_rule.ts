@@ -6,24 +6,21 @@ import { deviceBytes, type WatchedDevice } from "./device.ts";
 import { deviceText } from "./messages.ts";
 import {
   afterReading,
-  afterStart,
   afterTime,
   type ArrivedReading,
   ignoredForMs,
   isInDoubt,
-  isOlder,
   type OrderStep,
   UNHEARD,
 } from "./order.ts";
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings.ts";
-import { looksStored, replayed } from "./replay.ts";
+import { recallDevice } from "./recall.ts";
 import { showsLife } from "./resent.ts";
 import type { Provenance } from "./senders.ts";
 import { isBeforeBirth, isRepeated, outranks, standingAfter, yieldingTo } from "./standing.ts";
-import type { LastReadings, StoredReading } from "./stored_rows.ts";
+import type { LastReadings } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
-import { watchedTopic } from "./watched_topic.ts";
 
 /** The most devices that one rule watches. Half of the places are kept for those that are not well. */
 const MOST_DEVICES = 200_000;
@@ -246,20 +243,6 @@ export class TableRule {
     if (this.watch.find(device) === device) this.watch.note(device);
   }
 
-  /** Ends the alerts on topics that the rule no longer uses, or that an earlier release has used. */
-  endStrays(): void {
-    const { rule, watch } = this;
-    for (const device of watch.devices.values()) {
-      const { topic } = watchedTopic(rule, device.topic) ?? {};
-      if (topic === device.topic) continue;
-      const name = { topic: topic!, by: device.by };
-      if (topic !== undefined && device.dismissed && watch.find(name) === undefined) {
-        watch.end(watch.add(name), "", true);
-      }
-      watch.end(device, topic ? `its sender's alert is on ${topic}` : "the rule was changed");
-    }
-  }
-
   /** Returns the topics on which a device has a later row than the rule knows of. */
   topicsWithNews(lastRows: LastReadings): Set<string> {
     const news = lastRows.values()
@@ -275,9 +258,8 @@ export class TableRule {
       this.matched = true;
       const device = watch.find(reading) ?? this.#admit(reading);
       if (device === undefined) continue;
-      this.#recallBirth(device, reading);
-      if (this.isSilence) this.#recallSilence(device, reading);
-      else this.#recallValue(device, reading);
+      const order = recallDevice(this, device, reading, this.deps.time);
+      if (order !== undefined) this.#follow(device, { order });
       if (this.judging && !device.heard && isDismissed(device)) watch.end(device, "", true);
     }
     for (const [key, device] of watch.devices) {
@@ -291,51 +273,6 @@ export class TableRule {
         if (holds !== device.holds) watch.judge(device, holds);
       }
     }
-  }
-
-  #recallBirth(device: WatchedDevice, { birthId }: StoredReading): void {
-    if (birthId === undefined || birthId === device.birthId || device.isRanked) return;
-    device.birthId = birthId;
-    // A later start reads only the senders that have news.
-    if (this.isSilence && device.receivedAt !== undefined) this.watch.note(device);
-  }
-
-  #recallSilence(device: WatchedDevice, reading: StoredReading): void {
-    const { value, dated, receivedAt, checksum } = reading;
-    const time = reading.role === "birth" ? 0 : reading.time;
-    if (device.heard || dated !== undefined && dated === device.dated) return;
-    if (receivedAt <= (device.receivedAt ?? -Infinity)) return;
-    Object.assign(device, { value, time, dated, receivedAt, checksum });
-    this.watch.heardBefore(device, receivedAt);
-    if (this.rule.value && this.judging) this.watch.note(device);
-  }
-
-  #recallValue(device: WatchedDevice, reading: StoredReading): void {
-    const { rule, deps: { time } } = this;
-    const rows = reading.rows ?? [reading];
-    const { current, standing, order } = replayed(rows, rule, time, device.waitHasEnded);
-    const isOutdatedDeath = reading.role === "will" && current.role === "birth";
-    if (device.heard) {
-      // What has arrived during the search is newer, unless the table shows that it was late.
-      const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
-      if (!canBeLate || standing.time <= device.time || standing.time > time.wall()) return;
-      if (!device.dismissed) this.watch.report(device, current.value, meets(rule, current.value));
-    } else if (current.role !== undefined && reading.receivedAt < (device.receivedAt ?? 0)) {
-      // The search has not found the reading that has followed this birth or Will.
-      return;
-    } else if (isOlder(current, device) && !isOutdatedDeath) {
-      // The search may have ended within an upload, and then the note knows better.
-      if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
-      const isKnown = order.state === "fallen" || rows.some(({ role }) => role !== undefined);
-      if (!isKnown && looksStored(rows)) return;
-    }
-    Object.assign(device, standing, { value: current.value, birthId: device.birthId });
-    if (!device.heard) device.receivedAt = reading.receivedAt;
-    // A birth that ends a death may have no value by which `recall` could judge it.
-    if (this.judging && current.value === undefined && device.holds) {
-      this.watch.judge(device, false);
-    }
-    this.#follow(device, { order: afterStart(order, time.running()) });
   }
 
   #admit(reading: DeviceReading): WatchedDevice | undefined {

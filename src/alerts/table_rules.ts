@@ -15,6 +15,7 @@ import type { AlertJournal } from "./journal.ts";
 import { signatureOf, subjectsOf } from "./conditions.ts";
 import { erasedTest } from "./erased.ts";
 import { type DeviceName, WatchedRow } from "./readings.ts";
+import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
 import { hasRows, lastReadings, storedDevices } from "./stored_rows.ts";
 import { TableRule } from "./table_rule.ts";
@@ -98,7 +99,7 @@ export class TableRules {
     for (const each of rules) {
       // A device may have reported between its last note and a kill.
       if (isStart && each.isSilence) each.watch.paused = true;
-      each.endStrays();
+      endStrays(each);
     }
     for (const [table, ofTable] of Map.groupBy(rules, ({ rule }) => rule.table)) {
       await this.#read(table, ofTable);
