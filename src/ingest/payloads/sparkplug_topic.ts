@@ -20,7 +20,15 @@ const FORMS = [
   /^(.*?)\/[ND](BIRTH|DATA|DEATH|CMD)(\/[^/]*)(.*)$/s,
 ];
 
+/** The decoder, the births and each alert rule ask about one message in turn. */
+let last: readonly [topic: string, read: SparkplugTopic] | undefined;
+
 export function readSparkplugTopic(topic: string): SparkplugTopic {
+  if (last?.[0] !== topic) last = [topic, parsed(topic)];
+  return last[1];
+}
+
+function parsed(topic: string): SparkplugTopic {
   for (const form of FORMS) {
     const [, group, kind, node, device] = form.exec(topic) ?? [];
     if (kind === undefined) continue;
