@@ -333,10 +333,18 @@ function afterCurrent(
       Math.abs(sinceMs - (gapMs || sinceMs)) <= STEADY.share * sinceMs;
     gapMs = Math.max(sinceMs ?? 0, gapMs / 2);
   }
-  const habit = { heard, gapMs, isSteady, rapidGaps, mixedAt, uploaded };
+  const current = {
+    heard,
+    gapMs,
+    isSteady,
+    rapidGaps,
+    mixedAt,
+    uploaded,
+    state: "current",
+  } as const;
   return former === undefined || isBack
-    ? { ...habit, state: "current" }
-    : { ...habit, state: "fallen", former, readings };
+    ? current
+    : { ...current, state: "fallen", former, readings };
 }
 
 /**

@@ -2,7 +2,12 @@
 import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
-import { marksOf, type MetricMarks, OUTDATED } from "../ingest/payloads/sparkplug_marks.ts";
+import {
+  isHistoricalRow,
+  marksOf,
+  type MetricMarks,
+  OUTDATED,
+} from "../ingest/payloads/sparkplug_marks.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
 import { RowValues, valueAt } from "../storage/tables/column_values.ts";
@@ -45,6 +50,7 @@ const keySources = new WeakMap<RuleColumn, ColumnSource>();
 
 /** One row of a table, which all rules share. Its payload is parsed when a rule first needs it. */
 export class WatchedRow {
+  #doc = "";
   #parsed: unknown;
   #values: RowValues | undefined;
 
@@ -78,6 +84,7 @@ export class WatchedRow {
     const marks = rule.hasSparkplug && rule.value ? this.#marksOf(rule.value) : undefined;
     const isBirth = kind === "BIRTH" && !marks?.isHistorical;
     const role = isWill || kind === "DEATH" ? "will" : isBirth ? "birth" : undefined;
+    const session = role && kind && this.#session(isBirth, value);
     return {
       topic,
       by: name?.toString().toWellFormed(),
@@ -87,8 +94,10 @@ export class WatchedRow {
       receivedAt,
       role,
       diedAt,
-      ...marks,
-      ...role && kind && this.#session(isBirth, value),
+      measuredAt: marks?.measuredAt,
+      isHistorical: marks?.isHistorical,
+      bdSeq: session?.bdSeq,
+      birthId: session?.birthId,
     };
   }
 
@@ -117,6 +126,7 @@ export class WatchedRow {
   #read(): RowValues {
     if (this.#values === undefined) {
       const { doc, parsed } = this.document();
+      this.#doc = doc;
       this.#parsed = parsed ?? JSON.parse(doc);
       this.#values = new RowValues(this.topic, doc, this.#parsed);
     }
@@ -127,7 +137,8 @@ export class WatchedRow {
   #marksOf(column: RuleColumn): MetricMarks | undefined {
     const source = column.type === undefined ? this.#sourceOfKey(column) : column.source;
     if (source === undefined || "level" in source) return undefined;
-    return marksOf(this.#parsed, this.#values!.pathOf(source));
+    // Most rows have no mark, and the empty path spares the search for one.
+    return marksOf(this.#parsed, isHistoricalRow(this.#doc) ? this.#values!.pathOf(source) : []);
   }
 
   #cell(column: RuleColumn): ReadingValue | null {

@@ -120,7 +120,12 @@ export class TableRule {
       // A last reading in the future means that our clock was set back, and so it bars nothing.
       device.time > time.wall() ? { time: 0, measuredAt: device.measuredAt } : device,
       {
-        ...reading,
+        time: reading.time,
+        measuredAt: reading.measuredAt,
+        value: reading.value,
+        isHistorical: reading.isHistorical,
+        role: reading.role,
+        birthId: reading.birthId,
         at: time.running(),
         origin: isNew ? from.origin : undefined,
         mayBeResent: from.relayed && !isNew,

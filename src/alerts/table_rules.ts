@@ -9,7 +9,7 @@ import type { WillNotes } from "../ingest/facts/wills.ts";
 import { isWill } from "../broker/will_mark.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
-import { documentOf } from "../storage/tables/document.ts";
+import type { Document } from "../storage/tables/document.ts";
 import { isAlert } from "../topics/filter.ts";
 import type { AlertJournal } from "./journal.ts";
 import { signatureOf, subjectsOf } from "./conditions.ts";
@@ -165,16 +165,18 @@ export class TableRules {
     message: BorrowedMessage,
     rows: readonly (readonly [table: string, row: BorrowedMessage])[],
     sending: Sending | undefined,
+    parser: { documentOf(row: BorrowedMessage): Document },
   ): void {
     // Alerts about the rows of alerts could cause each other without end.
     if (isAlert(message.topic)) return;
     let from;
-    for (const [table, { topic, payload, timestamp, messageId }] of rows) {
+    for (const [table, stored] of rows) {
+      const { topic, payload, timestamp, messageId } = stored;
       const rules = this.#byTable.get(table);
       if (rules === undefined) continue;
       from ??= this.senders.provenanceOf(message, sending, rows.length);
       const document = () =>
-        payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : documentOf(payload);
+        payload.length > LONGEST_READ_BYTES ? { doc: "{}" } : parser.documentOf(stored);
       const at = toMilliseconds(timestamp);
       const facts = { diedAt: this.wills()?.of(table).diedAt(topic), isWill: isWill(message) };
       const row = new WatchedRow(topic, at, messageId || null, document, facts);

@@ -11,7 +11,7 @@ import {
   ownedMessage,
   recordSize,
 } from "../storage/record.ts";
-import { binaryDocument } from "../storage/tables/document.ts";
+import { binaryDocument, type Document, documentOf } from "../storage/tables/document.ts";
 import {
   type Decoded,
   faultOf,
@@ -48,6 +48,8 @@ export interface TableRoute {
  */
 const BYTES_OF_A_ROW = 1024;
 
+const LONGEST_KEPT_BYTES = 1024;
+
 const encoder = new TextEncoder();
 
 /** The rows that one published message adds to the SQL tables. One transaction stores them all. */
@@ -62,6 +64,7 @@ export class IngestedCopies implements Copies {
   #faults: [table: number, fault: PayloadFault][] | undefined;
   #birth: BirthWrites | undefined;
   #wills: WillWrites[] | undefined;
+  #read: { readonly row: BorrowedMessage; readonly document: Document } | undefined;
   readonly #routes: TableRoute[] = [];
 
   constructor(
@@ -143,6 +146,13 @@ export class IngestedCopies implements Copies {
     if (!isReading) (this.#others ??= new Set()).add(row);
   }
 
+  /** Parses a row for alerts. The check for misfits takes the result, if it is small enough to keep. */
+  documentOf(row: BorrowedMessage): Document {
+    const document = documentOf(row.payload);
+    if (row.payload.length <= LONGEST_KEPT_BYTES) this.#read = { row, document };
+    return document;
+  }
+
   defer(lost: (failure: StorageFailure) => void): boolean {
     // Later messages are decoded by a Sparkplug birth, so it is stored at once.
     if (this.#birth !== undefined) return false;
@@ -168,7 +178,8 @@ export class IngestedCopies implements Copies {
     }
     for (const row of this.rows) {
       if (row.kind !== "ingest") continue;
-      this.tables[row.table].accepted(row.message, !this.#others?.has(row));
+      const document = row.message === this.#read?.row ? this.#read.document : undefined;
+      this.tables[row.table].accepted(row.message, !this.#others?.has(row), document);
     }
   }
 

@@ -32,6 +32,7 @@ interface RowWatcher {
     message: BorrowedMessage,
     rows: readonly (readonly [table: string, row: BorrowedMessage])[],
     sending: Sending | undefined,
+    parser: Pick<IngestedCopies, "documentOf">,
   ) => void;
 }
 
@@ -283,7 +284,7 @@ export class Ingest implements Copying {
     if (request ? this.#refused.take(message, request) : this.#heard.has(message)) return copies;
     const rows = copies.rows.filter((row) => row.kind === "ingest")
       .map((row) => [this.tables[row.table].name, row.message] as const);
-    this.watcher.take(message, rows, request);
+    this.watcher.take(message, rows, request, copies);
     return copies;
   }
 }

@@ -12,7 +12,7 @@ import type { Log } from "../platform/log/log.ts";
 import type { IngestStore } from "../storage/ingest.ts";
 import { type BorrowedMessage, utf8Length } from "../storage/record.ts";
 import { numberOf, RowValues } from "../storage/tables/column_values.ts";
-import { documentOf } from "../storage/tables/document.ts";
+import { type Document, documentOf } from "../storage/tables/document.ts";
 import { withLatin1 } from "../storage/tables/repair.ts";
 import { repeatsKey } from "../storage/tables/repeated_keys.ts";
 import { FIRST_VALID_TIME, isEarlyTime } from "../storage/tables/times.ts";
@@ -150,7 +150,11 @@ export class TableCounts {
    * @param isReading true if the row should hold a measurement. It is then reported as a problem if
    *   all its columns are empty.
    */
-  accepted({ topic, payload, timestamp }: BorrowedMessage, isReading = true): void {
+  accepted(
+    { topic, payload, timestamp }: BorrowedMessage,
+    isReading = true,
+    document?: Document,
+  ): void {
     this.rows++;
     const at = toMilliseconds(timestamp);
     if (at < FIRST_VALID_TIME) this.undatedSpans.arrived("_received_at", topic, at);
@@ -163,7 +167,7 @@ export class TableCounts {
       if (isReading) this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
       return;
     }
-    const { doc, parsed, wrapped, latin1 } = documentOf(payload);
+    const { doc, parsed, wrapped, latin1 } = document ?? documentOf(payload);
     if (latin1) this.#count("doc", LATIN_1, topic, exampleOf(payload), at);
     const value = parsed ?? JSON.parse(doc);
     if (repeatsKey(doc, value)) this.#count("doc", REPEATED_KEY, topic, exampleOf(payload), at);

@@ -45,7 +45,19 @@ class JsonWriter {
     else if (value instanceof Uint8Array) this.#add(`"${encodeBase64(value)}"`);
     else if (value instanceof Map) this.#members(value, depth);
     else if (Symbol.iterator in value) this.#items(value as Iterable<unknown>, depth);
-    else this.#members(Object.entries(value), depth);
+    else this.#fields(value as Record<string, unknown>, depth);
+  }
+
+  #fields(fields: Record<string, unknown>, depth: number): void {
+    let before = "{";
+    for (const key of Object.keys(fields)) {
+      const field = fields[key];
+      if (field === undefined) continue;
+      this.#add(`${before}${JSON.stringify(key)}:`);
+      this.write(field, depth + 1);
+      before = ",";
+    }
+    this.#add(before === "{" ? "{}" : "}");
   }
 
   #items(items: Iterable<unknown>, depth: number): void {
