@@ -100,7 +100,7 @@ export class IngestedCopies implements Copies {
   #addDecoded(
     table: number,
     message: BorrowedMessage,
-    { docs, others = [], faults = [], isDeath }: Decoded,
+    { docs, others = [], faults = [], isDeath, isWritten }: Decoded,
     births: PayloadDecoder["births"],
   ): void {
     for (const fault of faults) (this.#faults ??= []).push([table, fault]);
@@ -112,6 +112,7 @@ export class IngestedCopies implements Copies {
         { ...bare, payload: encoder.encode(doc) },
         i > 0,
         !isDeath && i < docs.length,
+        isWritten,
       );
     }
     if (all.length === 0) this.#add(table, bare, false, false);
@@ -132,13 +133,20 @@ export class IngestedCopies implements Copies {
     }
   }
 
-  #add(table: number, message: BorrowedMessage, continues: boolean, isReading: boolean): void {
+  #add(
+    table: number,
+    message: BorrowedMessage,
+    continues: boolean,
+    isReading: boolean,
+    isDocument = false,
+  ): void {
     const row = {
       kind: "ingest",
       store: this.store,
       table,
       message,
       continues,
+      isDocument,
       offset: 0,
     } as const;
     this.rows.push(row);

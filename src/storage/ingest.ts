@@ -21,6 +21,8 @@ export interface IngestRow {
    * columns are equal.
    */
   readonly continues?: boolean;
+  /** True if the broker wrote the payload as a JSON object, so that storage need not parse it. */
+  readonly isDocument?: boolean;
   /** Always 0. The field exists so that all kinds of write have the same shape. */
   offset: number;
 }

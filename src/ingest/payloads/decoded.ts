@@ -34,6 +34,8 @@ export interface Decoded {
   readonly faults?: readonly PayloadFault[];
   /** True if the payload is stored as by a route without a decoder. There are then no `docs`. */
   readonly isUnchanged?: boolean;
+  /** True if the broker wrote every document as a JSON object, and copied none from the payload. */
+  readonly isWritten?: boolean;
   /** True for a Sparkplug death, whose rows may leave all columns empty. */
   readonly isDeath?: boolean;
   /** True for an NDEATH whose bdSeq differs from that of the node's last birth. */

@@ -120,7 +120,7 @@ export function decodeSparkplug(
   if (kind === "DATA" && reader.byAlias !== undefined && births.usedAlias?.(sender)) {
     faults.push({ ...MISSED_BIRTH, example: reader.byAlias });
   }
-  const facts = isDeath ? { faults, isDeath, isOutdated } : { faults };
+  const facts = isDeath ? { faults, isDeath, isOutdated } : { faults, isWritten: true };
   const commandKeys: ValueKeys = onlyCommands ? ["metrics", "commands"] : ["commands"];
   const keys: ValueKeys = kind === "CMD" ? commandKeys : ["metrics"];
   const document = (content: RowContent, isFirst: boolean) =>

@@ -1,3 +1,4 @@
+import { CONTINUES, IS_DOCUMENT } from "./ingest_messages.ts";
 import type { AmqpCopy } from "../amqp.ts";
 import type { ExtensionRow } from "../contract.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "../record.ts";
@@ -40,7 +41,8 @@ export function packExtensionRow(packer: Packer, row: ExtensionRow, first: numbe
     case "ingest": {
       const { messageId, topic, payload, timestamp } = row.message;
       const message = carrier(messageId, topic, payload, timestamp);
-      packer.add(message, RowKind.Ingest | first, row.table, row.continues ? 1 : 0, 0, 0n);
+      const marks = (row.continues ? CONTINUES : 0) | (row.isDocument ? IS_DOCUMENT : 0);
+      packer.add(message, RowKind.Ingest | first, row.table, marks, 0, 0n);
     }
   }
 }

@@ -46,3 +46,6 @@ export type TableRead =
   | { readonly op: "documents"; readonly table: string; readonly ids: readonly number[] }
   | { readonly op: "lastIds"; readonly tables: readonly string[] }
   | { readonly op: "rollupState"; readonly rollup: string };
+
+/** The bits of a packed row's `extra`, which stand for the fields of an `IngestRow`. */
+export const [CONTINUES, IS_DOCUMENT] = [1, 2];

@@ -42,8 +42,9 @@ export interface Document {
  * - Binary data becomes `{"payload_b64": ...}`.
  *
  * If invalid JSON can be repaired, the repaired fields are added beside `payload` or `payload_b64`.
+ * @param isDocument true if the payload is known to be a JSON object. The result then lacks `parsed`.
  */
-export function documentOf(payload: Uint8Array): Document {
+export function documentOf(payload: Uint8Array, isDocument = false): Document {
   let text: string;
   try {
     text = DECODER.decode(payload);
@@ -54,6 +55,7 @@ export function documentOf(payload: Uint8Array): Document {
     const fixed = isText && repaired(withLatin1(payload), doc);
     return fixed ? { ...fixed, latin1: true } : { doc, wrapped: true };
   }
+  if (isDocument && isShallow(text)) return { doc: text, text };
   const json = text.startsWith("\u{feff}") ? text.slice(1) : text;
   const parsed = parse(json);
   if (parsed === undefined) {

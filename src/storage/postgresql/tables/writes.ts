@@ -5,6 +5,7 @@ import { epochOf } from "../../../platform/time/stepping_clock.ts";
 import type { Write } from "../../database/messages.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 import type { RollupChange } from "../../ingest.ts";
+import { CONTINUES, IS_DOCUMENT } from "../../database/ingest_messages.ts";
 import { documentOf } from "../../tables/document.ts";
 import { BUCKET, changedColumns, changedFigures, figureCells } from "../../tables/figures.ts";
 import { definitionAfter } from "../../tables/rollup_definition.ts";
@@ -185,8 +186,8 @@ function inserter(maintenance: TableMaintenance): (rows: PackedRow[]) => Stateme
     quoted(table.name)
   } t WHERE ${same} OFFSET 0)`;
   return (packed) => {
-    const rows = packed.map(({ topic, timestamp, messageId, payload }) => {
-      const { doc } = documentOf(payload);
+    const rows = packed.map(({ topic, timestamp, messageId, payload, extra }) => {
+      const { doc } = documentOf(payload, (extra & IS_DOCUMENT) !== 0);
       return [topic, toMilliseconds(timestamp), messageId || null, doc, ...cells(topic, doc)];
     });
     // Skip the duplicate check until its index exists, or every publish would scan the whole table.
@@ -199,7 +200,7 @@ function inserter(maintenance: TableMaintenance): (rows: PackedRow[]) => Stateme
     const owners = new Map<string, number>();
     let message = 0;
     const firsts = rows.filter((row, i) => {
-      if (packed[i].extra === 0) message = i;
+      if ((packed[i].extra & CONTINUES) === 0) message = i;
       const key = unique.map((name) => row[names.indexOf(name)]);
       if (key.includes(null)) return true;
       const text = JSON.stringify(key);

@@ -3,7 +3,7 @@ import { IngestStamps } from "./stamps.ts";
 import type { IngestTable } from "../../ingest.ts";
 import { documentOf } from "../../tables/document.ts";
 import { beginsWith, indexesOf } from "../../../config/ingest/table.ts";
-import type { TableWrite } from "../../database/ingest_messages.ts";
+import { CONTINUES, IS_DOCUMENT, type TableWrite } from "../../database/ingest_messages.ts";
 import { buildIndexes } from "./index_building.ts";
 import { isInSchema } from "./index_list.ts";
 import { keyRewriter } from "./indexed_keys.ts";
@@ -93,8 +93,13 @@ export class IngestRows {
   }
 
   publish(row: IngestedMessage): void {
-    const { doc, text } = documentOf(row.payload);
-    this.#insert(row.tag, this.#valuesOf(row, doc), text === undefined, row.extra === 1);
+    const { doc, text } = documentOf(row.payload, (row.extra & IS_DOCUMENT) !== 0);
+    this.#insert(
+      row.tag,
+      this.#valuesOf(row, doc),
+      text === undefined,
+      (row.extra & CONTINUES) !== 0,
+    );
   }
 
   /** Queues a row for a batched insert. The caller must call `flush` before it commits. */
@@ -102,7 +107,8 @@ export class IngestRows {
     const { tag, payload } = row;
     if (this.tables[tag].unique !== undefined) return this.publish(row);
     const queued = this.#queued[tag];
-    if (queued.push(this.#valuesOf(row, documentOf(payload).doc)) < ROWS_AT_ONCE) return;
+    const { doc } = documentOf(payload, (row.extra & IS_DOCUMENT) !== 0);
+    if (queued.push(this.#valuesOf(row, doc)) < ROWS_AT_ONCE) return;
     this.#batchInserts[tag].run(...([] as Values[number][]).concat(...queued.splice(0)));
   }
 
