@@ -154,6 +154,8 @@ export class SentStream {
       this.#review();
     }
     await this.save();
+    // A tick may have begun the seek meanwhile. Until its end the bridge would seem to be up to date.
+    await this.#moves.ended();
     await this.#resend();
     return true;
   }
