@@ -36,6 +36,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
         allowAnonymous: true,
       }],
       minProtocolVersion: 3,
+      sparkplug: { certificates: false, requestRebirth: false },
       aclFile: undefined,
       controlCharacters: "allow",
       sysIntervalMs: undefined,
