@@ -135,10 +135,18 @@ export async function importScenario(
       (_, n) => `m,topic=bulk/a n=${n}i ${daysAgo(1) + n}000000\n`,
     ).join("");
     const args = site.argumentsOf("bulk", lines, []);
-    const child = new Deno.Command(executable(), { args, stdout: "null" }).spawn();
+    const child = new Deno.Command(executable(), { args, stdout: "null", stderr: "piped" }).spawn();
+    let ended: Deno.CommandOutput | undefined;
+    const output = child.output().then((outcome) => ended = outcome);
     await until(
       "the first commit",
-      async () => await count(broker, "bulk") > 0,
+      async () => {
+        if (ended === undefined) return await count(broker, "bulk") > 0;
+        const said = new TextDecoder().decode(ended.stderr);
+        assert.ok(ended.success, `the import ended with ${ended.signal ?? ended.code}: ${said}`);
+        assert.ok(await count(broker, "bulk") > 0, `the import ended without a row: ${said}`);
+        return true;
+      },
       patient(60_000),
       2,
     );
@@ -148,7 +156,7 @@ export async function importScenario(
       // On a busy machine it can end before this test gets its turn.
       if (!(error instanceof TypeError)) throw error;
     }
-    await child.status;
+    await output;
     assert.match(await site.imports("bulk", lines), /an earlier import of this file has stored/);
     assert.equal(await count(broker, "bulk"), ROWS);
   });

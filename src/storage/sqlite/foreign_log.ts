@@ -1,12 +1,17 @@
 /** Decides whether a write-ahead log belongs to the database beside it. */
-import { DatabaseSync } from "node:sqlite";
 import { behindLinks, inodeAt } from "../../platform/files.ts";
 import { isLocked } from "../../platform/locked_files.ts";
 import { StorageFailure } from "../contract.ts";
 import { isDamaged } from "./result_codes.ts";
 import { SALVAGING } from "../unfinished.ts";
 import { holdsHeaderOfCopy, neverHadLog } from "./log_file.ts";
-import { firstReadFailure, openToInspect, pragma, sizeOf } from "./workers/connection.ts";
+import {
+  firstReadFailure,
+  openToInspect,
+  openWaiting,
+  pragma,
+  sizeOf,
+} from "./workers/connection.ts";
 
 /**
  * Returns true if a log that is not empty lies beside `path`, and is not that database's. SQLite
@@ -65,7 +70,7 @@ export function foldAdoptedLog(path: string): void {
     if (isLeftToSqlite(error)) return;
     throw error;
   }
-  using database = new DatabaseSync(path);
+  using database = openWaiting(path);
   firstReadFailure(database);
 }
 

@@ -1,4 +1,4 @@
-import { DatabaseSync, type StatementSync } from "node:sqlite";
+import { DatabaseSync, type DatabaseSyncOptions, type StatementSync } from "node:sqlite";
 import { behindLinks, inodeAt } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../platform/temporary_folder.ts";
@@ -11,8 +11,9 @@ import { unlessLocked } from "../../../platform/locked_files.ts";
 import { refuseEmptied } from "../log_file.ts";
 import { advisedText, reportDamage, showsDamage } from "../damage.ts";
 
-/** How long a statement waits when another program holds the write lock. */
+/** How long a statement waits when another program holds a lock. */
 export const BUSY_TIMEOUT_MS = 5000;
+const RETRY_EVERY_MS = 10;
 
 /**
  * The size to which the write-ahead log file is truncated when SQLite starts to reuse it. Keeping a
@@ -65,12 +66,37 @@ export function failureOf(error: unknown, filePath: string): Failure {
   };
 }
 
+/**
+ * Use it for every file that another program may open. Even a reader locks others out for a moment:
+ * the first connection while it rebuilds the log's index, and the last one while it removes the log.
+ * See section 9 of https://sqlite.org/wal.html.
+ */
+export function openWaiting(filePath: string, options: DatabaseSyncOptions = {}): DatabaseSync {
+  return new DatabaseSync(filePath, { ...options, timeout: BUSY_TIMEOUT_MS });
+}
+
+/**
+ * Returns the new journal mode. The switch turns a read into a write, and SQLite does not wait for
+ * another writer then, whatever the timeout.
+ */
+function switchToLog(database: DatabaseSync): unknown {
+  const deadline = performance.now() + BUSY_TIMEOUT_MS;
+  for (;;) {
+    try {
+      return pragma(database, "journal_mode=WAL").journal_mode;
+    } catch (error) {
+      if (sqliteCode(error) !== SQLITE_BUSY || performance.now() >= deadline) throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_EVERY_MS);
+    }
+  }
+}
+
 /** The file must already exist. */
 export function openForWriting(filePath: string, pageSize = PAGE_SIZE): DatabaseSync {
-  const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
+  const database = openWaiting(filePath);
   try {
     pragma(database, `page_size=${pageSize}`);
-    const mode = pragma(database, "journal_mode=WAL").journal_mode;
+    const mode = switchToLog(database);
     if (mode !== "wal") throw new Error(`this filesystem admits no write-ahead log (${mode})`);
     pragma(database, "synchronous=NORMAL");
     pragma(database, "foreign_keys=1");
@@ -165,7 +191,7 @@ export function openLeavingNoFile(path: string, avoidsCopy = false): DatabaseSyn
   const filePath = behindLinks(path);
   refuseEmptied(filePath);
   if (sizeOf(`${filePath}-shm`) > 0 && inodeAt(`${filePath}-wal`) !== undefined) {
-    return new DatabaseSync(filePath, { readOnly: true, timeout: BUSY_TIMEOUT_MS });
+    return openWaiting(filePath, { readOnly: true });
   }
   const why = "no broker has it open";
   const { size } = Deno.statSync(filePath);
@@ -190,7 +216,7 @@ export function mayWriteAsOwner(path: string): boolean {
 export function openInPlace(filePath: string, isInUse = false): DatabaseSync {
   refuseEmptied(filePath);
   const readOnly = isInUse || sizeOf(filePath + "-wal") > 0;
-  const database = new DatabaseSync(filePath, { readOnly, timeout: BUSY_TIMEOUT_MS });
+  const database = openWaiting(filePath, { readOnly });
   try {
     pragma(database, "query_only=1");
     return database;
@@ -248,7 +274,7 @@ export function prepareAll<Texts extends Readonly<Record<string, string>>>(
 function openAgain(filePath: string, files: readonly OpenedFile[] = []): DatabaseSync {
   demandSameFiles(files);
   refuseEmptied(filePath);
-  const database = new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS });
+  const database = openWaiting(filePath);
   try {
     demandSameFiles(files);
     return database;

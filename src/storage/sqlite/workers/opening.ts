@@ -1,10 +1,10 @@
-import { DatabaseSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 import { createPrivate, removeIfThere } from "../../../platform/files.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import { SQLITE_NOTADB, sqliteCode } from "../result_codes.ts";
 import { type Message, recordSize } from "../../record.ts";
 import { BOUNDED_PAGE_SIZE, PAGE_SIZE } from "../page_size.ts";
-import { isFull, openForWriting, pragma, sizeOf } from "./connection.ts";
+import { isFull, openForWriting, openWaiting, pragma, sizeOf } from "./connection.ts";
 import type { Opened, OpenWriter, Say } from "../file_messages.ts";
 import type { AddedStores } from "../../database/messages.ts";
 import { parseHeaders } from "../../database/message_text.ts";
@@ -211,7 +211,7 @@ function freeBytes(database: DatabaseSync): number {
 function inspect({ filePath, checks }: OpenWriter): boolean {
   refuseEmptied(filePath);
   const readOnly = sizeOf(filePath + "-wal") > 0;
-  using database = new DatabaseSync(filePath, { readOnly });
+  using database = openWaiting(filePath, { readOnly });
   if (isEmpty(database)) return true;
   if (checks) checkAtStart(database);
   return false;
