@@ -17,7 +17,10 @@ export interface Described {
   readonly key: unknown;
   readonly attributes: Attributes;
   readonly children: readonly Content[];
-  /** Fills the element at each redraw, in place of `children`. */
+  /**
+   * Fills the element at each redraw, in place of `children`. It runs when the rest of the document
+   * is up to date, so it may measure the element.
+   */
   readonly fill?: (element: HTMLElement) => void;
 }
 
@@ -57,6 +60,12 @@ function visible(text: string | number): string {
  * focus, selection and screen readers are not disturbed.
  */
 export function patch(parent: Element, children: readonly Content[]): void {
+  const fills: (() => void)[] = [];
+  patchChildren(parent, children, fills);
+  for (const fill of fills) fill();
+}
+
+function patchChildren(parent: Element, children: readonly Content[], fills: (() => void)[]): void {
   const wanted = new Map<string, Described | string>();
   (children as unknown[]).flat(Infinity).forEach((each, i) => {
     if (each === undefined || each === null || each === false) return;
@@ -76,7 +85,7 @@ export function patch(parent: Element, children: readonly Content[]): void {
     places.set(node, place);
     if (node === next) next = next.nextSibling;
     else parent.insertBefore(node, next);
-    if (typeof child !== "string") update(node as HTMLElement, child);
+    if (typeof child !== "string") update(node as HTMLElement, child, fills);
     else if (node.nodeValue !== child) node.nodeValue = child;
   }
 }
@@ -88,8 +97,13 @@ function create(child: Described | string): ChildNode {
     : document.createElement(child.tag);
 }
 
-function update(node: HTMLElement, { attributes, children, fill }: Described): void {
-  if (fill === undefined) patch(node, children);
+function update(
+  node: HTMLElement,
+  { attributes, children, fill }: Described,
+  fills: (() => void)[],
+): void {
+  if (fill === undefined) patchChildren(node, children, fills);
+  else fills.push(() => fill(node));
   const before = drawnAttributes.get(node);
   for (const name of Object.keys({ ...before, ...attributes })) {
     const value = attributes[name];
@@ -99,5 +113,4 @@ function update(node: HTMLElement, { attributes, children, fill }: Described): v
     else node.setAttribute(name, String(value));
   }
   drawnAttributes.set(node, attributes);
-  fill?.(node);
 }

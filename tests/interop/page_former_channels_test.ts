@@ -4,6 +4,7 @@ import { fill } from "../../bench/support/traffic.ts";
 import { restartWith } from "../operations/former_channels.ts";
 import { PASSWORD, Plant } from "../operations/plant.ts";
 import { Browser } from "./browser.ts";
+import { assertFits } from "./page_width.ts";
 
 const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
 
@@ -19,7 +20,7 @@ Deno.test("05 17.51 the warning of a former channel leads to its drop", async ()
     await browser.click("#problems a[href^='#channels']");
     await browser.until("#former-list", "40 records");
     await browser.screenshot(`${SHOTS}former-${width}.png`);
-    assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), width);
+    await assertFits(browser, width);
   }
   await browser.click("#former-list tr:nth-child(2) button.danger");
   await browser.until("dialog", "This deletes 40 records");

@@ -5,6 +5,7 @@ import { PASSWORD, Plant } from "../operations/plant.ts";
 import { left, published, subscribed, takenAll } from "../support/clients.ts";
 import { sleep, until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
+import { assertFits } from "./page_width.ts";
 
 const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
 const MARKUP = "<img src=x onerror=alert(1)>";
@@ -44,7 +45,7 @@ Deno.test("a record is found by its time, and a group is rewound to it", async (
     await t.step(name, async () => {
       const shot = async (what: string) => {
         await browser.screenshot(`${SHOTS}records-${name}-${what}.png`);
-        assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), width);
+        await assertFits(browser, width);
       };
       const login = { user: "keeper", password: PASSWORD, timeZone: "Asia/Kolkata" };
       await browser.open({ url: `${plant.url}#channels`, width, height, ...login });

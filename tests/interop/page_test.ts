@@ -7,6 +7,7 @@ import { freePort } from "../support/ports.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
+import { assertFits, assertWidth, WIDTH, type Width } from "./page_width.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { openDatabase } from "../support/database.ts";
 
@@ -119,10 +120,11 @@ Deno.test("05 17.12 the page in a browser", async (t) => {
             await browser.until("tr", "state.*running");
           }
           await browser.until("main", `^(?!.*Reading…).*${text}`);
-          const [wide, high, images] = await browser.evaluate<number[]>(
-            "[document.documentElement.scrollWidth, document.body.scrollHeight, document.images.length]",
+          await assertFits(browser, width, name);
+          const [high, images] = await browser.evaluate<number[]>(
+            "[document.body.scrollHeight, document.images.length]",
           );
-          assert.deepEqual([wide, high < 2_500, images], [width, true, 0], name);
+          assert.deepEqual([high < 2_500, images], [true, 0], name);
           if (CAMPAIGN === 1 && !/overview|topics|welds/.test(name)) continue;
           for (const scheme of ["light", "dark"] as const) {
             await browser.scheme(scheme);
@@ -134,6 +136,34 @@ Deno.test("05 17.12 the page in a browser", async (t) => {
       }
     },
   );
+
+  await t.step("a new plot has the width of its place before the next frame", async () => {
+    await view("overview");
+    await browser.until("[data-series=connected]", "Connected");
+    // The observer runs as soon as uPlot has sized the plots, so no frame can correct them first.
+    const [page, excess] = await browser.evaluate<[Width, number[]]>(`new Promise((resolve) => {
+      new MutationObserver((_, observer) => {
+        const plots = [...document.querySelectorAll(".u-wrap")];
+        if (!document.querySelector("#holders-list") || !plots.at(-1)?.style.width) return;
+        observer.disconnect();
+        resolve([${WIDTH}, plots.map((each) => each.clientWidth - each.closest(".chart").clientWidth)]);
+      }).observe(document.body, { subtree: true, childList: true, attributes: true });
+      location.hash = "storage";
+    })`);
+    assertWidth(page, 1280);
+    assert.deepEqual(excess, [0, 0, 0]);
+  });
+
+  await t.step("a plot whose place has shrunk does not widen the page", async () => {
+    const page = await browser.evaluate<Width>(`{
+      const { style } = document.querySelector("main");
+      style.paddingLeft = "50vw";
+      const page = ${WIDTH};
+      style.paddingLeft = "";
+      page;
+    }`);
+    assertWidth(page, 1280);
+  });
 
   await t.step(
     "plots reach back before the restart, with scale, time and the pointed value",

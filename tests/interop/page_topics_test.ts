@@ -6,6 +6,7 @@ import { ShortStart } from "../operations/short_start.ts";
 import { published, subscribed } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
 import { Browser } from "./browser.ts";
+import { assertFits } from "./page_width.ts";
 
 const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
 const MARKUP = "<img src=x onerror=alert(1)>";
@@ -102,15 +103,15 @@ ingest:
     }`);
     await browser.until("#plot .figures", "max 12values 3");
     await browser.until("#last-list", "^(?![^]*Choose)[^]*meter/b");
-    assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), 390);
+    await assertFits(browser, 390);
     await browser.screenshot(`${SHOTS}receipt-390.png`);
   });
 
   await t.step("every new view fits a screen and a phone, and markup stays text", async () => {
     const shown = async (name: string, width: number, selector: string, text: string) => {
       await browser.until(selector, `^(?!.*Reading…)[^]*${text}`);
-      const facts = "[document.documentElement.scrollWidth, document.images.length]";
-      assert.deepEqual(await browser.evaluate(facts), [width, 0], name);
+      await assertFits(browser, width, name);
+      assert.equal(await browser.evaluate("document.images.length"), 0, name);
       await browser.screenshot(`${SHOTS}${name}-${width}.png`);
     };
     for (const width of [390, 1280]) {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { PASSWORD, Site } from "../auth/users/site.ts";
 import { Browser } from "./browser.ts";
+import { assertFits } from "./page_width.ts";
 
 const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
 const MAC = "AA:BB:CC:00:11:22";
@@ -65,10 +66,8 @@ Deno.test("G3.12 the page adds, changes, disables and removes a user", async () 
   await open("admin", 390);
   await browser.until("main", "<img src=x");
   await browser.screenshot(`${SHOTS}users-390.png`);
-  assert.deepEqual(
-    await browser.evaluate("[document.documentElement.scrollWidth, document.images.length]"),
-    [390, 0],
-  );
+  await assertFits(browser, 390);
+  assert.equal(await browser.evaluate("document.images.length"), 0);
 
   await open("everything", 1280);
   await browser.until("#users-scope", "--passwd scope");

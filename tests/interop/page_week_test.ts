@@ -7,6 +7,7 @@ import { openDatabase } from "../support/database.ts";
 import { FirstHour } from "../support/first_hour.ts";
 import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
+import { assertFits } from "./page_width.ts";
 
 const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -129,7 +130,7 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
     }`);
   };
   const shot = async (name: string, width = 1280) => {
-    assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), width, name);
+    await assertFits(browser, width, name);
     await browser.screenshot(`${SHOTS}week-${name}-${width}.png`);
   };
   const exported = async () =>
