@@ -3,8 +3,8 @@ import { columnName } from "../config/ingest/names.ts";
 import type { Column, ColumnSource } from "../config/ingest/table.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
 import {
-  isHistoricalRow,
   marksOf,
+  mayBeHistorical,
   type MetricMarks,
   OUTDATED,
 } from "../ingest/payloads/sparkplug_marks.ts";
@@ -138,7 +138,7 @@ export class WatchedRow {
     const source = column.type === undefined ? this.#sourceOfKey(column) : column.source;
     if (source === undefined || "level" in source) return undefined;
     // Most rows have no mark, and the empty path spares the search for one.
-    return marksOf(this.#parsed, isHistoricalRow(this.#doc) ? this.#values!.pathOf(source) : []);
+    return marksOf(this.#parsed, mayBeHistorical(this.#doc) ? this.#values!.pathOf(source) : []);
   }
 
   #cell(column: RuleColumn): ReadingValue | null {

@@ -33,10 +33,11 @@ interface Metric {
   historical?: 1;
   properties?: Uint8Array;
   int?: number;
+  flag?: 1;
   template?: { members: Metric[]; parameters?: Uint8Array[]; ref?: string; definition?: 1 };
 }
 
-function metric({ name, alias, at, type, historical, properties, int, template }: Metric) {
+function metric({ name, alias, at, type, historical, properties, int, flag, template }: Metric) {
   const inner: Uint8Array | undefined = template && fields({
     2: template.members.map(metric),
     3: template.parameters,
@@ -51,6 +52,7 @@ function metric({ name, alias, at, type, historical, properties, int, template }
     5: historical,
     9: properties,
     10: int,
+    14: flag,
     18: inner,
   });
 }

@@ -5,9 +5,16 @@ import { valueAt } from "../../storage/tables/column_values.ts";
 /** This key is true in the document of an NDEATH whose bdSeq differs from the last birth's. */
 export const OUTDATED = "outdated";
 
-/** The broker writes a Sparkplug row's document, so these texts are in it only as marks. */
-export const isOutdatedRow = (doc: string) => doc.includes(`"${OUTDATED}":true`);
-export const isHistoricalRow = (doc: string) => doc.includes('"historical":true');
+/** Spares most rows the search for a mark. A metric or property of that name has this text too. */
+export const mayBeHistorical = (doc: string) => doc.includes('"historical":true');
+
+export function isHistoricalRow(doc: string): boolean {
+  return mayBeHistorical(doc) && hasHistory(valueAt(JSON.parse(doc), ["details"]));
+}
+
+export function isOutdatedRow(doc: string): boolean {
+  return doc.includes(`"${OUTDATED}":true`) && valueAt(JSON.parse(doc), [OUTDATED]) === true;
+}
 
 /** An entry of `details`, or of the members of a template there. */
 interface MetricDetails {
@@ -42,6 +49,13 @@ export function marksOf(document: unknown, path: DocumentPath): MetricMarks {
   // A message with too many samples is one row, which has the message's time.
   const ownTime = timeOf(entries.at(-1)!.timestamp) || Infinity;
   return { isHistorical: true, measuredAt: Math.min(ownTime, sentAt ?? Infinity) };
+}
+
+function hasHistory(entries: unknown): boolean {
+  return Array.isArray(entries) &&
+    entries.some((entry?: MetricDetails) =>
+      entry?.historical === true || hasHistory(entry?.template?.members)
+    );
 }
 
 function isMarked(entry: MetricDetails, [name, ...rest]: DocumentPath): boolean {
