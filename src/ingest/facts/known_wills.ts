@@ -9,7 +9,7 @@ import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
 import { documentOf } from "../../storage/tables/document.ts";
 import { LONGEST_READ_BYTES } from "../payloads/decoded.ts";
-import { sparkplugSender } from "./sender.ts";
+import { readSparkplugTopic } from "../payloads/sparkplug_topic.ts";
 
 export type WillNote = NoteOf<typeof TABLE_WILL>;
 
@@ -56,16 +56,23 @@ export class TableWills {
   readonly all = new Map<string, KnownWill>();
   /** By topic, the last one that is not outdated. */
   readonly #last = new Map<string, KnownWill>();
+  /** Those of `#last` that are on the topic of a Sparkplug death, by their senders. */
+  readonly #deaths = new Map<string, KnownWill>();
 
   add(will: KnownWill): void {
     this.all.delete(will.key);
     this.all.set(will.key, will);
-    if (will.note.kind !== "outdated") this.#last.set(will.topic, will);
+    if (will.note.kind === "outdated") return;
+    this.#last.set(will.topic, will);
+    const { kind, sender } = readSparkplugTopic(will.topic);
+    if (kind === "DEATH") this.#deaths.set(sender, will);
   }
 
   delete(will: KnownWill): void {
     this.all.delete(will.key);
     if (this.#last.get(will.topic) === will) this.#last.delete(will.topic);
+    const { sender } = readSparkplugTopic(will.topic);
+    if (this.#deaths.get(sender) === will) this.#deaths.delete(sender);
   }
 
   /** Returns when the last Sparkplug death of a topic's sender, or of its node, was received. */
@@ -76,10 +83,10 @@ export class TableWills {
 
   /** Returns the last Will that has ended the session of a topic's sender. */
   ofSender(topic: string): KnownWill | undefined {
-    const last = this.#last;
-    if (last.size === 0) return undefined;
-    const [own, ofNode] = sparkplugSender(topic)?.deaths.map((each) => last.get(each)) ?? [];
-    if (own === undefined || ofNode === undefined) return own ?? ofNode ?? last.get(topic);
+    if (this.#deaths.size === 0) return this.#last.get(topic);
+    const { kind, sender, node } = readSparkplugTopic(topic);
+    const [own, ofNode] = [kind && this.#deaths.get(sender), kind && this.#deaths.get(node)];
+    if (own === undefined || ofNode === undefined) return own ?? ofNode ?? this.#last.get(topic);
     return own.receivedAt > ofNode.receivedAt ? own : ofNode;
   }
 }

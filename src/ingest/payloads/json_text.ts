@@ -39,9 +39,11 @@ class JsonWriter {
 
   write(value: unknown, depth: number): void {
     if (depth > DEEPEST) throw new RangeError(`nested deeper than ${DEEPEST}`);
-    if (typeof value === "bigint" || typeof value === "boolean") this.#add(String(value));
-    else if (typeof value !== "object" || value === null) this.#add(JSON.stringify(value ?? null));
-    else if (value instanceof SerialisedJson) this.#add(value.text);
+    if (typeof value === "bigint" || typeof value === "boolean" || Number.isFinite(value)) {
+      this.#add(String(value));
+    } else if (typeof value !== "object" || value === null) {
+      this.#add(JSON.stringify(value ?? null));
+    } else if (value instanceof SerialisedJson) this.#add(value.text);
     else if (value instanceof Uint8Array) this.#add(`"${encodeBase64(value)}"`);
     else if (value instanceof Map) this.#members(value, depth);
     else if (Symbol.iterator in value) this.#items(value as Iterable<unknown>, depth);
@@ -53,7 +55,7 @@ class JsonWriter {
     for (const key of Object.keys(fields)) {
       const field = fields[key];
       if (field === undefined) continue;
-      this.#add(`${before}${JSON.stringify(key)}:`);
+      this.#add(`${before}${literalOf(key)}:`);
       this.write(field, depth + 1);
       before = ",";
     }
@@ -75,7 +77,7 @@ class JsonWriter {
     for (const [key, member] of members) {
       if (member === undefined) continue;
       this.#add(before);
-      this.write(key instanceof SerialisedJson ? key : String(key), 0);
+      this.#add(key instanceof SerialisedJson ? key.text : literalOf(String(key)));
       this.#add(":");
       this.write(member, depth + 1);
       before = ",";
@@ -90,4 +92,9 @@ class JsonWriter {
     else this.#joined = this.text();
     this.#pieces = [];
   }
+}
+
+/** Most keys need no escapes, and the test for that is quicker than `JSON.stringify`. */
+function literalOf(key: string): string {
+  return /^[\w /.-]*$/.test(key) ? `"${key}"` : JSON.stringify(key);
 }

@@ -38,7 +38,7 @@ export class Repeated<T> {
 
   /** Returns the converted items. Each iteration decodes and converts them again. */
   map<U>(convert: (item: T, index: number) => U): Iterable<U> {
-    return { [Symbol.iterator]: () => this[Symbol.iterator]().map(convert) };
+    return new Converted(this, convert);
   }
 
   *[Symbol.iterator](): Generator<T, undefined> {
@@ -47,6 +47,18 @@ export class Repeated<T> {
       reader.pos = Math.floor(place / PLACE);
       yield plain(type, decoders.get(type)!(reader, place % PLACE), reader) as T;
     }
+  }
+}
+
+class Converted<T, U> {
+  constructor(
+    private readonly items: Iterable<T>,
+    private readonly convert: (item: T, index: number) => U,
+  ) {}
+
+  *[Symbol.iterator](): Generator<U, undefined> {
+    let index = 0;
+    for (const item of this.items) yield this.convert(item, index++);
   }
 }
 
@@ -86,9 +98,16 @@ function plain(type: protobuf.Type, message: ProtobufFields, reader: ItemReader)
   for (const name of Object.keys(message)) {
     const { resolvedType: inner, repeated, long } = type.fields[name];
     const value = message[name];
-    if (!(inner instanceof protobuf.Type)) fields[name] = long ? String(value) : value;
-    else if (repeated) fields[name] = new Repeated(inner, value as number[], reader);
+    if (!(inner instanceof protobuf.Type)) {
+      fields[name] = long ? digitsOf(value as protobuf.Long) : value;
+    } else if (repeated) fields[name] = new Repeated(inner, value as number[], reader);
     else fields[name] = plain(inner, value as ProtobufFields, reader);
   }
   return fields;
+}
+
+/** The library divides 64-bit numbers slowly, and most, such as times, are exact as doubles. */
+function digitsOf(long: protobuf.Long): string {
+  const isExact = long.high >= 0 && long.high < 2 ** 21;
+  return String(isExact ? long.high * 2 ** 32 + (long.low >>> 0) : long);
 }

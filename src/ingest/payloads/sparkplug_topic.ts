@@ -8,6 +8,8 @@ interface SparkplugTopic {
   readonly sender: string;
   /** Identifies the Sparkplug edge node. It equals `sender` if the topic names no device. */
   readonly node: string;
+  /** The place of the slash before the message type. */
+  readonly groupEnd: number;
 }
 
 /**
@@ -36,7 +38,8 @@ function parsed(topic: string): SparkplugTopic {
       kind: kind as SparkplugTopic["kind"],
       sender: group + node + device,
       node: group + node,
+      groupEnd: group.length,
     };
   }
-  return { kind: undefined, sender: topic, node: topic };
+  return { kind: undefined, sender: topic, node: topic, groupEnd: 0 };
 }

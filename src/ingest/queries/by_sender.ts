@@ -7,7 +7,9 @@ import { filterOfSender } from "../facts/sender_filter.ts";
 export function withWholeSenders({ filter, among, conditions }: RowChoice): RowChoice {
   const topics = among.get("_topic")?.flatMap((topic) => {
     const sender = sparkplugSender(String(topic));
-    return sender ? (["BIRTH", "DATA", "DEATH"] as const).map(sender.topicOf) : topic;
+    return sender
+      ? (["BIRTH", "DATA", "DEATH"] as const).map((kind) => sender.topicOf(kind))
+      : topic;
   });
   return {
     filter: filter && filterOfSender(filter),
