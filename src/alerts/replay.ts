@@ -12,11 +12,11 @@ import {
 import type { DeviceReading } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
 import {
+  advanceStanding,
   isBeforeBirth,
   isRepeated,
   outranks,
   type SenderStanding,
-  standingAfter,
   yieldingTo,
 } from "./standing.ts";
 
@@ -34,7 +34,7 @@ export function replayed(
   const arrivalOf = (wall: number) => time.running() - Math.max(0, time.wall() - wall);
   let current = rows.at(-1)!;
   let order = UNHEARD;
-  let standing: SenderStanding = { time: 0 };
+  const standing: SenderStanding = { time: 0 };
   let previous: DeviceReading | undefined;
   const follow = (step: OrderStep) => {
     order = step.order;
@@ -42,7 +42,7 @@ export function replayed(
     if (counted === undefined) return;
     const held = previous !== undefined && meets(rule, current.value);
     if (!isBeforeBirth(standing, counted)) current = counted;
-    standing = standingAfter(standing, counted, meets(rule, counted.value), held);
+    advanceStanding(standing, counted, meets(rule, counted.value), held);
   };
   let bdSeq: unknown;
   for (const row of rows.toReversed()) {
@@ -53,7 +53,7 @@ export function replayed(
     const at = arrivalOf(row.receivedAt);
     follow(afterTime(order, standing, at));
     if (outranks(row, previous?.receivedAt)) {
-      standing = { ...standing, ...yieldingTo(standing, row) };
+      Object.assign(standing, yieldingTo(standing, row));
     }
     // With `byOrigin`, the times of receipt may be those of a gateway.
     const wasSetBack = !rule.byOrigin && row.receivedAt < standing.time;

@@ -15,12 +15,14 @@ type RankedReading =
   & Pick<DeviceReading, "value" | "isHistorical" | "role" | "birthId">;
 
 /** What a sender's next reading is compared with. */
-export interface SenderStanding extends CountedReading {
-  readonly birthId?: string;
+export interface SenderStanding {
+  time: number;
+  measuredAt?: number;
+  birthId?: string;
   /** The value of the last data, which births and Wills do not change. */
-  readonly dataValue?: ReadingValue;
+  dataValue?: ReadingValue;
   /** The last birth, until a reading that was measured after it counts. */
-  readonly birth?: {
+  birth?: {
     readonly value: ReadingValue | undefined;
     readonly measuredAt: number;
     /** The time of the last data before it, if that is valid and earlier than its own. */
@@ -56,29 +58,31 @@ export function isBeforeBirth({ birth }: SenderStanding, reading: RankedReading)
 }
 
 /**
- * Returns the standing after a reading has counted.
+ * Changes a sender's standing when a reading has counted.
  * @param holds whether the reading meets the condition
  * @param held whether the condition held before it
  */
-export function standingAfter(
-  last: SenderStanding,
+export function advanceStanding(
+  standing: SenderStanding,
   reading: RankedReading,
   holds: boolean,
   held: boolean,
-): SenderStanding {
+): void {
   const { role, value, time, measuredAt } = reading;
-  const { birthId, dataValue } = last;
   if (role === "will") {
-    return { time: 0, measuredAt: last.measuredAt, birthId, dataValue, birth: undefined };
-  }
-  if (role === "birth") {
-    const times = yieldingTo(last, reading);
+    standing.time = 0;
+    standing.birth = undefined;
+  } else if (role === "birth") {
+    const times = yieldingTo(standing, reading);
     const isDistinct = times.measuredAt! >= FIRST_VALID_TIME && times.measuredAt !== measuredAt;
     const lastDataAt = isDistinct ? times.measuredAt : undefined;
     const birth = { value, measuredAt: measuredAt ?? time, lastDataAt, isTold: held };
-    return { ...times, birthId: reading.birthId, dataValue, birth };
+    Object.assign(standing, times, { birthId: reading.birthId, birth });
+  } else {
+    const before = isBeforeBirth(standing, reading) ? standing.birth : undefined;
+    standing.birth = before && { ...before, isTold: before.isTold && holds };
+    standing.time = time;
+    standing.measuredAt = measuredAt;
+    standing.dataValue = value;
   }
-  const before = isBeforeBirth(last, reading) ? last.birth : undefined;
-  const birth = before && { ...before, isTold: before.isTold && holds };
-  return { time, measuredAt, birthId, dataValue: value, birth };
 }

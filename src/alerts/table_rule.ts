@@ -18,7 +18,7 @@ import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings
 import { recallDevice } from "./recall.ts";
 import { showsLife } from "./resent.ts";
 import type { Provenance } from "./senders.ts";
-import { isBeforeBirth, isRepeated, outranks, standingAfter, yieldingTo } from "./standing.ts";
+import { advanceStanding, isBeforeBirth, isRepeated, outranks, yieldingTo } from "./standing.ts";
 import type { LastReadings } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
 
@@ -115,10 +115,11 @@ export class TableRule {
     const isNew = hasNewOrigin(device, from);
     const before = device.order ?? UNHEARD;
     this.#noteWait(device, false);
+    // A last reading in the future means that our clock was set back, and so it bars nothing.
+    const isAhead = device.time > reading.time && device.time > time.wall();
     const step = afterReading(
       before,
-      // A last reading in the future means that our clock was set back, and so it bars nothing.
-      device.time > time.wall() ? { time: 0, measuredAt: device.measuredAt } : device,
+      isAhead ? { time: 0, measuredAt: device.measuredAt } : device,
       {
         time: reading.time,
         measuredAt: reading.measuredAt,
@@ -225,7 +226,7 @@ export class TableRule {
     const { rule, watch } = this;
     const holds = meets(rule, reading.value);
     const isHistory = !this.isSilence && isBeforeBirth(device, reading);
-    Object.assign(device, standingAfter(device, reading, holds, device.holds));
+    advanceStanding(device, reading, holds, device.holds);
     device.origin = origin;
     device.isRanked ||= reading.role !== undefined;
     // History tells what happened during an outage, but cannot end the alert of the present value.

@@ -160,17 +160,18 @@ export class RuleWatch {
   /**
    * Takes a reading.
    * @param origin when a gateway received it, if periods are to count by that time too
-   * @param at the running time of its arrival
+   * @param arrivedAt the running time of its arrival, if that is not now
    */
   report(
     device: WatchedDevice,
     value: ReadingValue | undefined,
     holds: boolean,
     origin?: number,
-    at = this.deps.time.running(),
+    arrivedAt?: number,
   ): void {
     // A period may have run out since the last tick. The end of a silence needs no alert, though.
     if (device.holds !== device.active && !this.paused) {
+      const at = arrivedAt ?? this.deps.time.running();
       const lastedMs = origin && device.changedAtOrigin ? origin - device.changedAtOrigin : 0;
       device.changedAt = Math.min(device.changedAt, at - lastedMs);
       this.#advance(device, at);
@@ -181,7 +182,7 @@ export class RuleWatch {
     device.heard = true;
     if (device.stored === "current") device.stored = "outdated";
     if (this.terms.silentForMs !== undefined) device.heardAt = this.deps.time.listening();
-    if (holds !== device.holds || dismissed) this.judge(device, holds, origin, at);
+    if (holds !== device.holds || dismissed) this.judge(device, holds, origin, arrivedAt);
   }
 
   judge(

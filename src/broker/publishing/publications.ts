@@ -29,6 +29,7 @@ import {
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
 import { type Destination, SENT_AT_ONCE } from "../destination.ts";
+import { appended } from "../../platform/collections/appended.ts";
 import type { OrderSlot } from "../../platform/async/in_order.ts";
 import type { ValueWrite, ValueWriteResult } from "./value_writes.ts";
 import {
@@ -83,7 +84,7 @@ abstract class GeneralPublication implements Backpressure {
   protected fromMemory: readonly MemoryRecipient[] | undefined;
   #pending = 0;
   #failure: StorageFailure | undefined;
-  readonly #written: Provider[] = [];
+  #written: Provider[] = [];
   /** Submits the write that completes a QoS 2 publish, once all other providers have succeeded. */
   #last: (() => void) | undefined;
   #afterLast: (() => void) | undefined;
@@ -209,7 +210,7 @@ abstract class GeneralPublication implements Backpressure {
     const lost = reportLoss(publisher, message.topic, message.clientId, { user, address });
     if (copies?.defer?.(lost) === false) return false;
     values?.set(ownedMessage(message), lost);
-    this.#written.push(home);
+    this.#written = appended(this.#written, home);
     if (!home.accepting) this.overloaded = home;
     return true;
   }
@@ -268,7 +269,7 @@ abstract class GeneralPublication implements Backpressure {
 
   #partStored({ rows, home }: ProviderRows): void {
     if (this.required !== undefined && rows.includes(this.required)) this.requiredStored();
-    this.#written.push(home);
+    this.#written = appended(this.#written, home);
   }
 
   #logAlone(home: Provider, logRow: LogRow): void {
@@ -402,7 +403,7 @@ export class BroadcastPublication extends GeneralPublication {
     }
     this.#ahead = true;
     if (this.message.retain) this.#valueWritten = order.writing(this.message.topic);
-    const owned = ownedMessage(this.message);
+    const owned = this.#toDeliver();
     order.handOver(submit);
     let waits = !this.unmatched;
     place(() => {
@@ -416,7 +417,7 @@ export class BroadcastPublication extends GeneralPublication {
   protected answered(logged: boolean): void {
     if (this.unmatched && !isSystem(this.message.topic)) this.publisher.countUnmatched();
     if (this.#ahead) return this.#valueWritten?.(this.required!.offset);
-    const owned = ownedMessage(this.message);
+    const owned = this.#toDeliver();
     if (this.#place === undefined) this.#deliver(owned, logged);
     else this.#place(() => this.#deliver(owned, logged));
   }
@@ -436,7 +437,13 @@ export class BroadcastPublication extends GeneralPublication {
     else this.#place?.(() => {});
   }
 
-  #deliver(message: Message, logged: boolean): void {
+  /** A reading that only goes into a table needs no copy. A retained one may find a new subscriber. */
+  #toDeliver(): Message | undefined {
+    return this.unmatched && !this.message.retain ? undefined : ownedMessage(this.message);
+  }
+
+  #deliver(message: Message | undefined, logged: boolean): void {
+    if (message === undefined) return;
     const { broadcast, broadcastLog } = this.publisher.destinations;
     if (logged) broadcastLog.recorded(this.logRow!.offset, message, this.recipients, this.bytes);
     // An alert that `max_bytes` keeps out of the log still reaches all who are connected.

@@ -1,5 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import { appended } from "../../platform/collections/appended.ts";
 import { isOutage, type Provider, StorageFailure } from "../../storage/contract.ts";
 import {
   type BorrowedMessage,
@@ -301,7 +302,7 @@ export class Publisher implements Pipeline {
     // A job goes to exactly one worker, so it is never copied.
     for (const each of channel?.kind === "queue" ? NOBODY : copying) {
       const copies = each.copies(message, given === undefined ? "mqtt" : "amqp", rights, request);
-      if (copies !== undefined) (all ??= []).push(copies);
+      if (copies !== undefined) all = appended(all, copies);
     }
     return all ?? NO_COPIES;
   }
