@@ -1,5 +1,6 @@
 import type { Copies } from "../broker/publishing/copies.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
+import { appended } from "../platform/collections/appended.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow, StorageFailure } from "../storage/contract.ts";
 import type { IngestStore } from "../storage/ingest.ts";
@@ -55,7 +56,7 @@ const encoder = new TextEncoder();
 /** The rows that one published message adds to the SQL tables. One transaction stores them all. */
 export class IngestedCopies implements Copies {
   readonly permanent = true;
-  readonly rows: PublishRow[] = [];
+  rows: PublishRow[] = [];
   bytes = 0;
   onRefused: (() => void) | undefined;
   onMissingBirth: ((topic: string) => void) | undefined;
@@ -65,7 +66,7 @@ export class IngestedCopies implements Copies {
   #birth: BirthWrites | undefined;
   #wills: WillWrites[] | undefined;
   #read: { readonly row: BorrowedMessage; readonly document: Document } | undefined;
-  readonly #routes: TableRoute[] = [];
+  #routes: TableRoute[] = [];
 
   constructor(
     readonly provider: Provider,
@@ -81,7 +82,7 @@ export class IngestedCopies implements Copies {
     if (this.rows.some((row) => row.kind === "ingest" && row.table === table)) return;
     // A row that is committed at once begins a wait too, which is that of the table's rollups.
     if (waitMs !== undefined) this.waiting.add(table, waitMs);
-    this.#routes.push(route);
+    this.#routes = appended(this.#routes, route);
     const message = originTime ? atFirstReceipt(this.message) : this.message;
     const first = this.rows.length;
     const decoded = decoder && decode(decoder, this.message);
@@ -149,7 +150,7 @@ export class IngestedCopies implements Copies {
       isDocument,
       offset: 0,
     } as const;
-    this.rows.push(row);
+    this.rows = appended(this.rows, row);
     this.bytes += recordSize(message);
     if (!isReading) (this.#others ??= new Set()).add(row);
   }
@@ -162,10 +163,7 @@ export class IngestedCopies implements Copies {
   }
 
   defer(lost: (failure: StorageFailure) => void): boolean {
-    // Later messages are decoded by a Sparkplug birth, so it is stored at once.
-    if (this.#birth !== undefined) return false;
-    // A query looks for a Will's row only once, so the row has to be there when it is accepted.
-    if (this.#wills !== undefined) return false;
+    if (this.#birth?.isUrgent) return false;
     // The wait that `enter` began may have ended, if the publish has stood behind another one.
     for (const { table, waitMs } of this.#routes) {
       if (waitMs === undefined || !this.waiting.add(table, waitMs)) return false;
@@ -174,7 +172,10 @@ export class IngestedCopies implements Copies {
       row.kind === "ingest" ? { ...row, message: ownedMessage(bareOf(row.message)) } : row
     );
     const bytes = this.bytes + (rows.length === 1 ? BYTES_OF_A_ROW : 0);
-    this.provider.submit({ rows, bytes, deferred: true, settled: onFailure(lost) });
+    const settled = afterWait(lost, this.#birth, this.#wills);
+    // A query may look for a Will's row only once, so the Will settles with the commit.
+    this.#birth = this.#wills = undefined;
+    this.provider.submit({ rows, bytes, deferred: true, settled });
     return true;
   }
 
@@ -208,8 +209,17 @@ function bareOf(message: BorrowedMessage): BorrowedMessage {
 }
 
 /** A closure that a method made would keep the message, and with it the read buffer. */
-function onFailure(lost: (failure: StorageFailure) => void) {
-  return (failure: StorageFailure | undefined) => failure && lost(failure);
+function afterWait(
+  lost: (failure: StorageFailure) => void,
+  birth: BirthWrites | undefined,
+  wills: readonly WillWrites[] | undefined,
+) {
+  return (failure: StorageFailure | undefined) => {
+    for (const will of wills ?? []) will.settled();
+    if (failure === undefined) return;
+    birth?.failed();
+    lost(failure);
+  };
 }
 
 function decode(decoder: PayloadDecoder, message: BorrowedMessage): Decoded {

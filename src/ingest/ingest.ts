@@ -1,11 +1,8 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
-import type {
-  IngestConfiguration,
-  IngestRoute,
-  IngestTableConfiguration,
-} from "../config/configuration.ts";
+import type { IngestConfiguration, IngestRoute } from "../config/configuration.ts";
 import { type IngestTable, timeColumnOf } from "../config/ingest/table.ts";
+import { appended } from "../platform/collections/appended.ts";
 import type { ProblemWarning } from "../platform/problem.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { IngestStore, RowChoice } from "../storage/ingest.ts";
@@ -122,11 +119,13 @@ export class Ingest implements Copying {
     const undated = new UndatedRetention(this.provider, this.context);
     const expire = (table: number, to: number) => this.maintenance.expireImported(table, to);
     this.queries.undatedDeletedBefore = (table) => undated.deletedBefore(table);
-    return new IngestRetention(swept, this.store, this.context, mayTrim, undated, expire);
+    const forget = async (table: number, to: number) =>
+      await this.wills?.forgetDeleted(this.store.tables[table], to).catch(unlessFull);
+    return new IngestRetention(swept, this.store, this.context, mayTrim, undated, expire, forget);
   }
 
   async #routesOf(
-    { routes, tables }: IngestConfiguration,
+    { routes }: IngestConfiguration,
   ): Promise<SubscriptionTree<OrderedRoute, number>> {
     const tree = new SubscriptionTree<OrderedRoute, number>();
     const byTable = Map.groupBy(routes, ({ table }) => table);
@@ -140,7 +139,7 @@ export class Ingest implements Copying {
         decoder,
         originTime: receivedAt === "origin",
         waitMs,
-        noteWill: await this.#willNoter(route, table, tables.find((each) => each.name === name)),
+        noteWill: await this.#willNoter(route, table),
       });
     }
     return tree;
@@ -149,15 +148,13 @@ export class Ingest implements Copying {
   async #willNoter(
     { payload }: IngestRoute,
     table: number,
-    configured: IngestTableConfiguration | undefined,
   ): Promise<TableRoute["noteWill"]> {
     const { provider, store, context: { log } } = this;
     const hasTimes = timeColumnOf(store.tables[table]) !== "_received_at";
     if (!hasTimes && payload !== "sparkplug") return undefined;
     const { WillNotes } = await import("./facts/wills.ts");
     const wills = this.queries.wills = this.wills ??= await WillNotes.open(provider, store, log);
-    const periodMs = configured?.retentionPeriodMs;
-    return (row, kind) => wills.add(store.tables[table], row, kind, periodMs);
+    return (row, kind) => wills.add(store.tables[table], row, kind);
   }
 
   /**
@@ -229,7 +226,7 @@ export class Ingest implements Copying {
   /** Deletes the chosen rows of a table, and their figures. */
   async erase(table: number, choice: RowChoice): ReturnType<IngestMaintenance["erase"]> {
     const erased = await this.maintenance.erase(table, choice);
-    await this.wills?.forgetErased(this.store.tables[table]).catch(unlessFull);
+    await this.wills?.forgetDeleted(this.store.tables[table]).catch(unlessFull);
     return erased;
   }
 
@@ -241,7 +238,8 @@ export class Ingest implements Copying {
     // Without a route for Sparkplug, no birth could end the problem.
     const isRead = ({ routes }: TableCounts) =>
       routes.some(({ payload }) => payload === "sparkplug");
-    return this.tables.some(isRead) ? this.#decoders.births!.problems() : [];
+    const ofBirths = this.tables.some(isRead) ? this.#decoders.births!.problems() : [];
+    return [...ofBirths, ...this.wills?.problems() ?? []];
   }
 
   takes(topic: string, origin: Protocol): boolean {
@@ -267,7 +265,7 @@ export class Ingest implements Copying {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
     if (message.retain && message.payload.byteLength === 0) return undefined;
     let routes: OrderedRoute[] | undefined;
-    this.#routes.match(message.topic, (route) => void (routes ??= []).push(route));
+    this.#routes.match(message.topic, (route) => void (routes = appended(routes, route)));
     if (routes === undefined) return undefined;
     if (routes.length > 1) routes.sort((a, b) => a.order - b.order);
     const copies = new IngestedCopies(

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
+import { INT32, sparkplug } from "../ingest/sparkplug.ts";
+import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
 import { DEAD, HOT, said, siteWith } from "./sparkplug_site.ts";
 
 const HOUR = 3_600_000;
@@ -88,7 +91,13 @@ Deno.test("K17 a birth counts whatever its time is, but no repeat or restart und
   const temps = async (path: string) => (await site.get(path)).rows.map(({ temp }) => temp);
   assert.deepEqual(await temps("ingest/edge/last?topic=%2B/g/DDATA/n/b"), [21]);
   assert.deepEqual(await temps("ingest/edge/last?by=device&device=a&values=temp"), [90]);
-  assert.deepEqual(await temps("ingest/edge/devices?by=_sender&topic=%2B/g/DDATA/n/a"), [90]);
+  for (const query of ["devices?", "last?values=temp&"]) {
+    assert.deepEqual(
+      await temps(`ingest/edge/${query}by=_sender&topic=%2B/g/DDATA/n/a`),
+      [90],
+      query,
+    );
+  }
 
   // A changed rule judges the stored rows again.
   site.document.alerts.rules.hot = { ...HOT, above: 81 };
@@ -150,4 +159,60 @@ Deno.test("K18 history after a birth is told once, and the birth's value holds a
     ...["firing 93", "resolved 25", "firing 94", "resolved 24"]
       .map((change) => `hot/spBv1.0/g/DDATA/n/thawed ${change}`),
   );
+});
+
+Deno.test("K17 a metric that has the name of a mark is none", async () => {
+  await using site = await siteWith({ hot: HOT });
+  const flags = ["historical", "outdated"].map((name) => ({ name, type: 11, flag: 1 as const }));
+  const early = Date.now() - HOUR;
+  await site.publish(
+    ...["a", "b"].map((name) => said("DBIRTH", `n/${name}`, 20)),
+    said("DDEATH", "n/a"),
+    ["spBv1.0/g/DDATA/n/a", sparkplug(early, { name: "T", type: INT32, int: 21 }, ...flags)],
+    ["spBv1.0/g/DDEATH/n/b", sparkplug(early, ...flags)],
+  );
+  const rows = async (query: string) => (await site.get(`ingest/edge/${query}by=_sender`)).rows;
+  assert.deepEqual((await rows("last?values=temp&")).map(({ temp }) => temp), [21, 20]);
+  assert.deepEqual((await rows("devices?")).map(({ temp, _dead }) => [temp, Boolean(_dead)]), [[
+    21,
+    false,
+  ], [20, true]]);
+});
+
+Deno.test("N35 a device's death and rebirth wait for a commit, but a new bdSeq does not", async () => {
+  await using site = await siteWith({ hot: HOT }, undefined, { qos0_commit_interval: "1m" });
+  await site.publish(said("NBIRTH", "n", 0), said("DBIRTH", "n/a", 20));
+  using client = await WireClient.connected(site.broker.port);
+  await client.subscribe({ packetId: 1, subscriptions: [{ filter: "spBv1.0/#", qos: 0 }] });
+  await client.expectSuback(1, [0]);
+  const send = async ([topic, payload]: ReturnType<typeof said>) => {
+    await client.publish({ topic, payload, qos: 0 });
+    await client.expect("publish");
+  };
+  const stored = () => {
+    using database = openDatabase(site.broker.database);
+    return database.prepare("SELECT count(*) AS n FROM edge").get()!.n as number;
+  };
+  // The start writes a little, which takes the first rows along.
+  await until("rows that wait", async () => {
+    await site.get("ingest/edge?limit=1");
+    const before = stored();
+    await send(said("DDEATH", "n/a"));
+    await send(said("DBIRTH", "n/a", 20));
+    return stored() === before;
+  });
+  await send(said("DDEATH", "n/a", undefined, Date.now() - HOUR));
+  const kinds = async () =>
+    (await site.get("ingest/edge/last?by=device&device=a&values=kind")).rows.map(({ kind }) =>
+      kind
+    );
+  assert.deepEqual(await kinds(), ["DDEATH"]);
+  await site.restart("kill");
+  assert.deepEqual(await kinds(), ["DDEATH"]);
+
+  const before = stored();
+  using node = await WireClient.connected(site.broker.port);
+  const [topic, payload] = said("NBIRTH", "n", 1);
+  await node.publish({ topic, payload, qos: 0 });
+  await until("the birth", () => stored() > before);
 });

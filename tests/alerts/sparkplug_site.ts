@@ -13,11 +13,11 @@ const ROUTE = {
 export const HOT = { table: "edge", value: "temp", above: 80 };
 export const DEAD = { table: "edge", topic: "spBv1.0/+/NDEATH/+", value: "kind", equals: "NDEATH" };
 
-export function siteWith(rules: object, database?: string) {
+export function siteWith(rules: object, database?: string, keys: object = {}) {
   return AlertSite.start({ rules }, {
     database,
     edit({ ingest }) {
-      ingest.routes.push(ROUTE);
+      ingest.routes.push({ ...ROUTE, ...keys });
       // Stored files are opened long after they were made.
       for (const route of ingest.routes) route.retention_period = "none";
     },

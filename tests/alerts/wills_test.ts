@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { DatabaseSync } from "node:sqlite";
 import { openDatabase } from "../support/database.ts";
+import { until } from "../support/wait.ts";
 import { assertWillsOutrank, dies, siteWithLinks } from "./wills.ts";
 
 Deno.test("K19 a Will outranks what arrived before it, and the next message outranks the Will", () =>
@@ -24,4 +26,42 @@ Deno.test("K19 a Will ends no silence, and deleting its rows deletes its note", 
   assert.deepEqual(database.prepare(notes).all().map(({ topic }) => topic.split("/").at(-1)), [
     "b",
   ]);
+});
+
+Deno.test("K19 retention deletes a Will's note with its row", async () => {
+  await using site = await siteWithLinks({
+    lost: { table: "links", value: "state", equals: "lost" },
+  });
+  await dies(site, "links/a", { state: "lost" });
+  const notes = () => {
+    using database = openDatabase(site.broker.database);
+    return database.prepare("SELECT 1 FROM latest_values WHERE channel = '$saguin/table-wills'")
+      .all();
+  };
+  assert.equal(notes().length, 1);
+  for (const route of site.document.ingest.routes) {
+    if (route.table === "links") route.retention_period = "1s";
+  }
+  await site.reload();
+  await until("the note's end", () => notes().length === 0);
+});
+
+Deno.test("K19 the broker starts without the notes of Wills, and raises a problem", async () => {
+  await using site = await siteWithLinks({
+    lost: { table: "links", value: "state", equals: "lost" },
+  });
+  const isProblem = async () =>
+    /"wills_not_kept"/.test(JSON.stringify(await site.get("overview/status")));
+  assert.equal(await isProblem(), false);
+  await site.broker.stop();
+  {
+    using database = new DatabaseSync(site.broker.database);
+    database.exec(`DELETE FROM channels WHERE name = '$saguin/table-wills';
+      CREATE TRIGGER picky BEFORE INSERT ON channels WHEN new.name = '$saguin/table-wills'
+      BEGIN SELECT RAISE(ABORT, 'not this one'); END`);
+  }
+  await site.broker.startAgain();
+  assert.equal(await isProblem(), true);
+  await dies(site, "links/a", { state: "lost" });
+  await site.expect("lost/links/a firing lost");
 });

@@ -17,6 +17,12 @@ import { sparkplugSender } from "./sender.ts";
 /** The most ids or senders that one scan lists. */
 const LISTED = 200;
 
+/** One scan has to list them all, and SQLite takes 32,766 parameters. */
+const MOST_OUTDATED = 5_000;
+
+/** Gives rows as the query shows them, which may be under their senders' topics. */
+export type ShownRows = (rows: readonly ScannedRow[]) => readonly ScannedRow[];
+
 type Outranked = readonly [topic: string, will: KnownWill];
 
 export class AfterWills {
@@ -38,6 +44,7 @@ export class AfterWills {
     table: IngestTable,
     scan: IngestScan,
     private readonly read: ScanReader,
+    private readonly shown: ShownRows,
   ) {
     const ofPayload = columnsOf(table).flatMap(({ name, source }) => "path" in source ? name : []);
     this.#by = scan.newestBy ?? [];
@@ -45,7 +52,7 @@ export class AfterWills {
     const outdated = [...wills.all.values()].filter(({ id, note }) =>
       note.kind === "outdated" && id
     );
-    const among = new Map([["_id", outdated.slice(-LISTED).map(({ id }) => id!)]]);
+    const among = new Map([["_id", outdated.slice(-MOST_OUTDATED).map(({ id }) => id!)]]);
     this.scan = outdated.length === 0 ? scan : { ...scan, except: { ...EVERY_ROW, among } };
     if (scan.time === "_received_at") return;
     const needsValue = ofPayload.includes(scan.present!);
@@ -128,7 +135,7 @@ export class AfterWills {
     });
     const births: ScannedRow[] = [];
     for await (const rows of arrivals) {
-      for (const whole of rows) {
+      for (const whole of this.shown(rows)) {
         const row = hasDeaths ? whole.slice(0, -1) as unknown as ScannedRow : whole;
         if (Number(row.at(-1)) >= to || hasDeaths && isHistoricalRow(`${whole.at(-1)}`)) continue;
         const isBirth = hasDeaths && sparkplugSender(`${row.at(-2)}`)?.kind === "BIRTH";

@@ -9,6 +9,7 @@
 import { columnsOf, type IngestTable, timeColumnOf } from "../../config/ingest/table.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
+import { type ProblemWarning, warning } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
 import {
   type Cell,
@@ -24,14 +25,11 @@ import type { BorrowedMessage } from "../../storage/record.ts";
 import { EVERY_ROW, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { isOutdatedRow } from "../payloads/sparkplug_marks.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
-import { AfterWills } from "./after_wills.ts";
+import { AfterWills, type ShownRows } from "./after_wills.ts";
 import { KnownWill, notedCell, TableWills, type WillNote } from "./known_wills.ts";
 
 /** Beyond this many in one table, the oldest Will counts as an ordinary row. */
 const MOST_WILLS = 200_000;
-
-/** Each new Will removes up to this many old ones, so that they go faster than they come. */
-const REMOVED_AT_ONCE = 2;
 
 const WILLS_A_SCAN = 500;
 
@@ -52,6 +50,8 @@ export class WillNotes {
   readonly #tables = new Map<string, TableWills>();
   /** Undefined if the store could not be opened. Wills are then known only until the stop. */
   #notes: NoteStore<WillNote> | undefined;
+  #hasFailedToOpen = false;
+  #hasBeenFull = false;
   readonly close = memory.add({
     name: "table_wills",
     measure: (report) => {
@@ -60,11 +60,15 @@ export class WillNotes {
     },
   });
 
-  private constructor(private readonly provider: Provider, private readonly store: IngestStore) {}
+  private constructor(
+    private readonly provider: Provider,
+    private readonly store: IngestStore,
+    private readonly log: Log,
+  ) {}
 
-  /** A failure is only logged, so that the broker can start even if the disk is full. */
+  /** A failure is a problem and is not thrown, so that the broker can start even if the disk is full. */
   static async open(provider: Provider, store: IngestStore, log: Log): Promise<WillNotes> {
-    const wills = new WillNotes(provider, store);
+    const wills = new WillNotes(provider, store, log);
     try {
       const notes = wills.#notes = await NoteStore.open(provider, TABLE_WILL);
       const stored = await Array.fromAsync(notes.sound("#"));
@@ -73,33 +77,42 @@ export class WillNotes {
         wills.of(table).add(new KnownWill(topic.slice(table.length + 1), note, timestamp, true));
       }
     } catch (error) {
+      wills.#hasFailedToOpen = true;
       log.warn("cannot keep track of the Wills in tables", { error: errorText(error) });
     }
     return wills;
+  }
+
+  problems(): ProblemWarning[] {
+    if (!this.#hasFailedToOpen) return [];
+    const text =
+      "The broker could not open its notes of the Wills in tables, so a device that has died may be " +
+      "shown with its earlier values. Make room in storage, and restart the broker";
+    return [{ ...warning("wills_not_kept", this.provider.name, text), alert: {} }];
   }
 
   of(table: string): TableWills {
     return this.#tables.getOrInsertComputed(table.toLowerCase(), () => new TableWills());
   }
 
-  /**
-   * Takes a Will as it becomes a row. Returns undefined if it needs no note.
-   * @param periodMs the table's retention period
-   */
+  /** Takes a Will as it becomes a row. Returns undefined if it needs no note. */
   add(
     table: IngestTable,
     row: BorrowedMessage,
     kind: WillNote["kind"],
-    periodMs = Infinity,
   ): WillWrites | undefined {
     // Such a table is ordered by arrival anyway.
     if (timeColumnOf(table) === "_received_at" && kind !== "outdated") return undefined;
     const [wills, will] = [this.of(table.name), KnownWill.of(table, row, kind)];
     wills.add(will);
-    const old = wills.all.values().take(REMOVED_AT_ONCE).filter(({ receivedAt }) =>
-      wills.all.size > MOST_WILLS || receivedAt < will.receivedAt - periodMs
-    );
-    const rows = this.#remove(table.name, [...old]);
+    const oldest = wills.all.size > MOST_WILLS ? [...wills.all.values().take(1)] : [];
+    if (oldest.length > 0 && !this.#hasBeenFull) {
+      this.#hasBeenFull = true;
+      this.log.warn("a table has too many Wills; the oldest count as ordinary rows", {
+        table: table.name,
+      });
+    }
+    const rows = this.#remove(table.name, oldest);
     if (this.#notes) rows.push(this.#notes.row(keyOf(table.name, will), will.note, row.timestamp));
     return { rows, settled: () => void (will.isSettled = true) };
   }
@@ -112,9 +125,10 @@ export class WillNotes {
     table: IngestTable,
     scan: IngestScan,
     read: ScanReader,
+    shown: ShownRows,
   ): Promise<AfterWills | undefined> {
     if (this.of(table.name).all.size === 0) return undefined;
-    return new AfterWills(await this.located(table), table, scan, read);
+    return new AfterWills(await this.located(table), table, scan, read, shown);
   }
 
   /**
@@ -171,11 +185,14 @@ export class WillNotes {
 
   /**
    * Deletes the notes of the Wills that have no row any more, since they name a device.
+   * @param before only rows that were received before this time have been deleted
    * @throws StorageFailure
    */
-  async forgetErased(table: IngestTable): Promise<void> {
+  async forgetDeleted(table: IngestTable, before = Infinity): Promise<void> {
     const { all } = this.of(table.name);
-    for (const will of all.values()) will.id = undefined;
+    const doubtful = [...all.values().filter(({ receivedAt }) => receivedAt < before)];
+    if (doubtful.length === 0) return;
+    for (const will of doubtful) will.id = undefined;
     await this.located(table);
     const gone = [...all.values().filter(({ id }) => id === NO_ROW)];
     while (gone.length > 0) {

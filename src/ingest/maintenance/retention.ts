@@ -41,6 +41,8 @@ export class IngestRetention {
     private readonly mayTrim: (table: number) => Promise<boolean>,
     private readonly undated: UndatedRetention,
     private readonly expireImported?: (table: number, before: number) => Promise<number>,
+    /** Deletes what was noted beside the rows that are gone. */
+    private readonly forgetNotes?: (table: number, before: number) => Promise<void>,
   ) {
     this.#swept = tables.flatMap(({ name, retentionPeriodMs: periodMs, waitMs = 0 }, table) =>
       periodMs === undefined
@@ -105,6 +107,7 @@ export class IngestRetention {
       }
       const mayHaveUndated = await this.store.hasBefore?.(table, dated) ?? true;
       if (mayHaveUndated) removed += await this.#trimUndated(name, dated, periodMs);
+      if (!this.#stopped) await this.forgetNotes?.(table, before);
     } catch (error) {
       // During shutdown the provider refuses the sweep, which needs no log line.
       if (this.#stopped) return;

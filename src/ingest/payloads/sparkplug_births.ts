@@ -61,6 +61,8 @@ interface Birth {
 /** These writes become part of the transaction that stores a published message. */
 export interface BirthWrites {
   readonly rows: readonly MessageRecordRow[];
+  /** True if later messages are read by them: they hold new aliases, or a node's new bdSeq. */
+  readonly isUrgent: boolean;
   /** Reports a failed transaction. The birth is tried again with the sender's next message. */
   failed(): void;
 }
@@ -223,6 +225,7 @@ export class Births {
         ...isNew ? [this.#row(BIRTH + own.topic, own.packed)] : [],
         ...births.map((birth) => this.#row(SESSION + birth.topic, sessionOf(birth))),
       ],
+      isUrgent: isNew || kind === "BIRTH" && own?.bdSeq !== undefined,
       failed: () => {
         if (isNew) own.saved = false;
         for (const birth of births) birth.changed = true;

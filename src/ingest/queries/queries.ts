@@ -191,7 +191,7 @@ class Inquiry {
     witnesses: readonly number[],
     wills: WillNotes | undefined,
   ): Promise<QueryResult> {
-    const { by, values, skipsNull, time, to } = this.query;
+    const { by, values, skipsNull, time, to, bySender = false } = this.query;
     if (to !== undefined || time === "_received_at") horizon = Infinity;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const memory = this.#collect<ScannedRow[], NewestRows>(NewestRows);
@@ -204,7 +204,10 @@ class Inquiry {
         newestBy: by,
         present: skipsNull ? some[0] : undefined,
       };
-      afterWills.push(await wills?.appliedTo(this.#table, asked, (s) => this.#pieces(s)));
+      const shown = (rows: readonly ScannedRow[]) => bySender ? asSenders(asked, rows) : rows;
+      afterWills.push(
+        await wills?.appliedTo(this.#table, asked, (s) => this.#pieces(s, false), shown),
+      );
       const scan = afterWills[index]?.scan ?? asked;
       undated.push(await LaterUndatedRows.of(scan, by, witnesses, (s) => this.#pieces(s)));
       let anyAhead = false;
@@ -507,7 +510,10 @@ class Inquiry {
     for await (const rows of this.#pieces(scan)) for (const row of rows) take(row);
   }
 
-  async *#pieces(asked: IngestScan): AsyncIterable<readonly ScannedRow[]> {
+  async *#pieces(
+    asked: IngestScan,
+    bySender = this.query.bySender,
+  ): AsyncIterable<readonly ScannedRow[]> {
     const scan = { ...asked, readAhead: true };
     const source = this.#source;
     const placed = this.mayHaveEarlyTimes && scan.table === this.#table.name;
@@ -522,7 +528,7 @@ class Inquiry {
           } s; ask for a shorter span, or give the table the index [${index}] or a rollup`,
         );
       }
-      yield this.query.bySender ? asSenders(scan, rows) : rows;
+      yield bySender ? asSenders(scan, rows) : rows;
       for (const memory of this.#memories) if (await memory.makeRoom()) this.#prolong();
     }
   }
