@@ -180,7 +180,7 @@ export class IngestedCopies implements Copies {
   }
 
   accepted(): void {
-    for (const will of this.#wills ?? []) will.settled();
+    for (const will of this.#wills ?? []) will.settled(true);
     for (const [table, fault] of this.#faults ?? []) this.tables[table].misfit(fault, this.message);
     if (this.#faults?.some(([, fault]) => fault.needsBirth)) {
       this.onMissingBirth?.(this.message.topic);
@@ -199,7 +199,7 @@ export class IngestedCopies implements Copies {
    */
   refused(written: boolean): void {
     this.onRefused?.();
-    for (const will of this.#wills ?? []) will.settled();
+    for (const will of this.#wills ?? []) will.settled(written);
     if (!written) this.#birth?.failed();
   }
 }
@@ -215,7 +215,7 @@ function afterWait(
   wills: readonly WillWrites[] | undefined,
 ) {
   return (failure: StorageFailure | undefined) => {
-    for (const will of wills ?? []) will.settled();
+    for (const will of wills ?? []) will.settled(failure === undefined);
     if (failure === undefined) return;
     birth?.failed();
     lost(failure);

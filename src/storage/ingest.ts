@@ -119,6 +119,8 @@ export interface IngestScan extends RowChoice {
   readonly to?: number;
   readonly columns: readonly string[];
   readonly except?: RowChoice;
+  /** The scan skips the rows with these ids. */
+  readonly exceptIds?: readonly number[];
   /** The scan skips rows in which this column is NULL. */
   readonly present?: string;
   /**

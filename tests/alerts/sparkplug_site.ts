@@ -1,6 +1,6 @@
 /** A site with a Sparkplug table, and the messages of its nodes. */
 import { INT32, sparkplug } from "../ingest/sparkplug.ts";
-import { AlertSite } from "./site.ts";
+import { AlertSite, type SiteOptions } from "./site.ts";
 
 const ROUTE = {
   filter: "spBv1.0/#",
@@ -13,9 +13,9 @@ const ROUTE = {
 export const HOT = { table: "edge", value: "temp", above: 80 };
 export const DEAD = { table: "edge", topic: "spBv1.0/+/NDEATH/+", value: "kind", equals: "NDEATH" };
 
-export function siteWith(rules: object, database?: string, keys: object = {}) {
+export function siteWith(rules: object, options?: SiteOptions, keys: object = {}) {
   return AlertSite.start({ rules }, {
-    database,
+    ...options,
     edit({ ingest }) {
       ingest.routes.push({ ...ROUTE, ...keys });
       // Stored files are opened long after they were made.

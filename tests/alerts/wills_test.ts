@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
+import { assertLastOfManyNodes } from "./dead_nodes.ts";
+import { HOT, said, siteWith } from "./sparkplug_site.ts";
 import { assertWillsOutrank, dies, siteWithLinks } from "./wills.ts";
 
 Deno.test("K19 a Will outranks what arrived before it, and the next message outranks the Will", () =>
@@ -64,4 +66,20 @@ Deno.test("K19 the broker starts without the notes of Wills, and raises a proble
   assert.equal(await isProblem(), true);
   await dies(site, "links/a", { state: "lost" });
   await site.expect("lost/links/a firing lost");
+});
+
+Deno.test("K19 last knows which of many nodes are dead", () => assertLastOfManyNodes());
+
+Deno.test("K19 a death still counts when storage has refused its repeat", async () => {
+  await using site = await siteWith({ hot: HOT });
+  const death = said("DDEATH", "n/a", undefined, Date.now() - 60_000);
+  await site.publish(said("DBIRTH", "n/a", 20), death);
+  {
+    using database = new DatabaseSync(site.broker.database, { timeout: 5_000 });
+    database.exec(
+      "CREATE TRIGGER picky BEFORE INSERT ON edge BEGIN SELECT RAISE(ABORT, 'no'); END",
+    );
+  }
+  assert.ok((await site.offer(death, death)).every((code) => code >= 0x80));
+  assert.equal((await site.get("ingest/edge/last?by=device")).rows[0].kind, "DDEATH");
 });

@@ -29,7 +29,7 @@ const LEFT = [
 export async function findSparkplugAlerts() {
   const { database } = temporaryPlace();
   Deno.writeFileSync(database, gunzipSync(Deno.readFileSync(FILE)));
-  await using site = await siteWith(RULES, database);
+  await using site = await siteWith(RULES, { database });
   await site.expect(
     ...LEFT,
     "node/spBv1.0/g/NDEATH/back resolved null",

@@ -6,6 +6,7 @@
  */
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { type Cell, DOCUMENT, type IngestScan, type ScannedRow } from "../../storage/ingest.ts";
+import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import { isHistoricalRow } from "../payloads/sparkplug_marks.ts";
@@ -15,9 +16,9 @@ import { type KnownWill, notedCell, type TableWills } from "./known_wills.ts";
 import { sparkplugSender } from "./sender.ts";
 
 /** The most ids or senders that one scan lists. */
-const LISTED = 200;
+const LISTED = 1_000;
 
-/** One scan has to list them all, and SQLite takes 32,766 parameters. */
+/** Each piece of a scan carries their ids. */
 const MOST_OUTDATED = 5_000;
 
 /** Gives rows as the query shows them, which may be under their senders' topics. */
@@ -34,6 +35,8 @@ export class AfterWills {
   readonly #by: readonly string[];
   /** The columns among `#by` that tell the devices of one topic apart. */
   readonly #naming: readonly string[];
+  /** The topic, and those columns among `#by` that do not follow from it. */
+  readonly #ofTopics: readonly string[];
   /** The last Will of each device that is a row of its series. Deaths are not listed. */
   readonly #ofDevices = new Map<string, KnownWill>();
   #lastWillId = 0;
@@ -49,11 +52,13 @@ export class AfterWills {
     const ofPayload = columnsOf(table).flatMap(({ name, source }) => "path" in source ? name : []);
     this.#by = scan.newestBy ?? [];
     this.#naming = this.#by.filter((name) => ofPayload.includes(name));
+    const levels = columnsOf(table).flatMap(({ name, source }) => "level" in source ? name : []);
+    this.#ofTopics = [...new Set(["_topic", ...this.#by.filter((name) => !levels.includes(name))])];
     const outdated = [...wills.all.values()].filter(({ id, note }) =>
       note.kind === "outdated" && id
     );
-    const among = new Map([["_id", outdated.slice(-MOST_OUTDATED).map(({ id }) => id!)]]);
-    this.scan = outdated.length === 0 ? scan : { ...scan, except: { ...EVERY_ROW, among } };
+    const exceptIds = outdated.slice(-MOST_OUTDATED).map(({ id }) => id!);
+    this.scan = outdated.length === 0 ? scan : { ...scan, exceptIds };
     if (scan.time === "_received_at") return;
     const needsValue = ofPayload.includes(scan.present!);
     for (const will of wills.all.values()) {
@@ -107,66 +112,99 @@ export class AfterWills {
   async *#earlyRows(): AsyncIterable<[row: ScannedRow, topic: string]> {
     const place = this.#by.indexOf("_topic");
     if (place >= 0) return yield* this.#early.values().map((row) => [row, `${row[2 + place]}`]);
-    const { table } = this.scan;
-    for (const ids = [...this.#early.keys()]; ids.length > 0;) {
-      const among = new Map([["_id", ids.splice(-LISTED)]]);
-      const scan = { ...EVERY_ROW, among, table, time: "_received_at", columns: ["_topic"] };
-      for await (const rows of this.read(scan)) {
-        for (const [id, , topic] of rows) yield [this.#early.get(id)!, `${topic}`];
-      }
+    for await (const [id, , topic] of this.#rowsOf([...this.#early.keys()], "_topic")) {
+      yield [this.#early.get(id)!, `${topic}`];
     }
   }
 
-  async #readArrivals(outranked: readonly Outranked[]): Promise<void> {
-    const { scan, scan: { among, columns, time, to = Infinity } } = this;
+  async *#rowsOf(ids: number[], column: string): AsyncIterable<ScannedRow> {
+    const { table } = this.scan;
+    while (ids.length > 0) {
+      const among = new Map([["_id", ids.splice(-LISTED)]]);
+      const scan = { ...EVERY_ROW, among, table, time: "_received_at", columns: [column] };
+      for await (const rows of this.read(scan)) yield* rows;
+    }
+  }
+
+  /** Yields the Wills' own rows, and the last arrivals on the other topics of their senders. */
+  async *#arrivals(outranked: readonly Outranked[]): AsyncIterable<readonly ScannedRow[]> {
+    const { scan, scan: { among, columns, time } } = this;
     const topics = new Set(outranked.flatMap(([topic, will]) => {
       const sender = will.note.kind === "death" ? sparkplugSender(topic) : undefined;
-      return sender ? [sender.topicOf("BIRTH"), sender.topicOf("DATA"), ...sender.deaths] : topic;
+      return sender ? [sender.topicOf("BIRTH"), sender.topicOf("DATA")] : topic;
     }));
     const chosen = [...topics].filter((topic) => among.get("_topic")?.includes(topic) ?? true);
-    const hasDeaths = outranked.some(([, will]) => will.note.kind === "death");
-    const arrivals = this.read({
+    const deathIds = outranked.flatMap(([, will]) => will.note.kind === "death" ? will.id! : []);
+    const arrived = {
       ...scan,
-      among: new Map(among).set("_topic", chosen),
       time: "_received_at",
       from: outranked[0][1].receivedAt,
-      columns: [...columns, "_topic", time, ...hasDeaths ? [DOCUMENT] : []],
-      newestBy: [...new Set(["_topic", ...this.#by])],
+      columns: [...columns, "_topic", time],
+    };
+    yield* this.read({
+      ...arrived,
+      among: new Map(among).set("_topic", chosen),
+      newestBy: this.#ofTopics,
     });
-    const births: ScannedRow[] = [];
-    for await (const rows of arrivals) {
-      for (const whole of this.shown(rows)) {
-        const row = hasDeaths ? whole.slice(0, -1) as unknown as ScannedRow : whole;
-        if (Number(row.at(-1)) >= to || hasDeaths && isHistoricalRow(`${whole.at(-1)}`)) continue;
-        const isBirth = hasDeaths && sparkplugSender(`${row.at(-2)}`)?.kind === "BIRTH";
-        if (isBirth && Number(row.at(-1)) >= FIRST_VALID_TIME) births.push(row);
-        else this.#addArrival(row);
+    if (deathIds.length === 0) return;
+    yield* this.read({
+      ...arrived,
+      among: new Map(among).set("_id", deathIds),
+      newestBy: undefined,
+    });
+  }
+
+  async #readArrivals(outranked: readonly Outranked[]): Promise<void> {
+    const { to = Infinity } = this.scan;
+    const afterDeaths = new Map<number, ScannedRow>();
+    for await (const rows of this.#arrivals(outranked)) {
+      for (const row of this.shown(rows)) {
+        const will = this.#willOf(row, `${row.at(-2)}`);
+        if (will === undefined || row[0] < will.id! || Number(row.at(-1)) >= to) continue;
+        if (will.note.kind === "death" && row[0] > will.id!) afterDeaths.set(row[0], row);
+        else this.#addArrival(row, will);
       }
+    }
+    const births: ScannedRow[] = [];
+    for await (const [id, , doc] of this.#rowsOf([...afterDeaths.keys()], DOCUMENT)) {
+      if (isHistoricalRow(`${doc}`)) continue;
+      const row = afterDeaths.get(id)!;
+      const isBirth = sparkplugSender(`${row.at(-2)}`)?.kind === "BIRTH";
+      if (isBirth && Number(row.at(-1)) >= FIRST_VALID_TIME) births.push(row);
+      else this.#addArrival(row);
     }
     if (births.length > 0) await this.#addNewBirths(births);
   }
 
-  /** A bridge may bring a retained birth again. It then has the time of one from before the death. */
+  /** A bridge may bring a retained birth again. It then equals one from before the death. */
   async #addNewBirths(births: readonly ScannedRow[]): Promise<void> {
     const { table, time } = this.scan;
     const listed = (at: number) => [...new Set(births.map((row) => row.at(at)!))];
     const among = new Map([["_topic", listed(-2)], [time, listed(-1)]]);
-    const scan = { ...EVERY_ROW, among, table, time: "_received_at", columns: ["_topic", time] };
+    const scan = {
+      ...EVERY_ROW,
+      among,
+      table,
+      time: "_received_at",
+      columns: ["_topic", DOCUMENT],
+    };
+    const names = new Map<number, string>();
     const firstIds = new Map<string, number>();
     for await (const rows of this.read(scan)) {
-      for (const [id, , ...birth] of rows) {
-        firstIds.set(`${birth}`, Math.min(id, firstIds.get(`${birth}`) ?? id));
+      for (const [id, , topic, doc] of rows) {
+        const name = `${crc32c(new TextEncoder().encode(`${doc}`))} ${topic}`;
+        names.set(id, name);
+        firstIds.set(name, Math.min(id, firstIds.get(name) ?? id));
       }
     }
     for (const row of births) {
       const deathId = this.#willOf(row, `${row.at(-2)}`)?.id ?? 0;
-      if ((firstIds.get(`${row.slice(-2)}`) ?? row[0]) > deathId) this.#addArrival(row);
+      if ((firstIds.get(names.get(row[0])!) ?? row[0]) > deathId) this.#addArrival(row);
     }
   }
 
-  #addArrival(row: ScannedRow): void {
-    const will = this.#willOf(row, row.at(-2) as string);
-    if (will === undefined || row[0] < will.id!) return;
+  #addArrival(row: ScannedRow, will = this.#willOf(row, `${row.at(-2)}`)): void {
+    if (will === undefined) return;
     const key = JSON.stringify(row.slice(2, 2 + this.#by.length));
     const { last = row, willId = 0 } = this.#series.get(key) ?? {};
     this.#series.set(key, {

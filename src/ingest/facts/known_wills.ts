@@ -18,6 +18,9 @@ const LONGEST_NOTED_CELL = 200;
 export class KnownWill {
   /** Its row's `_id`, once a query has looked for it. */
   id: number | undefined;
+  /** The Will that counts again if storage refuses this one. */
+  replaced: KnownWill | undefined;
+  isRefused = false;
 
   /** @param key a checksum that tells it from the other Wills of its topic, a slash, and the topic */
   constructor(
@@ -66,6 +69,15 @@ export class TableWills {
     this.#last.set(will.topic, will);
     const { kind, sender } = readSparkplugTopic(will.topic);
     if (kind === "DEATH") this.#deaths.set(sender, will);
+  }
+
+  /** A refused Will stays if it has replaced none, since alerts go on while storage fails. */
+  settle(will: KnownWill, isStored: boolean): void {
+    while (will.replaced?.isRefused) will.replaced = will.replaced.replaced;
+    will.isSettled = true;
+    will.isRefused = !isStored;
+    if (isStored) will.replaced = undefined;
+    else if (will.replaced && this.all.get(will.key) === will) this.add(will.replaced);
   }
 
   delete(will: KnownWill): void {

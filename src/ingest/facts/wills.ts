@@ -12,7 +12,6 @@ import { memory } from "../../platform/memory/account.ts";
 import { type ProblemWarning, warning } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
 import {
-  type Cell,
   DOCUMENT,
   type IngestScan,
   type IngestStore,
@@ -43,7 +42,7 @@ type WillPlace = { readonly will: KnownWill; readonly at: number };
 /** These rows become part of the transaction that stores a Will. */
 export interface WillWrites {
   readonly rows: readonly MessageRecordRow[];
-  settled(): void;
+  settled(isStored: boolean): void;
 }
 
 export class WillNotes {
@@ -104,6 +103,7 @@ export class WillNotes {
     // Such a table is ordered by arrival anyway.
     if (timeColumnOf(table) === "_received_at" && kind !== "outdated") return undefined;
     const [wills, will] = [this.of(table.name), KnownWill.of(table, row, kind)];
+    will.replaced = wills.all.get(will.key);
     wills.add(will);
     const oldest = wills.all.size > MOST_WILLS ? [...wills.all.values().take(1)] : [];
     if (oldest.length > 0 && !this.#hasBeenFull) {
@@ -114,7 +114,7 @@ export class WillNotes {
     }
     const rows = this.#remove(table.name, oldest);
     if (this.#notes) rows.push(this.#notes.row(keyOf(table.name, will), will.note, row.timestamp));
-    return { rows, settled: () => void (will.isSettled = true) };
+    return { rows, settled: (isStored) => wills.settle(will, isStored) };
   }
 
   /**
@@ -164,10 +164,7 @@ export class WillNotes {
     const found = new Map(
       places.map(({ at, will }) => [`${at} ${will.topic}`, [] as ScannedRow[]]),
     );
-    const among = new Map<string, Cell[]>([
-      ["_received_at", [...new Set(places.map(({ at }) => at))]],
-      ["_topic", [...new Set(places.map(({ will }) => will.topic))]],
-    ]);
+    const among = new Map([["_received_at", [...new Set(places.map(({ at }) => at))]]]);
     const scan = { ...EVERY_ROW, among, table: name, time: "_received_at" };
     for await (const rows of this.store.scan({ ...scan, columns: ["_topic", ...columns] })) {
       for (const row of rows) found.get(`${row[1]} ${row[2]}`)?.push(row);

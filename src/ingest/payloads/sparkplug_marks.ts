@@ -1,6 +1,7 @@
 /** Reads back from a row's document what its Sparkplug message said about one value. */
 import type { DocumentPath } from "../../config/ingest/table.ts";
 import { valueAt } from "../../storage/tables/column_values.ts";
+import { documentOf } from "../../storage/tables/document.ts";
 
 /** This key is true in the document of an NDEATH whose bdSeq differs from the last birth's. */
 export const OUTDATED = "outdated";
@@ -9,11 +10,11 @@ export const OUTDATED = "outdated";
 export const mayBeHistorical = (doc: string) => doc.includes('"historical":true');
 
 export function isHistoricalRow(doc: string): boolean {
-  return mayBeHistorical(doc) && hasHistory(valueAt(JSON.parse(doc), ["details"]));
+  return mayBeHistorical(doc) && hasHistory(keyOf(doc, "details"));
 }
 
 export function isOutdatedRow(doc: string): boolean {
-  return doc.includes(`"${OUTDATED}":true`) && valueAt(JSON.parse(doc), [OUTDATED]) === true;
+  return doc.includes(`"${OUTDATED}":true`) && keyOf(doc, OUTDATED) === true;
 }
 
 /** An entry of `details`, or of the members of a template there. */
@@ -49,6 +50,11 @@ export function marksOf(document: unknown, path: DocumentPath): MetricMarks {
   // A message with too many samples is one row, which has the message's time.
   const ownTime = timeOf(entries.at(-1)!.timestamp) || Infinity;
   return { isHistorical: true, measuredAt: Math.min(ownTime, sentAt ?? Infinity) };
+}
+
+/** Another program may have written a row that is no JSON. */
+function keyOf(doc: string, key: string): unknown {
+  return valueAt(documentOf(new TextEncoder().encode(doc)).parsed, [key]);
 }
 
 function hasHistory(entries: unknown): boolean {

@@ -220,8 +220,8 @@ export class KeyReader {
   }
 
   #chosen(scan: IngestScan, rows: readonly IngestedRow[]): ScannedRow[] {
-    const { filter, conditions, among, present, columns, except } = scan;
-    const leftOut = except?.among.get("_id");
+    const { filter, conditions, among, present, columns, exceptIds } = scan;
+    const leftOut = exceptIds && new Set(exceptIds);
     const lists = [...among];
     const readers = columns.map((name) => this.#readerOf(name));
     const wanted = present === undefined ? undefined : this.#readerOf(present);
@@ -234,7 +234,7 @@ export class KeyReader {
     const chosen: ScannedRow[] = [];
     for (const row of rows) {
       if (filter !== undefined && !matches(filter, row.topic)) continue;
-      if (leftOut?.includes(row.id)) continue;
+      if (leftOut?.has(row.id)) continue;
       const values = valuesOf(row);
       if (!takesAll && !meetsAll(row, values) || wanted?.(row, values) === null) continue;
       const cells = new Array<Cell>(2 + readers.length);

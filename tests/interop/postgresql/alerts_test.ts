@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { assertModel } from "../../alerts/model.ts";
 import { assertStoredReadings } from "../../alerts/stored_readings.ts";
 import { AlertSite } from "../../alerts/site.ts";
+import { assertLastOfManyNodes } from "../../alerts/dead_nodes.ts";
 import { assertWillsOutrank } from "../../alerts/wills.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
@@ -25,6 +26,9 @@ Deno.test("K1 on PostgreSQL, stored readings change no alert, also after a kill"
 
 Deno.test("K19 on PostgreSQL, a Will outranks what arrived before it", () =>
   assertWillsOutrank({ url: server.url, providerKeys: `schema: ${server.schema()}` }));
+
+Deno.test("K19 on PostgreSQL, last knows which of many nodes are dead", () =>
+  assertLastOfManyNodes({ url: server.url, providerKeys: `schema: ${server.schema()}` }));
 
 Deno.test("K2 a standby continues the alerts of the broker that it replaces", async () => {
   const alerts = { rules: { hot: { table: "plant", value: "temp", above: 8 } } };

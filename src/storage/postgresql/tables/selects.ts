@@ -105,9 +105,14 @@ export function scanSelect(
   const [table, time] = [quoted(scan.table), quoted(scan.time)];
   const where = new PostgresqlWhere().add(`${time} IS NOT NULL`).compare(scan.time, ">=", scan.from)
     .compare(scan.time, "<", scan.to).conditions(scan.conditions).matching(scan.filter);
-  for (const [column, values] of scan.among) where.among(column, values);
+  const topics = `${indexed}` === "_topic" ? scan.among.get("_topic") : undefined;
+  for (const [column, values] of scan.among) if (values !== topics) where.among(column, values);
   if (scan.present !== undefined) where.add(`${quoted(scan.present)} IS NOT NULL`);
   if (scan.early) where.add(`${placedSql(scan.placed!, where)} IS NOT NULL`);
+  if (scan.exceptIds !== undefined) {
+    // The server hashes a subquery once, where it may search an array for each row.
+    where.add(`_id NOT IN (SELECT unnest(${where.bind(`{${scan.exceptIds}}`)}::text::bigint[]))`);
+  }
   if (scan.except !== undefined) {
     const { conditions, filter, among } = scan.except;
     const except = new PostgresqlWhere(where.values).conditions(conditions).matching(filter);
@@ -131,6 +136,16 @@ export function scanSelect(
   const sorted = (test: string) =>
     `SELECT DISTINCT ON (${own}) ${rows} AND (${test}) ORDER BY ${own}, ${newest}`;
   if (indexed === undefined) return [sorted("true"), ...where.values];
+  const last = `LATERAL (SELECT ${rows} AND (${own}) = (${group}) ORDER BY ${newest} LIMIT 1) last`;
+  if (topics !== undefined) {
+    const listed = [...new Set(topics)].filter((topic) => topic !== null).map((topic) =>
+      where.bind(topic)
+    );
+    return [
+      `SELECT last.* FROM unnest(ARRAY[${listed}]::text[]) g (_topic), ${last}`,
+      ...where.values,
+    ];
+  }
   // PostgreSQL does not skip from group to group in an index, so a recursive query does that.
   const wanted = new PostgresqlWhere(where.values).matching(
     indexed.includes("_topic") ? scan.filter : undefined,
@@ -148,8 +163,7 @@ export function scanSelect(
   return [
     `WITH RECURSIVE saguin_groups AS (${first("true")} UNION ALL
       SELECT next.* FROM saguin_groups g, LATERAL ${first(`(${own}) > (${group})`)} next)
-    SELECT last.* FROM (SELECT * FROM saguin_groups WHERE ${wanted}) g,
-      LATERAL (SELECT ${rows} AND (${own}) = (${group}) ORDER BY ${newest} LIMIT 1) last
+    SELECT last.* FROM (SELECT * FROM saguin_groups WHERE ${wanted}) g, ${last}
     UNION ALL (${sorted(own.map((key) => `${key} IS NULL`).join(" OR "))})`,
     ...where.values,
   ];

@@ -34,6 +34,8 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   readonly raw: readonly RawCell[];
+  /** The listed topics that have a row in the scan's range, if the index can tell. */
+  readonly topics?: readonly string[];
   /**
    * Identifies the group of index entries that the scan is reading. For an index on (site, device,
    * time), this is `[site, device]`. It is `[site]` while the scan looks for the next device, and
@@ -81,7 +83,8 @@ export interface ScanPiece {
   readonly cursor: ScanCursor;
 }
 
-const withTopicMatches = new WeakSet<DatabaseSync>();
+/** For each connection that has the scans' functions, the ids that its current scan leaves out. */
+const leftOut = new WeakMap<DatabaseSync, ReadonlySet<unknown>>();
 
 /** @param columns the configured columns that the scan uses. Only its first step needs them. */
 export function readScan(
@@ -90,14 +93,15 @@ export function readScan(
   from: ScanCursor | undefined,
   columns: readonly Column[] = [],
 ): ScanPiece {
-  if (!withTopicMatches.has(database)) {
+  if (!leftOut.has(database)) {
     database.function(
       "topic_matches",
       {},
       (filter, topic) => Number(matches(`${filter}`, `${topic}`)),
     );
-    withTopicMatches.add(database);
+    database.function("is_left_out", {}, (id) => Number(leftOut.get(database)!.has(Number(id))));
   }
+  leftOut.set(database, new Set(scan.exceptIds));
   if (scan.filter !== undefined && !/[+#]/.test(scan.filter) && !scan.among.has("_topic")) {
     scan = { ...scan, filter: undefined, among: new Map(scan.among).set("_topic", [scan.filter]) };
   }
@@ -147,7 +151,23 @@ function firstCursor(
     return `iif(${name} BETWEEN -${safe} AND ${safe}, ${name}, ${name}||'')`;
   });
   const row = `json_array(${["_id", quoted(scan.time), ...cells]})`;
-  return { plan, row, raw, strand: [], ended: false };
+  return { plan, row, raw, topics: topicsWithRows(database, scan, plan), strand: [], ended: false };
+}
+
+/** One statement spares the scan several for each topic that has been silent since `from`. */
+function topicsWithRows(
+  database: DatabaseSync,
+  { table, time, from, among }: IngestScan,
+  { index, leading, along }: ScanPlan,
+): string[] | undefined {
+  const topics = among.get("_topic");
+  if (topics === undefined || from === undefined) return undefined;
+  if (`${leading}` !== "_topic" || along !== time) return undefined;
+  const sql = `SELECT key FROM json_each(?) j WHERE EXISTS (SELECT 1 FROM ${quoted(table)} t ` +
+    `INDEXED BY ${quoted(index!)} WHERE t._topic = j.value AND t.${quoted(time)} >= ?)`;
+  return cached(database, sql).all(JSON.stringify(topics), from).map(({ key }) =>
+    `${topics[Number(key)]}`
+  );
 }
 
 /** Finds the newest rows by an index on the topic, if none has the levels that the scan names. */
@@ -194,6 +214,8 @@ class Walk {
   readonly #source: string;
   readonly #along: string;
   readonly #chosen: Where;
+  /** By column, what follows each value that the scan lists. The first follows undefined. */
+  readonly #successors = new Map<string, Map<SqlValue | undefined, SqlValue>>();
   #rows = "";
   #documents = "";
 
@@ -214,7 +236,8 @@ class Walk {
     const { cursor } = this;
     const until = performance.now() + PIECE_MS;
     do {
-      if (cursor.strand.length < cursor.plan.leading.length) this.#descend();
+      if (cursor.plan.leading[0] === "_id") this.#readListedIds();
+      else if (cursor.strand.length < cursor.plan.leading.length) this.#descend();
       else {
         const place = cursor.place ??= this.#begin();
         if (place.equals === undefined) this.#readStretch(place);
@@ -225,6 +248,17 @@ class Walk {
       performance.now() < until
     );
     return { rows: `[${this.#rows.slice(1)}]`, documents: this.#documents, cursor };
+  }
+
+  /** `finished` is the number of listed ids that have been read. */
+  #readListedIds(): void {
+    const { cursor } = this;
+    const ids = [...new Set(this.scan.among.get("_id")!.map(Number))];
+    const from = Number(cursor.finished ?? 0);
+    const some = JSON.stringify(ids.slice(from, from + MOST_STRIDE));
+    this.#take(this.#begin(), new Where().add("_id IN (SELECT value FROM json_each(?))", some));
+    cursor.finished = from + MOST_STRIDE;
+    cursor.ended = cursor.finished >= ids.length;
   }
 
   #descend(): void {
@@ -245,14 +279,9 @@ class Walk {
   }
 
   #following(column: string, after: SqlValue | undefined): SqlValue | undefined {
-    const listed = this.scan.among.get(column);
+    const listed = column === "_topic" && this.cursor.topics || this.scan.among.get(column);
     if (listed !== undefined) {
-      // A bigint and an equal number select the same rows, which must be read only once.
-      const plain = listed.map((each) =>
-        typeof each === "bigint" && BigInt(Number(each)) === each ? Number(each) : each
-      );
-      const values = [...new Set<SqlValue | undefined>(plain)];
-      return values[values.indexOf(after) + 1];
+      return this.#successors.getOrInsertComputed(column, () => successorsIn(listed)).get(after);
     }
     const name = quoted(column);
     const where = this.#inStrand();
@@ -381,6 +410,15 @@ class Walk {
   }
 }
 
+function successorsIn(listed: readonly SqlValue[]): Map<SqlValue | undefined, SqlValue> {
+  // A bigint and an equal number select the same rows, which must be read only once.
+  const plain = listed.map((each) =>
+    typeof each === "bigint" && BigInt(Number(each)) === each ? Number(each) : each
+  );
+  const values = [...new Set(plain)];
+  return new Map(values.map((value, i) => [values[i - 1], value]));
+}
+
 /**
  * @param leading the columns that the index lookup already filters. These columns need no `IN`
  *   condition or topic filter.
@@ -398,6 +436,8 @@ function chosen(scan: Omit<IngestScan, "table" | "columns">, leading: readonly s
     where.add("topic_matches(?, _topic)", filter);
   }
   if (scan.early) where.add(`${placedSql(scan.placed!)} IS NOT NULL`);
+  // A scan runs a statement for each group, and a list would be bound again for each.
+  if (scan.exceptIds !== undefined) where.add("NOT is_left_out(_id)");
   if (except !== undefined) {
     const { test, values } = chosen({ ...except, time }, []);
     where.add(`(${test}) IS NOT 1`, ...values);

@@ -43,7 +43,7 @@ export function revisedPlan(
   if (time === "_id" || scan.early || guessed.newestOnly || guessed.covering || hasOneKey) {
     return guessed;
   }
-  if (guessed.leading[0] === "_received_at") return guessed;
+  if (["_id", "_received_at"].includes(guessed.leading[0])) return guessed;
   // If rows of a rollup are merged, their order decides between equal first and last times.
   const staysApart = guessed.along === time &&
     guessed.leading.every((column) => scan.columns.includes(column));
