@@ -83,3 +83,21 @@ Deno.test("K19 a death still counts when storage has refused its repeat", async 
   assert.ok((await site.offer(death, death)).every((code) => code >= 0x80));
   assert.equal((await site.get("ingest/edge/last?by=device")).rows[0].kind, "DDEATH");
 });
+
+Deno.test("K19 too many outdated NDEATHs are a problem until their rows are deleted", async () => {
+  await using site = await siteWith({ hot: HOT });
+  const isProblem = async () =>
+    /"wills_not_kept"/.test(JSON.stringify(await site.get("overview/status")));
+  const all = (type: string, bdSeq: number) =>
+    Array.from({ length: 500 }, (_, n) => said(type, `n${n}`, bdSeq));
+  await site.publish(...all("NBIRTH", 1));
+  for (let round = 0; round < 10; round++) await site.publish(...all("NDEATH", 0));
+  assert.equal(await isProblem(), false);
+  await site.publish(said("NDEATH", "n0", 0));
+  await until("the problem", isProblem);
+  const { status } = await site.request("ingest/edge?topic=spBv1.0/g/NDEATH/n0", {
+    method: "DELETE",
+  });
+  assert.equal(status, 200);
+  await until("the problem's end", async () => !await isProblem());
+});

@@ -19,7 +19,7 @@ import { sparkplugSender } from "./sender.ts";
 const LISTED = 1_000;
 
 /** Each piece of a scan carries their ids. */
-const MOST_OUTDATED = 5_000;
+export const MOST_OUTDATED = 5_000;
 
 /** Gives rows as the query shows them, which may be under their senders' topics. */
 export type ShownRows = (rows: readonly ScannedRow[]) => readonly ScannedRow[];

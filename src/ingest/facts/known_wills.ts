@@ -61,11 +61,13 @@ export class TableWills {
   readonly #last = new Map<string, KnownWill>();
   /** Those of `#last` that are on the topic of a Sparkplug death, by their senders. */
   readonly #deaths = new Map<string, KnownWill>();
+  /** The keys of the outdated NDEATHs. */
+  readonly outdated = new Set<string>();
 
   add(will: KnownWill): void {
     this.all.delete(will.key);
     this.all.set(will.key, will);
-    if (will.note.kind === "outdated") return;
+    if (will.note.kind === "outdated") return void this.outdated.add(will.key);
     this.#last.set(will.topic, will);
     const { kind, sender } = readSparkplugTopic(will.topic);
     if (kind === "DEATH") this.#deaths.set(sender, will);
@@ -82,6 +84,7 @@ export class TableWills {
 
   delete(will: KnownWill): void {
     this.all.delete(will.key);
+    this.outdated.delete(will.key);
     if (this.#last.get(will.topic) === will) this.#last.delete(will.topic);
     const { sender } = readSparkplugTopic(will.topic);
     if (this.#deaths.get(sender) === will) this.#deaths.delete(sender);

@@ -24,7 +24,7 @@ import type { BorrowedMessage } from "../../storage/record.ts";
 import { EVERY_ROW, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { isOutdatedRow } from "../payloads/sparkplug_marks.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
-import { AfterWills, type ShownRows } from "./after_wills.ts";
+import { AfterWills, MOST_OUTDATED, type ShownRows } from "./after_wills.ts";
 import { KnownWill, notedCell, TableWills, type WillNote } from "./known_wills.ts";
 
 /** Beyond this many in one table, the oldest Will counts as an ordinary row. */
@@ -82,12 +82,26 @@ export class WillNotes {
     return wills;
   }
 
-  problems(): ProblemWarning[] {
-    if (!this.#hasFailedToOpen) return [];
-    const text =
-      "The broker could not open its notes of the Wills in tables, so a device that has died may be " +
-      "shown with its earlier values. Make room in storage, and restart the broker";
-    return [{ ...warning("wills_not_kept", this.provider.name, text), alert: {} }];
+  *problems(): Iterable<ProblemWarning> {
+    const problem = (subject: string, text: string) => ({
+      ...warning("wills_not_kept", subject, text),
+      alert: {},
+    });
+    if (this.#hasFailedToOpen) {
+      yield problem(
+        this.provider.name,
+        "The broker could not open its notes of the Wills in tables, so a device that has died may be " +
+          "shown with its earlier values. Make room in storage, and restart the broker",
+      );
+    }
+    for (const [table, { all, outdated }] of this.#tables) {
+      if (all.size < MOST_WILLS && outdated.size <= MOST_OUTDATED) continue;
+      yield problem(
+        table,
+        `Table ${table} has too many Wills or outdated NDEATHs, so the last values of some devices may be ` +
+          "wrong. Shorten its retention_period, or split it",
+      );
+    }
   }
 
   of(table: string): TableWills {
