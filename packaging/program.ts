@@ -3,6 +3,7 @@ import { basename } from "node:path/posix";
 import { WHOLE_WORKER } from "../src/platform/worker_script.ts";
 import type { BuildKind } from "../src/version.ts";
 import { output } from "./command.ts";
+import { withoutRepeatedImports } from "./repeated_imports.ts";
 
 export interface Program {
   /** The directory that contains the bundled files and nothing else. */
@@ -98,11 +99,11 @@ export async function bundle(
   removeTree(stage);
   const files = [...Deno.readDirSync(directory)].map(({ name }) => name).sort();
   if (!files.includes(ENTRY)) throw new Error(`the bundle has no ${ENTRY}: ${files.join(", ")}`);
-  // `deno compile` embeds only the modules whose names it can see.
-  if (kind !== "compiled") {
-    for (const path of files.map((name) => `${directory}/${name}`)) {
-      Deno.writeTextFileSync(path, withComputedImports(Deno.readTextFileSync(path)));
-    }
+  const read = (name: string) => [name, Deno.readTextFileSync(`${directory}/${name}`)] as const;
+  for (const [name, code] of withoutRepeatedImports(new Map(files.map(read)))) {
+    // `deno compile` embeds only the modules whose names it can see.
+    const written = kind === "compiled" ? code : withComputedImports(code);
+    Deno.writeTextFileSync(`${directory}/${name}`, written);
   }
   return { directory, files };
 }

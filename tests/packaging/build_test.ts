@@ -6,6 +6,7 @@ import { output } from "../../packaging/command.ts";
 import { debianFileName } from "../../packaging/debian_version.ts";
 import { cratesNamedIn } from "../../packaging/notices.ts";
 import { noticesModule, stamped, withComputedImports } from "../../packaging/program.ts";
+import { withoutRepeatedImports } from "../../packaging/repeated_imports.ts";
 import { executableOf } from "../../packaging/runtimes.ts";
 import { tar } from "../../packaging/tar.ts";
 import { hostTarget, RUNTIME_VERSION, TARGETS, targetsNamed } from "../../packaging/targets.ts";
@@ -182,4 +183,21 @@ Deno.test("a bundle reads the features of a start on demand, and those of a relo
     withComputedImports('import("./http-43XVJ6TW.js");import("./bridges-O5FZ46UA.js")'),
     'import(String("./http-43XVJ6TW.js"));import("./bridges-O5FZ46UA.js")',
   );
+});
+
+Deno.test("a bundle loses only the imports that change neither its names nor its order", () => {
+  const chunks = {
+    "a.js": 'import{x}from"./b.js";',
+    "b.js": 'import"./c.js";',
+    "c.js": "",
+    "early.js": 'import"./c.js";import"./a.js";',
+    "named.js": 'import"./a.js";import{x as y}from"./b.js";',
+    "text.js": `import"./a.js";let text='import"./c.js";';`,
+  };
+  const main = 'import{y}from"./a.js";import"./c.js";import"./b.js";import"./early.js";y();';
+  const files = withoutRepeatedImports(new Map(Object.entries({ ...chunks, "main.js": main })));
+  assert.deepEqual(Object.fromEntries(files), {
+    ...chunks,
+    "main.js": 'import{y}from"./a.js";import"./early.js";y();',
+  });
 });
