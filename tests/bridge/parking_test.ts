@@ -182,7 +182,12 @@ Deno.test("D18.50 a ping asks for the acknowledgement that holds up the Sparkplu
   peer.onPublish = () => undefined;
   await using site = await Site.start({
     bridges: {
-      up: to(peer, EVERYTHING, { inflight_per_topic: 1, keep_alive: "1h", publish_timeout: "1h" }),
+      up: to(peer, EVERYTHING, {
+        inflight_per_topic: 1,
+        strict_sparkplug_order: true,
+        keep_alive: "1h",
+        publish_timeout: "1h",
+      }),
     },
   });
   await site.bridge(({ state }) => state === "connected");

@@ -38,6 +38,7 @@ class Model {
   /** What is on its way to the peer. A number is a PUBREL. */
   up: (Sent | number)[] = [];
   down: { type: number; packetId: number; code: number }[] = [];
+  readonly warnings: string[] = [];
   refuses = (_topic: number): number => 0;
   readonly #held = new Map<number, number>();
   readonly #turns = new Set<number>();
@@ -45,12 +46,20 @@ class Model {
   readonly #outbox: BridgeOutbox;
   readonly #lane;
 
-  constructor(readonly peer: (typeof PEERS)[number], written?: number, isDefaultBuffer = false) {
-    const settings = { inflightPerTopic: written ?? 1, wholeWindow: written === undefined };
+  constructor(
+    readonly peer: (typeof PEERS)[number],
+    written?: number,
+    { isDefaultBuffer = false, isStrict = false } = {},
+  ) {
+    const settings = {
+      inflightPerTopic: written ?? 1,
+      wholeWindow: written === undefined,
+      strictSparkplugOrder: isStrict,
+    };
     this.#deps = new BridgeContext({ ...settings, peers: [{}] } as never, {
       clock: { monotonic: () => 0, wall: () => 0n },
       timers: { after: () => ({ cancel() {} }) },
-      log: { warn() {}, error() {} },
+      log: { warn: (line: string) => this.warnings.push(line), error() {} },
     } as never);
     const relays = { labels: (_: unknown, __: unknown, turn: unknown) => ({ turn }) };
     this.#outbox = new BridgeOutbox(this.#deps, relays as never, () => {});
@@ -166,13 +175,14 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
   const cases = fc.record({
     peer: fc.constantFrom(...PEERS),
     written: fc.constantFrom(undefined, 1, 2, 20),
+    isStrict: fc.boolean(),
     refusal: fc.constantFrom(0, Reason.NotAuthorized, Reason.QuotaExceeded),
     steps,
   });
-  const property = fc.asyncProperty(cases, async ({ peer, written, refusal, steps }) => {
+  const property = fc.asyncProperty(cases, async ({ peer, written, isStrict, refusal, steps }) => {
     // MQTT 3.1.1 has no code for a refusal.
     if (peer === "MQTT 3.1.1") refusal = 0;
-    const model = new Model(peer, written);
+    const model = new Model(peer, written, { isStrict });
     let refusals = 0;
     // Storage may refuse one message and have room for the next.
     const passes = () => refusal === Reason.QuotaExceeded && refusals++ % 2 === 1;
@@ -189,7 +199,9 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
       }
     }
     await model.settle();
-    model.assertOrder(VAT, NODE, DEATH, ...refusal === 0 ? [GUARDED] : []);
+    const ordered = [VAT, NODE, DEATH, ...refusal === 0 ? [GUARDED] : []];
+    if (isStrict || limitOf(peer, written) >= WINDOW) model.assertOrder(...ordered);
+    else for (const topic of ordered) model.assertOrder(topic);
     model.assertOrder(PLAIN);
     assert.ok(model.held.every((topic) => topic === TOPICS[GUARDED].topic));
 
@@ -200,13 +212,13 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     assert.equal(model.delivered.size, model.topics.length);
     if (peer.endsWith("saguin")) model.assertOrder(GUARDED);
   });
-  await fc.assert(property, { seed: 1, numRuns: 600 });
+  await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
 
 Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_per_topic", async () => {
   for (const peer of PEERS) {
     for (const [written, count] of [[undefined, WINDOW], [20, WINDOW], [2, 3], [1, 2]]) {
-      const model = new Model(peer, written);
+      const model = new Model(peer, written, { isStrict: true });
       model.connect(false);
       for (let n = 0; n < 20; n++) model.add(n === 1 ? NODE : VAT, n % 2 as QoS);
       assert.deepEqual(await model.send(), [
@@ -216,16 +228,28 @@ Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_p
   }
 });
 
+Deno.test("D18.50 other Sparkplug topics overtake one at a written limit, and the log says so once", async () => {
+  const model = new Model("MQTT 5", 1);
+  model.connect(false);
+  for (const topic of [VAT, VAT, VAT, NODE, NODE, DEATH]) model.add(topic);
+  for (const round of [[0, 3, 5], [1, 4], [2]]) {
+    assert.deepEqual(await model.send(), round);
+    for (const _ of round) model.receive();
+    for (const _ of round) model.answer();
+  }
+  assert.deepEqual(model.warnings, ["Sparkplug records may overtake a topic that is at its limit"]);
+});
+
 Deno.test("D18.50 a written inflight_per_topic does not slow Sparkplug in the default buffer", async () => {
-  const model = new Model("MQTT 5", 1, true);
+  const model = new Model("MQTT 5", 1, { isDefaultBuffer: true });
   model.connect(false);
   for (let n = 0; n < 20; n++) model.add(VAT);
   assert.deepEqual(await model.send(), [...Array(WINDOW).keys()]);
 });
 
 Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", async () => {
-  for (const written of [undefined, 1]) {
-    const model = new Model("MQTT 5", written);
+  for (const [written, isStrict] of [[undefined, false], [1, false], [1, true]] as const) {
+    const model = new Model("MQTT 5", written, { isStrict });
     model.connect(false);
     for (let n = 0; n < 100; n++) model.add(VAT);
     model.add(PLAIN);

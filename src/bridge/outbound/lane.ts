@@ -87,6 +87,8 @@ interface TopicWindow {
   /** The number of this topic's messages that are in flight or in `ready`. */
   open: number;
   waiting: Fifo<Parcel> | undefined;
+  /** How many of `waiting` the `SparkplugOrder` has passed over. They leave as the topic has room. */
+  passed: number;
   /**
    * True if an already sent message of this topic must be sent again. The topic first waits until
    * none of its messages is in flight. It then resends from its oldest unfinished message.
@@ -107,7 +109,9 @@ function takesTurns({ ranked, hold }: TopicWindow): boolean {
  *
  * Messages of one topic are sent in order, and different topics are sent in parallel. Stored
  * Sparkplug messages also keep their order across topics. If one of them must be sent again or is
- * refused, all wait until none is in flight, and go on from the oldest whose topic is not held.
+ * refused, all wait until none is in flight, and go on from the oldest whose topic is not held. A
+ * topic at its limit holds up the others only with `strict_sparkplug_order`, since that can slow a
+ * long link until the backlog grows.
  */
 export class BridgeLane implements HoldOwner {
   /** The messages that do not have to wait for an earlier message of their topic. */
@@ -126,6 +130,7 @@ export class BridgeLane implements HoldOwner {
   readonly #sparkplug = new SparkplugOrder();
   /** The rewinding topics for which the Sparkplug messages wait. */
   readonly #draining = new Set<TopicWindow>();
+  #hasPassedOver = false;
   /** The messages of `addUnstored` whose stored copies are yet to come, by topic, oldest first. */
   readonly #unstored = new Map<string, { message: AddressedMessage; delivery: Promise<void> }[]>();
 
@@ -229,6 +234,7 @@ export class BridgeLane implements HoldOwner {
         out: new Fifo(),
         open: 0,
         waiting: undefined,
+        passed: 0,
         rewinding: false,
         refused: undefined,
         hold: undefined,
@@ -386,6 +392,7 @@ export class BridgeLane implements HoldOwner {
   }
 
   #refillSparkplug(): void {
+    for (const line of this.#lines.values()) line.passed = 0;
     const lines = [...this.#lines.values()].filter(takesTurns);
     this.#sparkplug.refill(lines.flatMap(({ waiting }) => [...waiting?.values() ?? []]));
   }
@@ -448,7 +455,7 @@ export class BridgeLane implements HoldOwner {
   }
 
   #advance(line: TopicWindow): void {
-    if (line.ranked) return this.#advanceSparkplug();
+    if (line.ranked) return this.#advanceSparkplug(line);
     if (line.rewinding || line.hold !== undefined) return;
     const most = this.#mostPerTopic;
     const isMqtt = this.deps.settings.webhook === undefined;
@@ -459,21 +466,43 @@ export class BridgeLane implements HoldOwner {
     }
   }
 
-  #advanceSparkplug(): void {
+  #advanceSparkplug(changed: TopicWindow): void {
     if (this.#draining.size > 0) return;
     const order = this.#sparkplug;
     const most = this.#mostPerSparkplugTopic;
-    // A saguin gets all stored messages at QoS 1, and other brokers get those of QoS 0 at QoS 1.
-    const mixes = this.deps.toSaguin || this.deps.settings.webhook !== undefined;
-    const isQos2 = ({ message }: Parcel) => message.qos === 2;
+    const isStrict = this.deps.settings.strictSparkplugOrder;
+    const letOut = (line: TopicWindow) => {
+      const parcel = line.waiting!.shift()!;
+      order.letOut(parcel);
+      this.#letOut(line, parcel);
+    };
+    const hasRoom = ({ open, out, waiting }: TopicWindow) =>
+      open === 0 || open < most && this.#mayFollow(out.last(), waiting!.peek()!);
+    for (; changed.passed > 0 && hasRoom(changed); changed.passed--) letOut(changed);
     // No more than a window is ready, so that other topics do not queue behind a backlog.
-    for (let next; (next = order.next(this.deps.window));) {
+    for (let next; (next = order.next(this.deps.window)); order.shift()) {
       const line = this.#lines.get(orderKeyIn(next))!;
-      if (line.open >= most) return;
-      if (!mixes && order.last !== undefined && isQos2(order.last) !== isQos2(next)) return;
-      order.letOut();
-      this.#letOut(line, line.waiting!.shift()!);
+      if (line.passed > 0 || line.open >= most && !isStrict) this.#passOver(line);
+      else if (hasRoom(line) && this.#mayFollow(order.last, next)) letOut(line);
+      else return;
     }
+  }
+
+  /** Returns true if the peer keeps `next` behind `last`, which it does only within one QoS. */
+  #mayFollow(last: Parcel | undefined, next: Parcel): boolean {
+    // A saguin gets all stored messages at QoS 1, and other brokers get those of QoS 0 at QoS 1.
+    if (this.deps.toSaguin || this.deps.settings.webhook !== undefined) return true;
+    return last === undefined || (last.message.qos === 2) === (next.message.qos === 2);
+  }
+
+  #passOver(line: TopicWindow): void {
+    line.passed++;
+    if (this.#hasPassedOver) return;
+    this.#hasPassedOver = true;
+    this.deps.warn("Sparkplug records may overtake a topic that is at its limit", {
+      topic: line.key,
+      add: "strict_sparkplug_order: true",
+    });
   }
 
   /**

@@ -203,7 +203,7 @@ export const BRIDGE_KEYS = [
     doc: "The most messages of one topic in flight. Above 1, later messages can overtake one " +
       "that the peer refuses, also at a saguin, which needs no such setting. It does not apply " +
       "to a topic with neither a channel nor a size in `keep`. Stored Sparkplug records have " +
-      "this limit only if it is written, and it does not change their order.",
+      "this limit only if it is written.",
   },
   {
     path: "bridges.*.whole_window",
@@ -214,6 +214,14 @@ export const BRIDGE_KEYS = [
     },
     doc: "Whether an MQTT 3.1.1 bridge may have `receive_maximum` messages of one topic in " +
       "flight, instead of `inflight_per_topic`.",
+  },
+  {
+    path: "bridges.*.strict_sparkplug_order",
+    kind: flag,
+    default: "false",
+    doc:
+      "Whether stored Sparkplug records wait for a topic that has `inflight_per_topic` messages " +
+      "in flight. If not, those of other topics overtake it, which is faster on a long link.",
   },
   {
     path: "bridges.*.max_publish_rate",
