@@ -40,6 +40,8 @@ export interface TableRoute {
   readonly waitMs: number | undefined;
   /** Notes that a row of the table is a Will, if the table needs to know. */
   readonly noteWill?: (row: BorrowedMessage, kind: WillNote["kind"]) => WillWrites | undefined;
+  /** Notes any other message, which may be the first after a Will. */
+  readonly noteMessage?: (topic: string) => WillWrites | undefined;
 }
 
 /**
@@ -88,14 +90,20 @@ export class IngestedCopies implements Copies {
     const decoded = decoder && decode(decoder, this.message);
     if (decoded === undefined || decoded.isUnchanged) this.#add(table, message, false, true);
     else this.#addDecoded(table, message, decoded, decoder!.births);
-    if (route.noteWill === undefined || !decoded?.isDeath && !isWill(message)) return;
+    if (route.noteWill === undefined) return;
+    if (!decoded?.isDeath && !isWill(message)) {
+      return this.#addWillWrites(route.noteMessage?.(message.topic));
+    }
     const kind = decoded?.isOutdated ? "outdated" : decoded?.isDeath ? "death" : "will";
     for (const row of this.rows.slice(first)) {
-      const writes = row.kind === "ingest" ? route.noteWill(row.message, kind) : undefined;
-      if (writes === undefined) continue;
-      (this.#wills ??= []).push(writes);
-      this.#addNotes(writes.rows);
+      if (row.kind === "ingest") this.#addWillWrites(route.noteWill(row.message, kind));
     }
+  }
+
+  #addWillWrites(writes: WillWrites | undefined): void {
+    if (writes === undefined) return;
+    (this.#wills ??= []).push(writes);
+    this.#addNotes(writes.rows);
   }
 
   #addDecoded(

@@ -139,22 +139,27 @@ export class Ingest implements Copying {
         decoder,
         originTime: receivedAt === "origin",
         waitMs,
-        noteWill: await this.#willNoter(route, table),
+        ...await this.#willNoters(route, table),
       });
     }
     return tree;
   }
 
-  async #willNoter(
+  async #willNoters(
     { payload }: IngestRoute,
     table: number,
-  ): Promise<TableRoute["noteWill"]> {
+  ): Promise<Pick<TableRoute, "noteWill" | "noteMessage">> {
     const { provider, store, context: { log } } = this;
     const hasTimes = timeColumnOf(store.tables[table]) !== "_received_at";
-    if (!hasTimes && payload !== "sparkplug") return undefined;
+    if (!hasTimes && payload !== "sparkplug") return {};
     const { WillNotes } = await import("./facts/wills.ts");
     const wills = this.queries.wills = this.wills ??= await WillNotes.open(provider, store, log);
-    return (row, kind) => wills.add(store.tables[table], row, kind);
+    const { name } = store.tables[table];
+    const known = wills.of(name);
+    return {
+      noteWill: (row, kind) => wills.add(store.tables[table], row, kind),
+      noteMessage: (topic) => wills.follow(name, known, topic),
+    };
   }
 
   /**

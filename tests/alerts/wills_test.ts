@@ -70,6 +70,31 @@ Deno.test("K19 the broker starts without the notes of Wills, and raises a proble
 
 Deno.test("K19 last knows which of many nodes are dead", () => assertLastOfManyNodes());
 
+Deno.test("K19 a row after a death counts after a kill, also if the first such row was refused", async () => {
+  await using site = await siteWith({ hot: HOT });
+  const born = Date.now() - 60_000;
+  const nodes = ["a", "b", "c"];
+  await site.publish(...nodes.flatMap((node) => [
+    said("DBIRTH", `${node}/d`, 20, born),
+    said("NDEATH", node, 0, born - 1_000),
+  ]));
+  {
+    using database = new DatabaseSync(site.broker.database, { timeout: 5_000 });
+    database.exec(
+      "CREATE TRIGGER picky BEFORE INSERT ON edge BEGIN SELECT RAISE(ABORT, 'no'); END",
+    );
+    assert.ok((await site.offer(said("DDATA", "b/d", 21, born - 2_000)))[0] >= 0x80);
+    database.exec("DROP TRIGGER picky");
+  }
+  await site.publish(...["a/d", "b/d"].map((device) => said("DDATA", device, 22, born - 2_000)));
+  await site.restart("kill");
+  for (const by of ["node", "node,device", "kind,node", "_sender"]) {
+    const { rows } = await site.get(`ingest/edge/last?by=${by}&values=temp`);
+    const temps = rows.map(({ temp }) => temp);
+    assert.deepEqual(temps, by === "kind,node" ? [20, 20, 20, 22, 22] : [22, 22, 20], by);
+  }
+});
+
 Deno.test("K19 a death still counts when storage has refused its repeat", async () => {
   await using site = await siteWith({ hot: HOT });
   const death = said("DDEATH", "n/a", undefined, Date.now() - 60_000);

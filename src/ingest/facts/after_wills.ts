@@ -2,7 +2,7 @@
  * Applies Wills to one scan for last values. A Will outranks what arrived before it, and the sender's
  * next live message outranks the Will. So if a series' newest row by time is not later than its
  * sender's last Will by arrival, the row that arrived last is the answer. Only such senders are read
- * again.
+ * again, and of a quiet one only the Will.
  */
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { type Cell, DOCUMENT, type IngestScan, type ScannedRow } from "../../storage/ingest.ts";
@@ -10,13 +10,17 @@ import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import { isHistoricalRow } from "../payloads/sparkplug_marks.ts";
-import { inOrder } from "../queries/collectors.ts";
+import { type EarlyRowWatcher, inOrder } from "../queries/collectors.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
 import { type KnownWill, notedCell, type TableWills } from "./known_wills.ts";
 import { sparkplugSender } from "./sender.ts";
+import { mayPrecedeWill } from "./will_levels.ts";
 
 /** The most ids or senders that one scan lists. */
 const LISTED = 1_000;
+
+/** Reading a row's topic takes about as long as going through this many Wills in memory. */
+const WILLS_A_READ = 8;
 
 /** Each piece of a scan carries their ids. */
 export const MOST_OUTDATED = 5_000;
@@ -26,25 +30,54 @@ export type ShownRows = (rows: readonly ScannedRow[]) => readonly ScannedRow[];
 
 type Outranked = readonly [topic: string, will: KnownWill];
 
-export class AfterWills {
+/** Returns the Wills that can change the answer of a scan for last values. */
+export function willsBearingOn(
+  { all }: TableWills,
+  table: IngestTable,
+  scan: IngestScan,
+): KnownWill[] {
+  const isRead = readsWill(table, scan);
+  const bearing = [];
+  for (const will of all.values()) {
+    const { kind } = will.note;
+    // A death ends all values of its sender. Any other Will speaks only of those that it has.
+    const outranks = isRead(will) || kind === "death" && !will.isQuiet;
+    if (kind === "outdated" || outranks && scan.time !== "_received_at") bearing.push(will);
+  }
+  return bearing;
+}
+
+/** Returns a test that is false for a Will that lacks the value which the scan asks for. */
+function readsWill(table: IngestTable, { present }: IngestScan): (will: KnownWill) => boolean {
+  const needsValue = columnsOf(table).some(({ name, source }) =>
+    name === present && "path" in source
+  );
+  return (will) => !needsValue || will.cell(present!) !== undefined;
+}
+
+export class AfterWills implements EarlyRowWatcher {
   /** The query's scan, without the newest outdated NDEATHs. */
   readonly scan: IngestScan;
-  /** The series' newest rows by time, by their ids, if any Will has arrived after them. */
-  readonly #early = new Map<number, ScannedRow>();
+  /** The id of the last Will. */
+  readonly lastEarlyId: number;
+  readonly #watched: (readonly [newest: readonly ScannedRow[], scan: number])[] = [];
   readonly #series = new Map<string, { last: ScannedRow; willId: number }>();
   readonly #by: readonly string[];
   /** The columns among `#by` that tell the devices of one topic apart. */
   readonly #naming: readonly string[];
   /** The topic, and those columns among `#by` that do not follow from it. */
   readonly #ofTopics: readonly string[];
+  /** The Wills that may outrank a row of the scan. */
+  readonly #outranking: readonly KnownWill[];
   /** The last Will of each device that is a row of its series. Deaths are not listed. */
   readonly #ofDevices = new Map<string, KnownWill>();
-  #lastWillId = 0;
+  readonly #isRead: (will: KnownWill) => boolean;
 
-  /** @param wills with their ids */
+  /** @param bearing what `willsBearingOn` has returned, with their ids */
   constructor(
     private readonly wills: TableWills,
-    table: IngestTable,
+    bearing: readonly KnownWill[],
+    private readonly table: IngestTable,
     scan: IngestScan,
     private readonly read: ScanReader,
     private readonly shown: ShownRows,
@@ -54,38 +87,38 @@ export class AfterWills {
     this.#naming = this.#by.filter((name) => ofPayload.includes(name));
     const levels = columnsOf(table).flatMap(({ name, source }) => "level" in source ? name : []);
     this.#ofTopics = [...new Set(["_topic", ...this.#by.filter((name) => !levels.includes(name))])];
-    const outdated = [...wills.all.values()].filter(({ id, note }) =>
-      note.kind === "outdated" && id
-    );
+    this.#isRead = readsWill(table, scan);
+    const outdated = bearing.filter(({ id, note }) => note.kind === "outdated" && id);
     const exceptIds = outdated.slice(-MOST_OUTDATED).map(({ id }) => id!);
     this.scan = outdated.length === 0 ? scan : { ...scan, exceptIds };
-    if (scan.time === "_received_at") return;
-    const needsValue = ofPayload.includes(scan.present!);
-    for (const will of wills.all.values()) {
-      const { kind } = will.note;
-      if (kind === "outdated" || !this.#isInRange(will)) continue;
-      // A death ends all values of its sender. Any other Will speaks only of those that it has.
-      if (kind === "will" && needsValue && will.cell(scan.present!) === undefined) continue;
-      const device = [will.topic, ...this.#naming.map((name) => will.cell(name))];
-      if (kind === "will") this.#ofDevices.set(JSON.stringify(device), will);
-      this.#lastWillId = Math.max(this.#lastWillId, will.id!);
-    }
+    this.#outranking = bearing.filter((will) =>
+      will.note.kind !== "outdated" && this.#isInRange(will)
+    );
+    this.lastEarlyId = this.#outranking.reduce((last, { id }) => Math.max(last, id!), 0);
   }
 
-  /** Takes a row of the scan that is its series' newest so far, in place of `replaced`. */
-  add(row: ScannedRow, replaced: ScannedRow | undefined): void {
-    if (replaced && replaced[0] <= this.#lastWillId) this.#early.delete(replaced[0]);
-    if (row[0] <= this.#lastWillId) this.#early.set(row[0], row);
+  watch(newest: readonly ScannedRow[], scan: number): void {
+    this.#watched.push([newest, scan]);
   }
 
   /** Call it when the scan has ended. */
   async finish(): Promise<void> {
-    const found = new Map<string, Outranked>();
-    for await (const [row, topic] of this.#earlyRows()) {
-      const will = this.#willOf(row, topic);
-      if (will !== undefined && row[0] <= will.id!) found.set(`${will.id} ${topic}`, [topic, will]);
+    const early = await this.#earlyRows();
+    if (early.length === 0) return;
+    const topics = new Set(early.map(([, topic]) => topic));
+    for (const will of this.#outranking) {
+      if (will.note.kind !== "will" || !topics.has(will.topic)) continue;
+      const device = [will.topic, ...this.#naming.map((name) => will.cell(name))];
+      this.#ofDevices.set(JSON.stringify(device), will);
     }
-    const outranked = [...found.values()].sort(([, a], [, b]) => a.receivedAt - b.receivedAt);
+    const found = new Map<string, Outranked>();
+    for (const [row, topic] of early) {
+      const will = this.#willOf(row, topic);
+      if (will === undefined || row[0] > will.id!) continue;
+      if (!will.isQuiet) found.set(`${will.id} ${topic}`, [topic, will]);
+      else if (row[0] < will.id! && this.#isRead(will)) found.set(`${will.id}`, [topic, will]);
+    }
+    const outranked = [...found.values()].sort(([, a], [, b]) => a.id! - b.id!);
     while (outranked.length > 0) await this.#readArrivals(outranked.splice(0, LISTED));
   }
 
@@ -98,8 +131,9 @@ export class AfterWills {
     return [id, typeof time === "number" ? time : receivedAt, ...cells.slice(0, -2)];
   }
 
-  #isInRange({ id, receivedAt }: KnownWill): boolean {
-    return Boolean(id) && receivedAt < (this.scan.to ?? Infinity);
+  #isInRange(will: KnownWill): boolean {
+    const { to } = this.scan;
+    return Boolean(will.id) && (to === undefined || will.receivedAt < to);
   }
 
   #willOf(row: ScannedRow, topic: string): KnownWill | undefined {
@@ -109,20 +143,31 @@ export class AfterWills {
     return this.#ofDevices.get(JSON.stringify([topic, ...cells]));
   }
 
-  async *#earlyRows(): AsyncIterable<[row: ScannedRow, topic: string]> {
+  /** Returns the series' newest rows by time that may have arrived before their senders' Wills. */
+  async #earlyRows(): Promise<(readonly [row: ScannedRow, topic: string])[]> {
+    let rows = this.#watched.map(([newest, scan]) => newest[scan]).filter(([id]) =>
+      id <= this.lastEarlyId
+    );
     const place = this.#by.indexOf("_topic");
-    if (place >= 0) return yield* this.#early.values().map((row) => [row, `${row[2 + place]}`]);
-    for await (const [id, , topic] of this.#rowsOf([...this.#early.keys()], "_topic")) {
-      yield [this.#early.get(id)!, `${topic}`];
+    if (place >= 0) return rows.map((row) => [row, `${row[2 + place]}`]);
+    const topics = new Map<number, string>();
+    if (rows.length * WILLS_A_READ > this.#outranking.length) {
+      rows = rows.filter(mayPrecedeWill(this.#outranking, this.table, this.#by));
+      for (const { id, topic } of rows.length > 0 ? this.#outranking : []) topics.set(id!, topic);
     }
+    const unknown = rows.flatMap(([id]) => topics.has(id) ? [] : id);
+    for await (const rows of this.#rowsOf(unknown, "_topic")) {
+      for (const [id, , topic] of rows) topics.set(id, `${topic}`);
+    }
+    return rows.filter(([id]) => topics.has(id)).map((row) => [row, topics.get(row[0])!]);
   }
 
-  async *#rowsOf(ids: number[], column: string): AsyncIterable<ScannedRow> {
+  async *#rowsOf(ids: number[], column: string): AsyncIterable<readonly ScannedRow[]> {
     const { table } = this.scan;
     while (ids.length > 0) {
       const among = new Map([["_id", ids.splice(-LISTED)]]);
       const scan = { ...EVERY_ROW, among, table, time: "_received_at", columns: [column] };
-      for await (const rows of this.read(scan)) yield* rows;
+      yield* this.read(scan);
     }
   }
 
@@ -130,28 +175,24 @@ export class AfterWills {
   async *#arrivals(outranked: readonly Outranked[]): AsyncIterable<readonly ScannedRow[]> {
     const { scan, scan: { among, columns, time } } = this;
     const topics = new Set(outranked.flatMap(([topic, will]) => {
+      if (will.isQuiet) return [];
       const sender = will.note.kind === "death" ? sparkplugSender(topic) : undefined;
       return sender ? [sender.topicOf("BIRTH"), sender.topicOf("DATA")] : topic;
     }));
     const chosen = [...topics].filter((topic) => among.get("_topic")?.includes(topic) ?? true);
-    const deathIds = outranked.flatMap(([, will]) => will.note.kind === "death" ? will.id! : []);
+    const ids = outranked.flatMap(([, will]) =>
+      (will.isQuiet || will.note.kind === "death") && this.#isRead(will) ? will.id! : []
+    );
     const arrived = {
       ...scan,
       time: "_received_at",
-      from: outranked[0][1].receivedAt,
+      from: Math.min(...outranked.map(([, will]) => will.receivedAt)),
       columns: [...columns, "_topic", time],
     };
-    yield* this.read({
-      ...arrived,
-      among: new Map(among).set("_topic", chosen),
-      newestBy: this.#ofTopics,
-    });
-    if (deathIds.length === 0) return;
-    yield* this.read({
-      ...arrived,
-      among: new Map(among).set("_id", deathIds),
-      newestBy: undefined,
-    });
+    const listed = (column: string, values: readonly Cell[], newestBy?: readonly string[]) =>
+      this.read({ ...arrived, among: new Map(among).set(column, values), newestBy });
+    if (chosen.length > 0) yield* listed("_topic", chosen, this.#ofTopics);
+    if (ids.length > 0) yield* listed("_id", ids);
   }
 
   async #readArrivals(outranked: readonly Outranked[]): Promise<void> {
@@ -166,9 +207,10 @@ export class AfterWills {
       }
     }
     const births: ScannedRow[] = [];
-    for await (const [id, , doc] of this.#rowsOf([...afterDeaths.keys()], DOCUMENT)) {
-      if (isHistoricalRow(`${doc}`)) continue;
-      const row = afterDeaths.get(id)!;
+    for await (const rows of this.#rowsOf([...afterDeaths.keys()], DOCUMENT)) {
+      for (const [id, , doc] of rows) if (isHistoricalRow(`${doc}`)) afterDeaths.delete(id);
+    }
+    for (const row of afterDeaths.values()) {
       const isBirth = sparkplugSender(`${row.at(-2)}`)?.kind === "BIRTH";
       if (isBirth && Number(row.at(-1)) >= FIRST_VALID_TIME) births.push(row);
       else this.#addArrival(row);

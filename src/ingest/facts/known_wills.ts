@@ -15,29 +15,40 @@ export type WillNote = NoteOf<typeof TABLE_WILL>;
 
 const LONGEST_NOTED_CELL = 200;
 
+const NONE: readonly KnownWill[] = [];
+
 export class KnownWill {
   /** Its row's `_id`, once a query has looked for it. */
   id: number | undefined;
   /** The Will that counts again if storage refuses this one. */
   replaced: KnownWill | undefined;
   isRefused = false;
+  /** True if nothing has arrived from its sender since, so that a query need not look for it. */
+  isQuiet: boolean;
+  /** True until a write is under way that takes `quiet` out of its stored note. */
+  isNotedQuiet: boolean;
+  readonly note: Omit<WillNote, "quiet">;
 
   /** @param key a checksum that tells it from the other Wills of its topic, a slash, and the topic */
   constructor(
     readonly key: string,
-    readonly note: WillNote,
-    private readonly stamp: Nanoseconds,
+    { kind, cells, quiet = false }: WillNote,
+    readonly stamp: Nanoseconds,
     /** False until storage has answered. */
     public isSettled: boolean,
-  ) {}
+  ) {
+    this.note = { kind, cells };
+    this.isQuiet = this.isNotedQuiet = quiet;
+  }
 
   /** A device's next Will replaces its last, but the devices that share a topic each keep theirs. */
   static of(table: IngestTable, row: BorrowedMessage, kind: WillNote["kind"]): KnownWill {
-    const cells = kind === "will" ? cellsOf(table, row) : {};
-    const name = kind === "outdated" ? `${row.timestamp}` : `${namingCells(table, cells)}`;
+    const cells = kind === "outdated" ? {} : cellsOf(table, row);
+    const naming = namingCells(table, kind === "will" ? cells : {});
+    const name = kind === "outdated" ? `${row.timestamp}` : `${naming}`;
     // The topic may be a slice of a larger text, which the copy does not keep in memory.
     const key = structuredClone(`${crc32c(new TextEncoder().encode(name))}/${row.topic}`);
-    return new KnownWill(key, { kind, cells }, row.timestamp, false);
+    return new KnownWill(key, { kind, cells, quiet: true }, row.timestamp, false);
   }
 
   get topic(): string {
@@ -79,7 +90,21 @@ export class TableWills {
     will.isSettled = true;
     will.isRefused = !isStored;
     if (isStored) will.replaced = undefined;
-    else if (will.replaced && this.all.get(will.key) === will) this.add(will.replaced);
+    else if (will.replaced && this.all.get(will.key) === will) {
+      will.replaced.isQuiet &&= will.isQuiet;
+      this.add(will.replaced);
+    }
+  }
+
+  /** Notes a row. Returns the Wills whose stored notes still say that nothing has followed them. */
+  follow(topic: string): readonly KnownWill[] {
+    if (this.#last.size === 0) return NONE;
+    const last = this.#last.get(topic);
+    const wills = followed(NONE, last?.note.kind === "will" ? last : undefined);
+    if (this.#deaths.size === 0) return wills;
+    const { kind, sender, node } = readSparkplugTopic(topic);
+    if (kind !== "BIRTH" && kind !== "DATA") return wills;
+    return followed(followed(wills, this.#deaths.get(sender)), this.#deaths.get(node));
   }
 
   delete(will: KnownWill): void {
@@ -104,6 +129,12 @@ export class TableWills {
     if (own === undefined || ofNode === undefined) return own ?? ofNode ?? this.#last.get(topic);
     return own.receivedAt > ofNode.receivedAt ? own : ofNode;
   }
+}
+
+function followed(others: readonly KnownWill[], will: KnownWill | undefined): readonly KnownWill[] {
+  if (!will?.isNotedQuiet) return others;
+  will.isQuiet = will.isNotedQuiet = false;
+  return [...others, will];
 }
 
 /** Returns a value as a note has it. */

@@ -4,7 +4,7 @@
  *
  * The layout of a table and a row's `doc` are the user's. So each device's last Will is a note, which
  * commits with its row and has the same time of receipt. An outdated NDEATH has a note too, by which
- * `last` leaves it out.
+ * `last` leaves it out. The sender's next row rewrites the note, to say that something has followed.
  */
 import { columnsOf, type IngestTable, timeColumnOf } from "../../config/ingest/table.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
@@ -24,7 +24,7 @@ import type { BorrowedMessage } from "../../storage/record.ts";
 import { EVERY_ROW, ROWS_A_WRITE } from "../maintenance/removal.ts";
 import { isOutdatedRow } from "../payloads/sparkplug_marks.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
-import { AfterWills, MOST_OUTDATED, type ShownRows } from "./after_wills.ts";
+import { AfterWills, MOST_OUTDATED, type ShownRows, willsBearingOn } from "./after_wills.ts";
 import { KnownWill, notedCell, TableWills, type WillNote } from "./known_wills.ts";
 
 /** Beyond this many in one table, the oldest Will counts as an ordinary row. */
@@ -117,6 +117,7 @@ export class WillNotes {
     // Such a table is ordered by arrival anyway.
     if (timeColumnOf(table) === "_received_at" && kind !== "outdated") return undefined;
     const [wills, will] = [this.of(table.name), KnownWill.of(table, row, kind)];
+    const followed = kind === "outdated" ? undefined : this.follow(table.name, wills, row.topic);
     will.replaced = wills.all.get(will.key);
     wills.add(will);
     const oldest = wills.all.size > MOST_WILLS ? [...wills.all.values().take(1)] : [];
@@ -126,9 +127,32 @@ export class WillNotes {
         table: table.name,
       });
     }
-    const rows = this.#remove(table.name, oldest);
-    if (this.#notes) rows.push(this.#notes.row(keyOf(table.name, will), will.note, row.timestamp));
-    return { rows, settled: (isStored) => wills.settle(will, isStored) };
+    return {
+      rows: [
+        ...followed?.rows ?? [],
+        ...this.#remove(table.name, oldest),
+        ...this.#rowOf(table.name, will),
+      ],
+      settled: (isStored) => {
+        followed?.settled(isStored);
+        wills.settle(will, isStored);
+      },
+    };
+  }
+
+  /** Takes any other row of a table. Returns undefined unless it is the first after a Will. */
+  follow(table: string, wills: TableWills, topic: string): WillWrites | undefined {
+    const followed = wills.follow(topic);
+    if (followed.length === 0) return undefined;
+    return {
+      rows: followed.flatMap((will) => this.#rowOf(table, will)),
+      settled: (isStored) => followed.forEach((will) => will.isNotedQuiet ||= !isStored),
+    };
+  }
+
+  #rowOf(table: string, will: KnownWill): MessageRecordRow[] {
+    const note = will.isQuiet ? { ...will.note, quiet: true } : will.note;
+    return this.#notes ? [this.#notes.row(keyOf(table, will), note, will.stamp)] : [];
   }
 
   /**
@@ -141,18 +165,20 @@ export class WillNotes {
     read: ScanReader,
     shown: ShownRows,
   ): Promise<AfterWills | undefined> {
-    if (this.of(table.name).all.size === 0) return undefined;
-    return new AfterWills(await this.located(table), table, scan, read, shown);
+    const bearing = willsBearingOn(this.of(table.name), table, scan);
+    if (bearing.length === 0) return undefined;
+    return new AfterWills(await this.located(table, bearing), bearing, table, scan, read, shown);
   }
 
   /**
    * Finds the ids of a table's Wills by their topics and times of receipt. Among the rows of one
    * millisecond the values decide, unless the columns have changed since.
+   * @param wanted all of them, if it is absent
    * @throws StorageFailure
    */
-  async located(table: IngestTable): Promise<TableWills> {
+  async located(table: IngestTable, wanted?: readonly KnownWill[]): Promise<TableWills> {
     const wills = this.of(table.name);
-    const unknown = [...wills.all.values().filter(({ id }) => id === undefined)];
+    const unknown = (wanted ?? [...wills.all.values()]).filter(({ id }) => id === undefined);
     const unreadable = this.store.unreadable?.(table.name) ?? [];
     const columns = columnsOf(table).flatMap(({ name, source }) =>
       "path" in source && !unreadable.includes(name) ? name : []

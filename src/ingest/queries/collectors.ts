@@ -44,6 +44,13 @@ export class EveryRow implements Collector<Cell[]> {
   combine(): void {}
 }
 
+/** Is told of each group whose newest row so far has an id up to `lastEarlyId`. */
+export interface EarlyRowWatcher {
+  readonly lastEarlyId: number;
+  /** `newest[scan]` stays the group's newest row, until the collector is emptied. */
+  watch(newest: readonly ScannedRow[], scan: number): void;
+}
+
 /**
  * Collects the newest row of each GROUP BY group.
  *
@@ -55,18 +62,13 @@ export class NewestRows implements Collector<ScannedRow[]> {
 
   constructor(private readonly charge: Charge) {}
 
-  /** @param watcher is told if the row is the newest so far */
-  add(
-    group: readonly Cell[],
-    scan: number,
-    row: ScannedRow,
-    watcher?: { add(row: ScannedRow, replaced: ScannedRow | undefined): void },
-  ): void {
+  add(group: readonly Cell[], scan: number, row: ScannedRow, watcher?: EarlyRowWatcher): void {
     const newest = this.#groups.of(group);
     const before = newest[scan];
     if (before === undefined) this.charge(row, row.length - 2 - group.length);
     keepNewer(newest, scan, row);
-    if (newest[scan] === row) watcher?.add(row, before);
+    if (watcher === undefined || newest[scan] !== row || row[0] > watcher.lastEarlyId) return;
+    if (before === undefined || before[0] > watcher.lastEarlyId) watcher.watch(newest, scan);
   }
 
   take(): Iterable<Entry<ScannedRow[]>> {

@@ -36,11 +36,14 @@ export const UNDATED_SPANS = noteKind({
   effect: "an answer may not say that readings of 1970 are missing",
 });
 
-/** A Will or a Sparkplug death in a table. A Will has its values that are not NULL, by column. */
+/**
+ * A Will or a Sparkplug death in a table, with its values that are not NULL, by column. It is `quiet`
+ * until its sender's next row.
+ */
 export const TABLE_WILL = noteKind({
   store: TABLE_WILL_NOTES,
   topics: /^/,
-  shape: fields({ kind: oneOf("will", "death", "outdated"), cells: mapOf(text) }),
+  shape: fields({ kind: oneOf("will", "death", "outdated"), cells: mapOf(text) }, { quiet: flag }),
   effect: "the last values of a device may be those from before its Will",
 });
 

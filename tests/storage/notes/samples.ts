@@ -153,7 +153,11 @@ export const SAMPLES: readonly Sample[] = [
   }),
   samples(table.ROLLUP_PLACED, "daily", true),
   samples(table.UNDATED_SPANS, "climate", [["home/hall", 1, MS, MS]]),
-  samples(table.TABLE_WILL, "links/7/tug7", { kind: "will", cells: { state: "lost" } }),
+  samples(table.TABLE_WILL, "links/7/tug7", { kind: "will", cells: { state: "lost" } }, {
+    kind: "death",
+    cells: {},
+    quiet: true,
+  }),
   samples(table.OLDEST_IMPORTED, "climate", MS, null),
   samples(table.IMPORT_PASSES, "climate/c2F", [pass], [pass, {
     ...pass,
