@@ -216,6 +216,7 @@ export class Ingest implements Copying {
   /** Stores what waits in memory, before a stop. */
   async finish(): Promise<void> {
     await this.maintenance.finish();
+    await this.#decoders.births?.waits.end();
     await Promise.all(this.#undatedRows.map((rows) => rows.flush()));
   }
 

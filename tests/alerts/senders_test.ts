@@ -179,7 +179,7 @@ Deno.test("K17 a metric that has the name of a mark is none", async () => {
   ], [20, true]]);
 });
 
-Deno.test("N35 a device's death and rebirth wait for a commit, but a new bdSeq does not", async () => {
+Deno.test("N35 deaths, and births with the same metrics, wait for a commit", async () => {
   await using site = await siteWith({ hot: HOT }, undefined, { qos0_commit_interval: "1m" });
   await site.publish(said("NBIRTH", "n", 0), said("DBIRTH", "n/a", 20));
   using client = await WireClient.connected(site.broker.port);
@@ -193,11 +193,13 @@ Deno.test("N35 a device's death and rebirth wait for a commit, but a new bdSeq d
     using database = openDatabase(site.broker.database);
     return database.prepare("SELECT count(*) AS n FROM edge").get()!.n as number;
   };
+  let bdSeq = 0;
   // The start writes a little, which takes the first rows along.
   await until("rows that wait", async () => {
     await site.get("ingest/edge?limit=1");
     const before = stored();
     await send(said("DDEATH", "n/a"));
+    await send(said("NBIRTH", "n", ++bdSeq));
     await send(said("DBIRTH", "n/a", 20));
     return stored() === before;
   });
@@ -212,7 +214,7 @@ Deno.test("N35 a device's death and rebirth wait for a commit, but a new bdSeq d
 
   const before = stored();
   using node = await WireClient.connected(site.broker.port);
-  const [topic, payload] = said("NBIRTH", "n", 1);
+  const [topic, payload] = said("DBIRTH", "n/new", 1);
   await node.publish({ topic, payload, qos: 0 });
   await until("the birth", () => stored() > before);
 });

@@ -118,6 +118,36 @@ Deno.test("N81 after a death, aliases are in doubt until the sender's own next b
   assert.equal(site.provider.latest("$saguin/births").size(), 0);
 });
 
+Deno.test("N81 a death shows no missed birth after a crash that may have lost the birth", async () => {
+  await using plant = await Plant.start({
+    ingest: "routes: [{filter: spBv1.0/#, table: t, payload: sparkplug, qos0_commit_interval: 1m}]",
+  });
+  const missed = async () =>
+    /was missed on \W+spBv1.0\/g\/NBIRTH\/(\w+)\W+ ?(and \d+)?/
+      .exec((await plant.request("overview/status")).body)?.slice(1);
+  const bornAndDead = (...nodes: string[]) =>
+    plant.publish(nodes.flatMap((node) => [
+      [`spBv1.0/g/NBIRTH/${node}`, nodeBirth(0)],
+      [`spBv1.0/g/NDEATH/${node}`, nodeDeath(0)],
+    ]));
+  await bornAndDead("a", "b", "c");
+  await plant.broker.kill();
+  await plant.broker.startAgain();
+  await plant.publish([["spBv1.0/g/NDATA/a", BY_ALIAS]]);
+  await bornAndDead("d");
+  await plant.broker.stop();
+  await plant.broker.startAgain();
+  await plant.publish([["spBv1.0/g/NDATA/b", BY_ALIAS], ["spBv1.0/g/NDEATH/c", nodeDeath(1)]]);
+  assert.equal(await missed(), undefined);
+  assert.deepEqual(plant.sql("SELECT 1 FROM t WHERE doc LIKE '%outdated%'"), []);
+
+  // A stop loses nothing, and a missed birth stays one through a crash.
+  await plant.publish([["spBv1.0/g/NDATA/d", BY_ALIAS]]);
+  await plant.broker.kill();
+  await plant.broker.startAgain();
+  assert.deepEqual(await missed(), ["d", undefined]);
+});
+
 Deno.test("N81 a missed birth is a misfit, and a problem that outlives a kill", async () => {
   await using plant = await Plant.start({
     ingest: "routes: [{filter: spBv1.0/#, table: t, payload: sparkplug, " +

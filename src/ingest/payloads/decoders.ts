@@ -116,6 +116,7 @@ export class Decoders {
         const births = this.births ??= await Births.open(this.provider, this.log);
         const { recallBirths } = await import("./sparkplug_recall.ts");
         await recallBirths(births, this.provider, table, this.log);
+        if (ofTable.some(({ waitMs }) => waitMs !== undefined)) await births.waits.allow();
         const onlyCommands = ofTable.every(({ filter }) => /\/[ND]CMD\//.test(filter));
         const decode = bounded(
           namingFormat(

@@ -23,14 +23,16 @@ import {
 } from "../../storage/notes/table_kinds.ts";
 import { Declarations } from "./sparkplug_declarations.ts";
 import { readSparkplugTopic } from "./sparkplug_topic.ts";
+import { BirthWaits } from "./sparkplug_waits.ts";
 
 /**
- * The internal store for Sparkplug birth messages has three kinds of entries:
+ * The internal store for Sparkplug birth messages has four kinds of entries:
  * - `birth/<topic>` holds one birth message.
  * - `session/<topic>` holds that birth's bdSeq, and whether its sender has died. It is absent if
  *   there is neither.
  * - `recalled/<table>` marks an SQL table as migrated: the birth messages that earlier saguin
  *   versions kept in it have been copied into this store.
+ * - `waits/…` are the notes of `BirthWaits`.
  */
 const BIRTH = "birth/";
 const SESSION = "session/";
@@ -61,7 +63,7 @@ interface Birth {
 /** These writes become part of the transaction that stores a published message. */
 export interface BirthWrites {
   readonly rows: readonly MessageRecordRow[];
-  /** True if later messages are read by them: they hold new aliases, or a node's new bdSeq. */
+  /** True if later messages would be misread after a crash that lost them. */
   readonly isUrgent: boolean;
   /** Reports a failed transaction. The birth is tried again with the sender's next message. */
   failed(): void;
@@ -93,11 +95,13 @@ export class Births {
     private readonly notes: NoteStore<PackedMetric[]>,
     private readonly log: Log,
     private readonly mostBytes: number,
+    readonly waits: BirthWaits,
   ) {}
 
   static async open(provider: Provider, log: Log, mostBytes = MOST_BYTES): Promise<Births> {
     const notes = await NoteStore.open(provider, SPARKPLUG_BIRTH);
-    const births = new Births(provider, notes, log, mostBytes);
+    const waits = await BirthWaits.open(provider, log);
+    const births = new Births(provider, notes, log, mostBytes, waits);
     const stored: [offset: number, birth: Birth][] = [];
     for await (const { offset, message: { topic, payload } } of notes.records(`${BIRTH}#`)) {
       const packed = new Uint8Array(payload);
@@ -109,7 +113,9 @@ export class Births {
       // A release that knows no sessions may have deleted or replaced the birth.
       const [bornAt, birth] = byTopic.get(topic.slice(SESSION.length)) ?? [0];
       if (birth === undefined) births.#dropped.add(topic.slice(SESSION.length));
-      else if (offset >= bornAt) Object.assign(birth, { bdSeq, ended });
+      else if (offset < bornAt) continue;
+      else if (offset >= waits.crashOffset) Object.assign(birth, { bdSeq, ended });
+      else if (ended === "missed_birth") birth.ended = ended;
     }
     for (const [, birth] of stored.sort(([a], [b]) => a - b)) births.#add(birth);
     return births;
@@ -225,7 +231,7 @@ export class Births {
         ...isNew ? [this.#row(BIRTH + own.topic, own.packed)] : [],
         ...births.map((birth) => this.#row(SESSION + birth.topic, sessionOf(birth))),
       ],
-      isUrgent: isNew || kind === "BIRTH" && own?.bdSeq !== undefined,
+      isUrgent: isNew || kind === "BIRTH" && !this.waits.areAllowed,
       failed: () => {
         if (isNew) own.saved = false;
         for (const birth of births) birth.changed = true;

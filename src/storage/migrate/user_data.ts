@@ -34,8 +34,8 @@ const OWN_STORES = [
   "$bridge/reports",
 ];
 
-/** In these stores, the broker's own values are those whose topics begin so. */
-const OWN_TOPICS = new Map([[RETAINED, "$SYS/"], ["$saguin/births", "recalled/"]]);
+/** In these stores, the broker's own values are those whose topics begin with one of these. */
+const OWN_TOPICS = new Map([[RETAINED, ["$SYS/"]], ["$saguin/births", ["recalled/", "waits/"]]]);
 
 /** A bridge stores its position before the channel has had a message. */
 const OWN_READERS = "bridge:";
@@ -57,7 +57,8 @@ function channelHasUserData(channel: ChannelImage): boolean {
   const own = OWN_TOPICS.get(name);
   if (own !== undefined) {
     for (const { message } of records) {
-      if (!message.topic.startsWith(own) || message.bridge !== "") return true;
+      const isOwn = own.some((start) => message.topic.startsWith(start));
+      if (!isOwn || message.bridge !== "") return true;
     }
     return false;
   }
@@ -66,8 +67,8 @@ function channelHasUserData(channel: ChannelImage): boolean {
 }
 
 const listed = (names: readonly string[]) => names.map((name) => `'${name}'`).join(", ");
-const notBeginning = (column: string, start: string) =>
-  `substr(${column}, 1, ${start.length}) <> '${start}'`;
+const notBeginning = (column: string, ...starts: string[]) =>
+  starts.map((start) => `substr(${column}, 1, ${start.length}) <> '${start}'`).join(" AND ");
 
 /** The same rules as above, for SQLite and PostgreSQL. In other tables, every row is data. */
 const USER_ROWS = new Map([
@@ -83,7 +84,7 @@ const USER_ROWS = new Map([
     [
       `channel NOT IN (${listed(OWN_STORES)})`,
       ...[...OWN_TOPICS].map(([name, own]) =>
-        `(channel <> '${name}' OR ${notBeginning("topic", own)} OR bridge <> '')`
+        `(channel <> '${name}' OR ${notBeginning("topic", ...own)} OR bridge <> '')`
       ),
     ].join(" AND "),
   ],

@@ -131,6 +131,14 @@ export const BIRTHS_RECALLED = noteKind({
   effect: "the table is searched for births again",
 });
 
+/** Says that births may wait for a commit, or marks the last crash while they did. */
+export const BIRTH_WAITS = noteKind({
+  store: BIRTHS,
+  topics: /^waits\//,
+  shape: oneOf(true),
+  effect: "a birth that a crash has lost may count as missed",
+});
+
 const reading = either(text, figure, flag);
 
 export const ALERT_MESSAGE = fields({

@@ -58,6 +58,7 @@ const CASES: readonly (readonly [what: string, ChannelSnapshot, isData: boolean]
   ["another broker's alert", value(RETAINED, "$SYS/alerts/broker/disk", "up"), true],
   ["a device's birth", value("$saguin/births", "birth/spBv1.0/g/NBIRTH/n"), true],
   ["a note about births", value("$saguin/births", "recalled/plant"), false],
+  ["a note about waiting births", value("$saguin/births", "waits/allowed"), false],
   ["a client's presence", value("$saguin/presence", "boiler"), true],
   ["a bridge's note", value("$saguin/bridges", "up/rules/list"), false],
   ["an emptied channel", { ...EMPTY, name: "events", next: 9, floor: 9 }, true],

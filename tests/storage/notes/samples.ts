@@ -173,6 +173,7 @@ export const SAMPLES: readonly Sample[] = [
   ]),
   samples(table.SPARKPLUG_SESSION, "session/spBv1.0/g/NBIRTH/n", { bdSeq: "3" }, { ended: "died" }),
   samples(table.BIRTHS_RECALLED, "recalled/plant", true),
+  samples(table.BIRTH_WAITS, "waits/allowed", true),
   samples(table.ALERT_CHANGE, "change/7", alert, {
     ...alert,
     state: "resolved",
