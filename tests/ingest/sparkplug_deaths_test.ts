@@ -138,6 +138,7 @@ Deno.test("N81 a death shows no missed birth after a crash that may have lost th
   await plant.broker.stop();
   await plant.broker.startAgain();
   await plant.publish([["spBv1.0/g/NDATA/b", BY_ALIAS], ["spBv1.0/g/NDEATH/c", nodeDeath(1)]]);
+  await plant.publish([["spBv1.0/g/NDATA/c", BY_ALIAS]]);
   assert.equal(await missed(), undefined);
   assert.deepEqual(plant.sql("SELECT 1 FROM t WHERE doc LIKE '%outdated%'"), []);
 

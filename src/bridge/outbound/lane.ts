@@ -501,7 +501,7 @@ export class BridgeLane implements HoldOwner {
     this.#hasPassedOver = true;
     this.deps.warn("Sparkplug records may overtake a topic that is at its limit", {
       topic: line.key,
-      hint: "remove inflight_per_topic, or add strict_sparkplug_order: true",
+      hint: "remove inflight_per_topic if it is written, or add strict_sparkplug_order: true",
     });
   }
 

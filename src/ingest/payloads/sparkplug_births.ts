@@ -55,6 +55,8 @@ interface Birth {
   /** True if the birth is in the database, or is being written to it. */
   saved: boolean;
   bdSeq?: string;
+  /** The last stored bdSeq, if a crash may have lost a later birth. */
+  doubtedBdSeq?: string;
   ended?: BirthSession["ended"];
   /** True if `bdSeq` or `ended` has changed since it was written. */
   changed?: boolean;
@@ -115,7 +117,10 @@ export class Births {
       if (birth === undefined) births.#dropped.add(topic.slice(SESSION.length));
       else if (offset < bornAt) continue;
       else if (offset >= waits.crashOffset) Object.assign(birth, { bdSeq, ended });
-      else if (ended === "missed_birth") birth.ended = ended;
+      else {
+        birth.doubtedBdSeq = bdSeq;
+        if (ended === "missed_birth") birth.ended = ended;
+      }
     }
     for (const [, birth] of stored.sort(([a], [b]) => a - b)) births.#add(birth);
     return births;
@@ -131,6 +136,7 @@ export class Births {
     if (known?.topic === topic && Buffer.compare(known.packed, packed) === 0) {
       known.changed ||= known.bdSeq !== bdSeq;
       known.bdSeq = bdSeq;
+      known.doubtedBdSeq = undefined;
       return this.#end(known, undefined);
     }
     if (known !== undefined && known.topic !== topic) this.#dropped.add(known.topic);
@@ -144,7 +150,11 @@ export class Births {
    */
   died(sender: string, bdSeq: string | undefined): boolean {
     const own = this.#births.get(sender);
-    if (bdSeq !== undefined && own?.bdSeq !== undefined && own.bdSeq !== bdSeq) return false;
+    const differs = (known?: string) =>
+      bdSeq !== undefined && known !== undefined && known !== bdSeq;
+    if (differs(own?.bdSeq)) return false;
+    // It may belong to the lost birth or be outdated, so it counts but puts no alias in doubt.
+    if (differs(own?.doubtedBdSeq)) return true;
     for (const birth of [own, ...this.#devices.get(sender) ?? []]) {
       if (birth !== undefined && birth.ended === undefined) this.#end(birth, "died");
     }
