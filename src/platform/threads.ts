@@ -14,6 +14,31 @@ export function withDescriptorCheck(spawn: (name: string) => Worker): (name: str
   };
 }
 
+/**
+ * Starts the threads with these names now, and returns a `spawn` that hands each out once. A thread that
+ * fails before that is forgotten, so that its owner starts another and reports the failure itself.
+ */
+export function withHeadStart(
+  spawn: (name: string) => Worker,
+  names: readonly string[],
+): (name: string) => Worker {
+  const started = new Map<string, Worker>();
+  for (const name of names) {
+    if (!hasFreeDescriptors(names.length * DESCRIPTORS_OF_A_THREAD)) break;
+    const worker = spawn(name);
+    started.set(name, worker);
+    worker.onerror = (event) => {
+      event.preventDefault();
+      started.delete(name);
+    };
+  }
+  return (name) => {
+    const worker = started.get(name);
+    started.delete(name);
+    return worker ?? spawn(name);
+  };
+}
+
 export function isOutOfDescriptors(error: unknown): boolean {
   return /os error 2[34]\b/.test(String(error));
 }
