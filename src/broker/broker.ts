@@ -549,15 +549,3 @@ export function storesOf(configuration: Configuration, name: string): StoreSpec[
   }
   return stores;
 }
-
-/** The providers that hold no data of this configuration are not opened. */
-export function providersInUse(configuration: Configuration): Set<string> {
-  return new Set([
-    ...configuration.channels.map(({ storage }) => storage),
-    configuration.session.storage,
-    configuration.retained.storage,
-    ...configuration.amqp === undefined ? [] : [configuration.amqp.storage],
-    ...configuration.ingest === undefined ? [] : [configuration.ingest.storage],
-    ...configuration.auth?.users === undefined ? [] : [configuration.auth.users.storage],
-  ]);
-}

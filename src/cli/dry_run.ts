@@ -1,5 +1,5 @@
 /** Tells `--check-config` what a start would say. */
-import { providersInUse } from "../broker/broker.ts";
+import { providersInUse } from "../config/providers_in_use.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import { behindLinks } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";

@@ -2,7 +2,7 @@ import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
 import { standardStreams } from "../platform/log/standard_streams.ts";
 import { withDescriptorCheck } from "../platform/threads.ts";
 import { main, realDependencies } from "./main.ts";
-import { startBroker } from "../server/start.ts";
+import { startWriters } from "../server/writers.ts";
 
 export function run(argv: readonly string[], start: (name: string) => Worker): Promise<number> {
   const spawn = withDescriptorCheck(start);
@@ -12,8 +12,12 @@ export function run(argv: readonly string[], start: (name: string) => Worker): P
       spawn,
       streams: standardStreams,
       ...realDependencies(
-        (configuration, credentials, settings, readyFile) =>
-          startBroker(configuration, credentials, settings, spawn, readyFile),
+        async (configuration, credentials, settings, readyFile) => {
+          // Other commands need none of the broker's code, and the threads load theirs meanwhile.
+          const spawnForBroker = startWriters(configuration, spawn);
+          const { startBroker } = await import("../server/start.ts");
+          return await startBroker(configuration, credentials, settings, spawnForBroker, readyFile);
+        },
         EMPTY_FILE_BYTES,
       ),
     },

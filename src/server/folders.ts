@@ -1,6 +1,6 @@
 /** A configuration check only reports the folders that are missing. A start creates them. */
 import { basename, dirname } from "node:path/posix";
-import { providersInUse } from "../broker/broker.ts";
+import { providersInUse } from "../config/providers_in_use.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { DEFAULT_DATA_FOLDER } from "../config/table/storage.ts";
 import { reason } from "../config/walk.ts";

@@ -1,5 +1,5 @@
 /** Says where on this machine the providers keep their data. */
-import { providersInUse } from "../broker/broker.ts";
+import { providersInUse } from "../config/providers_in_use.ts";
 import type { Configuration, ProviderConfiguration } from "../config/configuration.ts";
 
 export function inUse(configuration: Configuration): ProviderConfiguration[] {

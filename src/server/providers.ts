@@ -1,4 +1,4 @@
-import { providersInUse } from "../broker/broker.ts";
+import { providersInUse } from "../config/providers_in_use.ts";
 import type {
   ChannelConfiguration,
   Configuration,
@@ -7,14 +7,12 @@ import type {
 import type { Clock } from "../platform/time/clock.ts";
 import { behindLinks } from "../platform/files.ts";
 import type { Log, LogFields } from "../platform/log/log.ts";
-import { withHeadStart } from "../platform/threads.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { MemoryProvider } from "../storage/memory/provider.ts";
 import type { PostgresqlProvider } from "../storage/postgresql/provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
 import type { SqliteProvider, SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
-import { workerName } from "../storage/sqlite/worker_name.ts";
 import type { Recovery } from "../storage/recovery/recovery.ts";
 
 /** The classes of the providers that a configuration uses. The others' code is not loaded. */
@@ -35,21 +33,6 @@ interface ProviderOptions {
   readonly recoveries?: ReadonlyMap<string, Recovery>;
   /** Called when a provider fails permanently. The broker then stops with an error. */
   readonly onFatal: (error: Error) => void;
-}
-
-/**
- * Lets SQLite's writer threads load their code while the main thread loads its own. They open no file
- * before their providers ask. Returns the `spawn` for those providers.
- */
-export function startWriters(
-  configuration: Configuration,
-  spawn: (name: string) => Worker,
-): (name: string) => Worker {
-  const names = [...providersInUse(configuration)]
-    .filter((name) => configuration.storage.providers.get(name)!.type === "sqlite")
-    .map((name) => workerName("writer", name));
-  // A standby broker may wait for days before it opens storage.
-  return configuration.standby ? spawn : withHeadStart(spawn, names);
 }
 
 export async function loadProviderTypes(configuration: Configuration): Promise<ProviderTypes> {

@@ -15,7 +15,7 @@ import { MadeFolders } from "./folders.ts";
 import { HealthSocket } from "./health_socket.ts";
 import { limitMemory } from "./services/memory.ts";
 import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
-import { loadProviderTypes, makeProviders, startWriters, stopProgress } from "./providers.ts";
+import { loadProviderTypes, makeProviders, stopProgress } from "./providers.ts";
 import { logRetention, oneAtATime, reload } from "./reload/reload.ts";
 import { Services } from "./services/services.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
@@ -42,7 +42,6 @@ export async function startBroker(
   readyFile?: string,
 ): Promise<number> {
   rememberStartFolder();
-  const spawnForStorage = startWriters(configuration, spawn);
   const context = makeContext(configuration, standardStreams().stdout);
   const { clock, timers, log } = context;
   const startedAt = clock.monotonic();
@@ -94,7 +93,7 @@ export async function startBroker(
       timers,
       log,
       revision: REVISION,
-      spawn: spawnForStorage,
+      spawn,
       types: await loadProviderTypes(configuration),
       recoveries: services.recoveries,
       onFatal: (error) => {

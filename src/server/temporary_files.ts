@@ -1,6 +1,6 @@
 import { dirname } from "node:path/posix";
 import { DatabaseSync } from "node:sqlite";
-import { providersInUse } from "../broker/broker.ts";
+import { providersInUse } from "../config/providers_in_use.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { setDataFolder, systemFolder, temporaryFolder } from "../platform/temporary_folder.ts";
 import { ifReachable } from "./places.ts";

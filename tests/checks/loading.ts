@@ -5,6 +5,7 @@ import { type Check, resolve, search, type Tree } from "./tree.ts";
 /** What a broker loads that has none of the features below: its entry, and its other services. */
 const ENTRIES = [
   "main.ts",
+  "src/server/start.ts",
   "src/server/services/amqp.ts",
   "src/server/services/backups.ts",
   "src/server/services/bridges.ts",

@@ -1,7 +1,8 @@
 /** Says what a start would make of the stored data. It takes no lock and changes nothing. */
 import { demandRecoverable } from "../../amqp/stored_names.ts";
 import { parseUser } from "../../auth/users/store.ts";
-import { providersInUse, storesOf } from "../../broker/broker.ts";
+import { storesOf } from "../../broker/broker.ts";
+import { providersInUse } from "../../config/providers_in_use.ts";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";

@@ -1,5 +1,5 @@
 /** What a reload learns about the whole new file, also about the parts that wait for a restart. */
-import { providersInUse } from "../../broker/broker.ts";
+import { providersInUse } from "../../config/providers_in_use.ts";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { timeColumnOf } from "../../config/ingest/table.ts";

@@ -3,7 +3,8 @@
  * knows the order in which they start, reload and stop. It does not open storage or handle signals.
  */
 import type { Credentials } from "../../auth/credentials.ts";
-import { type Broker, providersInUse, type StopStep } from "../../broker/broker.ts";
+import type { Broker, StopStep } from "../../broker/broker.ts";
+import { providersInUse } from "../../config/providers_in_use.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Settings } from "../../config/settings.ts";
 import type { Admission } from "../../listeners/admission.ts";

@@ -1,5 +1,6 @@
 /** Looks for the stored channels that a configuration leaves behind. It changes no file. */
-import { type Broker, providersInUse, storesOf } from "../../broker/broker.ts";
+import { type Broker, storesOf } from "../../broker/broker.ts";
+import { providersInUse } from "../../config/providers_in_use.ts";
 import {
   type FormerChannel,
   formerWarning,

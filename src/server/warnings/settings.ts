@@ -2,7 +2,7 @@
  * Finds the settings that are valid, but do not do what their writer expects. `--check-config`, the
  * log of a start and the page's "Needs attention" all show what is found here.
  */
-import { providersInUse } from "../../broker/broker.ts";
+import { providersInUse } from "../../config/providers_in_use.ts";
 import { GATEWAY_PAGE_SIZE } from "../../config/defaults/storage.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import type { Block } from "../../config/settings.ts";
