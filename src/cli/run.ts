@@ -1,5 +1,6 @@
 import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
 import { standardStreams } from "../platform/log/standard_streams.ts";
+import { rememberStartFolder } from "../platform/start_folder.ts";
 import { withDescriptorCheck } from "../platform/threads.ts";
 import { main, realDependencies } from "./main.ts";
 import { startWriters } from "../server/writers.ts";
@@ -13,6 +14,7 @@ export function run(argv: readonly string[], start: (name: string) => Worker): P
       streams: standardStreams,
       ...realDependencies(
         async (configuration, credentials, settings, readyFile) => {
+          rememberStartFolder();
           // Other commands need none of the broker's code, and the threads load theirs meanwhile.
           const spawnForBroker = startWriters(configuration, spawn);
           const { startBroker } = await import("../server/start.ts");

@@ -4,7 +4,6 @@ import type { Configuration } from "../config/configuration.ts";
 import type { Settings } from "../config/settings.ts";
 import { Admission } from "../listeners/admission.ts";
 import { pendingReload } from "../platform/pending_reload.ts";
-import { rememberStartFolder } from "../platform/start_folder.ts";
 import { standardStreams } from "../platform/log/standard_streams.ts";
 import { OwnershipLost } from "../storage/contract.ts";
 import { REVISION, VERSION } from "../version.ts";
@@ -41,7 +40,6 @@ export async function startBroker(
   spawn: (name: string) => Worker,
   readyFile?: string,
 ): Promise<number> {
-  rememberStartFolder();
   const context = makeContext(configuration, standardStreams().stdout);
   const { clock, timers, log } = context;
   const startedAt = clock.monotonic();
