@@ -52,6 +52,7 @@ export const IMPORTED_AT_START = [
   "src/server/services/http.ts",
   "src/server/warnings/for_check.ts",
   "src/storage/backup/worker.ts",
+  "src/storage/postgresql/postgresql_provider.ts",
   "src/storage/recovery/worker.ts",
   "src/storage/sqlite/workers/worker.ts",
 ];

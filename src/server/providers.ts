@@ -10,7 +10,7 @@ import type { Log, LogFields } from "../platform/log/log.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { MemoryProvider } from "../storage/memory/provider.ts";
-import type { PostgresqlProvider } from "../storage/postgresql/provider.ts";
+import type { PostgresqlProvider } from "../storage/postgresql/postgresql_provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
 import type { SqliteProvider, SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
 import type { Recovery } from "../storage/recovery/recovery.ts";
@@ -46,7 +46,8 @@ export async function loadProviderTypes(configuration: Configuration): Promise<P
         types.sqlite = (await import("../storage/sqlite/loop/provider.ts")).SqliteProvider;
         break;
       case "postgresql":
-        types.postgresql = (await import("../storage/postgresql/provider.ts")).PostgresqlProvider;
+        types.postgresql =
+          (await import("../storage/postgresql/postgresql_provider.ts")).PostgresqlProvider;
     }
   }
   return types;

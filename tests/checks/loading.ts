@@ -38,7 +38,7 @@ const OPTIONAL = [
   "src/server/services/presence.ts",
   "src/sparkplug/",
   "src/storage/memory/provider.ts",
-  "src/storage/postgresql/provider.ts",
+  "src/storage/postgresql/postgresql_provider.ts",
   "src/storage/sqlite/loop/provider.ts",
 ];
 

@@ -6,7 +6,7 @@ import { checkPostgresql } from "../../../../src/storage/postgresql/check.ts";
 import {
   PostgresqlProvider,
   type PostgresqlProviderOptions,
-} from "../../../../src/storage/postgresql/provider.ts";
+} from "../../../../src/storage/postgresql/postgresql_provider.ts";
 import type { Statement } from "../../../../src/storage/postgresql/statement.ts";
 import { STORES, type Subject } from "../../../storage/conformance/subject.ts";
 import { type Server, targetOf } from "./server.ts";
