@@ -31,7 +31,8 @@ export class WebhookReceiver extends Client implements Consumer, Disposable {
       if (this.#behaviour === "silent") this.#withheld.push(answer);
       else answer();
     }, (error) => {
-      if (request.complete) this.run.ledger.fail(`${this.name} got no JSON: ${error}`);
+      // A killed broker resets its connection, which aborts even a request that has arrived whole.
+      if (error instanceof SyntaxError) this.run.ledger.fail(`${this.name} got no JSON: ${error}`);
     });
   }).listen(this.port, "127.0.0.1");
 
