@@ -167,7 +167,8 @@ const steps = fc.array(
 );
 
 /** Towards a saguin, a limit of 1 stands for a chain of any length. */
-function limitOf(peer: string, written = WINDOW): number {
+function limitOf(peer: string, written: number | undefined, isStrict: boolean): number {
+  if (written === undefined) return peer === "MQTT 5" && !isStrict ? 1 : WINDOW;
   return written === 1 && peer.endsWith("saguin") ? WINDOW : written;
 }
 
@@ -183,6 +184,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     // MQTT 3.1.1 has no code for a refusal.
     if (peer === "MQTT 3.1.1") refusal = 0;
     const model = new Model(peer, written, { isStrict });
+    const limit = limitOf(peer, written, isStrict);
     let refusals = 0;
     // Storage may refuse one message and have room for the next.
     const passes = () => refusal === Reason.QuotaExceeded && refusals++ % 2 === 1;
@@ -195,12 +197,12 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
       else {
         const sent = (await model.send()).map((n) => model.topics[n]);
         const counts = [GUARDED, VAT, NODE, DEATH].map((one) => sent.filter((it) => it === one));
-        assert.ok(counts.every(({ length }) => length <= limitOf(peer, written)));
+        assert.ok(counts.every(({ length }) => length <= limit));
       }
     }
     await model.settle();
     const ordered = [VAT, NODE, DEATH, ...refusal === 0 ? [GUARDED] : []];
-    if (isStrict || limitOf(peer, written) >= WINDOW) model.assertOrder(...ordered);
+    if (isStrict || limit >= WINDOW) model.assertOrder(...ordered);
     else for (const topic of ordered) model.assertOrder(topic);
     model.assertOrder(PLAIN);
     assert.ok(model.held.every((topic) => topic === TOPICS[GUARDED].topic));
@@ -210,7 +212,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     await model.settle();
     assert.equal(model.unfinished.size, 0);
     assert.equal(model.delivered.size, model.topics.length);
-    if (peer.endsWith("saguin")) model.assertOrder(GUARDED);
+    if (peer.endsWith("saguin") || limit === 1) model.assertOrder(GUARDED);
   });
   await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
@@ -222,14 +224,14 @@ Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_p
       model.connect(false);
       for (let n = 0; n < 20; n++) model.add(n === 1 ? NODE : VAT, n % 2 as QoS);
       assert.deepEqual(await model.send(), [
-        ...Array(limitOf(peer, written) === WINDOW ? WINDOW : count).keys(),
+        ...Array(limitOf(peer, written, true) === WINDOW ? WINDOW : count).keys(),
       ]);
     }
   }
 });
 
-Deno.test("D18.50 other Sparkplug topics overtake one at a written limit, and the log says so once", async () => {
-  const model = new Model("MQTT 5", 1);
+Deno.test("D18.50 other Sparkplug topics overtake one at its limit, and the log says so once", async () => {
+  const model = new Model("MQTT 5");
   model.connect(false);
   for (const topic of [VAT, VAT, VAT, NODE, NODE, DEATH]) model.add(topic);
   for (const round of [[0, 3, 5], [1, 4], [2]]) {
@@ -261,7 +263,7 @@ Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", asyn
 });
 
 Deno.test("D18.50 a cut after an acknowledgement out of order resends Sparkplug in order", async () => {
-  const model = new Model("MQTT 5");
+  const model = new Model("MQTT 5", undefined, { isStrict: true });
   model.connect(false);
   for (const topic of [VAT, NODE, VAT, NODE]) model.add(topic);
   await model.send();

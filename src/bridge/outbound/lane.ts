@@ -111,7 +111,8 @@ function takesTurns({ ranked, hold }: TopicWindow): boolean {
  * Sparkplug messages also keep their order across topics. If one of them must be sent again or is
  * refused, all wait until none is in flight, and go on from the oldest whose topic is not held. A
  * topic at its limit holds up the others only with `strict_sparkplug_order`, since that can slow a
- * long link until the backlog grows.
+ * long link until the backlog grows. That key also lifts the default limit, which guards a topic's
+ * order against a refusal.
  */
 export class BridgeLane implements HoldOwner {
   /** The messages that do not have to wait for an earlier message of their topic. */
@@ -501,7 +502,7 @@ export class BridgeLane implements HoldOwner {
     this.#hasPassedOver = true;
     this.deps.warn("Sparkplug records may overtake a topic that is at its limit", {
       topic: line.key,
-      hint: "remove inflight_per_topic if it is written, or add strict_sparkplug_order: true",
+      hint: "add strict_sparkplug_order: true to the bridge",
     });
   }
 
@@ -515,13 +516,13 @@ export class BridgeLane implements HoldOwner {
   }
 
   get #mostPerSparkplugTopic(): number {
-    const { perTopic, skipping, settings: { wholeWindow, inflightPerTopic } } = this.deps;
+    const { perTopic, skipping, settings } = this.deps;
     if (skipping && !this.#chainsSparkplug) return 1;
     // A saguin keeps the order without the wait that a limit of 1 stands for.
     if (this.deps.chained || this.wholeWindow) return Infinity;
     // A printed configuration has the default of 1, and then `whole_window` says that it is one.
-    const isWritten = !wholeWindow || inflightPerTopic > 1;
-    return isWritten ? perTopic : Infinity;
+    const isWritten = !settings.wholeWindow || settings.inflightPerTopic > 1;
+    return settings.strictSparkplugOrder && !isWritten ? Infinity : perTopic;
   }
 
   get #mostPerTopic(): number {

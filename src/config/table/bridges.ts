@@ -220,8 +220,8 @@ export const BRIDGE_KEYS = [
     kind: flag,
     default: "false",
     doc:
-      "Whether stored Sparkplug records wait for a topic that has `inflight_per_topic` messages " +
-      "in flight. If not, those of other topics overtake it, which is faster on a long link.",
+      "Whether stored Sparkplug records keep their order across topics towards any peer. They then " +
+      "fill the window, or wait for a topic that is at a written `inflight_per_topic`.",
   },
   {
     path: "bridges.*.max_publish_rate",
