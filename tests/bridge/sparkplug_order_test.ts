@@ -202,7 +202,8 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     }
     await model.settle();
     const ordered = [VAT, NODE, DEATH, ...refusal === 0 ? [GUARDED] : []];
-    if (isStrict || limit >= WINDOW) model.assertOrder(...ordered);
+    const mixesQos = peer.startsWith("MQTT") && steps.some((step) => step[1] === 2);
+    if (isStrict || limit >= WINDOW && !mixesQos) model.assertOrder(...ordered);
     else for (const topic of ordered) model.assertOrder(topic);
     model.assertOrder(PLAIN);
     assert.ok(model.held.every((topic) => topic === TOPICS[GUARDED].topic));
@@ -240,6 +241,15 @@ Deno.test("D18.50 other Sparkplug topics overtake one at its limit, and the log 
     for (const _ of round) model.answer();
   }
   assert.deepEqual(model.warnings, ["Sparkplug records may overtake a topic that is at its limit"]);
+});
+
+Deno.test("D18.50 only strict_sparkplug_order makes other topics wait at a change of QoS", async () => {
+  for (const [isStrict, sent] of [[false, [0, 2, 3]], [true, [0]]] as const) {
+    const model = new Model("MQTT 3.1.1", undefined, { isStrict });
+    model.connect(false);
+    for (const [topic, qos] of [[VAT, 1], [VAT, 2], [NODE, 2], [DEATH, 1]]) model.add(topic, qos);
+    assert.deepEqual(await model.send(), sent);
+  }
 });
 
 Deno.test("D18.50 a written inflight_per_topic does not slow Sparkplug in the default buffer", async () => {

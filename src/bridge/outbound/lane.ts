@@ -483,8 +483,8 @@ export class BridgeLane implements HoldOwner {
     // No more than a window is ready, so that other topics do not queue behind a backlog.
     for (let next; (next = order.next(this.deps.window)); order.shift()) {
       const line = this.#lines.get(orderKeyIn(next))!;
-      if (line.passed > 0 || line.open >= most && !isStrict) this.#passOver(line);
-      else if (hasRoom(line) && this.#mayFollow(order.last, next)) letOut(line);
+      if (line.passed > 0 || !isStrict && !hasRoom(line)) this.#passOver(line);
+      else if (!isStrict || hasRoom(line) && this.#mayFollow(order.last, next)) letOut(line);
       else return;
     }
   }
