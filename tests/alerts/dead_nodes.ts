@@ -26,6 +26,22 @@ export async function assertLastOfManyNodes(options?: SiteOptions) {
   ]);
   while (messages.length > 0) await site.publish(...messages.splice(0, 500));
   await site.restart("kill");
+  // A query for one node looks up only that node's Wills, so these come before the others.
+  const choices = [
+    (node) => `node=${node}`,
+    (node) => `topic=${encodeURIComponent(`spBv1.0/g/+/${node}`)}`,
+  ];
+  for (const [n, node] of nodes.slice(0, choices.length * fates.length).entries()) {
+    const choice = choices[Math.floor(n / fates.length)](node);
+    const { rows } = await site.get(`ingest/edge/last?by=node&values=kind&${choice}`);
+    assert.deepEqual(rows.map(({ kind }) => kind), [fates[n % fates.length][0]], choice);
+  }
+  for (
+    const [node, choice] of [[nodes[16], "kind=NDATA"], [nodes[22], "_topic=spBv1.0/g/NDATA/n1022"]]
+  ) {
+    const { rows } = await site.get(`ingest/edge/last?by=node&values=temp&node=${node}&${choice}`);
+    assert.deepEqual(rows.map(({ temp }) => temp), [22], choice);
+  }
   for (const by of ["node", "_sender"]) {
     const { rows } = await site.get(`ingest/edge/last?by=${by}&values=kind,temp`);
     assert.deepEqual(

@@ -11,10 +11,11 @@ import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import { isHistoricalRow } from "../payloads/sparkplug_marks.ts";
 import { type EarlyRowWatcher, inOrder } from "../queries/collectors.ts";
+import { Groups } from "../queries/tally.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
 import { type KnownWill, notedCell, type TableWills } from "./known_wills.ts";
 import { sparkplugSender } from "./sender.ts";
-import { mayPrecedeWill } from "./will_levels.ts";
+import { mayBeChosen, mayPrecedeWill } from "./will_levels.ts";
 
 /** The most ids or senders that one scan lists. */
 const LISTED = 1_000;
@@ -36,13 +37,15 @@ export function willsBearingOn(
   table: IngestTable,
   scan: IngestScan,
 ): KnownWill[] {
-  const isRead = readsWill(table, scan);
+  if (all.size === 0) return [];
+  const [isRead, isChosen] = [readsWill(table, scan), mayBeChosen(table, scan)];
   const bearing = [];
   for (const will of all.values()) {
     const { kind } = will.note;
     // A death ends all values of its sender. Any other Will speaks only of those that it has.
     const outranks = isRead(will) || kind === "death" && !will.isQuiet;
-    if (kind === "outdated" || outranks && scan.time !== "_received_at") bearing.push(will);
+    const bears = kind === "outdated" || outranks && scan.time !== "_received_at";
+    if (bears && isChosen(will)) bearing.push(will);
   }
   return bearing;
 }
@@ -61,7 +64,7 @@ export class AfterWills implements EarlyRowWatcher {
   /** The id of the last Will. */
   readonly lastEarlyId: number;
   readonly #watched: (readonly [newest: readonly ScannedRow[], scan: number])[] = [];
-  readonly #series = new Map<string, { last: ScannedRow; willId: number }>();
+  readonly #series = new Groups<{ last?: ScannedRow; willId: number }>(() => ({ willId: 0 }));
   readonly #by: readonly string[];
   /** The columns among `#by` that tell the devices of one topic apart. */
   readonly #naming: readonly string[];
@@ -73,14 +76,17 @@ export class AfterWills implements EarlyRowWatcher {
   readonly #ofDevices = new Map<string, KnownWill>();
   readonly #isRead: (will: KnownWill) => boolean;
 
-  /** @param bearing what `willsBearingOn` has returned, with their ids */
+  /**
+   * @param bearing what `willsBearingOn` has returned, with their ids
+   * @param shown undefined if rows are shown under their own topics
+   */
   constructor(
     private readonly wills: TableWills,
     bearing: readonly KnownWill[],
     private readonly table: IngestTable,
     scan: IngestScan,
     private readonly read: ScanReader,
-    private readonly shown: ShownRows,
+    private readonly shown: ShownRows | undefined,
   ) {
     const ofPayload = columnsOf(table).flatMap(({ name, source }) => "path" in source ? name : []);
     this.#by = scan.newestBy ?? [];
@@ -105,18 +111,22 @@ export class AfterWills implements EarlyRowWatcher {
   async finish(): Promise<void> {
     const early = await this.#earlyRows();
     if (early.length === 0) return;
-    const topics = new Set(early.map(([, topic]) => topic));
+    let topics: Set<string> | undefined;
     for (const will of this.#outranking) {
-      if (will.note.kind !== "will" || !topics.has(will.topic)) continue;
+      if (will.note.kind !== "will") continue;
+      topics ??= new Set(early.map(([, topic]) => topic));
+      if (!topics.has(will.topic)) continue;
       const device = [will.topic, ...this.#naming.map((name) => will.cell(name))];
       this.#ofDevices.set(JSON.stringify(device), will);
     }
-    const found = new Map<string, Outranked>();
+    const found = new Map<string | KnownWill, Outranked>();
     for (const [row, topic] of early) {
       const will = this.#willOf(row, topic);
       if (will === undefined || row[0] > will.id!) continue;
       if (!will.isQuiet) found.set(`${will.id} ${topic}`, [topic, will]);
-      else if (row[0] < will.id! && this.#isRead(will)) found.set(`${will.id}`, [topic, will]);
+      else if (row[0] < will.id! && this.#isRead(will) && this.#mayAnswer(will, topic)) {
+        found.set(will, [topic, will]);
+      }
     }
     const outranked = [...found.values()].sort(([, a], [, b]) => a.id! - b.id!);
     while (outranked.length > 0) await this.#readArrivals(outranked.splice(0, LISTED));
@@ -124,16 +134,21 @@ export class AfterWills implements EarlyRowWatcher {
 
   /** Returns the row that answers for a series, given its newest row by time. */
   answer(group: readonly Cell[], newest: ScannedRow): ScannedRow {
-    const found = this.#series.size === 0 ? undefined : this.#series.get(JSON.stringify(group));
-    if (found === undefined || newest[0] > found.willId) return newest;
-    const [id, receivedAt, ...cells] = found.last;
-    const time = cells.at(-1);
-    return [id, typeof time === "number" ? time : receivedAt, ...cells.slice(0, -2)];
+    const found = this.#series.find(group);
+    if (found?.last === undefined || newest[0] > found.willId) return newest;
+    const { last } = found;
+    const time = last.at(-1);
+    return [last[0], typeof time === "number" ? time : last[1], ...last.slice(2, -2)];
   }
 
   #isInRange(will: KnownWill): boolean {
     const { to } = this.scan;
     return Boolean(will.id) && (to === undefined || will.receivedAt < to);
+  }
+
+  /** Returns false if a Will's own row cannot be in the series of a row of this topic. */
+  #mayAnswer(will: KnownWill, topic: string): boolean {
+    return this.shown !== undefined || !this.#by.includes("_topic") || will.topic === topic;
   }
 
   #willOf(row: ScannedRow, topic: string): KnownWill | undefined {
@@ -199,7 +214,7 @@ export class AfterWills implements EarlyRowWatcher {
     const { to = Infinity } = this.scan;
     const afterDeaths = new Map<number, ScannedRow>();
     for await (const rows of this.#arrivals(outranked)) {
-      for (const row of this.shown(rows)) {
+      for (const row of this.shown?.(rows) ?? rows) {
         const will = this.#willOf(row, `${row.at(-2)}`);
         if (will === undefined || row[0] < will.id! || Number(row.at(-1)) >= to) continue;
         if (will.note.kind === "death" && row[0] > will.id!) afterDeaths.set(row[0], row);
@@ -247,11 +262,8 @@ export class AfterWills implements EarlyRowWatcher {
 
   #addArrival(row: ScannedRow, will = this.#willOf(row, `${row.at(-2)}`)): void {
     if (will === undefined) return;
-    const key = JSON.stringify(row.slice(2, 2 + this.#by.length));
-    const { last = row, willId = 0 } = this.#series.get(key) ?? {};
-    this.#series.set(key, {
-      last: inOrder(row, last) > 0 ? row : last,
-      willId: Math.max(willId, will.id!),
-    });
+    const series = this.#series.of(row.slice(2, 2 + this.#by.length));
+    if (series.last === undefined || inOrder(row, series.last) > 0) series.last = row;
+    series.willId = Math.max(series.willId, will.id!);
   }
 }

@@ -1,11 +1,26 @@
 /**
- * Rules out by topic levels that a Will is one of a row's sender. A scan that groups by levels has
- * them at hand, whereas the row's topic would take another read.
+ * Rules out by topic levels that a Will is one of a row's sender. A scan that chooses or groups by
+ * levels has them at hand, whereas a row's topic or a Will's id would take another read.
  */
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
-import type { ScannedRow } from "../../storage/ingest.ts";
-import { readSparkplugTopic } from "../payloads/sparkplug_topic.ts";
+import type { Cell, IngestScan, ScannedRow } from "../../storage/ingest.ts";
+import { chosenLevels } from "../../storage/tables/newest_by.ts";
+import { topicLevel } from "../../topics/level.ts";
 import { type KnownWill, notedCell } from "./known_wills.ts";
+
+/** Returns a test that is false only for a Will of whose sender the scan chooses no row. */
+export function mayBeChosen(table: IngestTable, scan: IngestScan): (will: KnownWill) => boolean {
+  const chosen = [...chosenLevels(scan, columnsOf(table)), ...levelsOfTopics(scan)]
+    .map(([level, values]) => ({
+      level,
+      values: new Set(values.map((value) => value?.toString() ?? null)),
+    }));
+  return (will) =>
+    chosen.every(({ level, values }) => {
+      const value = levelOfSender(will, level);
+      return value === undefined || values.has(value);
+    });
+}
 
 /**
  * Returns a test that is false only for a row after which none of the Wills is its sender's.
@@ -17,36 +32,39 @@ export function mayPrecedeWill(
   table: IngestTable,
   by: readonly string[],
 ): (row: ScannedRow) => boolean {
-  const columns = columnsOf(table).flatMap(({ name, source }) =>
-    "level" in source && by.includes(name)
-      ? {
-        level: source.level - 1,
-        place: 2 + by.indexOf(name),
-        lastIds: new Map<string | undefined, number>(),
-        lastIdOfAll: 0,
-      }
-      : []
-  );
-  for (const { id = 0, topic, note } of columns.length > 0 ? wills : []) {
-    const levels = topic.split("/");
-    const typeLevel = note.kind === "death" ? typeLevelOf(topic) : undefined;
-    for (const column of columns) {
-      const { level, lastIds } = column;
-      // A death speaks for the other types of message, and a node's for all of its devices.
-      if (typeLevel !== undefined && (level === typeLevel || level >= levels.length)) {
-        column.lastIdOfAll = Math.max(column.lastIdOfAll, id);
-      } else {
-        const value = notedCell(levels[level] ?? null);
-        lastIds.set(value, Math.max(id, lastIds.get(value) ?? 0));
-      }
+  const columns = columnsOf(table).flatMap(({ name, source }) => {
+    if (!("level" in source) || !by.includes(name)) return [];
+    const lastIds = new Map<string | undefined, number>();
+    let lastIdOfAll = 0;
+    for (const will of wills) {
+      const value = levelOfSender(will, source.level);
+      const [key, id] = [notedCell(value ?? null), will.id ?? 0];
+      if (value === undefined) lastIdOfAll = Math.max(lastIdOfAll, id);
+      else lastIds.set(key, Math.max(id, lastIds.get(key) ?? 0));
     }
-  }
+    return { place: 2 + by.indexOf(name), lastIds, lastIdOfAll };
+  });
   return (row) =>
     columns.every(({ place, lastIds, lastIdOfAll }) =>
       row[0] <= lastIdOfAll || row[0] <= (lastIds.get(notedCell(row[place])) ?? 0)
     );
 }
 
-function typeLevelOf(topic: string): number {
-  return topic.slice(0, readSparkplugTopic(topic).groupEnd).split("/").length;
+/** Returns what all topics of a Will's sender have at a level, or undefined if they may differ. */
+function levelOfSender({ topic, note }: KnownWill, level: number): string | null | undefined {
+  const value = topicLevel(topic, level);
+  // A death speaks for the other types of message, and a node's for all of its devices.
+  const differs = value === null || value === "NDEATH" || value === "DDEATH";
+  return differs && note.kind === "death" ? undefined : value;
+}
+
+/** Returns the levels that a scan fixes by its filter and by its list of topics. */
+function* levelsOfTopics({ filter, among }: IngestScan): Iterable<[number, Cell[]]> {
+  for (const [i, value] of filter?.split("/").entries() ?? []) {
+    if (value !== "+" && value !== "#") yield [i + 1, [value]];
+  }
+  const topics = among.get("_topic")?.map(String) ?? [];
+  for (const i of topics[0]?.split("/").keys() ?? []) {
+    yield [i + 1, topics.map((topic) => topicLevel(topic, i + 1))];
+  }
 }

@@ -163,7 +163,7 @@ export class WillNotes {
     table: IngestTable,
     scan: IngestScan,
     read: ScanReader,
-    shown: ShownRows,
+    shown: ShownRows | undefined,
   ): Promise<AfterWills | undefined> {
     const bearing = willsBearingOn(this.of(table.name), table, scan);
     if (bearing.length === 0) return undefined;
@@ -186,14 +186,17 @@ export class WillNotes {
     while (unknown.length > 0) {
       const some = unknown.splice(0, WILLS_A_SCAN)
         .map((will) => ({ will, at: will.receivedAt, isSettled: will.isSettled }));
-      const rows = await this.#rowsAt(table, some, [...columns, DOCUMENT]);
+      const rows = await this.#rowsAt(table, some, []);
+      const shared = some.filter((place) => rows.get(nameOf(place))!.length > 1);
+      const whole = await this.#rowsAt(table, shared, [...columns, DOCUMENT]);
       for (const { will, at, isSettled } of some) {
-        const found = rows.get(`${at} ${will.topic}`) ?? [];
+        const name = nameOf({ will, at });
         const isWill = (row: ScannedRow) =>
           will.note.kind === "will"
             ? columns.every((name, i) => notedCell(row[3 + i]) === will.cell(name))
             : isOutdatedRow(`${row.at(-1)}`) === (will.note.kind === "outdated");
-        will.id = (found.findLast(isWill) ?? found.at(-1))?.[0] ?? (isSettled ? NO_ROW : undefined);
+        const found = whole.get(name)?.findLast(isWill) ?? rows.get(name)!.at(-1);
+        will.id = found?.[0] ?? (isSettled ? NO_ROW : undefined);
       }
     }
     return wills;
@@ -201,9 +204,8 @@ export class WillNotes {
 
   /** Returns the rows of these Wills' topics and times, in the order of their ids. */
   async #rowsAt({ name }: IngestTable, places: readonly WillPlace[], columns: readonly string[]) {
-    const found = new Map(
-      places.map(({ at, will }) => [`${at} ${will.topic}`, [] as ScannedRow[]]),
-    );
+    const found = new Map(places.map((place) => [nameOf(place), [] as ScannedRow[]]));
+    if (found.size === 0) return found;
     const among = new Map([["_received_at", [...new Set(places.map(({ at }) => at))]]]);
     const scan = { ...EVERY_ROW, among, table: name, time: "_received_at" };
     for await (const rows of this.store.scan({ ...scan, columns: ["_topic", ...columns] })) {
@@ -243,6 +245,10 @@ export class WillNotes {
     for (const will of wills) this.of(table).delete(will);
     return wills.flatMap((will) => this.#notes?.deletion(keyOf(table, will)) ?? []);
   }
+}
+
+function nameOf({ at, will }: WillPlace): string {
+  return `${at} ${will.topic}`;
 }
 
 function keyOf(table: string, { key }: KnownWill): string {

@@ -204,7 +204,7 @@ class Inquiry {
         newestBy: by,
         present: skipsNull ? some[0] : undefined,
       };
-      const shown = (rows: readonly ScannedRow[]) => bySender ? asSenders(asked, rows) : rows;
+      const shown = bySender ? (rows: readonly ScannedRow[]) => asSenders(asked, rows) : undefined;
       afterWills.push(
         await wills?.appliedTo(this.#table, asked, (s) => this.#pieces(s, false), shown),
       );
@@ -233,14 +233,16 @@ class Inquiry {
       this.#scan.columns,
       memory,
       ([group, , , found]) => {
-        const newest = scans.map((_, index): ScannedRow | undefined => {
+        const row: [time: number, ...Cell[]] = [-Infinity, ...group];
+        for (let index = 0; index < scans.length; index++) {
           const [plausible, ahead] = [found[index], found[scans.length + index]];
           const arrived = found[2 * scans.length + index] ?? plausible;
           const byTime = ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
-          return byTime && (afterWills[index]?.answer(group, byTime) ?? byTime);
-        });
-        const time = Math.max(...newest.flatMap((row) => row?.[1] ?? []));
-        return [time, ...group, ...newest.flatMap((row) => row?.slice(2 + by.length) ?? null)];
+          const newest = byTime && (afterWills[index]?.answer(group, byTime) ?? byTime);
+          row[0] = Math.max(row[0], newest?.[1] ?? -Infinity);
+          row.push(...newest?.slice(2 + by.length) ?? [null]);
+        }
+        return row;
       },
     );
     return { ...result, notes: undated.some(({ exist }) => exist) ? [NOTE_ON_UNSET_CLOCK] : [] };

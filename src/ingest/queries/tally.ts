@@ -15,15 +15,23 @@ export class Groups<T> {
   of(group: readonly Cell[]): T {
     const isOne = group.length === 1;
     if (!isOne && this.#last?.[0].every((cell, i) => cell === group[i])) return this.#last[1];
-    const key = isOne ? group[0] : JSON.stringify(group);
+    const key = keyOf(group);
     this.#last = this.#all.get(key);
     if (this.#last === undefined) this.#all.set(key, this.#last = [group, this.make(group)]);
     return this.#last[1];
   }
 
+  find(group: readonly Cell[]): T | undefined {
+    return this.#all.size === 0 ? undefined : this.#all.get(keyOf(group))?.[1];
+  }
+
   sorted(): (readonly [group: readonly Cell[], kept: T])[] {
     return [...this.#all.values()].sort(([a], [b]) => compareGroups(a, b));
   }
+}
+
+function keyOf(group: readonly Cell[]): Cell {
+  return group.length === 1 ? group[0] : JSON.stringify(group);
 }
 
 /** Compares the values of two rows' GROUP BY columns in SQL order: NULL, numbers, texts. */

@@ -57,7 +57,7 @@ async function* textOf(
 ): AsyncGenerator<Uint8Array> {
   const columns = [answer.columns.includes("time") ? "_time" : "time", ...answer.columns];
   const isTime = columns.map((column, i) => i === 0 || types.get(column) === "TIMESTAMP");
-  const keys = columns.map((column) => `${JSON.stringify(column)}:`);
+  const keys = columns.map((column, i) => `${i > 0 ? "," : ""}${JSON.stringify(column)}:`);
   // The series of a plot repeat the same times.
   const times = new Map<number, string>();
   const timeText = (at: number) => {
@@ -76,11 +76,13 @@ async function* textOf(
   let returned = 0;
   for await (const rows of answer.batches) {
     for (const row of rows) {
-      const cells = row.map(shown);
-      if (csv) text += csvLine(cells, csv, (i) => mayBeNumber[i]);
+      if (csv) text += csvLine(row.map(shown), csv, (i) => mayBeNumber[i]);
       else {
-        const fields = cells.map((cell, i) => keys[i] + JSON.stringify(cell));
-        text += `${returned > 0 ? "," : ""}{${fields}}`;
+        text += returned > 0 ? ",{" : "{";
+        for (let i = 0; i < row.length; i++) {
+          text += keys[i] + (row[i] === null ? "null" : JSON.stringify(shown(row[i], i)));
+        }
+        text += "}";
       }
       returned++;
       if (text.length < CHARACTERS_A_TURN) continue;

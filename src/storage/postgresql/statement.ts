@@ -31,15 +31,36 @@ export async function rowsOf(runner: Runner, ...statement: Statement): Promise<R
 export async function* piecesOf(
   runner: Runner,
   size: number,
-  ...[select, ...values]: Statement
+  ...select: Statement
 ): AsyncGenerator<ResultRow[]> {
-  await rowsOf(runner, `DECLARE pieces NO SCROLL CURSOR FOR ${select}`, ...values);
-  for (let count = size; count === size;) {
-    const rows = await rowsOf(runner, `FETCH ${size} FROM pieces`);
+  yield* fetched(runner, size, [cursorFor(select)]);
+  await rowsOf(runner, "CLOSE pieces");
+}
+
+/** Like `piecesOf`, but begins a transaction of its own, which the caller must roll back. */
+export function piecesAlone(
+  runner: Runner,
+  size: number,
+  select: Statement,
+): AsyncGenerator<ResultRow[]> {
+  return fetched(runner, size, [["BEGIN READ ONLY"], cursorFor(select)]);
+}
+
+function cursorFor([select, ...values]: Statement): Statement {
+  return [`DECLARE pieces NO SCROLL CURSOR FOR ${select}`, ...values];
+}
+
+/** @param opening statements that share the round trip of the first batch */
+async function* fetched(
+  runner: Runner,
+  size: number,
+  opening: Statement[],
+): AsyncGenerator<ResultRow[]> {
+  for (let count = size; count === size; opening = []) {
+    const rows = (await runner.run([...opening, [`FETCH ${size} FROM pieces`]])).at(-1)!;
     count = rows.length;
     yield rows;
   }
-  await rowsOf(runner, "CLOSE pieces");
 }
 
 /** The SQLSTATEs of the errors that the broker's own statements raise. */

@@ -20,7 +20,7 @@ import { storageFailure } from "../failures.ts";
 import type { Ownership } from "../ownership/ownership.ts";
 import { cutAt } from "../reads/messages.ts";
 import { PostgresqlReader } from "../reads/reader.ts";
-import { piecesOf, rowsOf, type Runner, type Statement } from "../statement.ts";
+import { piecesAlone, rowsOf, type Runner, type Statement } from "../statement.ts";
 import { LONGEST_INDEXED } from "./cells.ts";
 import { documentsSelect, newestKeys, querySelect, scanSelect } from "./selects.ts";
 import type { TableMaintenance } from "./maintenance.ts";
@@ -148,12 +148,11 @@ export class PostgresqlIngest implements IngestStore, Runner {
     const select = await this.#selectOf(scan, maintenance);
     const reader = await this.#take();
     try {
-      await rowsOf(reader, "BEGIN READ ONLY");
       const read = async (ids: number[]) =>
         (await rowsOf(reader, ...documentsSelect(scan.table, ids))).map(([id, doc]) =>
           [id, doc] as const
         );
-      for await (const piece of piecesOf(reader, ROWS_A_PIECE, ...select)) {
+      for await (const piece of piecesAlone(reader, ROWS_A_PIECE, select)) {
         const rows = piece as unknown as ScannedRow[];
         if (!hasDocuments) {
           yield rows;

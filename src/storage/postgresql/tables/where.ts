@@ -3,6 +3,8 @@ import type { IngestCondition } from "../../ingest.ts";
 import type { Scalar } from "../statement.ts";
 import { storable } from "./cells.ts";
 
+const BOUND_AS_ARRAY = new Set(["_id", "_received_at"]);
+
 export class PostgresqlWhere {
   readonly #tests: string[] = [];
 
@@ -37,6 +39,10 @@ export class PostgresqlWhere {
   }
 
   among(column: string, values: readonly Scalar[]): this {
+    // A parameter for each of a thousand ids takes longer than reading their rows.
+    if (BOUND_AS_ARRAY.has(column) && values.every(Number.isSafeInteger)) {
+      return this.add(`${quoted(column)} = ANY(${this.bind(`{${values}}`)}::bigint[])`);
+    }
     const known = values.filter((value) => value !== null).map((value) => this.bind(value));
     const tests = known.length === 0 ? [] : [`${quoted(column)} IN (${known})`];
     if (values.includes(null)) tests.push(`${quoted(column)} IS NULL`);

@@ -1,4 +1,5 @@
 import { matches } from "../../../topics/filter.ts";
+import { topicLevel } from "../../../topics/level.ts";
 import type { IngestScan } from "../../ingest.ts";
 import type { ChosenLevels } from "../../tables/newest_by.ts";
 import type { StoredIndex } from "./index_list.ts";
@@ -37,9 +38,7 @@ export const TABLE_ORDER: ScanPlan = {
 /** Returns false if a scan that takes one topic after another can skip this one. */
 export function passesTopic(topic: string, { filter }: IngestScan, plan: ScanPlan): boolean {
   return (filter === undefined || matches(filter, topic)) &&
-    (plan.levels ?? []).every(([level, values]) =>
-      values.includes(topic.split("/", level)[level - 1] ?? null)
-    );
+    (plan.levels ?? []).every(([level, values]) => values.includes(topicLevel(topic, level)));
 }
 
 /**

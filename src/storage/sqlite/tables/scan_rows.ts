@@ -1,5 +1,6 @@
 /** Turns a piece of a scan, as a worker sends it, into rows. */
 import type { Column } from "../../../config/ingest/table.ts";
+import { topicLevel } from "../../../topics/level.ts";
 import { LONGEST_CELL, type ScannedRow } from "../../ingest.ts";
 import { numberIn } from "../../tables/column_values.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
@@ -34,6 +35,8 @@ export function rowsOfPiece({ rows: text, documents, cursor }: ScanPiece): Scann
 }
 
 function levelOf(topic: string, level: number): string | null {
-  const text = topic.split("/", level)[level - 1] ?? null;
-  return text?.length > LONGEST_CELL ? [...text].slice(0, LONGEST_CELL).join("") : text;
+  const text = topicLevel(topic, level);
+  return text !== null && text.length > LONGEST_CELL
+    ? [...text].slice(0, LONGEST_CELL).join("")
+    : text;
 }
