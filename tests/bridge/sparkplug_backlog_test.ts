@@ -1,10 +1,11 @@
-/** A host at a saguin centre gets a gateway's Sparkplug backlog in the order of the node. */
+/** A saguin centre and a webhook get a gateway's Sparkplug backlog in the order of the node. */
 import assert from "node:assert/strict";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { subscribed } from "../support/clients.ts";
 import { acl, SECRET } from "../support/guarded.ts";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
+import { Receiver } from "./receiver.ts";
 import { lineOf, numbered, rule, Site, to } from "./sites.ts";
 
 const COUNT = 300;
@@ -81,4 +82,15 @@ Deno.test("D18.50 a saguin centre passes a Sparkplug backlog on in order, in few
   link.open = true;
   const late = await hear(guarded.flat().length);
   for (const lines of guarded) assert.deepEqual(late.filter((it) => lines.includes(it)), lines);
+});
+
+Deno.test("D18.50 a webhook gets a Sparkplug backlog in order through failed requests", async () => {
+  using receiver = new Receiver();
+  receiver.answer = () => 503;
+  const hook = receiver.webhook(["spBv1.0/#"], { batch_records: 20, strict_sparkplug_order: true });
+  const channels = 'plant: {type: append, filter: "spBv1.0/plant/#"}';
+  await using gateway = await Site.start({ channels, bridges: { hook } });
+  const lines = await fill(gateway, "plant");
+  receiver.answer = () => receiver.posts.length % 3 === 0 ? 503 : 204;
+  assert.deepEqual(await receiver.upTo(...lines), lines);
 });

@@ -49,7 +49,7 @@ class Model {
   constructor(
     readonly peer: (typeof PEERS)[number],
     written?: number,
-    { isDefaultBuffer = false, isStrict = false } = {},
+    { isDefaultBuffer = false, isStrict = true } = {},
   ) {
     const settings = {
       inflightPerTopic: written ?? 1,
@@ -202,8 +202,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     }
     await model.settle();
     const ordered = [VAT, NODE, DEATH, ...refusal === 0 ? [GUARDED] : []];
-    const mixesQos = peer.startsWith("MQTT") && steps.some((step) => step[1] === 2);
-    if (isStrict || limit >= WINDOW && !mixesQos) model.assertOrder(...ordered);
+    if (isStrict) model.assertOrder(...ordered);
     else for (const topic of ordered) model.assertOrder(topic);
     model.assertOrder(PLAIN);
     assert.ok(model.held.every((topic) => topic === TOPICS[GUARDED].topic));
@@ -213,7 +212,8 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
     await model.settle();
     assert.equal(model.unfinished.size, 0);
     assert.equal(model.delivered.size, model.topics.length);
-    if (peer.endsWith("saguin") || limit === 1) model.assertOrder(GUARDED);
+    const chains = peer.endsWith("saguin") && (isStrict || (written ?? 1) === 1);
+    if (chains || limit === 1) model.assertOrder(GUARDED);
   });
   await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });
@@ -221,7 +221,7 @@ Deno.test("D18.50 Sparkplug messages arrive in order through cuts, and a refusal
 Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_per_topic", async () => {
   for (const peer of PEERS) {
     for (const [written, count] of [[undefined, WINDOW], [20, WINDOW], [2, 3], [1, 2]]) {
-      const model = new Model(peer, written, { isStrict: true });
+      const model = new Model(peer, written);
       model.connect(false);
       for (let n = 0; n < 20; n++) model.add(n === 1 ? NODE : VAT, n % 2 as QoS);
       assert.deepEqual(await model.send(), [
@@ -231,8 +231,8 @@ Deno.test("D18.50 Sparkplug messages fill the window, up to a written inflight_p
   }
 });
 
-Deno.test("D18.50 other Sparkplug topics overtake one at its limit, and the log says so once", async () => {
-  const model = new Model("MQTT 5");
+Deno.test("D18.50 without the key, Sparkplug topics overtake each other, and the log says so once", async () => {
+  const model = new Model("MQTT 5", undefined, { isStrict: false });
   model.connect(false);
   for (const topic of [VAT, VAT, VAT, NODE, NODE, DEATH]) model.add(topic);
   for (const round of [[0, 3, 5], [1, 4], [2]]) {
@@ -240,7 +240,7 @@ Deno.test("D18.50 other Sparkplug topics overtake one at its limit, and the log 
     for (const _ of round) model.receive();
     for (const _ of round) model.answer();
   }
-  assert.deepEqual(model.warnings, ["Sparkplug records may overtake a topic that is at its limit"]);
+  assert.deepEqual(model.warnings, ["Sparkplug records keep their order only within each topic"]);
 });
 
 Deno.test("D18.50 only strict_sparkplug_order makes other topics wait at a change of QoS", async () => {
@@ -252,6 +252,21 @@ Deno.test("D18.50 only strict_sparkplug_order makes other topics wait at a chang
   }
 });
 
+Deno.test("D18.50 without the key, a refusal makes no other Sparkplug topic wait or repeat", async () => {
+  for (const peer of ["saguin", "MQTT 5"] as const) {
+    const model = new Model(peer, undefined, { isStrict: false });
+    model.refuses = (topic) => topic === GUARDED ? Reason.QuotaExceeded : 0;
+    model.connect(false);
+    for (const topic of [GUARDED, VAT]) model.add(topic);
+    await model.send();
+    model.receive();
+    model.answer();
+    for (const topic of [NODE, DEATH]) model.add(topic);
+    assert.deepEqual(await model.send(), [1, 2, 3]);
+    assert.equal(await model.settle(), 3);
+  }
+});
+
 Deno.test("D18.50 a written inflight_per_topic does not slow Sparkplug in the default buffer", async () => {
   const model = new Model("MQTT 5", 1, { isDefaultBuffer: true });
   model.connect(false);
@@ -260,7 +275,7 @@ Deno.test("D18.50 a written inflight_per_topic does not slow Sparkplug in the de
 });
 
 Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", async () => {
-  for (const [written, isStrict] of [[undefined, false], [1, false], [1, true]] as const) {
+  for (const [written, isStrict] of [[undefined, true], [1, false], [1, true]] as const) {
     const model = new Model("MQTT 5", written, { isStrict });
     model.connect(false);
     for (let n = 0; n < 100; n++) model.add(VAT);
@@ -273,7 +288,7 @@ Deno.test("D18.50 another topic does not queue behind a Sparkplug backlog", asyn
 });
 
 Deno.test("D18.50 a cut after an acknowledgement out of order resends Sparkplug in order", async () => {
-  const model = new Model("MQTT 5", undefined, { isStrict: true });
+  const model = new Model("MQTT 5");
   model.connect(false);
   for (const topic of [VAT, NODE, VAT, NODE]) model.add(topic);
   await model.send();

@@ -87,8 +87,6 @@ interface TopicWindow {
   /** The number of this topic's messages that are in flight or in `ready`. */
   open: number;
   waiting: Fifo<Parcel> | undefined;
-  /** How many of `waiting` the `SparkplugOrder` has passed over. They leave as the topic has room. */
-  passed: number;
   /**
    * True if an already sent message of this topic must be sent again. The topic first waits until
    * none of its messages is in flight. It then resends from its oldest unfinished message.
@@ -107,12 +105,10 @@ function takesTurns({ ranked, hold }: TopicWindow): boolean {
  * A queue of messages that a bridge must send to the remote broker. The queue has no size limit, so
  * the caller must limit it.
  *
- * Messages of one topic are sent in order, and different topics are sent in parallel. Stored
- * Sparkplug messages also keep their order across topics. If one of them must be sent again or is
- * refused, all wait until none is in flight, and go on from the oldest whose topic is not held. A
- * topic at its limit holds up the others only with `strict_sparkplug_order`, since that can slow a
- * long link until the backlog grows. That key also lifts the default limit, which guards a topic's
- * order against a refusal.
+ * Messages of one topic are sent in order, and different topics are sent in parallel. With
+ * `strict_sparkplug_order`, stored Sparkplug messages also keep their order across topics. If one of
+ * them must be sent again or is refused, all wait until none is in flight, and go on from the oldest
+ * whose topic is not held.
  */
 export class BridgeLane implements HoldOwner {
   /** The messages that do not have to wait for an earlier message of their topic. */
@@ -131,7 +127,7 @@ export class BridgeLane implements HoldOwner {
   readonly #sparkplug = new SparkplugOrder();
   /** The rewinding topics for which the Sparkplug messages wait. */
   readonly #draining = new Set<TopicWindow>();
-  #hasPassedOver = false;
+  #hasAdvisedOrder = false;
   /** The messages of `addUnstored` whose stored copies are yet to come, by topic, oldest first. */
   readonly #unstored = new Map<string, { message: AddressedMessage; delivery: Promise<void> }[]>();
 
@@ -231,11 +227,10 @@ export class BridgeLane implements HoldOwner {
       line = {
         key,
         // The retry of a held topic will probably be refused, which must not disturb the others.
-        ranked: this.stored && parcel.heldFor === undefined && isSparkplug(parcel.message),
+        ranked: parcel.heldFor === undefined && this.#keepsSparkplugOrder(parcel),
         out: new Fifo(),
         open: 0,
         waiting: undefined,
-        passed: 0,
         rewinding: false,
         refused: undefined,
         hold: undefined,
@@ -247,6 +242,19 @@ export class BridgeLane implements HoldOwner {
     if (line.ranked) this.#sparkplug.add(parcel, line.hold !== undefined);
     if (line.hold !== undefined) this.#makeWay(line);
     this.#advance(line);
+  }
+
+  /** Logs once if only the key is missing, since a host then asks for rebirths with no visible cause. */
+  #keepsSparkplugOrder({ message }: Parcel): boolean {
+    if (!this.stored || !isSparkplug(message)) return false;
+    if (this.deps.settings.strictSparkplugOrder) return true;
+    if (!this.#hasAdvisedOrder) {
+      this.deps.warn("Sparkplug records keep their order only within each topic", {
+        hint: "add strict_sparkplug_order: true to the bridge",
+      });
+    }
+    this.#hasAdvisedOrder = true;
+    return false;
   }
 
   /** The new connection may allow more in-flight messages per topic. */
@@ -393,7 +401,6 @@ export class BridgeLane implements HoldOwner {
   }
 
   #refillSparkplug(): void {
-    for (const line of this.#lines.values()) line.passed = 0;
     const lines = [...this.#lines.values()].filter(takesTurns);
     this.#sparkplug.refill(lines.flatMap(({ waiting }) => [...waiting?.values() ?? []]));
   }
@@ -456,7 +463,7 @@ export class BridgeLane implements HoldOwner {
   }
 
   #advance(line: TopicWindow): void {
-    if (line.ranked) return this.#advanceSparkplug(line);
+    if (line.ranked) return this.#advanceSparkplug();
     if (line.rewinding || line.hold !== undefined) return;
     const most = this.#mostPerTopic;
     const isMqtt = this.deps.settings.webhook === undefined;
@@ -467,25 +474,16 @@ export class BridgeLane implements HoldOwner {
     }
   }
 
-  #advanceSparkplug(changed: TopicWindow): void {
+  #advanceSparkplug(): void {
     if (this.#draining.size > 0) return;
     const order = this.#sparkplug;
     const most = this.#mostPerSparkplugTopic;
-    const isStrict = this.deps.settings.strictSparkplugOrder;
-    const letOut = (line: TopicWindow) => {
-      const parcel = line.waiting!.shift()!;
-      order.letOut(parcel);
-      this.#letOut(line, parcel);
-    };
-    const hasRoom = ({ open, out, waiting }: TopicWindow) =>
-      open === 0 || open < most && this.#mayFollow(out.last(), waiting!.peek()!);
-    for (; changed.passed > 0 && hasRoom(changed); changed.passed--) letOut(changed);
     // No more than a window is ready, so that other topics do not queue behind a backlog.
-    for (let next; (next = order.next(this.deps.window)); order.shift()) {
+    for (let next; (next = order.next(this.deps.window));) {
       const line = this.#lines.get(orderKeyIn(next))!;
-      if (line.passed > 0 || !isStrict && !hasRoom(line)) this.#passOver(line);
-      else if (!isStrict || hasRoom(line) && this.#mayFollow(order.last, next)) letOut(line);
-      else return;
+      if (line.open >= most || !this.#mayFollow(order.last, next)) return;
+      order.letOut();
+      this.#letOut(line, line.waiting!.shift()!);
     }
   }
 
@@ -494,16 +492,6 @@ export class BridgeLane implements HoldOwner {
     // A saguin gets all stored messages at QoS 1, and other brokers get those of QoS 0 at QoS 1.
     if (this.deps.toSaguin || this.deps.settings.webhook !== undefined) return true;
     return last === undefined || (last.message.qos === 2) === (next.message.qos === 2);
-  }
-
-  #passOver(line: TopicWindow): void {
-    line.passed++;
-    if (this.#hasPassedOver) return;
-    this.#hasPassedOver = true;
-    this.deps.warn("Sparkplug records may overtake a topic that is at its limit", {
-      topic: line.key,
-      hint: "add strict_sparkplug_order: true to the bridge",
-    });
   }
 
   /**
@@ -522,7 +510,7 @@ export class BridgeLane implements HoldOwner {
     if (this.deps.chained || this.wholeWindow) return Infinity;
     // A printed configuration has the default of 1, and then `whole_window` says that it is one.
     const isWritten = !settings.wholeWindow || settings.inflightPerTopic > 1;
-    return settings.strictSparkplugOrder && !isWritten ? Infinity : perTopic;
+    return isWritten ? perTopic : Infinity;
   }
 
   get #mostPerTopic(): number {

@@ -43,12 +43,9 @@ export class SparkplugOrder {
     return this.#out.size < Math.min(window, this.#allowed) ? this.#waiting.peek() : undefined;
   }
 
-  /** Moves on from the message that `next` has returned, whether it was let out or passed over. */
-  shift(): void {
-    this.#waiting.shift();
-  }
-
-  letOut(parcel: Parcel): void {
+  /** Lets out the message that `next` has returned. */
+  letOut(): void {
+    const parcel = this.#waiting.shift()!;
     parcel.before = this.#last;
     this.#out.add(this.#last = parcel);
   }

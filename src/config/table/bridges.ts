@@ -202,8 +202,7 @@ export const BRIDGE_KEYS = [
     default: "1",
     doc: "The most messages of one topic in flight. Above 1, later messages can overtake one " +
       "that the peer refuses, also at a saguin, which needs no such setting. It does not apply " +
-      "to a topic with neither a channel nor a size in `keep`. Stored Sparkplug records have " +
-      "this limit only if it is written.",
+      "to a topic with neither a channel nor a size in `keep`.",
   },
   {
     path: "bridges.*.whole_window",
@@ -219,9 +218,8 @@ export const BRIDGE_KEYS = [
     path: "bridges.*.strict_sparkplug_order",
     kind: flag,
     default: "false",
-    doc:
-      "Whether stored Sparkplug records keep their order across topics towards any peer. They then " +
-      "fill the window, or wait for a topic that is at a written `inflight_per_topic`.",
+    doc: "Whether stored Sparkplug records keep their order across topics. `inflight_per_topic` " +
+      "then limits them only if it is written, and all wait for a topic that is at that limit.",
   },
   {
     path: "bridges.*.max_publish_rate",
