@@ -87,7 +87,7 @@ Deno.test("D18.50 a saguin centre passes a Sparkplug backlog on in order, in few
 Deno.test("D18.50 a webhook gets a Sparkplug backlog in order through failed requests", async () => {
   using receiver = new Receiver();
   receiver.answer = () => 503;
-  const hook = receiver.webhook(["spBv1.0/#"], { batch_records: 20, strict_sparkplug_order: true });
+  const hook = receiver.webhook(["spBv1.0/#"], { batch_records: 20 });
   const channels = 'plant: {type: append, filter: "spBv1.0/plant/#"}';
   await using gateway = await Site.start({ channels, bridges: { hook } });
   const lines = await fill(gateway, "plant");

@@ -246,8 +246,10 @@ export class BridgeLane implements HoldOwner {
 
   /** Logs once if only the key is missing, since a host then asks for rebirths with no visible cause. */
   #keepsSparkplugOrder({ message }: Parcel): boolean {
-    if (!this.stored || !isSparkplug(message)) return false;
-    if (this.deps.settings.strictSparkplugOrder) return true;
+    const { webhook, strictSparkplugOrder } = this.deps.settings;
+    // A webhook has one request under way and no limit per topic, so nothing overtakes.
+    if (!this.stored || webhook !== undefined || !isSparkplug(message)) return false;
+    if (strictSparkplugOrder) return true;
     if (!this.#hasAdvisedOrder) {
       this.deps.warn("Sparkplug records keep their order only within each topic", {
         hint: "add strict_sparkplug_order: true to the bridge",
@@ -490,7 +492,7 @@ export class BridgeLane implements HoldOwner {
   /** Returns true if the peer keeps `next` behind `last`, which it does only within one QoS. */
   #mayFollow(last: Parcel | undefined, next: Parcel): boolean {
     // A saguin gets all stored messages at QoS 1, and other brokers get those of QoS 0 at QoS 1.
-    if (this.deps.toSaguin || this.deps.settings.webhook !== undefined) return true;
+    if (this.deps.toSaguin) return true;
     return last === undefined || (last.message.qos === 2) === (next.message.qos === 2);
   }
 
