@@ -145,6 +145,7 @@ export class Broker {
       roomIn,
     );
     this.publisher = this.peers.publisher;
+    this.publisher.direct.configure(configuration.session.storeAfterMs);
     this.optionalSpace = roomIn(this.#sessionProvider);
     this.budgets = new PublishBudgets(context.clock, context.timers);
     this.#wills = new Wills(
@@ -211,6 +212,7 @@ export class Broker {
       groups,
       control,
       peers,
+      direct: this.publisher.direct,
     });
     access.onReplaced((user) => {
       broadcast.forget();
@@ -350,6 +352,7 @@ export class Broker {
       void this.commitWaiting();
     }
     this.configuration = next;
+    this.publisher.direct.configure(next.session.storeAfterMs);
     for (const settings of next.channels) {
       const before = this.channelSettings.get(settings.name);
       if (isDeepStrictEqual(before, settings)) continue;
@@ -424,6 +427,7 @@ export class Broker {
   async stopSessions(step = PATIENTLY): Promise<void> {
     this.#sweeps.stop();
     for (const each of this.waiting.values()) each.stop();
+    await step("broadcasts", () => this.publisher.direct.stop());
     await step("jobs", () => this.#stopQueues());
     await step("sessions", () => this.sessions.stop());
     // Store the jobs that the closed connections returned to their queues, before the providers

@@ -8,6 +8,7 @@ import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
 import type { DisconnectCause, Sessions } from "./lifecycle/sessions.ts";
 import type { Withdrawals } from "./lifecycle/withdrawals.ts";
 import type { Peers } from "./peers/peers.ts";
+import type { DirectWay } from "./publishing/direct/direct_way.ts";
 import type { PublishRequest } from "./publishing/pipeline.ts";
 import type { ReasonCode, Refusal } from "./refusals/reason.ts";
 import type { ClientLink } from "./session/link.ts";
@@ -21,6 +22,7 @@ interface Parts
   readonly groups: ConsumerGroups;
   readonly control: ControlTopics;
   readonly peers: Peers;
+  readonly direct: DirectWay;
 }
 
 export class ClientRequests {
@@ -87,10 +89,13 @@ export class ClientRequests {
     request: SubscribeRequest,
     answer: SubscribeAnswer,
   ): Promise<void> {
-    return this.#changing(
-      session,
-      () => this.parts.subscriptions.subscribe(session, request, answer),
-    );
+    const { subscriptions, direct } = this.parts;
+    const subscribe = () => subscriptions.subscribe(session, request, answer);
+    return this.#changing(session, () => {
+      // A restart would owe the new subscription an older message that entered the log after it.
+      const older = session.durable ? direct.waiting.flush() : undefined;
+      return older?.then(subscribe) ?? subscribe();
+    });
   }
 
   unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {

@@ -19,6 +19,8 @@ broker:
         # - name: tls
         #   address: ":8883"
         #   tls: {cert_file: cert.pem, key_file: key.pem}
+  session:
+    store_after: 50ms # spares an SD card: a message that its subscribers take at once is not written
   # The web page, /health and /metrics are at http://127.0.0.1:9883/.
   operations:
     password_file: ${OPERATORS_FILE}

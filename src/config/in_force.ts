@@ -54,6 +54,7 @@ export function settingsInForce(
     "retention_period",
     "qos0_commit_interval",
   ]);
+  take(broker.block("session"), written.block("session"), ["store_after"]);
   broker.block("mqtt").blocks.set("sparkplug", written.block("mqtt").block("sparkplug"));
   const presence = written.blocks.get("presence");
   if (presence !== undefined) broker.blocks.set("presence", presence);

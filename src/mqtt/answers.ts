@@ -1,3 +1,4 @@
+import type { PublisherPace } from "../broker/publishing/direct/pace.ts";
 import type { PublishCallback } from "../broker/publishing/publish.ts";
 import type { Refusal } from "../broker/refusals/reason.ts";
 
@@ -32,6 +33,7 @@ export class OrderedAnswers implements PublishCallback {
   #bytes = 0;
   user = "";
   address = "";
+  pace: PublisherPace | undefined;
 
   /**
    * @param write encodes the reply to one publish. It is called synchronously, as soon as that

@@ -29,6 +29,8 @@ export class Pacing {
    * sends them again after it has reconnected.
    */
   stopping = false;
+  /** Stores the publishes that wait for subscribers, before the connection waits for its answers. */
+  beforeWait: (() => void) | undefined;
   /**
    * PUBRELs that wait for a write count towards the same backpressure limit as waiting publishes.
    * Otherwise a client could queue unlimited work by repeating a PUBREL.
@@ -79,6 +81,7 @@ export class Pacing {
         if (overloaded.accepting) continue;
         await new Promise<void>((resolve) => overloaded.onceAccepting(resolve));
       } else {
+        this.beforeWait?.();
         await this.#until(() => this.#halfEmpty);
         if (this.#ended) break;
       }
@@ -88,6 +91,7 @@ export class Pacing {
 
   /** Also resolves when the connection ends. */
   allAnswered(): Promise<void> {
+    this.beforeWait?.();
     return this.#until(() => this.answers.outstanding === 0);
   }
 

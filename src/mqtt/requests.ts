@@ -10,6 +10,7 @@ import { SubscribeProtocolError } from "../broker/subscribing/subscribe.ts";
 import { errorText } from "../platform/log/log.ts";
 import { isSystem, splitShared } from "../topics/filter.ts";
 import type { AnswerKind, OrderedAnswers } from "./answers.ts";
+import { type Dialect, PLAIN_MQTT } from "./dialect.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type {
   AcknowledgementPacket,
@@ -24,6 +25,7 @@ import { TopicAliases } from "./topic_aliases.ts";
 import { traceReceived } from "./tracing.ts";
 import { Unsubscribes } from "./unsubscribes.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
+import { PublisherPace } from "../broker/publishing/direct/pace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
 import type { ControlTopic } from "../broker/routes.ts";
 import {
@@ -49,6 +51,7 @@ const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "intern
 
 export interface Requester extends ClientLink {
   readonly open: boolean;
+  readonly dialect: Dialect;
   readonly input: Pick<PacketInput, "release" | "afterPause">;
   readonly output: OutputQueue;
 }
@@ -195,6 +198,7 @@ export class Requests {
       this.#refuse(request, OUT_OF_MEMORY);
       return false;
     }
+    if (qos === 1 && publisher.direct.isOn) this.#allowDirectWay();
     const token = this.answers.push(qos, packetId, bytes);
     const { overloaded, fanOut, payloadFree } = qos === 2
       ? this.broker.exactlyOnce.hold(session, request, route, this.answers, token)
@@ -216,6 +220,14 @@ export class Requests {
       pacing.busy = (pacing.busy ?? pacing.allAnswered()).finally(reservation.release);
     }
     return !pacing.mustWait && !this.#mayBeLong();
+  }
+
+  /** Only a connection that can use the direct way spends memory on it. A saguin's bridge cannot. */
+  #allowDirectWay(): void {
+    if (this.answers.pace !== undefined || this.link.dialect !== PLAIN_MQTT) return;
+    const { waiting } = this.broker.publisher.direct;
+    this.answers.pace = new PublisherPace();
+    this.pacing.beforeWait = () => waiting.storeBefore(this.session.clientId);
   }
 
   /**

@@ -140,6 +140,8 @@ function redirect(
   const { promised, retrying, reached, silentAtQos0, user, address } = callback;
   return {
     ...{ promised, retrying, reached, silentAtQos0, user, address, joint },
+    // The certificate is a write, so its birth gains nothing on the direct way.
+    pace: undefined,
     markIn: callback.markIn?.bind(callback),
     taken: callback.taken?.bind(callback),
     unlogged: callback.unlogged?.bind(callback),

@@ -36,6 +36,7 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_publish_refused_total", "counter", "reason"],
   ["saguin_subscriptions_refused_total", "counter", "reason"],
   ["saguin_broadcast_unmatched_total", "counter"],
+  ["saguin_store_after_messages_total", "counter", "way"],
   ["saguin_deliveries_dropped_total", "counter"],
   ["saguin_deliveries_expired_total", "counter"],
   ["saguin_deliveries_evicted_total", "counter"],

@@ -1,9 +1,8 @@
 import type { BorrowedMessage, Message } from "../../storage/record.ts";
 import { isAlert } from "../../topics/filter.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
-import type { Recipient } from "./log.ts";
 import type { Session, SubscriptionGrant } from "../session/session.ts";
-import { logReaders } from "./log_reader.ts";
+import { type LogReader, logReaders } from "./log_reader.ts";
 import { liveQueues } from "./live_queue.ts";
 import { PublishOrder } from "./publish_order.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -14,7 +13,7 @@ const CACHED_TOPICS = 8_192;
 const CACHED_SUBSCRIBERS = 500_000;
 
 const NOBODY: readonly Session[] = [];
-const NO_RECIPIENTS: readonly Recipient[] = [];
+const NO_RECIPIENTS: readonly LogReader[] = [];
 
 /**
  * The recipients of a message: those for which it is stored first, and the `live` ones, which get
@@ -22,7 +21,7 @@ const NO_RECIPIENTS: readonly Recipient[] = [];
  * changes.
  */
 export interface Audience {
-  readonly recipients: readonly Recipient[];
+  readonly recipients: readonly LogReader[];
   readonly live: readonly Session[];
 }
 
@@ -38,7 +37,7 @@ function divide(
   subscribers: readonly Session[],
   granted: (session: Session) => SubscriptionGrant | undefined,
 ): RememberedAudience {
-  let recipients: Recipient[] | undefined;
+  let recipients: LogReader[] | undefined;
   let live: Session[] | undefined;
   for (let i = 0; i < subscribers.length; i++) {
     const session = subscribers[i];

@@ -58,12 +58,15 @@ export class BroadcastLog implements Flushable {
   readonly label = "removals from the broadcast log";
   readonly tail = new Tail();
   readonly payloads: SharedPayloads;
+  /** Stores the messages that were sent without a write, so that no newer one gets ahead of them. */
+  beforeWrite: (() => void) | undefined;
   readonly #reported: Watermark;
   readonly #owers = new Map<Offset, number>();
   #released: Offset[] = [];
   #endAtFlush = 0;
   #deletedAt = -Infinity;
   #bytesSinceDeletion = 0;
+  #writes = 0;
   #noRoom = { messages: 0, deliveries: 0, warnedAt: -Infinity };
 
   constructor(
@@ -91,6 +94,21 @@ export class BroadcastLog implements Flushable {
 
   get owed(): number {
     return this.#owers.size;
+  }
+
+  /** True if no message is on its way into the log, or from there to its recipients' queues. */
+  get isSettled(): boolean {
+    return this.#writes === 0 && this.end === this.store.next();
+  }
+
+  /** Call it before rows of the log are submitted, and `endWrite` when they are stored or refused. */
+  beginWrite(): void {
+    this.beforeWrite?.();
+    this.#writes++;
+  }
+
+  endWrite(): void {
+    this.#writes--;
   }
 
   /**

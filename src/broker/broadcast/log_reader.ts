@@ -95,6 +95,11 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
       this.session.outbox.resent();
   }
 
+  /** True if the session could be sent a new message now, without overtaking an older one. */
+  get isUpToDate(): boolean {
+    return this.hasSent(Infinity) && this.#heldFrom === Infinity && !this.#rows.log.full;
+  }
+
   get hasSentCopies(): boolean {
     return this.#copies === undefined && !this.#rows.storing;
   }
@@ -131,6 +136,12 @@ export class LogReader implements DeliverySource, MessageSource, StoredQueue, Re
     (this.#copies ??= new OwedList()).push(owed);
     this.session.outbox.charge(charged(owed));
     this.session.outbox.wake(this);
+  }
+
+  /** Lets the read position pass a message that the session had before it was stored. */
+  pass(owed: Owed): void {
+    if (this.#closed) this.broadcastLog.settle(owed.offset);
+    else this.#release(owed);
   }
 
   dropOldest(): void {

@@ -334,7 +334,8 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   }
 
   #write(): void {
-    const { broadcastLog: { payloads }, logProvider } = this.deps;
+    const { broadcastLog, broadcastLog: { payloads }, logProvider } = this.deps;
+    broadcastLog.beginWrite();
     const copies = this.#copies.map((copy): RetainedCopy => {
       const large = copy.message.payload.length >= SHARED_FROM_BYTES;
       return { ...copy, shared: large ? payloads.claim(copy, logProvider) : undefined };
@@ -386,6 +387,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     failure: StorageFailure | undefined,
   ): void {
     const { broadcastLog } = this.deps;
+    broadcastLog.endWrite();
     this.#writing = false;
     for (const copy of copies) {
       if (copy.shared !== undefined) broadcastLog.payloads.unclaim(copy.shared);

@@ -96,6 +96,11 @@ export const BROKER_COUNTERS = {
     metric: "saguin_broadcast_unmatched_total",
     help: "Publishes matching no channel and no subscription.",
   }),
+  storeAfter: labelled<"direct" | "stored_late" | "stored">({
+    metric: "saguin_store_after_messages_total",
+    help: "Publishes that broker.session.store_after concerns, by the way that they took.",
+    label: "way",
+  }),
   deliveriesDropped: counter({
     metric: "saguin_deliveries_dropped_total",
     help: "QoS 0 broadcast deliveries dropped because the outbound queue was full.",

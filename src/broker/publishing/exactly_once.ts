@@ -224,6 +224,7 @@ export class ExactlyOnce {
       return NO_BACKPRESSURE;
     }
     publisher.admitted(request, route, clientId, callback.user);
+    publisher.direct.waiting.storeBefore(clientId);
     const channel = channelOf(route);
     const message = publisher.messageOf(request, channel, clientId);
     const place = channel === undefined

@@ -100,6 +100,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   }
 
   submit(home: Provider): this {
+    this.publisher.destinations.broadcastLog.beginWrite();
     this.overloaded = submitTo(home, this, this.callback);
     return this;
   }
@@ -107,6 +108,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
   settled(failure: StorageFailure | undefined): void {
     const { publisher, message, callback, token } = this;
     const { broadcast, broadcastLog } = publisher.destinations;
+    broadcastLog.endWrite();
     if (isAtBound(failure)) this.#fromMemory = broadcastLog.noRoom(this.audience.recipients);
     if (failure === undefined || isAtBound(failure)) {
       callback.taken?.(message, 0);

@@ -22,6 +22,7 @@ import type { Shares } from "../share/shares.ts";
 import type { Destination } from "../destination.ts";
 import type { ValueWrites } from "./value_writes.ts";
 import type { Copies, Sending } from "./copies.ts";
+import type { PublisherPace } from "./direct/pace.ts";
 import type { JointWrite } from "./joint_write.ts";
 import type { Session } from "../session/session.ts";
 import type { ShareGroup } from "../share/group.ts";
@@ -64,6 +65,8 @@ export interface PublishCallback {
   /** The user and the address are recorded if the publish is refused. */
   readonly user?: string;
   readonly address?: string;
+  /** Set by an MQTT client's own connection, whose publishes may take the direct way. */
+  readonly pace?: PublisherPace | undefined;
   /** Set if the publish is stored together with its neighbours, or not at all. */
   readonly joint?: JointWrite | undefined;
   /**

@@ -229,7 +229,7 @@ abstract class GeneralPublication implements Backpressure {
 
   #together(part: ProviderRows, logRow: LogRow, write: ValueWrite | undefined): void {
     const { home, rows, bytes } = part;
-    this.#enter(home, [...rows, logRow], bytes + this.bytes, (failure) => {
+    this.#enterLog(home, [...rows, logRow], bytes + this.bytes, (failure) => {
       if (!isAtBound(failure)) return this.#settled(part, write, failure);
       // The provider is at `max_bytes`, so retry without the log row.
       this.#noRoomInLog();
@@ -273,10 +273,24 @@ abstract class GeneralPublication implements Backpressure {
   }
 
   #logAlone(home: Provider, logRow: LogRow): void {
-    this.#enter(home, [logRow], this.bytes, (failure) => {
+    this.#enterLog(home, [logRow], this.bytes, (failure) => {
       if (!isAtBound(failure)) return this.#done(failure);
       this.#noRoomInLog();
       this.#done(undefined);
+    });
+  }
+
+  #enterLog(
+    home: Provider,
+    rows: readonly PublishRow[],
+    bytes: number,
+    settled: (failure: StorageFailure | undefined) => void,
+  ): void {
+    const { broadcastLog } = this.publisher.destinations;
+    broadcastLog.beginWrite();
+    this.#enter(home, rows, bytes, (failure) => {
+      broadcastLog.endWrite();
+      settled(failure);
     });
   }
 

@@ -21,6 +21,7 @@ import { Reason, type Refusal } from "../refusals/reason.ts";
 import { refusedPublish, reportControlCharacters } from "../refusals/refusing.ts";
 import { channelOf, DROPPED, type Route } from "../routes.ts";
 import { type Copies, type Copying, NO_COPIES, type Release, type Rights } from "./copies.ts";
+import { DirectWay } from "./direct/direct_way.ts";
 import { messageOf } from "./messages.ts";
 import { ChannelRowPublication, LogRowPublication } from "./one_row.ts";
 import {
@@ -86,7 +87,8 @@ export interface CertificateKeeper {
 /**
  * Runs every publish through the same steps: the checks, `accept`, `store`. The publication that
  * `store` starts answers the publisher and delivers the message. A publish is never acknowledged
- * before it is stored, and the acknowledgement never waits for a subscriber's socket.
+ * before it is stored, and the acknowledgement never waits for a subscriber's socket. The one exception
+ * to both is `DirectWay`, where the acknowledgements of the subscribers take the place of the write.
  */
 export class Publisher implements Pipeline {
   readonly values = new ValueWrites();
@@ -95,11 +97,13 @@ export class Publisher implements Pipeline {
   /** Is told of each new retained message or `latest` value, except that of a retried Will. */
   valueStored: ((topic: string) => void) | undefined;
   certificates: CertificateKeeper | undefined;
+  readonly direct: DirectWay;
   #observer: PublishObserver | undefined;
   readonly #logHome: Provider;
 
   constructor(protected readonly context: Context, readonly destinations: Destinations) {
     this.#logHome = this.homeOf(destinations.broadcastLog.store);
+    this.direct = new DirectWay(context, this, this.#logHome);
   }
 
   observe(observer: PublishObserver): void {
@@ -330,6 +334,13 @@ export class Publisher implements Pipeline {
     release?: Release,
   ): Backpressure {
     const { message, channel, subscribers, groups, copies } = accepted;
+    if (this.direct.take(accepted, callback, token)) {
+      this.#observer?.published(message, message.clientId);
+      return { overloaded: undefined, fanOut: subscribers.length, payloadFree: true };
+    }
+    if (channel !== undefined || message.retain || copies.length > 0 || release !== undefined) {
+      this.direct.waiting.storeBefore(message.clientId);
+    }
     const isPlain = groups.length === 0 && copies.length === 0 && release === undefined;
     if (channel !== undefined) {
       return isPlain && !this.values.follows(message.topic)

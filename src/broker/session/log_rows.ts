@@ -74,6 +74,7 @@ export interface GroupDelivery {
  * - At QoS 1, the identifier is normally computed from the offset, and the message is sent at once.
  * - At QoS 2, or if the computed identifier is in use, the identifier is stored before the message
  *   is sent. Later messages wait meanwhile, to keep the order.
+ * - A message that was sent before it had an offset keeps its identifier, in the row of `adopt`.
  */
 export class LogRows implements WindowSource {
   readonly #out = new TurnoverMap<
@@ -82,6 +83,8 @@ export class LogRows implements WindowSource {
   >();
   /** The messages that a crash would resend: those sent, until their acknowledgement is stored. */
   #unwritten = 0;
+  /** The deliveries in flight whose messages are not in the log, and may yet need a row. */
+  #reserved = 0;
   /** A sender found no room, and must be woken when there is some. */
   #wanted = false;
 
@@ -93,7 +96,7 @@ export class LogRows implements WindowSource {
 
   /** An upper bound on the number of these rows in storage. */
   get size(): number {
-    return Math.max(this.#unwritten, this.#out.size);
+    return Math.max(this.#unwritten, this.#out.size) + this.#reserved;
   }
 
   has(packetId: number): boolean {
@@ -105,7 +108,7 @@ export class LogRows implements WindowSource {
    * after a crash to the client's Receive Maximum.
    */
   get full(): boolean {
-    return this.#unwritten >= this.session.outbox.window.receiveMaximum;
+    return this.#unwritten + this.#reserved >= this.session.outbox.window.receiveMaximum;
   }
 
   /** Stores the acknowledgements without the usual delay, and wakes the senders afterwards. */
@@ -137,6 +140,25 @@ export class LogRows implements WindowSource {
     if (keepsRows && assignment !== undefined) writer.changes.assignments.push(assignment);
     if (storesFirst) writer.sendWhenStored(entry);
     return entry;
+  }
+
+  reserveRow(): void {
+    this.#reserved++;
+  }
+
+  freeReservedRow(): void {
+    this.#reserved--;
+    this.wakeIfRoom();
+  }
+
+  /** Takes over a delivery that has reserved a row, now that its message is in the log. */
+  adopt(entry: WindowEntry, offset: Offset): void {
+    entry.source = this;
+    entry.offset = offset;
+    this.#reserved--;
+    this.#unwritten++;
+    this.#out.set(entry.packetId, { entry, group: undefined });
+    this.writer.put(row(entry, undefined, "sent"));
   }
 
   /** Tracks a delivery that was loaded at startup, and is already in the session's window. */

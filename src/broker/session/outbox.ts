@@ -1,5 +1,6 @@
 import type { QoS } from "../../storage/record.ts";
 import { Reason } from "../refusals/reason.ts";
+import type { AckDelay } from "./ack_delay.ts";
 import type { BorrowedDelivery, ClientLink, CloseReason } from "./link.ts";
 import { pumpQueue } from "./pump_queue.ts";
 import { ENTRY_BYTES, Window, type WindowEntry, type WindowSource } from "./window.ts";
@@ -65,6 +66,8 @@ export class Outbox implements BurstReader {
   #valuesPassed = 0;
   /** Called after each turn of the sources, and when the connection closes. */
   afterSending: (() => void) | undefined;
+  /** Set for a connection whose acknowledgements a publisher may wait for. */
+  ackDelay: AckDelay | undefined;
 
   constructor(readonly queueBytes: number) {
     this.window = new Window(queueBytes / 2);
@@ -285,6 +288,7 @@ export class Outbox implements BurstReader {
     entry.inFlight = this.#link !== undefined;
     entry.dup = dup;
     this.window.add(entry);
+    this.ackDelay?.sent(entry);
     return true;
   }
 
@@ -382,6 +386,7 @@ export class Outbox implements BurstReader {
   #finish(entry: WindowEntry, refused = false): void {
     this.#answers++;
     this.window.remove(entry);
+    this.ackDelay?.acknowledged(entry);
     entry.source.acknowledged?.(entry, refused);
     this.#resendSome();
     this.roomMade();
@@ -472,6 +477,7 @@ export class Outbox implements BurstReader {
    */
   detach(lost = false): void {
     this.#link = undefined;
+    this.ackDelay = undefined;
     this.#resends = undefined;
     this.#waiting = undefined;
     this.window.detach();

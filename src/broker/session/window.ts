@@ -56,11 +56,11 @@ export interface WindowEntry {
   inFlight: boolean;
   dup: boolean;
   /**
-   * It changes only at startup, when a restored delivery is linked to its shared subscription
-   * group.
+   * It changes at startup, when a restored delivery is linked to its shared subscription group. It
+   * also changes, with `offset`, when a message is stored after it was sent.
    */
   source: WindowSource;
-  readonly offset: Offset;
+  offset: Offset;
   delivery: Delivery;
   /** The size that this entry counts towards `limits.session_queue_bytes`. */
   readonly bytes: number;

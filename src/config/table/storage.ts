@@ -376,4 +376,11 @@ export const STORAGE_KEYS = [
     default: "200ms",
     doc: "The most time before a client's acknowledgement is stored.",
   },
+  {
+    path: "broker.session.store_after",
+    kind: milliseconds("1ms", "1m", "store first"),
+    default: "none",
+    doc: "How long a QoS 1 publish on an ordinary topic may wait for its connected durable " +
+      "subscribers. If they all acknowledge it in that time, it is never written.",
+  },
 ] as const satisfies readonly Key[];

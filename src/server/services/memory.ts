@@ -2,6 +2,7 @@
 import { liveQueues } from "../../broker/broadcast/live_queue.ts";
 import type { Broker } from "../../broker/broker.ts";
 import { countSessions, MEMORY_STORAGE } from "../../broker/memory_use.ts";
+import { BROADCAST_LOG } from "../../storage/contract.ts";
 import { recordSize } from "../../storage/record.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { memory, MEMORY_STATES, type MemoryStatus } from "../../platform/memory/account.ts";
@@ -54,6 +55,11 @@ function countHolders(broker: Broker): void {
       },
     });
   }
+  const { waiting } = broker.publisher.direct;
+  memory.add({
+    name: "unwritten_messages",
+    measure: (report) => report(waiting.bytes, "channel", BROADCAST_LOG),
+  });
   const logs = () => broker.channels.values().filter((channel) => channel.kind === "append");
   memory.add({
     name: "newest_records",

@@ -258,6 +258,8 @@ export class Services {
     await step("bridges", () => features.bridges?.stop());
     context.log.info("the broker is stopping");
     this.#stopAccepting();
+    // Publishers get their answers before the wait for them below ends.
+    void this.#broker.publisher.direct.stop();
     await step("AMQP connections", () => amqp?.stop(context));
     await step(
       "new connections",
