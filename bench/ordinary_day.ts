@@ -64,8 +64,12 @@ const floor: Contender = {
 
 const plain = { providerKeys: pageSize && `page_size: ${pageSize}` };
 const TABLE = "routes: [{filter: site/#, table: readings, columns: {value: REAL, unit: TEXT}}]";
+/** Nothing is stored for it, so it is the least that `store_after` could cost. */
+const CLEAN = "clean subscriber";
 const contenders = [
   plainSaguin("ordinary", plain),
+  plainSaguin("store_after", { ...plain, session: "store_after: 50ms" }),
+  plainSaguin(CLEAN, plain),
   plainSaguin("append", { ...plain, channels: "site: {type: append, filter: site/#}" }),
   plainSaguin("latest", { ...plain, channels: "site: {type: latest, filter: site/#}" }),
   plainSaguin("table", { ...plain, ingest: TABLE }),
@@ -131,7 +135,8 @@ const subjects: Subject[] = [];
 for (const contender of contenders) {
   const broker = running.use(await contender.start());
   const idleBytes = residentBytes(broker.pid);
-  subjects.push({ broker, idleBytes, fleet: running.use(await Fleet.connect(broker.port)) });
+  const fleet = running.use(await Fleet.connect(broker.port, undefined, broker.name !== CLEAN));
+  subjects.push({ broker, idleBytes, fleet });
 }
 await Promise.all(subjects.map(({ fleet }) => fleet.publish(WARM_UP_READINGS, 200)));
 

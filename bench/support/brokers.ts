@@ -51,9 +51,9 @@ export function saguin(name: string, config: BrokerOptions, executable?: string)
  */
 export function plainSaguin(
   name: string,
-  { channels, ingest, providerKeys, alerts, bridges }:
+  { channels, ingest, providerKeys, session, alerts, bridges }:
     & Pick<BrokerOptions, "channels" | "ingest" | "providerKeys">
-    & { readonly alerts?: string; readonly bridges?: string },
+    & { readonly session?: string; readonly alerts?: string; readonly bridges?: string },
   executable?: string,
 ) {
   const listen = (port: number) => `{listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
@@ -65,6 +65,7 @@ export function plainSaguin(
       `  mqtt: ${listen(port)}`,
       `  operations: ${listen(freePort())}`,
       ...providerKeys === undefined ? [] : [`  storage: {providers: {disk: {${providerKeys}}}}`],
+      ...session === undefined ? [] : [`  session: {${session}}`],
       ...block("channels", channels),
       ...block("ingest", ingest),
       ...block("alerts", alerts),

@@ -24,7 +24,7 @@ export class BenchClient {
    */
   static async open(port: number, wish: ConnectWish, hostname = "127.0.0.1"): Promise<BenchClient> {
     const socket = await Deno.connect({ hostname, port });
-    socket.setNoDelay(true);
+    socket.setNoDelay(wish.nagle !== true);
     const client = new BenchClient(socket, wish.level);
     await client.write(connectPacket(wish));
     let answered = false;

@@ -27,9 +27,10 @@ export class Fleet implements Disposable {
   private constructor(private readonly devices: number) {}
 
   /** Connects the subscriber and the devices, which publish below `site/`. */
-  static async connect(port: number, devices = DEVICES): Promise<Fleet> {
+  static async connect(port: number, devices = DEVICES, isDurable = true): Promise<Fleet> {
     const fleet = new Fleet(devices);
-    const subscriber = await BenchClient.open(port, { level: 4, clientId: "app", expiry: 1 });
+    const expiry = isDurable ? 1 : 0;
+    const subscriber = await BenchClient.open(port, { level: 4, clientId: "app", expiry });
     for (let i = 0; i < devices; i++) {
       const device = await BenchClient.open(port, { level: 4, clientId: `device-${i}` });
       fleet.#clients.push(device);

@@ -15,6 +15,8 @@ export interface ConnectWish {
   readonly expiry?: number;
   /** Deliveries out at a time; MQTT 5 only. */
   readonly receiveMaximum?: number;
+  /** Leaves `TCP_NODELAY` off, as most client libraries do. */
+  readonly nagle?: boolean;
   readonly login?: { readonly user: string; readonly password: string };
 }
 
