@@ -7,7 +7,7 @@ import type { Delivery } from "./link.ts";
 import type { RowChanges } from "./row_changes.ts";
 import type { RowWriter } from "./row_writer.ts";
 import type { Session } from "./session.ts";
-import { isReceived, newEntry, type WindowEntry, type WindowSource } from "./window.ts";
+import { isReceived, newEntry, packetIdOf, type WindowEntry, type WindowSource } from "./window.ts";
 import type { Outgoing } from "./outgoing.ts";
 
 /** The estimated extra memory, in bytes, of an in-flight message from the broadcast log. */
@@ -85,6 +85,11 @@ export class LogRows implements WindowSource {
   #unwritten = 0;
   /** The deliveries in flight whose messages are not in the log, and may yet need a row. */
   #reserved = 0;
+  /**
+   * The rows that wait for their deletion and have an identifier that another offset computes, with
+   * their offsets. After a crash, such a row would take that identifier from the newer message.
+   */
+  #staleRows: Map<number, Offset> | undefined;
   /** A sender found no room, and must be woken when there is some. */
   #wanted = false;
 
@@ -131,7 +136,8 @@ export class LogRows implements WindowSource {
     const known = outbox.window.idOf(offset);
     const packetId = known ?? outbox.window.nextId();
     const entry = newEntry(this, offset, delivery, outgoing.bytes + LOG_ENTRY_BYTES, packetId);
-    const storesFirst = keepsRows && (delivery.qos === 2 || known === undefined || writer.storing);
+    const needsRow = delivery.qos === 2 || known === undefined || this.#staleRows?.has(packetId);
+    const storesFirst = keepsRows && (needsRow || writer.storing);
     if (!(storesFirst ? outbox.reserve(entry) : outbox.send(entry, outgoing.dup))) return undefined;
     const group = assignment?.group;
     this.#unwritten++;
@@ -192,7 +198,10 @@ export class LogRows implements WindowSource {
     changes.acknowledged++;
     if (this.session.keepsRows) {
       changes.put.delete(packetId);
-      if (writer.written.delete(packetId)) changes.drop.push({ packetId, offset });
+      if (writer.written.delete(packetId)) {
+        changes.drop.push({ packetId, offset });
+        if (packetId !== packetIdOf(offset)) (this.#staleRows ??= new Map()).set(packetId, offset);
+      }
       writer.touch();
     }
     if (this.#wanted) writer.flushSoon();
@@ -277,6 +286,12 @@ export class LogRows implements WindowSource {
   freeRoomOf(changes: RowChanges): void {
     this.#unwritten -= changes.acknowledged;
     changes.acknowledged = 0;
+    const stale = this.#staleRows;
+    if (stale === undefined) return;
+    for (const { packetId, offset } of changes.drop) {
+      if (stale.get(packetId) === offset) stale.delete(packetId);
+    }
+    if (stale.size === 0) this.#staleRows = undefined;
   }
 
   /** Frees the room of all acknowledged messages, because there is nothing to store about them. */

@@ -79,6 +79,15 @@ export const ENTRY_BYTES = 600;
 
 export const LARGEST_PACKET_ID = 65_535;
 
+/**
+ * Computes a packet identifier from the offset of a stored message. The same offset always gives
+ * the same identifier. So a resend after a crash can use the original identifier (MQTT-4.4.0-1)
+ * without storing it.
+ */
+export function packetIdOf(offset: Offset): number {
+  return 1 + offset % LARGEST_PACKET_ID;
+}
+
 /** Returns an entry that has not been sent, and is in no window yet. */
 export function newEntry(
   source: WindowSource,
@@ -198,13 +207,9 @@ export class Window {
     return id;
   }
 
-  /**
-   * Computes a packet identifier from the offset of a stored message. The same offset always gives
-   * the same identifier. So a resend after a crash can use the original identifier (MQTT-4.4.0-1)
-   * without storing it. Returns undefined if the identifier is in use.
-   */
+  /** Returns `packetIdOf(offset)`, or undefined if that identifier is in use. */
   idOf(offset: Offset): number | undefined {
-    const id = 1 + offset % LARGEST_PACKET_ID;
+    const id = packetIdOf(offset);
     return this.get(id) === undefined ? id : undefined;
   }
 
