@@ -5,6 +5,8 @@
  */
 import { setImmediate } from "node:timers";
 import { setTimeout } from "node:timers/promises";
+import { AccessControl } from "../../src/auth/acl/access.ts";
+import type { Acl } from "../../src/auth/acl/acl.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { Counters } from "../../src/broker/diagnostics/counters.ts";
 import { pumpQueue } from "../../src/broker/session/pump_queue.ts";
@@ -20,7 +22,7 @@ import { LastLines } from "./last_lines.ts";
 import { LifeTime } from "./life_time.ts";
 import { Pipe } from "./pipe.ts";
 import type { StorageKind } from "./schedule.ts";
-import { TurnWorker } from "./turn_worker.ts";
+import { type Interceptor, TurnWorker } from "./turn_worker.ts";
 import { type ClientWire, CONFIGURATION, type TestBroker, type WireEvents } from "./test_broker.ts";
 import { dialectsOf } from "../../src/mqtt/peers/dialect.ts";
 
@@ -62,6 +64,13 @@ function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
+export interface InProcessOptions {
+  readonly configuration?: Configuration;
+  /** With an ACL, a client is the user whom its CONNECT names. */
+  readonly acl?: Acl;
+  readonly intercept?: Interceptor;
+}
+
 /** One life of the broker. */
 interface Life {
   readonly time: LifeTime;
@@ -76,7 +85,8 @@ export class InProcessBroker implements TestBroker {
   readonly log = new LastLines();
   readonly #directory = Deno.makeTempDirSync({ dir: parentDirectory(), prefix: "saguin-model-" });
   readonly #snapshots = new ForgetfulDirectory(this.#directory);
-  readonly #configuration: Configuration;
+  #configuration: Configuration;
+  #acl: Acl | undefined;
   #life!: Life;
   #workers: TurnWorker[] = [];
   #pipes: Pipe[] = [];
@@ -84,19 +94,46 @@ export class InProcessBroker implements TestBroker {
   #file = 0;
   #ids = 0;
   #fatal: unknown;
+  /** A connection that sees the clock jump while it reads yields with a timer of the machine. */
+  #hasJumped = false;
 
-  private constructor(private readonly storage: StorageKind) {
-    this.#configuration = configurationOf(storage);
+  private constructor(
+    private readonly storage: StorageKind,
+    private readonly options: InProcessOptions,
+  ) {
+    this.#configuration = options.configuration ?? configurationOf(storage);
+    this.#acl = options.acl;
   }
 
-  static async open(storage: StorageKind): Promise<InProcessBroker> {
-    const testBroker = new InProcessBroker(storage);
+  static async open(
+    storage: StorageKind,
+    options: InProcessOptions = {},
+  ): Promise<InProcessBroker> {
+    const testBroker = new InProcessBroker(storage, options);
     await testBroker.#start(0);
     return testBroker;
   }
 
   get now(): number {
     return this.#life.time.ms;
+  }
+
+  /** The core of the present life. */
+  get core(): Broker {
+    return this.#life.broker;
+  }
+
+  /** As a reload. Later lives start with it too. */
+  reconfigure(configuration: Configuration): void {
+    this.#configuration = configuration;
+    this.core.reconfigure(configuration, undefined);
+  }
+
+  /** As a reload. Later lives start with it too. */
+  replaceAcl(acl: Acl): void {
+    this.#acl = acl;
+    this.core.access.replace(acl);
+    void this.core.withdrawals.review();
   }
 
   #path(): string {
@@ -128,7 +165,7 @@ export class InProcessBroker implements TestBroker {
       timers: time,
       revision: REVISION,
       spawn: (name) => {
-        const worker = new TurnWorker(name);
+        const worker = new TurnWorker(name, this.options.intercept);
         this.#workers.push(worker);
         return worker as unknown as Worker;
       },
@@ -151,7 +188,10 @@ export class InProcessBroker implements TestBroker {
       counters: new Counters(),
     };
     const providers = new Map([["store", provider]]);
-    const { broker, rules } = await this.#drive(assemble(this.#configuration, providers, outside));
+    const access = new AccessControl(this.#configuration, this.#acl);
+    const { broker, rules } = await this.#drive(
+      assemble(this.#configuration, providers, outside, access),
+    );
     this.#life = {
       time,
       broker,
@@ -161,7 +201,7 @@ export class InProcessBroker implements TestBroker {
         listener: "tcp",
         rules,
         dialectOf: dialectsOf(broker.peers),
-        identify: ({ proved }) => Promise.resolve({ user: proved ?? "" }),
+        identify: ({ proved, user }) => Promise.resolve({ user: proved ?? user ?? "" }),
       },
     };
   }
@@ -192,6 +232,7 @@ export class InProcessBroker implements TestBroker {
     let worked = false;
     for (const worker of this.#workers) worked = worker.turn() || worked;
     await turn();
+    if (this.#hasJumped) await setTimeout(0);
     for (const worker of this.#workers) worked ||= worker.busy;
     worked ||= pumpQueue.due;
     for (const pipe of this.#pipes) {
@@ -226,6 +267,7 @@ export class InProcessBroker implements TestBroker {
       if (turns > MOST_TURNS) throw new Error("the broker does not come to rest");
       still = await this.#turn() ? 0 : still + 1;
     }
+    this.#hasJumped = false;
   }
 
   async pass(ms: number): Promise<void> {
@@ -233,6 +275,15 @@ export class InProcessBroker implements TestBroker {
     const end = time.ms + ms;
     await this.settle();
     while (time.fireNext(end)) await this.settle();
+    time.ms = end;
+  }
+
+  /** Moves the clock and fires its timers, but gives the broker no turn to finish what they begin. */
+  jump(ms: number): void {
+    const { time } = this.#life;
+    const end = time.ms + ms;
+    while (time.fireNext(end));
+    this.#hasJumped = true;
     time.ms = end;
   }
 

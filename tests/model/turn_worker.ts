@@ -5,16 +5,19 @@ import { SqliteWriter } from "../../src/storage/sqlite/workers/writes/writer.ts"
 
 type Handler = { handle(request: never): unknown };
 
+/** Sees a request just before it is done. If it returns an answer, the request is not done. */
+export type Interceptor = (request: { ask: string }) => unknown;
+
 /** A storage worker without a thread: a turn does what was asked, the next one answers. */
 export class TurnWorker {
   onmessage: ((event: { data: unknown }) => void) | null = null;
   onmessageerror: (() => void) | null = null;
   onerror: ((event: ErrorEvent) => void) | null = null;
   readonly #part: Handler;
-  #asked: unknown[] = [];
+  #asked: { ask: string }[] = [];
   #answers: unknown[] = [];
 
-  constructor(name: string) {
+  constructor(name: string, private readonly intercept?: Interceptor) {
     this.#part = roleOf(name) === "writer" ? new SqliteWriter() : new Checkpointer();
   }
 
@@ -40,7 +43,8 @@ export class TurnWorker {
     }
     if (this.#asked.length === 0) return false;
     for (const request of this.#asked.splice(0)) {
-      this.#answers.push(structuredClone(this.#part.handle(request as never)));
+      const answer = this.intercept?.(request) ?? this.#part.handle(request as never);
+      this.#answers.push(structuredClone(answer));
     }
     return true;
   }

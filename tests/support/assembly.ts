@@ -1,4 +1,5 @@
 /** Assembles a broker in the test's process, as `src/server/start.ts` does. No other test file does so. */
+import type { AccessControl } from "../../src/auth/acl/access.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
@@ -24,11 +25,12 @@ export async function assemble(
   configuration: Configuration,
   providers: ReadonlyMap<string, Provider>,
   outside: Outside,
+  access?: AccessControl,
 ) {
   const context = coreContext(configuration, outside);
   const ingest = configuration.ingest && new IngestService(configuration.ingest);
   let amqp: Amqp | undefined;
-  const broker = await Broker.open(context, configuration, providers, undefined, async (broker) => {
+  const broker = await Broker.open(context, configuration, providers, access, async (broker) => {
     await ingest?.join(broker, providers);
     if (configuration.amqp === undefined) return;
     const provider = providers.get(configuration.amqp.storage)!;

@@ -1,0 +1,56 @@
+/**
+ * Random scenarios for `broker.session.store_after`. `promises.ts` says what must hold. The same model
+ * also runs without the key, which tells a fault of the model from a fault of the direct way.
+ */
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { CAMPAIGN } from "../../support/campaign.ts";
+import { seeded } from "../../support/random.ts";
+import { run } from "./run.ts";
+import { type Scenario, scenarios } from "./steps.ts";
+import { type Switch, SWITCHES } from "./switches.ts";
+
+function parameters(name: string, runs: number) {
+  return { seed: seeded(name).seed, numRuns: runs * CAMPAIGN };
+}
+
+const PUBLISH = { do: "publish", by: 0, topic: "t/1", qos: 1 } as const;
+
+/** Scenarios in which an earlier broker broke a promise. */
+const CASES: Record<string, Scenario> = {
+  "the row of an acknowledged direct delivery takes no newer message's identifier after a crash": {
+    subscribers: ["plain"],
+    steps: [
+      PUBLISH,
+      PUBLISH,
+      { do: "hold", who: 0, holds: true },
+      // It is sent as 3, and stored late at offset 1.
+      PUBLISH,
+      { do: "pass", ms: 50 },
+      { do: "ack", who: 0, pick: "all" },
+      // Offset 2 computes the identifier 3.
+      { ...PUBLISH, retain: true },
+      { do: "crash", atAnswer: false },
+      { do: "return" },
+    ],
+  },
+};
+
+for (const [name, scenario] of Object.entries(CASES)) Deno.test(name, () => run(scenario, true));
+
+Deno.test("I18 order, packet identifiers and PUBACKs hold at each switch between the two ways", async () => {
+  const counts = new Map<Switch, number>();
+  const covered = (name: Switch) => void counts.set(name, (counts.get(name) ?? 0) + 1);
+  const property = fc.asyncProperty(
+    fc.noBias(scenarios),
+    (scenario) => run(scenario, true, covered),
+  );
+  await fc.assert(property, parameters("the direct way", 100));
+  console.log(counts);
+  assert.deepEqual(SWITCHES.filter((name) => !counts.has(name)), []);
+});
+
+Deno.test("the model of the direct way also holds without store_after", async () => {
+  const property = fc.asyncProperty(fc.noBias(scenarios), (scenario) => run(scenario, false));
+  await fc.assert(property, parameters("the stored way", 20));
+});
