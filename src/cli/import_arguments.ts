@@ -1,7 +1,7 @@
 /** Checks the flags of `--import`. */
 import type { ImportFlags } from "../import/reading.ts";
 import { visible } from "../platform/text/visible.ts";
-import { zoneFault } from "../platform/time/buckets.ts";
+import { zoneFault, zoneOfOffset } from "../platform/time/buckets.ts";
 import type { ConfigurationChoice } from "./arguments.ts";
 import type { Flag } from "./flags.ts";
 
@@ -51,7 +51,8 @@ export function readImport(
     if (other === undefined) return { ...common, channel };
     return { refusal: `--${other} is for an import into a table, and cannot go with --channel` };
   }
-  const [table, timeZone] = [of("table"), of("time-zone")];
+  const [table, zone] = [of("table"), of("time-zone")];
+  const timeZone = zone && zoneFault(zone) ? zoneOfOffset(zone) ?? zone : zone;
   if (table === undefined) {
     return { refusal: "--import needs a table; add --table NAME, or --channel NAME for an export" };
   }

@@ -1,7 +1,10 @@
 /** Reads CSV as spreadsheets, InfluxDB and the broker's own exports write it. */
 // @ts-ignore: The package has no types of its own.
 import Papa from "papaparse";
-import { type Documents, isNumeric, keyOf } from "./documents.ts";
+import { splitAbbreviation } from "./abbreviations.ts";
+import { bracketsOf, type Documents, isNumeric } from "./documents.ts";
+import { type CsvHeader, HeaderReader, headingsOf } from "./header.ts";
+import { differInOffset, offsetIn } from "./heading_offset.ts";
 import { NumberReader, splitUnit } from "./numbers.ts";
 import { cited, type ImportFlags, ImportStopped, type LineFormat } from "./reading.ts";
 import type { FileHeading, FileReading, ImportRemark } from "./reading.ts";
@@ -11,39 +14,23 @@ import { tagName, type Topics } from "./topics.ts";
 
 const DELIMITERS = [",", ";", "\t", "|"];
 
-/** The usual names of the column with the time. The earliest one that a header has counts. */
-const TIME_NAMES = ["_time", "time", "timestamp", "datetime", "date", "last_changed"];
-
 /** What programs write for a number that is missing. */
 const NO_NUMBER = /^(null|none|nan|#?n\/?a|\\N|[-–])$/i;
 
-const TIME_OF_DAY = /^\d\d?:\d\d/;
 const SERIAL_DAY = /^[2-7]\d{4}([.,]\d+)?$/;
-
-/** The columns with which InfluxDB 2 numbers its results, and the one with the value of `_field`. */
-const FLUX_NAMES = ["result", "table", "_value"];
-
-interface CsvHeader {
-  readonly names: readonly string[];
-  readonly keys: readonly string[];
-  /** The position of the time, or those of the date and the time of day. */
-  readonly time: readonly number[];
-  readonly tags: readonly number[];
-  readonly fields: readonly number[];
-}
 
 export class CsvLines implements LineFormat {
   readonly quotes = /"/g;
-  readonly #timeNames: readonly string[];
+  readonly #headers: HeaderReader;
   #delimiter = "";
-  /** The key of the column with the time of day, if the file has its dates in another one. */
-  #clockKey: string | undefined;
   #header: CsvHeader | undefined;
   #first!: CsvHeader;
   readonly #survey: CellSurvey;
   #times!: TimeReader;
   readonly #otherTimes = new Map<string, TimeReader>();
   #numbers!: NumberReader;
+  /** The first time that ends in letters, such as CST. */
+  #abbreviated: string | undefined;
 
   /** @param topicNames the columns from which a topic may be built. Add more before `read`. */
   constructor(
@@ -53,9 +40,7 @@ export class CsvLines implements LineFormat {
     private readonly remark: ImportRemark,
   ) {
     this.#survey = new CellSurvey(remark);
-    const own = documents.timeColumns.map(({ name }) => name);
-    const names = flags.timeColumn ? [flags.timeColumn] : [...TIME_NAMES, ...own, "_received_at"];
-    this.#timeNames = names.map(keyOf);
+    this.#headers = new HeaderReader(flags, documents, topicNames);
   }
 
   /**
@@ -66,10 +51,12 @@ export class CsvLines implements LineFormat {
     for (const [at, line] of sample.entries()) {
       for (const delimiter of DELIMITERS) {
         this.#delimiter = delimiter;
-        const header = this.#headerOf(this.#cells(line) ?? []);
+        const header = this.#headers.read(this.#cells(line) ?? []);
         if (header === undefined) continue;
-        this.#first = header;
-        this.#learn(header, sample.slice(at + 1).map((line) => this.#cells(line) ?? []));
+        const rows = sample.slice(at + 1).map((line) => this.#cells(line) ?? []);
+        this.#headers.learnClock(header, rows);
+        this.#first = this.#headers.read(this.#cells(line)!)!;
+        this.#learn(this.#first, rows);
         return true;
       }
     }
@@ -88,17 +75,19 @@ export class CsvLines implements LineFormat {
     if (keys.includes("_field") && flags.columns?.some(([heading]) => heading === "_value")) {
       throw new ImportStopped('"_value" holds every field; give --column a name from "_field"');
     }
-    const utc = time.map((i) => names[i]).find((name) => /\b(UTC|GMT)\b(?! ?[-+])/i.test(name));
-    if (utc && !/(UTC|GMT)$/i.test(flags.timeZone ?? "UTC")) {
-      this.remark(`Headings that say UTC, although --time-zone is ${flags.timeZone}`, cited(utc));
+    const { timeColumn = "" } = flags;
+    const isNamed = time.some((i) =>
+      bracketsOf(names[i]).toLowerCase() === bracketsOf(timeColumn).toLowerCase()
+    );
+    if (bracketsOf(timeColumn) && !isNamed) {
+      this.remark(
+        `Headings taken for ${cited(timeColumn)}, which is missing`,
+        cited(names[time.at(-1)!]),
+      );
     }
-    const dated = rows.filter((cells) => /^\d/.test(cells[time[0]] ?? ""));
-    const next = time[0] + 1;
-    const hasClock = dated.every((cells) => !cells[time[0]].includes(":")) &&
-      dated.some((cells) => !/^\d{9}/.test(cells[time[0]]) && TIME_OF_DAY.test(cells[next]));
-    if (hasClock && fields.includes(next) && !documents.columnOf(names[next])) {
-      this.#clockKey = keys[next];
-      this.#first = this.#headerOf(names)!;
+    const utc = time.map((i) => names[i]).find((name) => /\b(UTC|GMT)\b(?! ?[-+−–])/i.test(name));
+    if (utc && !/(UTC|GMT|^[-+]00:00)$/i.test(flags.timeZone ?? "UTC")) {
+      this.remark(`Headings that say UTC, although --time-zone is ${flags.timeZone}`, cited(utc));
     }
     this.#times = new TimeReader(flags, this.remark, documents.columnOf(names[time[0]])?.source);
     this.#numbers = new NumberReader(flags.decimal, this.#delimiter === ";" ? "comma" : "point");
@@ -114,9 +103,12 @@ export class CsvLines implements LineFormat {
     const found = new Map<string, FileHeading>();
     for await (const lines of batches) {
       for (const cells of lines.map((line) => this.#cells(line) ?? [])) {
-        const next = /^\d/.test(cells[header.time[0]] ?? "") ? undefined : this.#headerOf(cells);
+        const next = /^\d/.test(cells[header.time[0]] ?? "")
+          ? undefined
+          : this.#headers.read(cells);
         if (next !== undefined) {
           header = next;
+          this.#begin(next);
           for (const heading of headingsOf(next)) found.set(heading.name, heading);
         } else if (found.size > 0 && /\d/.test(cells[header.time[0]] ?? "")) {
           this.#surveyLine(header, cells, topics);
@@ -127,19 +119,29 @@ export class CsvLines implements LineFormat {
     }
     for (const times of [this.#times, ...this.#otherTimes.values()]) times.endLearning();
     this.#survey.checkUnits();
+    if (this.#abbreviated) this.#times.requireZoneFor(this.#abbreviated);
     return [...found.values()];
+  }
+
+  /** A file that was joined from several exports may have other headings in each part. */
+  #begin({ names, time, fields }: CsvHeader): void {
+    const headings = time.map((i) => names[i]);
+    this.#times.heading = headings.findLast(offsetIn) ?? headings[0];
+    for (const it of headings) this.documents.reserveForTime(it, fields.map((i) => names[i]));
   }
 
   #surveyLine(header: CsvHeader, cells: readonly string[], topics: Topics): void {
     const { names, keys, time, tags, fields } = header;
     this.#survey.line(cells.length);
     const series = tagsOf(header, cells);
-    this.#times.learn(time.map((i) => cells[i]).join(" "), series);
+    const written = time.map((i) => cells[i]).join(" ");
+    this.#times.learn(written, series);
     if (cells.findLastIndex(Boolean) >= names.length) return;
     for (const i of tags) {
       if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
     }
     const isTaken = topics.takes(topics.of(series));
+    if (isTaken) this.#abbreviated ??= splitAbbreviation(written) && written;
     for (const i of fields) {
       const column = cells[i] ? this.documents.columnOf(names[i]) : undefined;
       if (column === undefined || isNumeric(column) && NO_NUMBER.test(cells[i])) continue;
@@ -157,12 +159,12 @@ export class CsvLines implements LineFormat {
       (cells ? this.#reading(this.#header, cells) : "a quote is not closed");
     if (typeof reading === "object") return reading;
     // InfluxDB writes a new header for each series. Lines above the first header are titles.
-    const header = this.#headerOf(cells ?? []);
+    const header = this.#headers.read(cells ?? []);
     const isTitle = header
       ? `${header.names}` !== `${this.#first.names}`
       : !reading || line[0] === "#";
     if (isTitle) this.remark("Titles, comments and further headers, not stored", cited(line));
-    this.#header = header ?? this.#header;
+    if (header !== undefined) this.#begin(this.#header = header);
     return header !== undefined || isTitle ? undefined : reading;
   }
 
@@ -182,42 +184,6 @@ export class CsvLines implements LineFormat {
     return (data[0] ?? []).map((cell) => cell.trim());
   }
 
-  #headerOf(cells: readonly string[]): CsvHeader | undefined {
-    const names = numbered(cells.slice(0, cells.findLastIndex(Boolean) + 1));
-    const keys = names.map((it) =>
-      this.topicNames.includes(it.toLowerCase()) ? it.toLowerCase() : keyOf(it)
-    );
-    const name = this.#timeNames.find((name) => keys.includes(name));
-    if (name === undefined || names.filter(Boolean).length < 2) return undefined;
-    const parts = name === "time" ? ["date", name, this.#clockKey] : [name, this.#clockKey];
-    const exact = names.findIndex((it) =>
-      it.toLowerCase() === this.flags.timeColumn?.toLowerCase()
-    );
-    const time = parts.map((part) => part === keys[exact] ? exact : keys.indexOf(part!))
-      .filter((i) => i >= 0).slice(0, 2);
-    // InfluxDB 1 begins each line with the measurement, and may follow it with all tags in one cell.
-    if (keys[0] === "name" && /^(time|tags)$/.test(keys[1]) && !this.documents.columnOf("name")) {
-      keys[0] = this.topicNames.includes("name") ? "name" : "measurement";
-    }
-    const isTag = (i: number) =>
-      /^_(?!value$)/.test(keys[i]) || this.topicNames.includes(keys[i]) ||
-      keys.includes("_field") ||
-      ["measurement", "tags", "topic"].includes(keys[i]);
-    const others = [...keys.keys()].filter((i) =>
-      keys[i] !== "" && !time.includes(i) &&
-      !(keys.includes("_field") && FLUX_NAMES.includes(keys[i]))
-    );
-    // Each of several times may belong to other cells of the line.
-    const twice = time.find((i) => cells.lastIndexOf(names[i]) > i);
-    if (twice !== undefined && this.flags.timeColumn === undefined) {
-      throw new ImportStopped(
-        `the header has ${cited(names[twice])} twice; choose with --time-column`,
-      );
-    }
-    const { true: tags = [], false: fields = [] } = Object.groupBy(others, (i) => `${isTag(i)}`);
-    return { names, keys, time, tags, fields };
-  }
-
   #reading(header: CsvHeader, cells: readonly string[]): FileReading | string {
     const { names, keys } = header;
     const isShort = cells.length < names.length;
@@ -231,10 +197,7 @@ export class CsvLines implements LineFormat {
     const time = header.time.map((i) => cells[i]).join(" ");
     const at = this.#times.read(time, tags) ??
       (header.time.length > 1 ? this.#times.read(cells[header.time[1]], tags) : null);
-    if (at === null && SERIAL_DAY.test(time)) {
-      return `${cited(time)} looks like a spreadsheet's day number; format the column as a date`;
-    }
-    if (at === null) return `${cited(time)} is no time such as 2026-07-01T12:00:00Z`;
+    if (at === null) return this.#whyNoTime(header, cells, time);
     if (/^[AP]\.?M\.?$/i.test(cells[header.time.at(-1)! + 1] ?? "")) {
       this.remark("Times read without their AM or PM, which must be in the same cell", cited(time));
     }
@@ -255,10 +218,26 @@ export class CsvLines implements LineFormat {
     return { at, tags, fields, isShort };
   }
 
+  #whyNoTime(header: CsvHeader, cells: readonly string[], time: string): string {
+    if (SERIAL_DAY.test(time)) {
+      return `${cited(time)} looks like a spreadsheet's day number; format the column as a date`;
+    }
+    // A logger's next export may begin with another offset, under which no header is looked for.
+    const heading = header.time.map((i) => cells[i])
+      .find((cell) => differInOffset(cell, this.#times.heading));
+    if (heading !== undefined) {
+      this.#times.heading = heading;
+      return `it is a further header, whose time is ${cited(heading)}`;
+    }
+    return this.#times.zoneFault(time) ?? this.#times.zoneFault(cells[header.time.at(-1)!]) ??
+      `${cited(time)} is no time such as 2026-07-01T12:00:00Z`;
+  }
+
   #timesOf(field: string): TimeReader {
     const { name, source } = this.documents.columnOf(field)!;
     const times = this.#otherTimes.get(name) ?? new TimeReader(this.flags, this.remark, source);
     this.#otherTimes.set(name, times);
+    times.heading = offsetIn(field) ? field : this.#times.heading;
     return times;
   }
 
@@ -267,6 +246,8 @@ export class CsvLines implements LineFormat {
     if (column?.type === "TIMESTAMP") {
       const at = this.#timesOf(name).read(text, tags);
       if (at !== null) return JSON.stringify(new Date(at));
+      const fault = this.#timesOf(name).zoneFault(text);
+      if (fault) this.remark(`Values of ${name} that are kept only in doc`, `one where ${fault}`);
     }
     if (column?.type === "TEXT") return JSON.stringify(text);
     if (/^(true|false)$/i.test(text)) return text.toLowerCase();
@@ -293,26 +274,6 @@ function tagsOf(header: CsvHeader, cells: readonly string[], remark?: ImportRema
     else tags.set(tag, text);
   }
   return tags;
-}
-
-function headingsOf({ names, keys, time, tags, fields }: CsvHeader): FileHeading[] {
-  const plainTags = tags.filter((i) => !["_field", "tags"].includes(keys[i]));
-  return [
-    ...time.map((i) => ({ name: names[i], isTime: true })),
-    ...plainTags.map((i) => ({ name: names[i], tag: tagName(keys[i]) })),
-    ...fields.map((i) => ({ name: names[i] })),
-  ];
-}
-
-/** Calls the second of two equal headings `temp (2)`. */
-function numbered(headings: readonly string[]): string[] {
-  const names = new Set<string>();
-  return headings.map((heading) => {
-    let name = heading;
-    for (let n = 2; heading !== "" && names.has(name); n++) name = `${heading} (${n})`;
-    names.add(name);
-    return name;
-  });
 }
 
 /** Removes the apostrophes with which an export keeps spreadsheets from running text as a formula. */

@@ -11,7 +11,7 @@ import { timeFormatOf } from "../config/values/time_format.ts";
 import { Zone } from "../platform/time/buckets.ts";
 import { numberIn } from "../storage/tables/column_values.ts";
 import { MONTHS, numberRanges, timeOfNumber, timeOfText } from "../storage/tables/times.ts";
-import type { FileReading, ImportFlags, ImportRemark } from "./reading.ts";
+import { cited, type FileReading, type ImportFlags, type ImportRemark } from "./reading.ts";
 import { tagName } from "./topics.ts";
 
 /** A column whose value is in the payload. */
@@ -24,6 +24,8 @@ type JsonTree = string | Map<string | number, JsonTree>;
 
 const MOST_NAMES = 10_000;
 
+const BRACKETS = / *[([][^([]*[)\]]$/;
+
 /** The usual names of a field that tells the devices on one topic apart. */
 const DEVICE_NAME = /^(id|serial|mac|(device|sensor|node)_?(id|name)?|dev_?eui)$/i;
 
@@ -35,6 +37,10 @@ export class Documents {
   readonly #columns: readonly PayloadColumn[];
   readonly #byName = new Map<string, PayloadColumn | undefined>();
   readonly #timeWriters = new Map<Column, (at: number) => string>();
+  /** The headings that fill no column, although their names without brackets would. */
+  readonly #displaced = new Set<string>();
+  /** For each column, the last field that has filled it, and the first one with brackets. */
+  readonly #fillers = new Map<Column, { last: string; bracketed?: string }>();
 
   /**
    * @param isInflux true if the table's messages are line protocol, whose values are in `fields`
@@ -70,6 +76,16 @@ export class Documents {
     return this.columnOf(this.chosen.find(([it]) => tagName(it) === tag)?.[0] ?? tag);
   }
 
+  /** If `Time (UTC)` gives the time and fills a column, `Time (local)` must not replace it there. */
+  reserveForTime(heading: string, fields: readonly string[]): void {
+    const column = this.columnOf(heading);
+    if (!this.timeColumns.includes(column!)) return;
+    for (const field of fields.filter((it) => bracketsOf(it) && this.columnOf(it) === column)) {
+      this.#displaced.add(field);
+      this.#byName.delete(field);
+    }
+  }
+
   /** Returns true if `--column` says which heading has the value at `path`. */
   #isChosen(path: DocumentPath): boolean {
     return this.chosen.some(([heading]) => `${this.columnOf(heading)?.source.path}` === `${path}`);
@@ -79,6 +95,7 @@ export class Documents {
   #find(field: string): PayloadColumn | undefined {
     const [, chosen] = this.chosen.find(([heading]) => heading === field) ?? [];
     if (chosen) return this.#columns.find(({ name }) => name.toLowerCase() === chosen);
+    if (this.#displaced.has(field)) return undefined;
     const columns = this.#columns.filter(({ source }) => !this.#isChosen(source.path));
     return columns.find(({ name }) => name === field) ?? looseNames(field).flatMap((wanted) => [
       ...columns.filter(({ name }) => loose(name) === wanted),
@@ -87,13 +104,44 @@ export class Documents {
   }
 
   testedPathOf(name: string): DocumentPath | undefined {
-    return this.tested.find((path) => looseNames(name).includes(loose(path.join("_"))));
+    return this.tested.find((path) =>
+      looseNames(name).includes(loose(path.join("_"))) && !this.#isChosen(path)
+    );
   }
 
-  pathOf(field: string): DocumentPath {
+  pathOf(field: string, fields: FileReading["fields"]): DocumentPath {
     const own = (name: string) => this.isInflux ? ["fields", name] : [name];
-    return this.columnOf(field)?.source.path ?? this.testedPathOf(field) ??
+    return this.columnOf(field)?.source.path ?? this.#testedPathAmong(field, fields) ??
       own(this.#isChosen(own(field)) ? `${field} (file)` : field);
+  }
+
+  /** Of `q` and `q (old)`, `valid_if` tests the one without brackets, or else the first. */
+  #testedPathAmong(field: string, fields: FileReading["fields"]): DocumentPath | undefined {
+    const path = this.testedPathOf(field);
+    if (path === undefined || !bracketsOf(field)) return path;
+    const rivals = [...fields.keys()].filter((it) => this.testedPathOf(it) === path);
+    if (rivals.some((it) => !bracketsOf(it))) return undefined;
+    if (rivals[0] === field) return path;
+    this.remark(`Values that valid_if does not test, since it takes ${rivals[0]}`, field);
+    return undefined;
+  }
+
+  /** InfluxDB's exports have each field in lines of its own, where no header shows such a pair. */
+  #noteFiller(column: Column, field: string): void {
+    const { last, bracketed } = this.#fillers.get(column) ?? {};
+    if (last === field) return;
+    const brackets = bracketsOf(field);
+    this.#fillers.set(column, {
+      last: field,
+      bracketed: bracketed ?? (brackets ? field : undefined),
+    });
+    if (!brackets || bracketed === undefined || bracketsOf(bracketed) === brackets) return;
+    this.remark(
+      `Changes between fields with other brackets that both fill ${column.name}`,
+      `${cited(bracketed)} and ${
+        cited(field)
+      }. To take one, add --column '${column.name}=${bracketed}'`,
+    );
   }
 
   /** Returns true if the field's column takes numbers and its value is none. */
@@ -128,12 +176,13 @@ export class Documents {
     for (const [name, json] of fields) {
       const column = this.columnOf(name);
       filled.add(column);
+      if (column !== undefined) this.#noteFiller(column, name);
       const own = column?.type === "TIMESTAMP" ? timeIn(JSON.parse(json), column.source) : null;
       const value = own === null ? json : this.#timeWriters.get(column!)!(own);
       if (!this.timeColumns.includes(column!)) {
-        if (!put(tree, this.pathOf(name), value)) lost(name);
+        if (!put(tree, this.pathOf(name, fields), value)) lost(name);
       } else if (own === null) lost(name);
-      else if (!put(tree, this.pathOf(name), value)) {
+      else if (!put(tree, column!.source.path, value)) {
         this.remark(
           `Rows whose ${column!.name} differs from their time of receipt`,
           `${name} ${json}`,
@@ -164,9 +213,15 @@ function looseNames(field: string): string[] {
   return plain === "value" ? [...names, "payload"] : names;
 }
 
-/** Returns the name in lower case, without a unit in brackets. */
+/** Returns the name in lower case, without a unit in brackets. A unit alone is its own name. */
 export function keyOf(name: string): string {
-  return name.toLowerCase().replace(/ *[([][^([]*[)\]]$/, "");
+  return name.toLowerCase().replace(BRACKETS, "") || name.toLowerCase();
+}
+
+/** Returns the text in the brackets that `keyOf` removes. */
+export function bracketsOf(name: string): string {
+  const brackets = BRACKETS.exec(name);
+  return brackets?.index ? brackets[0].trim().slice(1, -1) : "";
 }
 
 export function isNumeric(column: Column | undefined): boolean {

@@ -4,15 +4,24 @@ import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
 
 type DecimalMark = NonNullable<ImportFlags["decimal"]>;
 
+/** A number has one kind of separator between its thousands: the other mark, a space or an apostrophe. */
+function formOf(mark: string, other: string): RegExp {
+  const thousands = [other, "\\s", "['’]"].map((it) => `(${it}\\d{3})+`).join("|");
+  return new RegExp(`^[+-]?(\\d*|[1-9]\\d{0,2}(${thousands}))(${mark}\\d*)?(e[+-]?\\d+)?$`, "i");
+}
+
 const FORMS: Readonly<Record<DecimalMark, RegExp>> = {
-  point: /^[+-]?(\d*|[1-9]\d{0,2}([,\s'’]\d{3})+)(\.\d*)?(e[+-]?\d+)?$/i,
-  comma: /^[+-]?(\d*|[1-9]\d{0,2}([.\s'’]\d{3})+)(,\d*)?(e[+-]?\d+)?$/i,
+  point: formOf("\\.", ","),
+  comma: formOf(",", "\\."),
 };
 
-const WITH_UNIT = /^([+−-]?[\d.,'’ ]{0,40}\d(?:e[+-]?\d+)?)\s?((?:[\p{L}°%℃℉/²³]{1,12}[23]?)?)$/iu;
+const WITH_UNIT = /^([+−-]?[\d.,'’\s]{0,40}\d(?:e[+-]?\d+)?)\s?((?:[\p{L}°%℃℉/²³]{1,12}[23]?)?)$/iu;
 
 /** A thousand times larger with one decimal mark than with the other. */
 const AMBIGUOUS = /^[+-]?[1-9]\d{0,2}[.,]\d{3}$/;
+
+/** Programs write no thousands before an exponent, so this has decimals unless the flag denies it. */
+const MANTISSA_WITH_COMMA = /^[+-]?\d+,\d+e/i;
 
 /** Splits a cell such as `21.5 °C`. A plain number has the unit "", and a text has none. */
 export function splitUnit(cell: string): [number: string, unit: string | undefined] {
@@ -30,7 +39,8 @@ export class NumberReader {
     private readonly usual: DecimalMark,
   ) {}
 
-  learn(text: string): void {
+  learn(written: string): void {
+    const text = written.replace("−", "-");
     const [point, comma] = [FORMS.point.test(text), FORMS.comma.test(text)];
     if (point !== comma && /\d/.test(text)) this.#seen.add(point ? "point" : "comma");
   }
@@ -43,8 +53,10 @@ export class NumberReader {
   read(written: string, needed: boolean): string | undefined {
     const text = written.replace("−", "-");
     let mark = this.flag;
-    if (!AMBIGUOUS.test(text)) mark = FORMS.point.test(text) ? "point" : "comma";
-    else if (mark === undefined) {
+    if (!AMBIGUOUS.test(text)) {
+      const hasDecimalComma = mark !== "point" && MANTISSA_WITH_COMMA.test(text);
+      mark = !hasDecimalComma && FORMS.point.test(text) ? "point" : "comma";
+    } else if (mark === undefined) {
       mark = text.includes(",") ? "comma" : "point";
       const isDecimal = this.#seen.size === 0
         ? mark === this.usual

@@ -71,6 +71,6 @@ export class Repeats {
     const values = [...fields.keys()].filter((field) =>
       !table.unique!.includes(documents.columnOf(field)?.name ?? "")
     );
-    return values.length === 0 || values.some((field) => has(documents.pathOf(field)));
+    return values.length === 0 || values.some((field) => has(documents.pathOf(field, fields)));
   }
 }

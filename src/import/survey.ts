@@ -1,5 +1,5 @@
 /** Learns from all lines of a CSV file what a single line does not show. */
-import { keyOf } from "./documents.ts";
+import { bracketsOf } from "./documents.ts";
 import { splitUnit } from "./numbers.ts";
 import { cited, type ImportRemark, ImportStopped } from "./reading.ts";
 
@@ -32,7 +32,7 @@ export class CellSurvey {
     this.#lastCells.set(column, { heading, cell, line: this.#line });
     if (last?.heading === heading) return;
     if (last?.line === this.#line) throw conflict(column, last.heading, heading);
-    const text = heading.slice(keyOf(heading).length).trim().slice(1, -1);
+    const text = bracketsOf(heading);
     const other = this.#brackets.get(column);
     if (text && other && other.text !== text) throw conflict(column, other.heading, heading);
     if (text) this.#brackets.set(column, { heading, text });

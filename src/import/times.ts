@@ -2,10 +2,12 @@
 import type { TimeOptions } from "../config/ingest/table.ts";
 import { Zone } from "../platform/time/buckets.ts";
 import { MONTHS, timeOfNumber, timeOfText } from "../storage/tables/times.ts";
+import { isAbbreviation, splitAbbreviation, ZoneAbbreviations } from "./abbreviations.ts";
 import { DottedOrder, Steadiness } from "./date_order.ts";
 import { cited, DATE_ORDERS, ImportStopped } from "./reading.ts";
 import type { DateOrder, ImportFlags, ImportRemark } from "./reading.ts";
 import { DAY_MS, RepeatedHour } from "./repeated_hour.ts";
+import { offsetIn } from "./heading_offset.ts";
 
 const DATE = /^(\d{1,4}|[A-Z]{3,9})([-/. ]) ?(\d\d?|[A-Z]{3,9})[-/., ] ?(\d{1,4})(?![\d:])/;
 const CLOCK = /^(?:[T, ]+(\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)? ?(?:([AP])M)?)? *(.*)$/;
@@ -22,7 +24,12 @@ export function timeOfDigits(digits: string): number | null {
 }
 
 export class TimeReader {
+  /** The zone of the flag, or else of the column. */
   readonly #zone: Zone | undefined;
+  #abbreviations: ZoneAbbreviations | undefined;
+  #heading = "";
+  /** The offset that the heading names, in milliseconds. */
+  #offset: number | undefined;
   #order: ImportFlags["dateOrder"];
   #last = NaN;
   #falling = false;
@@ -47,10 +54,23 @@ export class TimeReader {
     this.#order = flags.dateOrder;
   }
 
+  /** The heading of the times that follow. Its offset counts if nothing else gives a zone. */
+  get heading(): string {
+    return this.#heading;
+  }
+
+  set heading(text: string) {
+    if (text === this.#heading) return;
+    const zone = offsetIn(text);
+    this.#heading = text;
+    this.#offset = zone === undefined ? undefined : new Zone(zone).offsetAt(0).ms;
+  }
+
   /** Takes each time of the file in turn, to find the order of its dates and of its lines. */
   learn(text: string, tags: ReadonlyMap<string, string>): void {
+    const split = splitAbbreviation(text);
     try {
-      if (this.#zone && this.#zone.name !== "UTC") this.read(text, tags);
+      if (this.#zone && this.#zone.name !== "UTC" && !split) this.read(text, tags);
     } catch (error) {
       // A later line may show the order of the dates. If none does, the next pass stops here.
       if (!(error instanceof ImportStopped)) throw error;
@@ -58,6 +78,7 @@ export class TimeReader {
     if (this.flags.dateOrder || /^\d{4}/.test(text) || this.#formatted(text, "UTC") !== null) {
       return;
     }
+    if (split && this.#formatted(split[0], "UTC") !== null) return;
     const { date, clock } = partsOf(text) ?? {};
     if (date === undefined || /^\D/.test(text)) return;
     const isNew = date[0] !== this.#date?.[0];
@@ -112,11 +133,46 @@ export class TimeReader {
    * @throws ImportStopped if the time is ambiguous
    */
   read(text: string, tags: ReadonlyMap<string, string>): number | null {
+    const at = this.#read(text, (local) => this.#placed(local, text, tags));
+    if (at !== null || this.#zone === undefined) return at;
+    const [time, abbreviation] = splitAbbreviation(text) ?? [];
+    if (time === undefined || !isAbbreviation(abbreviation!)) return null;
+    return this.#read(time, (local) => this.#abbreviated(this.#zone!, local, abbreviation!, text));
+  }
+
+  /** @throws ImportStopped if `text` needs a zone for its abbreviation, and none is given */
+  requireZoneFor(text: string): void {
+    if (this.#zone || !isAbbreviation(splitAbbreviation(text)?.[1] ?? "")) return;
+    const fault = this.#read(text, () => 0) === null && this.zoneFault(text);
+    if (fault) throw new ImportStopped(fault);
+  }
+
+  /** Says what to do if `text` is unreadable because of the letters that end it. */
+  zoneFault(text: string): string | undefined {
+    const [time, letters] = splitAbbreviation(text) ?? [];
+    if (time === undefined) return undefined;
+    const isTime = partsOf(time) || COMPACT.test(time) || this.#formatted(time, "UTC") !== null;
+    if (!isTime) return undefined;
+    const start = `the time ${cited(text)} ends in ${letters}`;
+    if (!isAbbreviation(letters!)) {
+      if (!time.includes(":")) return undefined;
+      return `${start}, which is no known zone; remove that, and name the zone with --time-zone`;
+    }
+    if (this.#zone === undefined) {
+      return `${start}; add --time-zone with a zone that uses it, in the form Europe/Berlin`;
+    }
+    // With a zone that uses it, the fault lies in the rest of the time.
+    if (this.#read(time, () => 0) === null) return undefined;
+    return `${start}, which ${this.#zone.name} does not use; give --time-zone a zone that does`;
+  }
+
+  /** @param place gives the moment of a local time */
+  #read(text: string, place: (local: number) => number | null): number | null {
     const { unit } = this.column;
     const zoned = this.#formatted(text, undefined);
     if (zoned !== null) return zoned;
     const formatted = this.#formatted(text, "UTC");
-    if (formatted !== null && this.#zone) return this.#moment(this.#zone, formatted, text, tags);
+    if (formatted !== null && (this.#zone || this.#offset !== undefined)) return place(formatted);
     const hourly = this.flags.dateOrder === "ymd" && COMPACT_HOUR.exec(text);
     const compact = unit === undefined && (hourly || COMPACT.exec(text));
     if (compact) {
@@ -130,13 +186,34 @@ export class TimeReader {
     if (iso === undefined) return null;
     const at = timeOfText(iso, {});
     const local = at === null ? timeOfText(iso, { timeZone: "UTC" }) : null;
-    if (local === null) return at;
-    if (this.#zone !== undefined) return this.#moment(this.#zone, local, text, tags);
-    throw new ImportStopped(
-      `the time ${
-        cited(text)
-      } has no zone; add --time-zone UTC, --time-zone Europe/Berlin or the like`,
-    );
+    return local === null ? at : place(local);
+  }
+
+  #placed(local: number, text: string, tags: ReadonlyMap<string, string>): number {
+    if (this.#zone === undefined) {
+      if (this.#offset !== undefined) return local - this.#offset;
+      const advice = "add --time-zone UTC, --time-zone Europe/Berlin or the like";
+      throw new ImportStopped(`the time ${cited(text)} has no zone; ${advice}`);
+    }
+    const at = this.#moment(this.#zone, local, text, tags);
+    if (this.#offset !== undefined && at !== local - this.#offset && !this.#isLearning) {
+      this.remark(
+        `Times read in the zone ${this.#zone.name}, although their heading "${this.#heading}" ` +
+          "gives another offset",
+        cited(text),
+      );
+    }
+    return at;
+  }
+
+  #abbreviated(zone: Zone, local: number, abbreviation: string, text: string): number | null {
+    this.#abbreviations ??= new ZoneAbbreviations(zone.name);
+    const at = this.#abbreviations.momentOf(local, abbreviation);
+    if (at !== undefined && at + zone.offsetAt(at).ms !== local) {
+      const what = `Times read by their abbreviation, although ${zone.name} had another one then`;
+      this.remark(what, cited(text));
+    }
+    return at ?? null;
   }
 
   #formatted(text: string, timeZone: string | undefined): number | null {

@@ -1,52 +1,11 @@
 /** How files are read, seen through a dry run in this process. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { readArguments } from "../../src/cli/arguments.ts";
-import { ImportFile } from "../../src/import/file.ts";
-import { TableImport } from "../../src/import/import.ts";
 import { ImportStopped } from "../../src/import/reading.ts";
-import type { ImportedRow } from "../../src/import/repeats.ts";
-import { ImportReport } from "../../src/import/report.ts";
-import { accepted, LEAST, load } from "../config/support.ts";
 import { seeded } from "../support/random.ts";
+import { BERLIN, HALL, NOON, read, timed } from "./dry_run.ts";
 
-const NOON = "2025-07-01T12:00:00Z";
 const HOUR = 3_600_000;
-const HALL = ["--topic=home/hall", "--time-zone=UTC"];
-const BERLIN = ["--topic=home/hall", "--time-zone=Europe/Berlin"];
-
-async function read(lines: string[], flags = HALL, columns = "temp: REAL") {
-  const route = `{filter: home/+, table: t, levels: {room: 2}, columns: {${columns}}}`;
-  const { tables: [table], routes } = accepted(load(`${LEAST}ingest: {routes: [${route}]}`))
-    .ingest!;
-  const command = readArguments(["--import=file", "--table=t", ...flags]);
-  assert.ok("flags" in command, JSON.stringify(command));
-  const said: string[] = [];
-  const rows: ImportedRow[] = [];
-  const report = new class extends ImportReport {
-    override committed(fresh: readonly ImportedRow[], repeats: number) {
-      rows.push(...fresh);
-      super.committed(fresh, repeats);
-    }
-  }(table, ["home/+"], Date.now(), (text) => said.push(text), () => {});
-  const path = Deno.makeTempFileSync();
-  try {
-    Deno.writeTextFileSync(path, `${lines.join("\n")}\n`);
-    const work = new TableImport(new ImportFile(path), table, routes, report);
-    await work.examine(command.flags);
-    await work.dryRun((text) => said.push(text));
-  } finally {
-    Deno.removeSync(path);
-  }
-  return {
-    rows,
-    times: rows.map(({ at }) => at),
-    docs: rows.map(({ doc }) => JSON.parse(doc)),
-    said: [...said, ...report.summary(1, true)].join("\n"),
-  };
-}
-
-const timed = (times: string[]) => ["time,temp", ...times.map((time) => `${time},1`)];
 
 Deno.test("a dry run shows the headings, the first rows, the times and what is left out", async () => {
   const { said } = await read(

@@ -37,6 +37,14 @@ export function zoneFault(text: string): string | undefined {
   }
 }
 
+/** Returns the zone `+02:00` for `GMT+02:00`, `UTC+2` or the like. The sign is not that of POSIX. */
+export function zoneOfOffset(text: string): string | undefined {
+  const [, sign, hours, minutes = "00"] =
+    /^(?:UTC|GMT)? ?([-+−–]) ?(\d\d?)(?::?([0-5]\d))?$/i.exec(text) ?? [];
+  if (sign === undefined || Number(hours) > 14) return undefined;
+  return `${sign === "+" ? "+" : "-"}${hours.padStart(2, "0")}:${minutes}`;
+}
+
 function zoned(at: number, zone: string): Temporal.ZonedDateTime {
   return new Temporal.ZonedDateTime(BigInt(Math.floor(at)) * 1_000_000n, zone);
 }

@@ -1,0 +1,153 @@
+/** Says which cells of a CSV file's header give the time, the tags and the fields. */
+import { bracketsOf, type Documents, keyOf } from "./documents.ts";
+import { cited, type FileHeading, type ImportFlags, ImportStopped } from "./reading.ts";
+import { tagName } from "./topics.ts";
+
+/** The usual names of the column with the time. The earliest one that a header has counts. */
+const TIME_NAMES = ["_time", "time", "timestamp", "datetime", "date", "last_changed"];
+
+/** The columns with which InfluxDB 2 numbers its results, and the one with the value of `_field`. */
+const FLUX_NAMES = ["result", "table", "_value"];
+
+const TIME_OF_DAY = /^\d\d?:\d\d/;
+
+export interface CsvHeader {
+  readonly names: readonly string[];
+  /** The names in lower case. They lack their brackets, unless those tell them apart. */
+  readonly keys: readonly string[];
+  /** The position of the time, or those of the date and the time of day. */
+  readonly time: readonly number[];
+  readonly tags: readonly number[];
+  readonly fields: readonly number[];
+}
+
+export class HeaderReader {
+  /** The heading of the time of day, if the file has its dates in another column. */
+  #clock: string | undefined;
+  readonly #timeNames: readonly string[];
+
+  constructor(
+    private readonly flags: ImportFlags,
+    private readonly documents: Documents,
+    private readonly topicNames: readonly string[],
+  ) {
+    const own = documents.timeColumns.map(({ name }) => name);
+    const names = flags.timeColumn ? [flags.timeColumn] : [...TIME_NAMES, ...own, "_received_at"];
+    this.#timeNames = names.map(keyOf);
+  }
+
+  /** Returns undefined if the cells are no header. */
+  read(cells: readonly string[]): CsvHeader | undefined {
+    const names = numbered(cells.slice(0, cells.findLastIndex(Boolean) + 1));
+    const short = names.map((it) =>
+      this.topicNames.includes(it.toLowerCase()) ? it.toLowerCase() : keyOf(it)
+    );
+    const time = this.#timeOf(names, short);
+    if (time === undefined || names.filter(Boolean).length < 2) return undefined;
+    const keys = names.map((name, i) =>
+      !time.includes(i) && this.#needsBrackets(name, short[i], name === cells[i] ? short : [])
+        ? name.toLowerCase()
+        : short[i]
+    );
+    // InfluxDB 1 begins each line with the measurement, and may follow it with all tags in one cell.
+    if (keys[0] === "name" && /^(time|tags)$/.test(keys[1]) && !this.documents.columnOf("name")) {
+      keys[0] = this.topicNames.includes("name") ? "name" : "measurement";
+    }
+    const isTag = (i: number) =>
+      /^_(?!value$)/.test(keys[i]) || this.topicNames.includes(keys[i]) ||
+      keys.includes("_field") ||
+      ["measurement", "tags", "topic"].includes(keys[i]);
+    const others = [...keys.keys()].filter((i) =>
+      keys[i] !== "" && !time.includes(i) &&
+      !(keys.includes("_field") && FLUX_NAMES.includes(keys[i]))
+    );
+    // Each of several times may belong to other cells of the line.
+    const twice = time.find((i) => cells.lastIndexOf(names[i]) > i);
+    if (twice !== undefined && this.flags.timeColumn === undefined) {
+      throw new ImportStopped(
+        `the header has ${cited(names[twice])} twice; choose with --time-column`,
+      );
+    }
+    const { true: tags = [], false: fields = [] } = Object.groupBy(others, (i) => `${isTag(i)}`);
+    return { names, keys, time, tags, fields };
+  }
+
+  /**
+   * Looks for the time of day of bare dates. It is under their own heading with other brackets, or
+   * else in the next cell.
+   */
+  learnClock({ names, time: [date], fields }: CsvHeader, rows: readonly string[][]): void {
+    const { documents } = this;
+    const dated = rows.filter((cells) => /^\d/.test(cells[date] ?? ""));
+    if (dated.some((cells) => cells[date].includes(":"))) return;
+    // "Start [time]" fits the same column as "Start [date]", and is no value for it.
+    const columnsOfTime = [undefined, documents.columnOf(names[date]), ...documents.timeColumns];
+    const clocksNamedAs = (at: number) =>
+      fields.filter((i) =>
+        keyOf(names[i]) === keyOf(names[at] ?? "") &&
+        columnsOfTime.includes(documents.columnOf(names[i])) &&
+        dated.some((cells) => !/^\d{9}/.test(cells[date]) && TIME_OF_DAY.test(cells[i]))
+      );
+    const own = clocksNamedAs(date);
+    const next = clocksNamedAs(date + 1);
+    const ofNext = next.includes(date + 1) ? partnerOf(date, next, names) ?? date + 1 : undefined;
+    const clock = own.find((i) => i > date) ?? own[0] ?? ofNext;
+    this.#clock = clock === undefined ? undefined : names[clock];
+  }
+
+  /** @param rivals the keys of the header, with this one */
+  #needsBrackets(name: string, key: string, rivals: readonly string[]): boolean {
+    const { columns = [] } = this.flags;
+    const isChosen = columns.some(([heading]) => heading === name);
+    const hasRival = rivals.indexOf(key) !== rivals.lastIndexOf(key);
+    if (!this.topicNames.includes(key)) return isChosen || hasRival;
+    // Headings may take turns in a level of the topic, unless --column has chosen among them.
+    return isChosen && hasRival || columns.some(([heading]) => heading.toLowerCase() === key);
+  }
+
+  #timeOf(names: readonly string[], keys: readonly string[]): number[] | undefined {
+    const { timeColumn } = this.flags;
+    const written = names.includes(timeColumn!)
+      ? names.indexOf(timeColumn!)
+      : names.findIndex((it) => it.toLowerCase() === timeColumn?.toLowerCase());
+    const key = this.#timeNames.find((name) => keys.includes(name));
+    if (key === undefined) return undefined;
+    const main = written >= 0 ? written : keys.indexOf(key);
+    const others = (key: string) => [...keys.keys()].filter((i) => i !== main && keys[i] === key);
+    const dates = key === "time" ? others("date") : [];
+    if (dates.length > 0) return [partnerOf(main, dates, names) ?? dates[0], main];
+    if (this.#clock === undefined) return [main];
+    const clocks = others(keyOf(this.#clock));
+    const clock = clocks.find((i) => names[i] === this.#clock) ?? clocks[0];
+    return clock === undefined ? [main] : [main, clock];
+  }
+}
+
+/** "Time (UTC)" goes with "Date (UTC)", and "Time" with "Date" if there are several times. */
+function partnerOf(at: number, among: number[], names: readonly string[]): number | undefined {
+  const brackets = bracketsOf(names[at]);
+  const isAlone = names.filter((it) => keyOf(it) === keyOf(names[at])).length === 1;
+  if (brackets === "" && isAlone) return undefined;
+  return among.find((i) => bracketsOf(names[i]) === brackets);
+}
+
+export function headingsOf({ names, keys, time, tags, fields }: CsvHeader): FileHeading[] {
+  const plainTags = tags.filter((i) => !["_field", "tags"].includes(keys[i]));
+  return [
+    ...time.map((i) => ({ name: names[i], isTime: true })),
+    ...plainTags.map((i) => ({ name: names[i], tag: tagName(keys[i]) })),
+    ...fields.map((i) => ({ name: names[i] })),
+  ];
+}
+
+/** Calls the second of two equal headings `temp (2)`, or the next name that the file lacks. */
+function numbered(headings: readonly string[]): string[] {
+  const written = new Set(headings);
+  const lastNumbers = new Map<string, number>();
+  return headings.map((heading) => {
+    let n = (lastNumbers.get(heading) ?? 0) + 1;
+    while (n > 1 && written.has(`${heading} (${n})`)) n++;
+    lastNumbers.set(heading, n);
+    return n === 1 || heading === "" ? heading : `${heading} (${n})`;
+  });
+}
