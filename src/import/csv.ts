@@ -29,8 +29,8 @@ export class CsvLines implements LineFormat {
   #times!: TimeReader;
   readonly #otherTimes = new Map<string, TimeReader>();
   #numbers!: NumberReader;
-  /** The first time that ends in letters, such as CST. */
-  #abbreviated: string | undefined;
+  /** The first time that ends in letters, such as CST, and its last cell alone. */
+  #abbreviated: string[] | undefined;
 
   /** @param topicNames the columns from which a topic may be built. Add more before `read`. */
   constructor(
@@ -141,7 +141,7 @@ export class CsvLines implements LineFormat {
       if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
     }
     const isTaken = topics.takes(topics.of(series));
-    if (isTaken) this.#abbreviated ??= splitAbbreviation(written) && written;
+    if (isTaken) this.#abbreviated ??= splitAbbreviation(written) && [written, cells[time.at(-1)!]];
     for (const i of fields) {
       const column = cells[i] ? this.documents.columnOf(names[i]) : undefined;
       if (column === undefined || isNumeric(column) && NO_NUMBER.test(cells[i])) continue;

@@ -140,10 +140,14 @@ export class TimeReader {
     return this.#read(time, (local) => this.#abbreviated(this.#zone!, local, abbreviation!, text));
   }
 
-  /** @throws ImportStopped if `text` needs a zone for its abbreviation, and none is given */
-  requireZoneFor(text: string): void {
-    if (this.#zone || !isAbbreviation(splitAbbreviation(text)?.[1] ?? "")) return;
-    const fault = this.#read(text, () => 0) === null && this.zoneFault(text);
+  /**
+   * @param texts the ways to take one time from its cells, which all end alike
+   * @throws ImportStopped if it needs a zone for its abbreviation, and none is given
+   */
+  requireZoneFor(texts: readonly string[]): void {
+    if (this.#zone || !isAbbreviation(splitAbbreviation(texts[0])?.[1] ?? "")) return;
+    if (texts.some((text) => this.#read(text, () => 0) !== null)) return;
+    const fault = texts.map((text) => this.zoneFault(text)).findLast(Boolean);
     if (fault) throw new ImportStopped(fault);
   }
 
