@@ -107,8 +107,9 @@ const MOST_DAYS_KEPT = 1_000;
 
 /** Splits `2025-03-08 16:30 CST`. Returns undefined for any other ending, also for UTC and GMT. */
 export function splitAbbreviation(text: string): [time: string, abbreviation: string] | undefined {
-  // Most times have a digit there, which spares them the search.
-  const ending = text.charAt(text.length - 2) > "9" ? ENDING.exec(text.slice(-16)) : null;
+  // Most times have a digit there, or end in AM or PM, which spares them the search.
+  if (text.charAt(text.length - 2) <= "9" || text.endsWith("M")) return undefined;
+  const ending = ENDING.exec(text.slice(-16));
   if (ending === null || /^(UTC|GMT|[AP]M)$/i.test(ending[1])) return undefined;
   return [text.slice(0, -ending[0].length), ending[1].toUpperCase()];
 }

@@ -106,12 +106,12 @@ export class HeaderReader {
   }
 
   #timeOf(names: readonly string[], keys: readonly string[]): number[] | undefined {
+    const key = this.#timeNames.find((name) => keys.includes(name));
+    if (key === undefined) return undefined;
     const { timeColumn } = this.flags;
     const written = names.includes(timeColumn!)
       ? names.indexOf(timeColumn!)
       : names.findIndex((it) => it.toLowerCase() === timeColumn?.toLowerCase());
-    const key = this.#timeNames.find((name) => keys.includes(name));
-    if (key === undefined) return undefined;
     const main = written >= 0 ? written : keys.indexOf(key);
     const others = (key: string) => [...keys.keys()].filter((i) => i !== main && keys[i] === key);
     const dates = key === "time" ? others("date") : [];

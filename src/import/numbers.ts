@@ -54,8 +54,9 @@ export class NumberReader {
     const text = written.replace("−", "-");
     let mark = this.flag;
     if (!AMBIGUOUS.test(text)) {
-      const hasDecimalComma = mark !== "point" && MANTISSA_WITH_COMMA.test(text);
-      mark = !hasDecimalComma && FORMS.point.test(text) ? "point" : "comma";
+      const isPoint = FORMS.point.test(text) &&
+        (mark === "point" || !text.includes(",") || !MANTISSA_WITH_COMMA.test(text));
+      mark = isPoint ? "point" : "comma";
     } else if (mark === undefined) {
       mark = text.includes(",") ? "comma" : "point";
       const isDecimal = this.#seen.size === 0

@@ -10,7 +10,7 @@ const MARKS = { point: ".", comma: "," } as const;
 const NAMES = ["point", "comma"] as const;
 const SEPARATORS = ["", ".", ",", " ", "\u00a0", "\u202f", "\u2009", "'", "’"];
 
-Deno.test("a number keeps its value with every pair of separators and up to four decimals", () => {
+Deno.test("a number keeps its value with every pair of separators and up to four decimals", async () => {
   const numbers = fc.record({
     sign: fc.constantFrom("", "-", "−", "+"),
     digits: fc.stringMatching(/^[1-9]\d{9}$/),
@@ -44,7 +44,7 @@ Deno.test("a number keeps its value with every pair of separators and up to four
       }
     }
   });
-  fc.assert(property, { seed: seeded("import numbers").below(2 ** 31), numRuns: 20 });
+  await fc.assert(property, { seed: seeded("import numbers").below(2 ** 31), numRuns: 20 });
 });
 
 Deno.test("a text with two kinds of separators between thousands is no number", () => {
