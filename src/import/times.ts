@@ -11,6 +11,7 @@ import { offsetIn } from "./heading_offset.ts";
 
 const DATE = /^(\d{1,4}|[A-Z]{3,9})([-/. ]) ?(\d\d?|[A-Z]{3,9})[-/., ] ?(\d{1,4})(?![\d:])/;
 const CLOCK = /^(?:[T, ]+(\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)? ?(?:([AP])M)?)? *(.*)$/;
+const WITHOUT_ZONE = /^[\d-]{10}T[\d:]{8}$/;
 
 /** As a Unix time, 202603011400 would be one of 1976. */
 const COMPACT = /^(20\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?$/;
@@ -188,7 +189,7 @@ export class TimeReader {
     }
     const iso = this.#iso(text);
     if (iso === undefined) return null;
-    const at = timeOfText(iso, {});
+    const at = WITHOUT_ZONE.test(iso) ? null : timeOfText(iso, {});
     const local = at === null ? timeOfText(iso, { timeZone: "UTC" }) : null;
     return local === null ? at : place(local);
   }
