@@ -237,8 +237,9 @@ export class RuleWatch {
     const now = this.deps.time.running();
     for (const device of this.#announced) {
       if (this.deps.journal.waiting >= MOST_WAITING_TO_REPEAT) return;
-      if (now - device.announcedAt < intervalMs) continue;
-      const says = this.terms.sentence(device, device.holds);
+      // A reminder that falls due while the value is well goes out if the value turns bad again.
+      if (!device.holds || now - device.announcedAt < intervalMs) continue;
+      const says = this.terms.sentence(device, true);
       const lasted = roughDuration(now - device.beganAt);
       this.#publish(device, true, device.value ?? null, `${says}. The alert has lasted ${lasted}`);
     }

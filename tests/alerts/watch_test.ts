@@ -119,3 +119,28 @@ Deno.test("K15 repeats leave room for changes while storage takes nothing", () =
   watch.report(watch.add({ topic: "b" }), 1, true);
   assert.equal(watch.firing().length, 2);
 });
+
+Deno.test("no reminder comes while the value is well, and a due one follows its relapse", () => {
+  let now = 0;
+  let stored: DeviceNote;
+  const told: number[] = [];
+  const time = new RunningTime({ monotonic: () => now, wall: () => 0n });
+  const journal = {
+    waiting: 0,
+    hasRoom: true,
+    note(_key, note, message) {
+      stored = structuredClone(note);
+      if (message !== undefined) told.push(now / 1_000);
+    },
+  };
+  const terms = { repeatIntervalMs: 10_000, keepFiringForMs: 60_000 };
+  let watch = watchOf(terms, journal, time);
+  watch.add(DEVICE);
+  const holdsFrom = { 0: true, 15: false, 45: true, 57: false };
+  for (let second = 0; second < 130; now = ++second * 1_000) {
+    if (second === 30) (watch = watchOf(terms, journal, time)).restore(stored);
+    if (second in holdsFrom) watch.report(watch.find(DEVICE)!, 1, holdsFrom[second]);
+    watch.tick();
+  }
+  assert.deepEqual(told, [0, 10, 45, 55, 117]);
+});
