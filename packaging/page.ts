@@ -19,6 +19,7 @@ const OTHER_SOURCES = [
   ...filesBelow("src/ingest/queries/counters").sort(),
   "src/operations/tables/csv.ts",
   "src/operations/topics/measurements.ts",
+  "src/operations/topics/state_runs.ts",
   "src/operations/topics/values.ts",
 ];
 

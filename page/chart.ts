@@ -2,6 +2,7 @@
 import uPlot from "uplot";
 import { type Described, h } from "./dom.ts";
 import { axisTime, decimalsOf, measured } from "./figures.ts";
+import { colour, paint, type Painter } from "./painter.ts";
 
 /** The number of lines whose colours can be told apart. The style sheet has a colour for each. */
 export const MOST_LINES = 8;
@@ -28,18 +29,10 @@ export interface Curve {
   readonly leastStepMs?: number;
   /** A timeline has no vertical axis. This must not change while the chart is shown. */
   readonly isTimeline?: boolean;
+  /** Charts that have the same object here stand above each other, and get the same margins. */
+  readonly stack?: object;
   /** Draws what is no line. */
   readonly paint?: (painter: Painter) => void;
-}
-
-/** Places are CSS pixels within the axes, and colours are the names of the style sheet's variables. */
-interface Painter {
-  x(time: number): number;
-  y(value: number): number;
-  box(colour: string, left: number, top: number, width: number, height: number): void;
-  dot(colour: string, x: number, y: number): void;
-  /** Draws a triangle at the upper or lower edge, which points beyond it. */
-  pointer(colour: string, x: number, isUp: boolean): void;
 }
 
 interface ChartEvents {
@@ -52,7 +45,8 @@ interface ChartEvents {
 interface Chart {
   readonly plot: uPlot;
   readonly observer: ResizeObserver;
-  readonly live: { curve: Curve; events: ChartEvents };
+  /** `labelsWidth` is the room that the chart's own vertical axis needs. */
+  readonly live: { curve: Curve; events: ChartEvents; labelsWidth?: number };
 }
 
 const YEAR_MS = 365 * 86_400_000;
@@ -62,10 +56,6 @@ const NO_SELECTION = { left: 0, top: 0, width: 0, height: 0 };
 const LEAST_TOUCH_PIXELS = 20;
 
 const charts = new Map<HTMLElement, Chart>();
-
-function colour(name: string, opacity = ""): () => string {
-  return () => getComputedStyle(document.body).getPropertyValue(`--${name}`).trim() + opacity;
-}
 
 /** Returns the colours of a chart's lines. A small chart has only one. */
 function linesOf({ top }: Curve): number[] {
@@ -79,35 +69,19 @@ function dataOf(curve: Curve): uPlot.AlignedData {
   return [[...times], ...all.map((line) => [...line ?? none])];
 }
 
-function paint(plot: uPlot, curve: Curve): void {
-  const { ctx, bbox } = plot;
-  const [ratio, colours] = [uPlot.pxRatio, new Map<string, string>()];
-  const fill = (name: string, shape: (path: Path2D) => void) => {
-    if (!colours.has(name)) colours.set(name, colour(name)());
-    ctx.fillStyle = colours.get(name)!;
-    const path = new Path2D();
-    shape(path);
-    ctx.fill(path);
-  };
-  ctx.save();
-  ctx.beginPath();
-  ctx.rect(bbox.left, 0, bbox.width, ctx.canvas.height);
-  ctx.clip();
-  ctx.transform(ratio, 0, 0, ratio, bbox.left, bbox.top);
-  curve.paint?.({
-    x: (time) => plot.valToPos(time, "x"),
-    y: (value) => plot.valToPos(value, "y"),
-    box: (name, ...place) => fill(name, (path) => path.rect(...place)),
-    dot: (name, x, y) => fill(name, (path) => path.arc(x, y, 2.5, 0, 2 * Math.PI)),
-    pointer: (name, x, isUp) =>
-      fill(name, (path) => {
-        const [tip, base] = isUp ? [-8, 3] : [bbox.height / ratio, bbox.height / ratio - 11];
-        path.moveTo(x, tip);
-        path.lineTo(x - 6, base);
-        path.lineTo(x + 6, base);
-      }),
-  });
-  ctx.restore();
+/** Returns the room to the left of a chart, which is that of the widest axis in its stack. */
+function leftMargin(live: Chart["live"]): number {
+  const { stack } = live.curve;
+  const others = [...charts.values()].filter((each) => stack && each.live.curve.stack === stack);
+  return Math.max(live.labelsWidth ?? 10, ...others.map(({ live }) => live.labelsWidth ?? 0));
+}
+
+/** Lays out again the charts whose margin another chart of their stack has changed. */
+function alignStacks(): void {
+  for (const { plot, live } of charts.values()) {
+    const isOff = Math.abs(plot.bbox.left / uPlot.pxRatio - leftMargin(live)) > 0.5;
+    if (live.curve.stack && isOff) plot.redraw(true, true);
+  }
 }
 
 function axes(live: Chart["live"]): uPlot.Axis[] {
@@ -136,8 +110,13 @@ function axes(live: Chart["live"]): uPlot.Axis[] {
     {
       ...common,
       show: !isTimeline,
-      size: (_plot, labels) =>
-        16 + 7.5 * Math.max(2, ...(labels ?? []).map(({ length }) => length)),
+      size(_plot, labels) {
+        const width = 16 + 7.5 * Math.max(2, ...(labels ?? []).map(({ length }) => length));
+        if (isTimeline) return 0;
+        if (width !== live.labelsWidth) requestAnimationFrame(alignStacks);
+        live.labelsWidth = width;
+        return leftMargin(live);
+      },
       values: (_plot, values) => values.map((value) => measured(value, decimalsOf(values))),
     },
   ];
@@ -163,7 +142,11 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
     {
       ...size(),
       ms: 1,
-      padding: small ? [2, 0, 2, 0] : isTimeline ? [0, 18, 0, 10] : [10, 30, 0, 0],
+      padding: small
+        ? [2, 0, 2, 0]
+        : isTimeline
+        ? [0, () => live.curve.stack ? 30 : 18, 0, () => leftMargin(live)]
+        : [10, 30, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: live.events.zoom !== undefined, setScale: false } },
       scales: {
@@ -195,7 +178,7 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
         series: [3 * line + 1, 3 * line + 2],
         fill: colour(`line-${line}`, "30"),
       })),
-      hooks: { setSelect: [zoom], draw: [(plot) => paint(plot, live.curve)] },
+      hooks: { setSelect: [zoom], draw: [(plot) => paint(plot, live.curve.paint)] },
     },
     dataOf(live.curve),
     element,
@@ -259,8 +242,11 @@ export function chart(
       if (!charts.has(element)) charts.set(element, create(element, { curve, events }));
       const { live, plot } = charts.get(element)!;
       const changed = live.curve !== curve;
+      const hasMoved = !live.curve.stack !== !curve.stack;
       Object.assign(live, { curve, events });
       if (changed) plot.setData(dataOf(curve));
+      if (hasMoved) plot.redraw(true, true);
+      if (changed && curve.stack) requestAnimationFrame(alignStacks);
     },
   };
 }

@@ -61,7 +61,11 @@ export interface DeviceAnswer extends QueryAnswer {
   /** The columns that hold only true and false. */
   readonly booleans: readonly string[];
   /** For each row, its own such columns, and those whose value may have changed since a birth. */
-  readonly row_marks: readonly Record<"booleans" | "of_birth", readonly string[]>[];
+  readonly row_marks: readonly RowMarks[];
+}
+
+interface RowMarks extends Record<"booleans" | "of_birth", readonly string[]> {
+  readonly silent_after_ms?: readonly (readonly [state: Cells[string], ms: number])[];
 }
 
 export interface StoredRow {

@@ -1,6 +1,7 @@
 // Draws sums and the use of counters as bars.
 import { decimalsOf, measured, periodText } from "../figures.ts";
 import { state } from "../state.ts";
+import { barsWithCarriedUse, gapUnit } from "./carried_use.ts";
 import { outlierNote } from "./outlier_note.ts";
 import { scaleOf } from "./outliers.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
@@ -19,6 +20,11 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
     trace,
     new Map(trace.points.map(({ at, value }) => [placeOf(at), value])),
   ]));
+  const marked = new Map(lines.map(({ trace }) => [
+    trace,
+    new Set(isCounter ? barsWithCarriedUse(trace.points, per).map(({ at }) => placeOf(at)) : []),
+  ]));
+  const silent = `${gapUnit(per)}s without readings`;
   const all = lines.flatMap(({ trace }) => trace.points);
   const times = [...new Set(all.map(({ at }) => placeOf(at)))].sort((a, b) => a - b);
   // A bar has no reading of its own if the one that closes it lies on its boundary.
@@ -52,13 +58,14 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
       scale: [1.05 * bottom, top === bottom ? 1 : 1.05 * top],
       // The margin allows for short months, and for days on which the clocks change.
       leastStepMs: 0.9 * PERIODS[per],
-      paint({ x, y, box }) {
+      paint({ x, y, box, hatch }) {
         lines.forEach(({ trace, colour }, n) => {
           for (const [at, use] of bars.get(trace)!) {
             const whole = x(startOf(per, at, 1)) - x(at);
             const width = FILLED * whole / lines.length;
             const left = x(at) + whole * (1 - FILLED) / 2 + n * width;
-            box(`line-${colour}`, left, y(use), width, y(0) - y(use));
+            const draw = marked.get(trace)!.has(at) ? hatch : box;
+            draw(`line-${colour}`, left, y(use), width, y(0) - y(use));
           }
         });
       },
@@ -71,12 +78,16 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
       ...only && isCounter ? [["counter", measured(read.at(-1)?.last)] as const] : [],
     ],
     caption: (at) =>
-      at === undefined ? (isCounter ? "used in all" : "in all") : periodText(per, at),
+      at === undefined ? (isCounter ? "used in all" : "in all") : periodText(per, at) +
+        (only && marked.get(only.trace)!.has(startOf(per, at)) ? `, with ${silent}` : ""),
     reading: ({ trace }, at, format) =>
       format(
         at === undefined ? sumOf(trace.points) : bars.get(trace)!.get(startOf(per, at)),
         decimals,
       ),
+    note: [...marked.values()].some(({ size }) => size > 0)
+      ? `A hatched bar also holds the use of the ${silent} before it.`
+      : undefined,
     below: marks,
   };
 }

@@ -2,7 +2,7 @@
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { localTime } from "../figures.ts";
 import { phone, place, setQuery, state } from "../state.ts";
-import { DAY_MS, rangeIn, timesOf } from "./plot.ts";
+import { DAY_MS, NO_LABELS, rangeIn, timesOf } from "./plot.ts";
 
 /** The time ranges that have a button. Each is a value of the query parameter `from`. */
 const RANGES = new Map([
@@ -65,7 +65,7 @@ export function fieldChoice(
   others: readonly string[] = [],
 ): Content {
   const choose = (field: string) =>
-    setQuery({ field, line: undefined, kind: undefined, figure: undefined });
+    setQuery({ field, line: undefined, kind: undefined, figure: undefined, ...NO_LABELS });
   const buttons = fields.slice(0, phone.matches ? MOST_FIELD_BUTTONS / 2 : MOST_FIELD_BUTTONS);
   const rest = [...fields.slice(buttons.length), ...others];
   const listed = rest.find((field) => field === chosen);

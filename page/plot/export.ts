@@ -5,13 +5,25 @@ import { saveCsv, SPREADSHEET } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import { localTime } from "../figures.ts";
 import type { DrawnLine } from "./picture.ts";
-import type { SourceData } from "./traces.ts";
+import { UNKNOWN } from "./silences.ts";
+import type { SourceData, StateChange, Trace } from "./traces.ts";
 
 type ExportColumn = readonly [
   name: string,
   cells: readonly (readonly [at: number, cell: string | number])[],
   mayBeNumber?: boolean,
 ];
+
+/** Adds the start and the end of each silence. Its start follows the last reading. */
+function withSilences({ changes, silences = [] }: Trace): StateChange[] {
+  const stateAt = (time: number) => changes.findLast(([at]) => at <= time)?.[1] ?? UNKNOWN;
+  return [
+    ...changes,
+    ...silences.flatMap(({ from, to }): StateChange[] =>
+      to === Infinity ? [[from + 1, UNKNOWN]] : [[from + 1, UNKNOWN], [to, stateAt(to)]]
+    ),
+  ];
+}
 
 function columnsOf(
   { name, data: { kind, field, bucketMs, per }, trace }: DrawnLine,
@@ -26,7 +38,7 @@ function columnsOf(
       Number(point[figure].toPrecision(figure === "value" && (bucketMs || per) ? 12 : 15)),
     ]),
   ];
-  if (kind === "state") return [[`${name} ${field}`, trace.changes, !isLabel(field)]];
+  if (kind === "state") return [[`${name} ${field}`, withSilences(trace), !isLabel(field)]];
   if (per) return [column(` per ${per}`, "value")];
   return bucketMs
     ? [column(" mean", "value"), column(" min", "min"), column(" max", "max")]

@@ -9,7 +9,7 @@ import { barsPicture } from "./bars.ts";
 import { setRange } from "./controls.ts";
 import { linesPicture } from "./lines.ts";
 import type { DrawnLine, Picture, PlotLine, TimeSpan } from "./picture.ts";
-import { briefFormat, staleMark } from "./pin_values.ts";
+import { absentDevices, briefFormat, silenceMark, staleMark } from "./pin_values.ts";
 import { changeSource, type Plot, timesOf } from "./plot.ts";
 import { fromColumn, shownLines, type TableData } from "./table_source.ts";
 import { timelinePicture } from "./timeline.ts";
@@ -37,8 +37,11 @@ interface ChartGroup {
   readonly picture: Picture;
 }
 
-/** The unit of each source of a pin. A large plot has no such list. */
-type PinUnits = readonly string[];
+interface PlotLook {
+  readonly size: "pin" | "large";
+  /** The unit of each source, as the user has named it on the pin. */
+  readonly units: readonly string[];
+}
 
 type SourceLines = Pick<PlotLine, "source" | "index" | "data">;
 
@@ -92,6 +95,22 @@ function spanOf(plot: Plot, sources: readonly SourceLines[]): TimeSpan {
   return { from: Math.min(end - 10_000, ...ends), to: end };
 }
 
+/** Gives charts that stand above each other the same times at the same places. */
+function stacked(groups: ChartGroup[]): ChartGroup[] {
+  if (groups.length < 2) return groups;
+  const curves = groups.map(({ picture }) => picture.curve);
+  const axis = {
+    from: Math.min(...curves.map(({ from }) => from)),
+    to: Math.max(...curves.map(({ to }) => to)),
+    leastStepMs: Math.max(...curves.map(({ leastStepMs = 0 }) => leastStepMs)),
+    stack: curves,
+  };
+  return groups.map((group, i) => ({
+    ...group,
+    picture: { ...group.picture, curve: { ...curves[i], ...axis } },
+  }));
+}
+
 /** The charts are kept, because moving the pointer redraws the page. */
 const made = new WeakMap<SourceData, { key: string; data: SourceData[]; groups: ChartGroup[] }>();
 
@@ -113,7 +132,7 @@ export function chartsOf(plot: Plot, feeds: readonly Feed<SourceData>[]): ChartG
     sources,
     (each) => data.find((other) => sharesAxis(other, each.data)),
   );
-  const groups = [...together.values()].map((some) => {
+  const groups = stacked([...together.values()].map((some) => {
     const lines = linesOf(some, sources.length > 1);
     const drawn = lines.flatMap((line) => {
       const trace = line.data.traces.find(({ name }) => name === line.name);
@@ -126,7 +145,7 @@ export function chartsOf(plot: Plot, feeds: readonly Feed<SourceData>[]): ChartG
       ? barsPicture(drawn, span, per)
       : linesPicture(drawn, span, plot.scale === "all");
     return { lines, drawn, picture };
-  });
+  }));
   made.set(data[0], { key, data, groups });
   return groups;
 }
@@ -140,9 +159,13 @@ function toggle(plot: Plot, lines: readonly PlotLine[], { index, name, colour }:
   changeSource(plot, index, { line: next.length > 0 ? next : [""] });
 }
 
-function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, units?: PinUnits): Content {
-  const isLarge = units === undefined;
-  const { curve, headline, legend, below } = picture;
+const withUnit = (text: string, unit = "") => unit && text !== "–" ? `${text} ${unit}` : text;
+
+function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: PlotLook): Content {
+  const [isLarge, { units }] = [look.size === "large", look];
+  const { curve, headline, legend, note, below } = picture;
+  const [unit, ...otherUnits] = new Set(lines.map(({ index }) => units[index] ?? ""));
+  const sharedUnit = otherUnits.length === 0 && !curve.isTimeline ? unit : "";
   // A live plot has only what came while it was open, so its figures would say little.
   const isLive = plot.sources[0].source === "live";
   const figures = isLive ? [] : picture.figures;
@@ -152,9 +175,13 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, units?: P
   const reading = (line: PlotLine) => {
     const shown = drawn.find(({ index, name }) => index === line.index && name === line.name);
     if (!shown) return "–";
-    if (isLarge) return picture.reading(shown, at, measured);
-    const text = picture.reading(shown, at, briefFormat(shown, units[line.index]));
-    return [text, plot.to === undefined && staleMark(shown)];
+    const unit = units[line.index];
+    const format: typeof measured = isLarge
+      ? (value, decimals) => withUnit(measured(value, decimals), unit)
+      : briefFormat(shown, unit);
+    const text = picture.reading(shown, at, format);
+    if (!isLarge && plot.to === undefined) return [text, staleMark(shown)];
+    return [text, at === undefined && silenceMark(shown)];
   };
   const entry = (line: PlotLine) => [
     h("span.swatch", { class: line.colour >= 0 && `line-${line.colour}` }),
@@ -181,7 +208,14 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, units?: P
         h("span", null, picture.caption(at)),
       ),
       isLarge &&
-        figures.map(([label, text]) => h("div", null, h("span.quiet", null, `${label} `), text)),
+        figures.map(([label, text]) =>
+          h(
+            "div",
+            null,
+            h("span.quiet", null, `${label} `),
+            label === "values" ? text : withUnit(text, sharedUnit),
+          )
+        ),
     ),
     !curve.isTimeline ? canvas : h(
       "div.timeline",
@@ -209,6 +243,7 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, units?: P
           }, entry(line))
         ),
       ),
+    note && h("p.about", null, note),
     isLarge && below,
   );
 }
@@ -217,10 +252,14 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, units?: P
 export function plotBody(
   plot: Plot,
   feeds: readonly Feed<SourceData>[],
-  units?: PinUnits,
+  look: PlotLook,
 ): Content {
   return [
-    chartsOf(plot, feeds).map((group) => chartBlock(plot, group, units)),
+    // A large plot without lines still needs its legend.
+    chartsOf(plot, feeds).filter(({ drawn, lines }) =>
+      look.size === "large" || drawn.length > 0 || !lines[0]?.data.absent?.length
+    )
+      .map((group) => chartBlock(plot, group, look)),
     feeds.map((each) =>
       !each.body
         ? waiting(each)
@@ -228,5 +267,7 @@ export function plotBody(
         ? h("p.empty.warn", null, errorText(each.error))
         : each.body.names.length === 0 && h("p.empty", null, each.body.empty)
     ),
+    look.size === "pin" && plot.to === undefined &&
+    feeds.map(({ body }) => body && absentDevices(body)),
   ];
 }

@@ -32,6 +32,8 @@ export interface Picture {
   /** A timeline has these in place of the readings and the legend of lines. */
   readonly headline?: string;
   readonly legend?: Content;
+  /** Explains a mark in the chart, also on a pin. */
+  readonly note?: string;
   /** This stands below the chart of a large plot. */
   readonly below?: Content;
 }

@@ -1,12 +1,13 @@
 // How a pin shows a value: with few digits, with its unit, and with a mark if it is stale.
 import { isSilence } from "../../src/operations/topics/measurements.ts";
-import type { Content } from "../dom.ts";
-import { duration, measured } from "../figures.ts";
+import { type Content, h } from "../dom.ts";
+import { duration, fullTime, measured } from "../figures.ts";
 import { type DeviceAnswer, timeOf } from "../open_table.ts";
 import { feed, state } from "../state.ts";
 import { badge } from "../table.ts";
 import type { DrawnLine } from "./picture.ts";
 import { PERIODS } from "./plot.ts";
+import type { SourceData } from "./traces.ts";
 
 const placesFor = (size: number, digits: number) =>
   size > 0 ? digits - 1 - Math.floor(Math.log10(size)) : 0;
@@ -39,8 +40,42 @@ function staleSince({ name, trace: { points, lastTimes }, data }: DrawnLine): nu
   return isSilence(state.me.now_ms - end, points.map(({ at }) => at)) ? end : undefined;
 }
 
-export function staleMark(line: DrawnLine): Content {
-  const since = staleSince(line);
+function staleBadge(since: number | undefined): Content {
   return since !== undefined &&
     badge(`stale, ${duration((state.me.now_ms - since) / 1_000)} old`, "warn");
+}
+
+/** Returns the start of the silence in which a timeline ends. */
+function silentSince({ trace: { silences } }: DrawnLine): number | undefined {
+  return silences?.find(({ to }) => to === Infinity)?.from;
+}
+
+export function staleMark(line: DrawnLine): Content {
+  return staleBadge(silentSince(line) ?? staleSince(line));
+}
+
+/** Marks the last state of a timeline that ends in a silence. */
+export function silenceMark(line: DrawnLine): Content {
+  return silentSince(line) !== undefined && badge("stale", "warn");
+}
+
+/** A pin names so many devices that have no reading in its range. */
+const MOST_ABSENT = 8;
+
+export function absentDevices({ absent = [], traces }: SourceData): Content {
+  const hasOthers = absent.length + traces.length > 1;
+  const more = absent.length - MOST_ABSENT;
+  return [
+    absent.toSorted((a, b) => b.lastAt - a.lastAt).slice(0, MOST_ABSENT)
+      .map(({ name, lastAt, isStale }) =>
+        h(
+          "p.about.absent",
+          null,
+          hasOthers ? [h("bdi", null, name), " has sent"] : "The device has sent",
+          ` no reading since ${fullTime(lastAt)}.`,
+          isStale && staleBadge(lastAt),
+        )
+      ),
+    more > 0 && h("p.about", null, `Devices with an older last reading: ${more}.`),
+  ];
 }

@@ -7,7 +7,7 @@ import { notes } from "../open_table.ts";
 import { PAGE_PATH, place, setQuery, state, storage, withQuery } from "../state.ts";
 import { rangeLabel } from "./controls.ts";
 import { plotBody, sourceFeed } from "./panel.ts";
-import { linkTo, type Plot, plotIn } from "./plot.ts";
+import { labelsIn, linkTo, type Plot, plotIn, type PlotLabels } from "./plot.ts";
 import type { SourceData } from "./traces.ts";
 
 /** The pins while the browser refuses to store them. */
@@ -29,7 +29,7 @@ function storePins(pins: readonly string[], done: string): void {
 
 function readPin(pin: string) {
   const query = new URLSearchParams(pin.slice(pin.indexOf("?") + 1));
-  return { plot: plotIn(query), name: query.get("name") ?? "", units: query.getAll("unit") };
+  return { plot: plotIn(query), ...labelsIn(query) };
 }
 
 function editPin(pin: string): void {
@@ -41,8 +41,8 @@ function editPin(pin: string): void {
     return h("label.field", null, h("span", null, label), h("input", { value: texts[i], oninput }));
   };
   const onclick = () => {
-    const [name, ...unit] = texts.map((text) => text.trim());
-    const edited = `${linkTo(plot)}&${withQuery("", { name, unit }).slice(1)}`;
+    const [name, ...units] = texts.map((text) => text.trim());
+    const edited = linkTo(plot, { name, units });
     storePins(storedPins().map((each) => each === pin ? edited : each), "The pin was saved.");
     closeDialog();
   };
@@ -50,10 +50,10 @@ function editPin(pin: string): void {
   showDetails("Name and unit", () => ({ more: labels.map(input), buttons }));
 }
 
-export function pinButton(plot: Plot, data: readonly SourceData[]): Content {
+export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotLabels): Content {
   // A pin names the kinds that were guessed, so that it stays what the user has seen.
   const sources = plot.sources.map((source, i) => ({ ...source, kind: data[i]?.kind }));
-  const [pin, pins] = [linkTo({ ...plot, sources }), storedPins()];
+  const [pin, pins] = [linkTo({ ...plot, sources }, labels), storedPins()];
   const others = pins.filter((each) => linkTo(readPin(each).plot) !== linkTo(readPin(pin).plot));
   const isPinned = others.length < pins.length;
   const onclick = () =>
@@ -84,13 +84,13 @@ function pinnedPlot(pin: string, buttons: Content): Content {
       // The link is built anew, because a pin may come from somebody else.
       h(
         "a.name",
-        { href: linkTo(plot), title: `${fields} of ${places}` },
+        { href: linkTo(plot, { name, units }), title: `${fields} of ${places}` },
         name || [fields, h("span.quiet", null, ` ${places}`)],
       ),
       h("span", null, range),
       buttons,
     ),
-    plotBody(plot, feeds, units),
+    plotBody(plot, feeds, { size: "pin", units }),
     notes({ notes: feeds.flatMap(({ body }) => body?.notes ?? []) }),
   );
 }

@@ -84,16 +84,31 @@ export function plotIn(query: URLSearchParams, first = sourceIn(query)): Plot {
   };
 }
 
+/** What the user calls a pin, and the unit of each of its sources. */
+export interface PlotLabels {
+  readonly name: string;
+  readonly units: readonly string[];
+}
+
+export function labelsIn(query: URLSearchParams): PlotLabels {
+  return { name: query.get("name") ?? "", units: query.getAll("unit") };
+}
+
+/** Takes a pin's name and units out of the address, when the plot turns to another value. */
+export const NO_LABELS = { name: undefined, unit: undefined };
+
 function withOf(sources: readonly PlotSource[]): string[] {
   return sources.map((source) => withQuery("", source).slice(1));
 }
 
 /** Returns the address of the view that shows the plot. */
-export function linkTo({ sources: [first, ...more], ...range }: Plot): string {
+export function linkTo({ sources: [first, ...more], ...range }: Plot, labels?: PlotLabels): string {
   return withQuery(first.source ? "#topics" : "#tables", {
     ...first,
     ...range,
     with: withOf(more),
+    name: labels?.name || undefined,
+    unit: labels?.units.some(Boolean) ? labels.units : undefined,
   });
 }
 

@@ -12,6 +12,7 @@ import { pinButton } from "./pins.ts";
 import {
   changeSource,
   figureOf,
+  labelsIn,
   PERIODS,
   type Plot,
   plotIn,
@@ -50,7 +51,10 @@ function kindChoice(plot: Plot, index: number, data: SourceData | undefined): Co
 
 function addedValue(plot: Plot, index: number, data: SourceData | undefined): Content {
   const { table, topic, field } = plot.sources[index];
-  const onclick = () => setAdded(plot.sources.toSpliced(index, 1).slice(1));
+  const onclick = () => {
+    setQuery({ unit: labelsIn(place().query).units.toSpliced(index, 1) });
+    setAdded(plot.sources.toSpliced(index, 1).slice(1));
+  };
   return h(
     "div.ranges.added",
     null,
@@ -71,6 +75,7 @@ export function plotSectionOf(
   { table, footer }: { table?: SelectedTable; footer?: Content } = {},
 ): Content {
   const plot = plotIn(place().query, first);
+  const labels = labelsIn(place().query);
   const feeds = plot.sources.map((_, index) => sourceFeed(plot, index));
   const all = feeds.flatMap(({ body }) => body ?? []);
   const groups = chartsOf(plot, feeds);
@@ -94,7 +99,8 @@ export function plotSectionOf(
     h(
       "div.panel.large",
       { class: !data ? "unknown" : isLive && "live" },
-      plotBody(plot, feeds),
+      labels.name !== "" && h("h3", { key: "name" }, labels.name),
+      plotBody(plot, feeds, { size: "large", units: labels.units }),
     ),
     h(
       "div.title.tools",
@@ -120,7 +126,7 @@ export function plotSectionOf(
       h(
         "div.ranges",
         null,
-        pinButton(plot, all),
+        pinButton(plot, all, labels),
         addButton(plot),
         groups.length > 0 && plotExportButton(groups.flatMap(({ drawn }) => drawn), all),
         table && !first.source &&

@@ -188,7 +188,7 @@ export function barsPlan(
     query: {
       ...times,
       every,
-      figures: `count,sum,min,max,last${isCounter ? `,${figureOf(source)}` : ""}`,
+      figures: `count,sum,min,max,last${isCounter ? `,first,${figureOf(source)}` : ""}`,
     },
     by: rollup?.by ?? ["_topic", ...table.items],
     ms: PERIODS[per],
@@ -198,7 +198,8 @@ export function barsPlan(
 }
 
 export function changesPlan({ route, items }: SelectedTable, range: PlotRange): SeriesPlan {
-  const query = { ...rangeQuery(range), to: range.to ?? openEnd(range), limit: MOST_CHANGES };
+  const to = range.to ?? openEnd(range);
+  const query = { ...rangeQuery(range), to, limit: MOST_CHANGES, _runs: 1 };
   const by = ["_topic", ...items];
   return { id: "changes", route: `${route}/changes`, query, by, ms: 0, hasRollup: false };
 }

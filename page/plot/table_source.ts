@@ -16,8 +16,8 @@ import {
   tablesQuery,
   timeOf,
 } from "../open_table.ts";
-import { askInTime, type Query, RouteError, state, withQuery } from "../state.ts";
-import { doubtfulPeaks } from "./outliers.ts";
+import { askInTime, type Query, state, withQuery } from "../state.ts";
+import { BucketChecks } from "./bucket_checks.ts";
 import {
   DAY_MS,
   figureOf,
@@ -39,15 +39,15 @@ import {
   type SeriesPlan,
   timeColumnOf,
 } from "./series_plan.ts";
+import { TableStates } from "./table_states.ts";
 import { noteOnChanges } from "./topic_source.ts";
 import {
+  type AbsentDevice,
   guessKind,
   knownKind,
   type SourceData,
   type Trace,
-  type TracePoint,
   withMenuHint,
-  withoutRepeats,
 } from "./traces.ts";
 
 const MOST_IN_LEGEND = 48;
@@ -125,8 +125,8 @@ function firstTimeOf(rows: readonly Cells[]): number {
 class ColumnReader {
   readonly #began = state.me.now_ms;
   readonly #stopwatch = performance.now();
-  /** The answers about peaks, so that an update does not ask again. */
-  readonly #peaks = new Map<string, QueryAnswer>();
+  #checks: BucketChecks | undefined;
+  #states: TableStates | undefined;
 
   constructor(
     private readonly source: PlotSource,
@@ -158,7 +158,16 @@ class ColumnReader {
       if (rows.length > 0) first = firstTimeOf(rows);
       readings = devices.flat().reduce((sum, { count }) => sum + count, 0);
     }
+    if (done!.kind === "state") await this.#readStates(done!);
     return this.#dataOf(done!, this.#began, firstTimeOf(done!.answer.rows));
+  }
+
+  async #readStates({ plan, answer }: Answered): Promise<void> {
+    const { source, table, devices: { known, isBoolean } } = this;
+    const stateOf = (cell: Cells[string]) => String(isBoolean ? cell === 1 : cell);
+    this.#states = new TableStates(this.range, namer(plan.by, known), source.field, stateOf);
+    await this.#states.begin(answer.rows, devicesWith(table, source.field));
+    if (timeColumnOf(table, source)) this.#states.allowForClocks(known);
   }
 
   async #ask(kind: ValueKind, plan: SeriesPlan): Promise<Answered> {
@@ -191,6 +200,7 @@ class ColumnReader {
       .reduce((a, b) => Math.max(a, b), first);
     if (from >= Number(this.range.to)) return this.#dataOf(done, now, first);
     const newest = await askInTime<QueryAnswer>(withQuery(plan.route, { ...query, from }));
+    this.#states?.update(newest.rows, from);
     const rows = [
       ...answer.rows.filter((row) => timeOf(row) < from),
       ...newest.rows.filter((row) => timeOf(row) >= from),
@@ -210,26 +220,23 @@ class ColumnReader {
   }
 
   #traces({ kind, plan: { by, ms, per = "day" }, answer }: Answered): Trace[] {
-    const { source: { field }, table: { selection, bySender }, devices: { known, isBoolean } } =
-      this;
+    const { source: { field }, table: { selection, bySender }, devices: { known } } = this;
     const rows = answer.rows.filter((row) => !isBirth(row, selection));
-    const stateOf = (row: Cells) => String(isBoolean ? row[field] === 1 : row[field]);
     const shown = kind === "counter" ? figureOf(this.source) : kind === "sum" ? "sum" : "avg";
     const pointOf = (row: Cells) => {
       const [count, sum, min, max, last, value] = ["count", "sum", "min", "max", "last", shown]
         .map((figure) => row[`${field}_${figure}`] as number);
       const start = timeOf(row);
       const at = ms < DAY_MS ? start : nearestStart(per, start);
-      return { at, start, count, sum, min, max, last, value };
+      const first = row[`${field}_first`] as number | undefined;
+      return { at, start, count, sum, min, max, first, last, value };
     };
     return [...Map.groupBy(rows, namer(by, known))].map(([name, own]) => ({
       name,
       points: kind === "state"
         ? []
         : own.map(pointOf).filter(({ count, value }) => count > 0 || value > 0),
-      changes: kind === "state"
-        ? withoutRepeats(own.map((row) => [timeOf(row), stateOf(row)]))
-        : [],
+      ...this.#states?.of(name) ?? { changes: [] },
       rows: {
         ...Object.fromEntries(
           by.map((name) => [name === "_topic" ? "topic" : `${name}.eq`, own[0][name] ?? undefined]),
@@ -241,53 +248,45 @@ class ColumnReader {
     })).filter(({ points, changes }) => points.length + changes.length > 0);
   }
 
-  /** Reads each doubtful bucket again without its peak, which shows whether that is one reading. */
-  async #withPeaksChecked(done: Answered, trace: Trace): Promise<Trace> {
-    const checked = new Map<TracePoint, TracePoint>();
-    for (const { point, value, isHigh } of doubtfulPeaks(trace.points)) {
-      const { route, ms } = done.plan;
-      const answer = await this.#askAboutPeak(withQuery(route, {
-        ...done.query,
-        ...trace.rows,
-        from: point.start,
-        // A long bucket gains an hour when the clocks go back.
-        to: point.start! + ms + (ms > HOUR_MS ? HOUR_MS : 0),
-        [`${this.source.field}.${isHigh ? "lt" : "gt"}`]: value,
-      }));
-      const others = this.#traces({ ...done, answer }).find(({ name }) => name === trace.name)
-        ?.points.find(({ start }) => start === point.start);
-      checked.set(point, { ...point, others });
-    }
-    return { ...trace, points: trace.points.map((point) => checked.get(point) ?? point) };
-  }
-
-  async #askAboutPeak(route: string): Promise<QueryAnswer> {
-    const answer = this.#peaks.get(route) ?? await askInTime<QueryAnswer>(route).catch((error) => {
-      if (!(error instanceof RouteError)) throw error;
-      // Without an answer the peak stays on the scale, and the plot lacks nothing.
-      return { source: "", rows: [] };
-    });
-    this.#peaks.set(route, answer);
-    return answer;
+  #absent({ by }: SeriesPlan, traces: readonly Trace[]): AbsentDevice[] {
+    const { source: { line }, devices: { known } } = this;
+    const [from] = timesOf(this.range);
+    return [...Map.groupBy(known, namer(by, known))].map(([name, rows]) => ({
+      name,
+      lastAt: Math.max(...rows.map(timeOf)),
+      isStale: rows.every(({ _silent, _dead }) => _silent === 1 || _dead === 1),
+    })).filter(({ name, lastAt }) =>
+      lastAt < from && (line?.includes(name) ?? true) && !traces.some((each) => each.name === name)
+    );
   }
 
   async #dataOf(done: Answered, askedAt: number, first: number): Promise<TableData> {
     const { kind, plan, answer } = done;
     const { source: { field }, table, devices: { known, total, isMany }, isText } = this;
+    const checks = this.#checks ??= new BucketChecks(
+      plan,
+      done.query,
+      field,
+      (answer) => this.#traces({ ...done, answer }),
+    );
     const traces: Trace[] = [];
     for (const trace of this.#traces(done)) {
-      traces.push(kind === "measurement" ? await this.#withPeaksChecked(done, trace) : trace);
+      if (kind === "measurement") traces.push(await checks.withPeaks(trace));
+      else traces.push(kind === "counter" ? await checks.withGaps(trace) : trace);
     }
+    const absent = this.#absent(plan, traces);
+    // Other devices must not take the place of a chosen one that is silent.
+    const named = [...traces, ...this.source.line && kind !== "state" ? absent : []];
     const names = isMany && kind !== "state" && known.length > 0
       ? [...new Set(known.map(namer(plan.by, known)))]
-      : traces.map(({ name }) => name).slice(0, MOST_IN_LEGEND);
+      : named.map(({ name }) => name).slice(0, MOST_IN_LEGEND);
     const rollup = table.rollups.find(({ table }) => table === answer.source);
     const cutoff = Math.min(cutoffOf(table), cutoffOf(rollup ?? table));
     const { increase = [], guesses = [], retention = [] } = answer.notes_on ?? {};
     const harmless = [...increase, ...this.#isComplete(done, cutoff) ? retention : []];
     const notes = noteTexts(answer).filter((note) => ![...harmless, ...guesses].includes(note));
     notes.push(...guesses.map(withMenuHint));
-    if (traces.some(({ changes }) => changes.length >= MOST_CHANGES)) {
+    if (this.#states && this.#states.mostRuns >= MOST_CHANGES) {
       notes.push(noteOnChanges(MOST_CHANGES));
     }
     if (names.length === MOST_IN_LEGEND && total > MOST_IN_LEGEND) {
@@ -302,7 +301,7 @@ class ColumnReader {
     const wholeAt = this.#began +
       Math.min(LONGEST_BETWEEN_WHOLE_READS_MS, (this.#began - first) / 20);
     return {
-      ...{ kind, field, traces, names, isText, notes, bucketMs: plan.ms, per: plan.per },
+      ...{ kind, field, traces, names, absent, isText, notes, bucketMs: plan.ms, per: plan.per },
       devices: { route: devicesWith(table, field), nameOf: namer(plan.by, known) },
       timeColumn: timeColumnOf(table, this.source),
       empty: `The table has no value of ${field} in this range.`,

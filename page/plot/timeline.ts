@@ -1,9 +1,10 @@
-// Draws states as a timeline with a row for each device. The usual state is pale, and the others stand out.
-import { MOST_LINES } from "../chart.ts";
+// Draws states as a timeline with a row for each device. The time of a silence is hatched.
 import { h } from "../dom.ts";
 import { exact, exactDuration, fullTime } from "../figures.ts";
 import { plainTable } from "../table.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
+import { UNKNOWN } from "./silences.ts";
+import { stateColours } from "./state_colours.ts";
 
 /** The list below the timeline has this many times. */
 const MOST_LISTED = 100;
@@ -14,6 +15,8 @@ const LEAST_PIXELS = 3;
 interface Stay extends TimeSpan {
   readonly line: DrawnLine;
   readonly state: string;
+  /** A change begins a stay, and so do the start and the end of a silence. */
+  readonly start: "change" | "silence" | "return";
   readonly isLast: boolean;
   /** The time that it lasts within the plot. */
   readonly shownMs: number;
@@ -34,11 +37,25 @@ function byState(stays: readonly Stay[]): Stay[][] {
 }
 
 function staysOf(line: DrawnLine, span: TimeSpan): Stay[] {
-  return line.trace.changes.map(([from, state], i, all) => {
-    const to = all[i + 1]?.[0] ?? Math.max(from, span.to);
+  const { changes, silences = [] } = line.trace;
+  const starts: Pick<Stay, "from" | "state" | "start">[] = [];
+  let next = 0;
+  changes.forEach(([from, state], i) => {
+    const end = changes[i + 1]?.[0] ?? Infinity;
+    starts.push({ from, state, start: "change" });
+    for (; silences[next]?.from < end; next++) {
+      const silence = silences[next];
+      if (silence.from < from) continue;
+      starts.push({ from: silence.from, state: UNKNOWN, start: "silence" });
+      if (silence.to < end) starts.push({ from: silence.to, state, start: "return" });
+    }
+  });
+  return starts.map(({ from, state, start }, i, all) => {
+    const to = all[i + 1]?.from ?? Math.max(from, span.to);
     return {
       line,
       state,
+      start,
       from,
       to,
       isLast: i === all.length - 1,
@@ -53,24 +70,38 @@ function unusualOf(stays: readonly Stay[]): Stay[] {
   return 2 * shownMs(longest) >= shownMs(stays) ? others.flat() : [...stays];
 }
 
-/** Gives each state of each source a colour. States beyond the colours are grey. */
-function coloured(stays: readonly Stay[]): (readonly [colour: string, stays: Stay[]])[] {
-  let next = 1;
-  return [...Map.groupBy(stays, ({ line }) => line.index).values()].flatMap((own) =>
-    byState(own).map((some, i) =>
-      [i === 0 ? "usual" : next < MOST_LINES ? `line-${next++}` : "quiet", some] as const
-    )
-  );
+const isKnown = ({ start }: Stay) => start !== "silence";
+
+/** Counts the times that a state was taken. One that outlasts a silence counts once. */
+const timesTaken = (stays: readonly Stay[], rows: ReadonlyMap<DrawnLine, readonly Stay[]>) =>
+  stays.filter((stay) => stay.start === "change" || stay === rows.get(stay.line)!.find(isKnown))
+    .length;
+
+function keyEntry(colour: string, state: string) {
+  return h("span", { title: state }, h("span.swatch", { class: colour }), h("bdi", null, state));
 }
 
 export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Picture {
   const rows = new Map(lines.map((line) => [line, staysOf(line, span)]));
   const stays = [...rows.values()].flat();
-  const states = coloured(stays);
-  const shortestLast = states.flatMap(([colour, some]) => some.map((stay) => ({ ...stay, colour })))
+  const [known, silent] = [stays.filter(isKnown), stays.filter((stay) => !isKnown(stay))];
+  const states = [...Map.groupBy(known, ({ line }) => line.index).values()].flatMap(byState);
+  const colourOf = stateColours(lines, states.map(([first]) => first));
+  const coloured = states.map((some) => [colourOf(some[0].line, some[0].state), some] as const);
+  const shortestLast = [...coloured, ["silent", silent] as const]
+    .flatMap(([colour, some]) => some.map((stay) => ({ ...stay, colour })))
     .sort((a, b) => b.shownMs - a.shownMs);
-  const unusual = [...rows.values()].flatMap(unusualOf).sort((a, b) => b.from - a.from);
+  const key = new Map(
+    coloured.filter(([colour]) => colour !== "quiet")
+      .map(([colour, [{ state }]]) => [`${colour} ${state}`, keyEntry(colour, state)]),
+  );
+  const unusual = [...rows.values()].flatMap((own) => unusualOf(own.filter(isKnown)));
+  const listed = [...unusual, ...silent].sort((a, b) => b.from - a.from);
   const [named] = byState(unusual);
+  const changes = lines.reduce(
+    (sum, { trace }) => sum + trace.changes.slice(1).filter(([at]) => at >= span.from).length,
+    0,
+  );
   const count = lines.length === 1 ? lines[0].trace.totals?.count : undefined;
   return {
     curve: {
@@ -79,18 +110,28 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
       lines: [],
       scale: [0, lines.length],
       isTimeline: true,
-      paint({ x, y, box }) {
+      paint({ x, y, box, hatch }) {
         for (const { line, colour, from, to } of shortestLast) {
           if (from > span.to) continue;
-          const width = Math.max(x(to) - x(from), LEAST_PIXELS);
-          const left = Math.min(x(from), x(span.to) - LEAST_PIXELS);
-          box(colour, left, y(lines.length - lines.indexOf(line) - 0.48), width, y(0) - y(0.46));
+          // The axis may be wider than the span, if bars share it.
+          const [start, end] = [x(Math.max(from, span.from)), x(Math.min(to, span.to))];
+          const width = Math.max(end - start, LEAST_PIXELS);
+          const left = Math.min(start, x(span.to) - LEAST_PIXELS);
+          const top = y(lines.length - lines.indexOf(line) - 0.48);
+          (colour === "silent" ? hatch : box)(colour, left, top, width, y(0) - y(0.46));
         }
       },
     },
-    headline: named ? `${exact(named.length)} × ${named[0].state}` : "No change",
+    headline: named
+      ? `${exact(timesTaken(named, rows))} × ${named[0].state}`
+      : known.length === 0 && silent.length > 0
+      ? "Unknown"
+      : "No change",
     caption: () => named ? `for ${exactDuration(shownMs(named))} in all` : "in this range",
-    figures: [count ? ["values", exact(count)] : ["changes", exact(stays.length - lines.length)]],
+    figures: [
+      ...silent.length > 0 ? [["unknown for", exactDuration(shownMs(silent))] as const] : [],
+      count ? ["values", exact(count)] : ["changes", exact(changes)],
+    ],
     reading(line, at) {
       if (at === undefined) return line.trace.changes.at(-1)![1];
       // A short stay is found from a few pixels away.
@@ -104,14 +145,12 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
           own.find((each) => away(each) === 0);
       return stay ? `${stay.state}, ${fullTime(stay.from)}, for ${lasting(stay)}` : "–";
     },
-    legend: states.filter(([colour]) => colour !== "quiet").map(([colour, [{ state }]]) =>
-      h("span", { title: state }, h("span.swatch", { class: colour }), h("bdi", null, state))
-    ),
-    below: unusual.length > 0 && [
+    legend: [...key.values(), silent.length > 0 && keyEntry("silent", UNKNOWN)],
+    below: listed.length > 0 && [
       h(
         "div.stays.scrolls",
         { key: "stays", tabindex: 0 },
-        plainTable(unusual.slice(0, MOST_LISTED), "", [
+        plainTable(listed.slice(0, MOST_LISTED), "", [
           ["From", "words", ({ from }) => fullTime(from)],
           ["For", "words", lasting],
           ["State", "words", ({ state }) => state],
@@ -119,7 +158,7 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
           ["Until", "words", ({ to, isLast }) => isLast ? "the end of the range" : fullTime(to)],
         ]),
       ),
-      unusual.length > MOST_LISTED &&
+      listed.length > MOST_LISTED &&
       h(
         "p.about",
         null,

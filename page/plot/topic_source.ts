@@ -1,51 +1,26 @@
 // Reads a field of one topic that is no column: from its channel, from a table's payloads, or live.
-import {
-  type CounterGuess,
-  type IncreaseFigure,
-  noteOnGuesses,
-} from "../../src/ingest/queries/counters/kinds.ts";
-import { Rises } from "../../src/ingest/queries/rises.ts";
-import {
-  deviceFields,
-  lineName,
-  MOST_DEVICES,
-  POINTS_PER_DEVICE,
-} from "../../src/operations/topics/device_fields.ts";
+import { MOST_DEVICES, POINTS_PER_DEVICE } from "../../src/operations/topics/device_fields.ts";
+import { isSilence } from "../../src/operations/topics/measurements.ts";
 import {
   isStateValue,
-  numberOf,
   type PayloadValue,
   visitValues,
 } from "../../src/operations/topics/values.ts";
 import { exact, restAfter } from "../figures.ts";
 import { routeOf, type StoredRows } from "../open_table.ts";
 import { askInTime, state, withQuery } from "../state.ts";
+import type { TimeSpan } from "./picture.ts";
 import {
-  figureOf,
   hasBars,
-  type Period,
   periodFor,
   type PlotRange,
   type PlotSource,
   rangeQuery,
-  startOf,
   timesOf,
-  type ValueKind,
   wholePeriods,
 } from "./plot.ts";
-import {
-  bucketPoint,
-  guessKind,
-  knownKind,
-  type SourceData,
-  type StateChange,
-  type Trace,
-  type TracePoint,
-  withMenuHint,
-  withoutRepeats,
-} from "./traces.ts";
-
-type FieldReading = readonly [at: number, value: PayloadValue];
+import { dataOf, devicesIn, type MessageValues } from "./readings.ts";
+import { type AbsentDevice, knownKind, type SourceData, type StateChange } from "./traces.ts";
 
 /** The most rows that a table's route returns at once, and the most changes that are asked for. */
 const [MOST_ROWS, MOST_CHANGES] = [1_000, 2_000];
@@ -53,94 +28,13 @@ const [MOST_ROWS, MOST_CHANGES] = [1_000, 2_000];
 /** The page keeps this many messages of a topic without history, and this many such topics. */
 const [MOST_LIVE_POINTS, MOST_LIVE_TOPICS] = [3_600, 32];
 
-/** One device's readings, in the order of their times. */
-interface DeviceReadings {
-  readonly name: string;
-  readonly readings: readonly FieldReading[];
-  readonly lastTimes: readonly number[];
-  readonly totals?: Trace["totals"];
-}
-
-interface MessageValues {
-  readonly at: number;
-  readonly values: ReadonlyMap<string, PayloadValue>;
-  /** All values of the plotted field, since a list may name it more than once. */
-  readonly repeats?: readonly PayloadValue[];
-}
-
-function devicesIn({ topic = "", field }: PlotSource, messages: readonly MessageValues[]) {
-  const having = messages.filter(({ values }) => values.has(field));
-  const by = deviceFields(topic, having.map(({ values }) => values));
-  const groups = Map.groupBy(having, ({ values }) => lineName(by, field, values));
-  return [...groups].map(([name, own]): DeviceReadings => ({
-    name: groups.size > 1 ? name : topic,
-    readings: own.flatMap(({ at, values, repeats = [values.get(field)!] }) =>
-      repeats.map((value): FieldReading => [at, value])
-    ),
-    lastTimes: own.map(({ at }) => at),
-    totals: { count: own.reduce((sum, { repeats }) => sum + (repeats?.length ?? 1), 0) },
-  }));
-}
-
-function pointsOf({ readings }: DeviceReadings): TracePoint[] {
-  const points: TracePoint[] = [];
-  for (const [at, value] of readings) {
-    const number = numberOf(value);
-    const time = Math.max(at, (points.at(-1)?.at ?? 0) + 1);
-    if (number !== undefined) points.push(bucketPoint(time, [number]));
-  }
-  return points;
-}
-
-/** @param guesses gets what a counter's bars rest on */
-function barsOf(
-  points: readonly TracePoint[],
-  kind: ValueKind,
-  per: Period,
-  figure: IncreaseFigure,
-  guesses: Set<CounterGuess>,
-): TracePoint[] {
-  const uses = new Map<number, number>();
-  const count = (_: IncreaseFigure, at: number, use: number) =>
-    uses.set(startOf(per, at), use + (uses.get(startOf(per, at)) ?? 0));
-  const rises = new Rises(kind === "counter" ? [figure] : [], {
-    count,
-    guess: (what) => guesses.add(what),
-  });
-  for (const { at, value } of points) rises.add(at, value);
-  rises.end();
-  // A counter's reading on a boundary closes the bar before it, as in `Rises`.
-  const lead = kind === "counter" ? 1 : 0;
-  return [...Map.groupBy(points, ({ at }, i) => startOf(per, i === 0 ? at : at - lead))]
-    .map(([at, own]) => bucketPoint(at, own.map(({ value }) => value)))
-    .map((bar) => ({ ...bar, value: kind === "sum" ? bar.sum : uses.get(bar.at) ?? 0 }));
-}
-
-function dataOf(source: PlotSource, range: PlotRange, devices: readonly DeviceReadings[]) {
-  const [all, points] = [devices.flatMap(({ readings }) => readings), devices.map(pointsOf)];
-  const isText = all.length > 0 && points.flat().length === 0;
-  const isState = all.length > 0 && all.every(([, value]) => isStateValue(value));
-  const kind = isText
-    ? "state"
-    : knownKind(source) ?? (isState ? "state" : guessKind(source, points));
-  const first = Math.min(state.me.now_ms, ...points.flatMap((own) => own[0]?.at ?? []));
-  const per = hasBars(kind) ? periodFor(timesOf(range)[1] - first, range.per) : undefined;
-  const guesses = new Set<CounterGuess>();
-  const traces = devices.map(({ name, readings, lastTimes, totals }, i) => ({
-    name,
-    lastTimes,
-    totals,
-    points: per ? barsOf(points[i], kind, per, figureOf(source), guesses) : points[i],
-    changes: kind === "state"
-      ? withoutRepeats(readings.map(([at, value]) => [at, `${value}`]))
-      : [],
-  })).filter(({ points, changes }) => points.length + changes.length > 0)
-    .sort((a, b) => a.name.localeCompare(b.name));
-  const names = traces.map(({ name }) => name);
-  const notes = noteOnGuesses(guesses).map(withMenuHint);
-  return { kind, field: source.field, traces, names, isText, per, notes } satisfies Partial<
-    SourceData
-  >;
+/** Returns the topic as an absent device, if its last message is older than an open range. */
+async function absentTopic({ topic = "" }: PlotSource, range: PlotRange): Promise<AbsentDevice[]> {
+  if (range.to !== undefined) return [];
+  const { message } = await askInTime<TopicFields>(withQuery("messages/last", { topic }));
+  const lastAt = Date.parse(message?.at ?? "");
+  const isStale = isSilence(state.me.now_ms - lastAt, []);
+  return lastAt < timesOf(range)[0] ? [{ name: topic, lastAt, isStale }] : [];
 }
 
 /** The first bar must not lack the start of its period. */
@@ -159,6 +53,7 @@ interface DeviceSeries {
   readonly values: readonly number[];
   readonly changes: readonly StateChange[];
   readonly last_times: readonly number[];
+  readonly pauses: readonly { from: number; to: number | null; silent_after_ms: number }[];
 }
 
 interface ChannelSeries extends DeviceSeries {
@@ -179,6 +74,7 @@ async function fromChannel(source: PlotSource, range: PlotRange): Promise<Source
       field: field || undefined,
       ...askedRange(source, range),
       changes: 1,
+      pauses: 1,
       devices: 1,
     }),
   );
@@ -198,12 +94,19 @@ async function fromChannel(source: PlotSource, range: PlotRange): Promise<Source
   );
   const hasStates = count === 0 || numbers.kind === "state" || isState && !source.kind;
   const most = body.devices ? POINTS_PER_DEVICE : MOST_CHANGES;
-  const states = devices.map(({ name = topic, changes, last_times }) => (
-    { name, readings: changes.slice(-most), lastTimes: last_times }
-  ));
+  // The end of an answer that took too long is missing, and no silence.
+  const end = body.complete ? Math.min(timesOf(range)[1], state.me.now_ms) : -Infinity;
+  const states = devices.map(({ name = topic, changes, last_times, pauses }) => ({
+    name,
+    readings: changes.slice(-most),
+    lastTimes: last_times,
+    silences: pauses.filter(({ from, to, silent_after_ms }) => (to ?? end) - from > silent_after_ms)
+      .map(({ from, to }) => ({ from, to: to ?? Infinity })),
+  }));
   return {
     ...hasStates ? dataOf({ ...named, kind: "state" }, range, states) : { ...numbers, isThinned },
     fields: body.fields,
+    absent: body.records === 0 ? await absentTopic(source, range) : [],
     empty: body.records === 0
       ? "The channel has no record of this topic in this range."
       : "The records in this range have no number to plot.",
@@ -250,6 +153,7 @@ async function fromRows(source: PlotSource, range: PlotRange): Promise<SourceDat
   const data = dataOf(source, range, devices);
   return {
     ...data,
+    absent: rows.length === 0 ? await absentTopic(source, range) : [],
     empty: `The table has no value of ${field} in this range.`,
     about: `The table has no figures of ${field}, so no rollup keeps it. The plot reads the rows.`,
     notes: next === null
@@ -280,9 +184,13 @@ async function fromLive(source: PlotSource, range: PlotRange): Promise<SourceDat
   }
   seen.delete(topic);
   if (seen.set(topic, messages).size > MOST_LIVE_TOPICS) seen.delete(seen.keys().next().value!);
-  const devices = devicesIn(source, messages);
+  const data = dataOf(source, range, devicesIn(source, messages));
+  // A page that is hidden or paused misses messages, which is no silence.
+  const missed = messages.filter(({ count }, i) => count > messages[i - 1]?.count + 1);
+  const isSeen = ({ from, to }: TimeSpan) => !missed.some(({ at }) => at > from && at <= to);
   return {
-    ...dataOf(source, range, devices),
+    ...data,
+    traces: data.traces.map((trace) => ({ ...trace, silences: trace.silences?.filter(isSeen) })),
     fields: [...new Set(messages.flatMap(({ values }) => [...values.keys()]))],
     empty: `No message with ${field} has arrived yet.`,
     about: "Live, since you opened this topic.",

@@ -6,6 +6,7 @@ import {
 } from "../../src/operations/topics/measurements.ts";
 import type { Cells } from "../open_table.ts";
 import type { Query } from "../state.ts";
+import type { TimeSpan } from "./picture.ts";
 import type { Period, PlotSource, ValueKind } from "./plot.ts";
 
 /** A reading, or the figures of a bucket. A bar's `value` is its use, and a line's a mean. */
@@ -15,12 +16,16 @@ export interface TracePoint {
   readonly count: number;
   readonly min: number;
   readonly max: number;
+  /** Only a counter's bars need this. */
+  readonly first?: number;
   readonly last: number;
   readonly sum: number;
   /** The bucket's true start, which is not `at` for a day of another time zone. */
   readonly start?: number;
   /** The figures of all readings but the one that stands out, if the rows were asked for them. */
   readonly others?: TracePoint;
+  /** True for a counter's bar if the hour or day before it is known to have no readings. */
+  readonly followsGap?: boolean;
 }
 
 export type StateChange = readonly [at: number, state: string];
@@ -30,6 +35,8 @@ export interface Trace {
   readonly name: string;
   readonly points: readonly TracePoint[];
   readonly changes: readonly StateChange[];
+  /** The times in which the state is unknown. The last may end at `Infinity`. */
+  readonly silences?: readonly TimeSpan[];
   /** The times of the newest readings, unless the values are a table's column. */
   readonly lastTimes?: readonly number[];
   /** The figures of all readings, if the points do not show them. */
@@ -40,6 +47,14 @@ export interface Trace {
   readonly birthTopic?: string;
 }
 
+/** A device whose last reading is older than the range. */
+export interface AbsentDevice {
+  readonly name: string;
+  readonly lastAt: number;
+  /** True if its next reading is known to be overdue. */
+  readonly isStale: boolean;
+}
+
 export interface SourceData {
   readonly kind: ValueKind;
   readonly field: string;
@@ -48,6 +63,7 @@ export interface SourceData {
   readonly names: readonly string[];
   /** The route that lists a table's devices, and the name of each row's line. */
   readonly devices?: { readonly route: string; nameOf(row: Cells): string };
+  readonly absent?: readonly AbsentDevice[];
   /** True if the field is text, and so can only be a state. */
   readonly isText?: boolean;
   /** The length of a measurement's buckets. Without it, each point is a reading. */
@@ -77,7 +93,16 @@ export function withMenuHint(note: string): string {
 export function bucketPoint(at: number, readings: readonly number[]): TracePoint {
   const [count, sum] = [readings.length, readings.reduce((a, b) => a + b)];
   const [min, max] = [Math.min(...readings), Math.max(...readings)];
-  return { at, value: sum / count, count, sum, min, max, last: readings[count - 1] };
+  return {
+    at,
+    value: sum / count,
+    count,
+    sum,
+    min,
+    max,
+    first: readings[0],
+    last: readings[count - 1],
+  };
 }
 
 /** Leaves out the changes that repeat the state before them. */

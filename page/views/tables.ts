@@ -16,7 +16,7 @@ import {
   timeOf,
 } from "../open_table.ts";
 import { fieldChoice } from "../plot/controls.ts";
-import { sourceIn } from "../plot/plot.ts";
+import { NO_LABELS, sourceIn } from "../plot/plot.ts";
 import { plotSectionOf } from "../plot/section.ts";
 import { storedRows } from "../rows.ts";
 import { feed, place, setQuery, state, withQuery } from "../state.ts";
@@ -75,6 +75,9 @@ const TABLES: List<TableRow> = {
   ],
 };
 
+/** The parts of the address that no longer hold when other devices are chosen. */
+const OTHER_DEVICES = { line: undefined, before: undefined, ...NO_LABELS };
+
 function seriesSection(open: OpenTable): Content {
   const found = plottable(open);
   const { fields = [], others = [], first = others[0] } = found ?? {};
@@ -107,7 +110,7 @@ function groupChoice({ columns }: TableRow, { items: [by], bySender }: OpenTable
       value: by ?? "",
       "aria-label": "Series",
       onchange: ({ target }: FieldEvent) =>
-        setQuery({ by: target.value, is: undefined, line: undefined, before: undefined }),
+        setQuery({ by: target.value, is: undefined, ...OTHER_DEVICES }),
     },
     h("option", { value: "" }, each),
     texts.map(({ name }) => h("option", { value: name }, `${each} and ${name}`)),
@@ -120,8 +123,7 @@ function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Co
     [row._topic, ...items.flatMap((item) => row[item] ?? [])].join(" · ");
   const link = (row: Cells) => {
     const is = row[items[0]] ?? undefined;
-    const onclick = () =>
-      setQuery({ topic: String(row._topic), is, line: undefined, before: undefined });
+    const onclick = () => setQuery({ topic: String(row._topic), is, ...OTHER_DEVICES });
     return h("button.plain.name", { onclick, title: nameOf(row) }, h("bdi", null, nameOf(row)));
   };
   const cell = (row: Cells, name: string) => {
@@ -235,8 +237,7 @@ export function tablesView(): Content {
       setQuery({
         topic: target.value || undefined,
         is: undefined,
-        line: undefined,
-        before: undefined,
+        ...OTHER_DEVICES,
       }),
   });
   return [

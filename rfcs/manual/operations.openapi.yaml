@@ -556,6 +556,7 @@ paths:
         - {name: field, in: query, schema: {type: string}}
         - {name: points, in: query, schema: {type: integer}}
         - {name: changes, in: query, description: "With any value, the answer also lists the times at which the field changes.", schema: {type: string}}
+        - {name: pauses, in: query, description: "With any value and changes, the answer also lists the silences of a device that regularly repeats its state. The last has no end, and is a silence once it is longer than its silent_after_ms.", schema: {type: string}}
       responses:
         "200":
           description: The answer.
@@ -574,6 +575,7 @@ paths:
                   times: {type: array, items: {}}
                   values: {type: array, items: {}}
                   changes: {type: array, items: {}}
+                  pauses: {type: array, items: {}}
                   took_ms: {type: number}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
@@ -1123,6 +1125,7 @@ paths:
           description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."
           schema: {type: object, additionalProperties: {type: string}}
         - {name: limit, in: query, description: The newest changes of each series., schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
+        - {name: _runs, in: query, description: "With any value, a long pause also begins a row. _last_ms is the time of the state's last reading before the next row, and a pause after it that is longer than _silent_after_ms is a silence. That is 0 if the device does not regularly repeat the state, and null if the range has too few readings to tell.", schema: {type: string}}
       responses:
         "200":
           description: The answer.
@@ -1155,6 +1158,7 @@ paths:
         - {name: by, in: query, description: "Columns that tell one topic's devices apart. <column>.eq= selects by them.", schema: {type: string}}
         - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
         - {name: has, in: query, description: A column in which a device must have a value., schema: {type: string}}
+        - {name: _runs, in: query, description: "With any value and has, each of row_marks lists the recent states of that column in silent_after_ms, each with the pause that makes it unknown, or 0.", schema: {type: string}}
         - {name: sort, in: query, description: "A column or _time. A leading - reverses the order.", schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 200, default: 50}}
       responses:

@@ -264,10 +264,11 @@ class Inquiry {
 
   /** Returns the rows in which the only value changes, after the state that each series began with. */
   async changes(): Promise<QueryResult> {
-    const { by, values: [present], from, limit = Infinity } = this.query;
+    const { by, values: [present], from, limit = Infinity, withRepeats } = this.query;
     const scan = { ...this.#scan, present };
     const before = { ...scan, from: undefined, to: from, newestBy: by };
     const result = await this.readings(from === undefined ? [scan] : [scan, before]);
+    if (withRepeats) return result;
     return { ...result, batches: changesIn(result.batches, from ?? EARLIEST, limit) };
   }
 

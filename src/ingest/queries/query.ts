@@ -32,6 +32,8 @@ export interface TableQuery {
   readonly figures: readonly Figure[];
   /** The most rows of each series, in a query for changes. */
   readonly limit?: number;
+  /** If true, a query for changes also returns every repeat, and leaves `limit` to its caller. */
+  readonly withRepeats?: boolean;
   /** Extra columns whose values are read from the stored JSON payloads. */
   readonly keys?: readonly Column[];
 }

@@ -8,10 +8,11 @@ import type { QueryResult, TableQuery } from "../../ingest/queries/query.ts";
 import { compareGroups } from "../../ingest/queries/tally.ts";
 import { type Cell, type IngestStore, LONGEST_CELL } from "../../storage/ingest.ts";
 import { isSilence } from "../topics/measurements.ts";
+import { ENOUGH_READINGS, StateRuns } from "../topics/state_runs.ts";
 import { BadParameter, readLimit, single, splitKeys } from "./parameters.ts";
 import { RecentReader, type RecentRow, type RecentRows } from "./recent_rows.ts";
 
-const OWN_PARAMETERS = ["sort", "has", "limit"];
+const OWN_PARAMETERS = ["sort", "has", "limit", "_runs"];
 const PARAMETERS = ["topic", "by", "time", ...OWN_PARAMETERS];
 
 const DEVICES = 50;
@@ -36,6 +37,8 @@ interface CellMarks {
   readonly booleans: Set<string>;
   /** The value is from the sender's birth, and older data may have changed it. */
   readonly ofBirth: Set<string>;
+  /** With `_runs`, the recent states of the column `has`, and the pause that makes each unknown. */
+  silentAfter?: [state: Cell, ms: number][];
 }
 
 /** Returns the parameters of the query for each device's last row. */
@@ -83,7 +86,11 @@ export class DeviceList {
       total: this.#total,
       booleans: [...booleans.difference(this.#notBoolean)],
       row_marks: this.#listed.map((row) => this.#marksOf(row))
-        .map(({ booleans, ofBirth }) => ({ booleans: [...booleans], of_birth: [...ofBirth] })),
+        .map(({ booleans, ofBirth, silentAfter }) => ({
+          booleans: [...booleans],
+          of_birth: [...ofBirth],
+          silent_after_ms: silentAfter,
+        })),
       took_ms: tookMs,
     };
   }
@@ -109,6 +116,7 @@ export class DeviceList {
     }
     await this.#complete(rows);
     this.#listed = rows.filter((row) => !lacks(row, wanted)).sort(order).slice(0, limit);
+    if (has !== undefined && parameters.has("_runs")) await this.#noteRepeats(has);
     const batches = ReadableStream.from([this.#listed]);
     const columns = [...last.columns, "_silent", ...this.query.bySender ? ["_dead"] : []];
     const { source, notes } = last;
@@ -158,6 +166,32 @@ export class DeviceList {
     }
     const searchUntil = performance.now() + LONGEST_SEARCHES_MS;
     for (const [row, birth] of births) await this.#fillFromBirth(row, birth, searchUntil);
+  }
+
+  /** Finds out whether each listed device regularly repeats the state in a column. */
+  async #noteRepeats(name: string): Promise<void> {
+    const column = this.#columns.get(name);
+    const until = performance.now() + LONGEST_MS;
+    for (const [topic, devices] of Map.groupBy(this.#listed, (row) => String(row[1]))) {
+      for (const each of [FEWEST_ROWS, ENOUGH_READINGS]) {
+        if (column === undefined || performance.now() > until) return;
+        const recent = await this.#reader.of(topic, Math.min(ROWS_OF_ALL, each * devices.length));
+        let hasRepeats = false;
+        for (const row of devices) {
+          const runs = new StateRuns<Cell>();
+          let last: Cell = null;
+          for (const { at, values } of this.#own(row, recent.rows).sort((a, b) => a.at - b.at)) {
+            const cell = values.cell(column);
+            if (cell === null) continue;
+            hasRepeats ||= cell === last;
+            last = cell;
+            runs.add(at, typeof cell === "string" ? cell.slice(0, LONGEST_CELL) : cell);
+          }
+          this.#marksOf(row).silentAfter = [...runs.silentAfterByState()];
+        }
+        if (recent.isAll || !hasRepeats) break;
+      }
+    }
   }
 
   #marksOf(row: DeviceRow): CellMarks {

@@ -44,7 +44,7 @@ export const PARAMETERS_OF = {
   rows: ["topic", "from", "to", "before", "limit"],
   last: OF_LAST,
   series: [...OF_LAST, "every", "figures"],
-  changes: [...OF_LAST, "limit"],
+  changes: [...OF_LAST, "limit", "_runs"],
 };
 
 export const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
@@ -108,6 +108,7 @@ export function readTableQuery(
     zone,
     figures,
     limit: kind === "changes" ? readLimit(parameters, MOST_CHANGES, MOST_CHANGES) : undefined,
+    withRepeats: kind === "changes" && parameters.has("_runs"),
   };
 }
 

@@ -39,6 +39,7 @@ import {
   withTopicForSender,
 } from "./parameters.ts";
 import { readQuery, rowsResponse } from "./rows.ts";
+import { asRuns } from "./runs.ts";
 import type { TopicsRoute } from "../topics/route.ts";
 import type { KeptSpan } from "../../ingest/maintenance/undo.ts";
 import type { OperationsCore } from "../core.ts";
@@ -142,7 +143,8 @@ export class TableRoutes {
       : undefined;
     const { range, untimed } = await notesOnTimes(store, ingest.tables[place], tableQuery);
     const found = await ingest.queries.ask(tableQuery, () => request.progress());
-    const answer = await devices?.of(found) ?? found;
+    const answer = await devices?.of(found) ??
+      (tableQuery.withRepeats ? asRuns(found, tableQuery) : found);
     const presentation = {
       table: name,
       types: typesOf(table),

@@ -23,7 +23,7 @@ const FAVOURITES = [
 ];
 
 /** No shorter pause counts as silence. */
-const SHORTEST_SILENCE_MS = 600_000;
+export const SHORTEST_SILENCE_MS = 600_000;
 
 /** The silence of a device with too few rows to have a habit. Many report only once a day. */
 const UNKNOWN_SILENCE_MS = 25 * 3_600_000;
@@ -67,12 +67,16 @@ export function longestUsualPause(pauses: readonly number[]): number {
   return 5 * pauses.toSorted((a, b) => a - b)[Math.floor(0.9 * (pauses.length - 1))];
 }
 
-/** Returns true if a pause is too long for a device that has reported at these rising times. */
-export function isSilence(pauseMs: number, times: readonly number[]): boolean {
+/** Returns the longest pause that is no silence, for a device that has reported at these rising times. */
+export function silenceAfter(times: readonly number[]): number {
   // Messages within a second are one report.
   const pauses = times.slice(1).map((each, i) => each - times[i]).filter((ms) => ms >= 1_000);
   const longest = pauses.length < 3 ? UNKNOWN_SILENCE_MS : longestUsualPause(pauses);
-  return pauseMs > Math.max(SHORTEST_SILENCE_MS, longest);
+  return Math.max(SHORTEST_SILENCE_MS, longest);
+}
+
+export function isSilence(pauseMs: number, times: readonly number[]): boolean {
+  return pauseMs > silenceAfter(times);
 }
 
 function rankOf(name: string): number {

@@ -267,7 +267,7 @@ export class TopicRequest {
     const most = Math.max(2, wholeNumber(this.request.query, "points", MOST_POINTS) ?? MOST_POINTS);
     const { query } = this.request;
     const newSeries = (points: number) =>
-      new FieldSeries(points, Math.min(to, this.#now), query.has("changes"));
+      new FieldSeries(points, Math.min(to, this.#now), query.has("changes"), query.has("pauses"));
     const sample = query.has("devices") ? await this.#sample() : [];
     const by = deviceFields(this.#topic, sample.map(({ payload }) => valuesIn(payload)));
     const [all, devices] = [newSeries(most), new Map<string, FieldSeries>()];

@@ -1,0 +1,82 @@
+/** Which pauses of a device make its state unknown. */
+import assert from "node:assert/strict";
+import * as fc from "fast-check";
+import { StateRuns } from "../../src/operations/topics/state_runs.ts";
+import { seeded } from "../support/random.ts";
+
+const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
+
+/** Returns the start and the end of each silence. */
+function silences(readings, end: number) {
+  const states = new StateRuns();
+  for (const [at, state] of readings.toSorted(([a], [b]) => a - b)) states.add(at, state);
+  return states.runs().flatMap(({ lastAt, silentAfterMs }, i, all) => {
+    const to = all[i + 1]?.from ?? end;
+    return silentAfterMs && to - lastAt > silentAfterMs ? [[lastAt, to]] : [];
+  });
+}
+
+const every = (ms: number, from: number, to: number, state) =>
+  Array.from({ length: Math.floor((to - from) / ms) + 1 }, (_, i) => [from + i * ms, state]);
+
+/** A door is opened for half a minute at these minutes of each of five days. */
+const door = (minutes: readonly number[]) =>
+  [0, 1, 2, 3, 4].flatMap((day) => minutes.map((minute) => day * DAY + minute * MINUTE + 7_000))
+    .flatMap((at) => [[at, "open"], [at + 30 * SECOND, "closed"]]);
+
+const openings = fc.uniqueArray(fc.integer({ min: 7 * 60, max: 21 * 60 }), {
+  minLength: 2,
+  maxLength: 60,
+});
+
+Deno.test("a device that repeats its state is unknown in each silence, and only then", async () => {
+  const periods = fc.constantFrom(5 * SECOND, MINUTE, 5 * MINUTE, HOUR, DAY);
+  const property = fc.property(periods, fc.integer({ min: 2, max: 400 }), (ms, stay) => {
+    const gap = Math.max(6 * ms, 11 * MINUTE);
+    const [died, back] = [1_500 * ms, 1_500 * ms + gap];
+    const readings = [...every(ms, 0, died, ""), ...every(ms, back, back + died, "")]
+      .map(([at], i) => [at, Math.floor(i / stay) % 2 ? "on" : "off"]);
+    const last = back + died;
+    assert.deepEqual(silences(readings, last + 4 * ms), [[died, back]]);
+    assert.deepEqual(silences(readings, last + gap).at(0), [died, back]);
+    assert.deepEqual(silences(readings.slice(0, 1_501), back), [[died, back]]);
+  });
+  await fc.assert(property, { seed: seeded("silences").seed, numRuns: 60 });
+});
+
+Deno.test("a door keeps its state, unless a regular heartbeat ends", async () => {
+  const property = fc.property(openings, (minutes) => {
+    const changes = door(minutes);
+    const closedAt = (times: number[]) => times.map((at) => [at, "closed"]);
+    const bursts = changes.flatMap(([at, state]) => every(2 * SECOND, at, at + 8 * SECOND, state));
+    const uneven = closedAt(
+      [0, 1, 2, 3, 4].flatMap((day) =>
+        [1, 9, 30, 100, 350].map((minute) => day * DAY + minute * MINUTE)
+      ),
+    );
+    const reconnects = every(30 * SECOND, 4 * DAY + 22 * HOUR, 4.93 * DAY, "closed");
+    for (const more of [[], bursts, uneven, reconnects]) {
+      assert.deepEqual(silences([...changes, ...more], 9 * DAY), []);
+    }
+    const hourly = [...changes, ...every(HOUR, 0, 5 * DAY, "closed")];
+    assert.deepEqual(silences(hourly, 5 * DAY + 4 * HOUR), []);
+    assert.deepEqual(silences(hourly, 9 * DAY), [[5 * DAY, 9 * DAY]]);
+  });
+  await fc.assert(property, { seed: seeded("doors").seed, numRuns: 60 });
+});
+
+Deno.test("a state that is never repeated holds, and a slower pace is no silence", () => {
+  const motion = [0, 1, 2, 3].flatMap((day) => [
+    ...every(MINUTE, day * DAY, day * DAY + HOUR, "true"),
+    [day * DAY + HOUR + MINUTE, "false"],
+  ]);
+  assert.deepEqual(silences(motion, 9 * DAY), []);
+  const online = every(MINUTE, 0, DAY, "online");
+  assert.deepEqual(silences([...online, [DAY + 9_000, "offline"]], 2 * DAY), []);
+  assert.deepEqual(silences([...online, [DAY + 9_000, "fault"]], 2 * DAY), [[
+    DAY + 9_000,
+    2 * DAY,
+  ]]);
+  const faster = [...every(HOUR, 0, 3 * DAY, "off"), ...every(MINUTE, 3 * DAY, 4 * DAY, "off")];
+  assert.deepEqual(silences(faster, 4 * DAY), []);
+});
