@@ -71,7 +71,7 @@ export function absentDevices({ absent = [], traces }: SourceData): Content {
         h(
           "p.about.absent",
           null,
-          hasOthers ? [h("bdi", null, name), " has sent"] : "The device has sent",
+          hasOthers ? [h("bdi", null, name), " has"] : "The device has",
           ` no reading since ${fullTime(lastAt)}.`,
           isStale && staleBadge(lastAt),
         )

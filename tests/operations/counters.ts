@@ -297,6 +297,21 @@ export async function assertCounters(
     assert.equal((await site.request("ingest/plain/changes")).status, 400);
   });
 
+  await t.step("runs tell when a device that repeats its state was silent", async () => {
+    const hours = [0, 1, 2, 3, 4, 5, 6, 7, 8, 20, 21];
+    await site.publish(
+      ...hours.map((i) => ["plain/k/pump", { ts: STARTS[0] + i * HOUR, mode: "on" }] as const),
+    );
+    const asked = "topic=plain/k/pump&_runs=1";
+    const { rows } = await site.get(`ingest/plain/changes?values=mode&${asked}`);
+    const silences = rows.filter((row, i) =>
+      Date.parse(rows[i + 1]?.time) - row._last_ms > row._silent_after_ms
+    );
+    assert.deepEqual(silences.map((row) => row._last_ms), [STARTS[0] + 8 * HOUR]);
+    const { row_marks } = await site.get(`ingest/plain/devices?has=mode&${asked}`);
+    assert.deepEqual(row_marks[0].silent_after_ms, [["on", 5 * HOUR]]);
+  });
+
   await t.step("devices have each column's newest value, in the order asked for", async () => {
     const ts = Date.now();
     await site.publish(

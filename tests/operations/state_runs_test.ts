@@ -65,7 +65,7 @@ Deno.test("a door keeps its state, unless a regular heartbeat ends", async () =>
   await fc.assert(property, { seed: seeded("doors").seed, numRuns: 60 });
 });
 
-Deno.test("a state that is never repeated holds, and a slower pace is no silence", () => {
+Deno.test("a state that is never repeated holds, and an earlier, slower pace is no silence", () => {
   const motion = [0, 1, 2, 3].flatMap((day) => [
     ...every(MINUTE, day * DAY, day * DAY + HOUR, "true"),
     [day * DAY + HOUR + MINUTE, "false"],
