@@ -65,11 +65,17 @@ function csvOf(lines: readonly DrawnLine[]): string {
   return csvHeader(["time", ...columns.map(([name]) => name)], SPREADSHEET) + texts.join("");
 }
 
-export function plotExportButton(lines: readonly DrawnLine[], all: readonly SourceData[]): Content {
+/** @param marks the sentences on what the charts mark, which a file cannot show */
+export function plotExportButton(
+  lines: readonly DrawnLine[],
+  all: readonly SourceData[],
+  marks: readonly string[],
+): Content {
   const onclick = () => {
     const hidden = all.flatMap(({ names }) => names).length > lines.length;
     const told = [
       ...all.flatMap(({ about, notes }) => [about, ...notes]),
+      ...marks,
       hidden ? "It lacks the hidden lines." : "",
     ];
     const name = [lines[0]?.source.topic ?? lines[0]?.source.table, all[0].field].join(" ");

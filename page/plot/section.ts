@@ -128,7 +128,12 @@ export function plotSectionOf(
         null,
         pinButton(plot, all, labels),
         addButton(plot),
-        groups.length > 0 && plotExportButton(groups.flatMap(({ drawn }) => drawn), all),
+        groups.length > 0 &&
+          plotExportButton(
+            groups.flatMap(({ drawn }) => drawn),
+            all,
+            groups.flatMap(({ picture }) => picture.note ?? []),
+          ),
         table && !first.source &&
           ruleButton(table, { field: first.field, kind: data?.kind, value }),
       ),
