@@ -48,7 +48,7 @@ function keepRecent(list: number[], value: number): void {
 }
 
 /** The pauses between a device's repeats. */
-class Repeats {
+class RepeatPauses {
   readonly #pauses: number[] = [];
   #count = 0;
 
@@ -84,10 +84,10 @@ export class StateRuns<State = string> {
   readonly #runs: OpenRun<State>[] = [];
   /** The times of the newest reports. Messages within a second are one report. */
   readonly #times: number[] = [];
-  readonly #ofState = new Map<State, Repeats>();
-  readonly #ofDevice = new Repeats();
+  readonly #ofState = new Map<State, RepeatPauses>();
+  readonly #ofDevice = new RepeatPauses();
   /** The pauses before all reports, which are alike if the device is polled. */
-  readonly #polls = new Repeats();
+  readonly #polls = new RepeatPauses();
   #wasRepeat = false;
   #readings = 0;
   #repeats = 0;
@@ -169,7 +169,7 @@ export class StateRuns<State = string> {
     // A change may come at any time between two heartbeats, so the pause after it shows nothing.
     if (this.#wasRepeat) {
       this.#ofDevice.add(pauseMs);
-      if (!this.#ofState.has(state)) this.#ofState.set(state, new Repeats());
+      if (!this.#ofState.has(state)) this.#ofState.set(state, new RepeatPauses());
       this.#ofState.get(state)!.add(pauseMs);
       if (this.#ofState.size > MOST_STATES) {
         this.#ofState.delete(this.#ofState.keys().next().value!);
