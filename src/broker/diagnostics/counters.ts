@@ -96,10 +96,11 @@ export const BROKER_COUNTERS = {
     metric: "saguin_broadcast_unmatched_total",
     help: "Publishes matching no channel and no subscription.",
   }),
-  storeAfter: labelled<"direct" | "stored_late" | "stored">({
+  storeAfter: labelled({
     metric: "saguin_store_after_messages_total",
     help: "Publishes that broker.session.store_after concerns, by the way that they took.",
     label: "way",
+    values: ["direct", "stored", "stored_late"],
   }),
   deliveriesDropped: counter({
     metric: "saguin_deliveries_dropped_total",
