@@ -24,6 +24,7 @@ import { latest } from "./features/latest.ts";
 import { mixed } from "./features/mixed.ts";
 import { queue } from "./features/queue.ts";
 import { retained } from "./features/retained.ts";
+import { storeAfter } from "./features/store_after.ts";
 import { topics } from "./features/topics.ts";
 import { waitingRows } from "./features/waiting_rows.ts";
 import { webhooks } from "./features/webhooks.ts";
@@ -62,9 +63,10 @@ export const FAULTS: readonly Fault[] = [
 const LAST_FAULT_CHANCE = 0.3;
 const GATEWAY_CHANCE = 0.4;
 const WAITING_CHANCE = 0.7;
+const STORE_AFTER_CHANCE = 0.5;
 const HTTP_CHANCE = 0.9;
 
-/** @param withHttp false for an executable that has no HTTP features and no waiting rows */
+/** @param withHttp false for an executable that has no HTTP features, waiting rows or `store_after` */
 export function planOf(seed: number, withHttp = true): Plan {
   const drawn = drawPlan(seed, FEATURES, FAULTS);
   const hasHttp = withHttp && randomFor(seed, "http").chance(HTTP_CHANCE);
@@ -75,6 +77,9 @@ export function planOf(seed: number, withHttp = true): Plan {
   const waits = withHttp && drawn.features.includes(ingest) &&
     randomFor(seed, waitingRows.name).chance(WAITING_CHANCE);
   if (waits) added.push(waitingRows);
+  if (withHttp && randomFor(seed, storeAfter.name).chance(STORE_AFTER_CHANCE)) {
+    added.push(storeAfter);
+  }
   const plan = { ...drawn, features: [...drawn.features, ...added] };
   // Only PostgreSQL has a lease and only SQLite a file, so their faults come last, by their own draw.
   const last = plan.faults.reduce((on, fault) => fault.leavesOn?.(on) ?? on, plan.provider);

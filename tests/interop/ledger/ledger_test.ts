@@ -3,7 +3,7 @@
  *
  * SAGUIN_SEED repeats runs (one seed, or several with commas). SAGUIN_LEDGER_MINUTES runs fresh seeds
  * for so long, and a campaign does that for twenty minutes. SAGUIN_LEDGER_HTTP=no leaves out the HTTP
- * features, which the releases do not have.
+ * features, waiting rows and `store_after`, which a release may not have.
  */
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../../support/campaign.ts";
@@ -71,6 +71,14 @@ Deno.test("the fixed seeds bring waiting rows together with every fault that a t
   const met = new Set(SEEDS.flatMap((seed) => pairsOf(planOf(seed))));
   const wanted = allPairs().filter((pair) => pair.startsWith("ingest and "))
     .map((pair) => pair.replace("ingest", "waiting rows"));
+  assert.deepEqual(wanted.filter((pair) => !met.has(pair)), [], "add a seed that has these");
+});
+
+Deno.test("the fixed seeds bring store_after under dense traffic to restarts and to a full store", () => {
+  const met = new Set(SEEDS.flatMap((seed) => pairsOf(planOf(seed))));
+  const wanted = ["kill", "stop", "full disk", "max_bytes"].map((name) =>
+    `store_after and ${name}`
+  );
   assert.deepEqual(wanted.filter((pair) => !met.has(pair)), [], "add a seed that has these");
 });
 

@@ -17,6 +17,11 @@ const LOG_LINES = 25;
  */
 export async function play(plan: Plan, server: Server): Promise<string> {
   await using store = await Store.create(plan.provider, server);
+  return await playOn(plan, store);
+}
+
+/** As `play`, on a store that the caller has made. */
+export async function playOn(plan: Plan, store: Store): Promise<string> {
   await using run = new Run(plan, store);
   const { ledger } = run;
   try {

@@ -10,36 +10,18 @@ import { openDatabase } from "../../support/database.ts";
 import { seeded } from "../../support/random.ts";
 import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
+import { afterEachWay, withEverybody } from "../ledger/faults/each_way.ts";
+import { ordinaryDay } from "../ledger/features/ordinary_day.ts";
+import { storeAfter } from "../ledger/features/store_after.ts";
+import type { Fault } from "../ledger/plan.ts";
+import { playOn } from "../ledger/play.ts";
+import { copyAtCut, makeImage, mounted } from "./card.ts";
 
 /** The default `flush_interval` of 150 ms, and time for the flush itself. */
 const MAY_LOSE_MS = 150 + patient(500);
 /** One topic is in a channel. The broker stores the other only for the subscriber's session. */
 const TOPICS = ["log/reading", "plain/reading"];
 const SUBSCRIBER = { clientId: "app", cleanStart: false, properties: { sessionExpiry: 3_600 } };
-
-function run(program: string, ...args: string[]): void {
-  const { success } = new Deno.Command(program, { args, stderr: "inherit" }).outputSync();
-  assert.ok(success, `${program} ${args.join(" ")}`);
-}
-
-/** Mounts an image. The journal's own timer is long, so that only the broker's flushes count. */
-function mounted(image: string) {
-  const path = Deno.makeTempDirSync({ prefix: "saguin-card-" });
-  run("mount", "-o", "loop,commit=600", image, path);
-  return {
-    database: `${path}/broker.db`,
-    [Symbol.dispose]() {
-      run("umount", path);
-      Deno.removeSync(path);
-    },
-  };
-}
-
-function isFrozen(pid: number): boolean {
-  return [...Deno.readDirSync(`/proc/${pid}/task`)].every(({ name }) =>
-    /^State:\s+T/m.test(Deno.readTextFileSync(`/proc/${pid}/task/${name}/status`))
-  );
-}
 
 /** Publishes numbers one at a time until the connection ends. Returns the time of each PUBACK. */
 async function publishUntilCut(client: WireClient, topic: string, times: number[]): Promise<void> {
@@ -83,7 +65,7 @@ async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: 
       })
     );
   const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
-  run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
+  makeImage(image);
   const times = TOPICS.map((): number[] => []);
   let cutAt: number;
   {
@@ -102,10 +84,8 @@ async function cut(acknowledge: "committed" | "synced", folder: string, loadMs: 
     }));
     await until("acknowledgements", () => times.every(({ length }) => length > 20));
     await sleep(MAY_LOSE_MS + loadMs);
-    broker.signal("SIGSTOP");
     cutAt = performance.now();
-    await until("the broker to freeze", () => isFrozen(broker.pid));
-    run("cp", "--sparse=always", image, copy);
+    await copyAtCut(broker, image, copy);
     await broker.kill();
     for (const load of await loads) {
       assert.doesNotMatch(`${(load as PromiseRejectedResult).reason}`, /a publish was refused/);
@@ -138,7 +118,7 @@ async function cutWaitingRows(acknowledge: "committed" | "synced", folder: strin
       })
     );
   const [image, copy] = [`${folder}/card.img`, `${folder}/copy.img`];
-  run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
+  makeImage(image);
   const times: number[] = [];
   {
     using card = mounted(image);
@@ -154,9 +134,7 @@ async function cutWaitingRows(acknowledge: "committed" | "synced", folder: strin
       times.push(performance.now());
       await sleep(5);
     }
-    broker.signal("SIGSTOP");
-    await until("the broker to freeze", () => isFrozen(broker.pid));
-    run("cp", "--sparse=always", image, copy);
+    await copyAtCut(broker, image, copy);
     await broker.kill();
   }
   using card = mounted(copy);
@@ -178,6 +156,61 @@ async function cutWaitingRows(acknowledge: "committed" | "synced", folder: strin
   assert.equal((await runToEnd(["--check-storage", card.database])).code, 0);
 }
 
+/**
+ * Cuts the power twice on the ledger's ordinary day with `store_after`: while some subscribers have
+ * stopped reading, and while all of them read.
+ */
+async function cutOrdinaryDay(acknowledge: "committed" | "synced", folder: string) {
+  const { seed } = seeded(`power cut with store_after, ${acknowledge}`);
+  let image = `${folder}/card.img`;
+  makeImage(image);
+  using cards = new DisposableStack();
+  let card = cards.use(mounted(image));
+  const store = {
+    kind: "sqlite",
+    get provider() {
+      return { type: "sqlite", file_path: card.database, acknowledge };
+    },
+    check: async () => assert.equal((await runToEnd(["--check-storage", card.database])).code, 0),
+  };
+  const powerCut: Fault = {
+    name: "power cut",
+    async strike(run) {
+      const acknowledged = () => run.ledger.messages.filter((m) => m.state === "acknowledged");
+      const safe = new Set(acknowledged());
+      const safeAt = performance.now() + (acknowledge === "committed" ? MAY_LOSE_MS : 0);
+      while (performance.now() < safeAt) await run.traffic(20);
+      await run.burst();
+      const copy = `${image}.copy`;
+      await copyAtCut(run.broker, image, copy);
+      await run.kill();
+      if (acknowledge === "committed") {
+        // Their PUBACKs may be younger than the flush interval, so nobody is owed them.
+        await run.until("the clients to notice", () => run.clients.every((c) => !c.online));
+        for (const message of acknowledged()) if (!safe.has(message)) message.state = "sent";
+      }
+      card = cards.use(mounted(image = copy));
+      await run.start();
+    },
+  };
+  // QoS 2 holds only if no step of it is lost, and even `synced` waits only for the steps of a publisher.
+  const day = ordinaryDay({ publishQos: acknowledge === "synced" ? 2 : 1, subscribeQos: 1 });
+  const features = [storeAfter, day];
+  const faults = [afterEachWay(powerCut), withEverybody(powerCut)];
+  console.log(await playOn({ seed, provider: "sqlite", features, faults }, store));
+}
+
+async function inRounds(play: (folder: string) => Promise<void>): Promise<void> {
+  for (let round = 0; round < CAMPAIGN; round++) {
+    const folder = Deno.makeTempDirSync({ dir: "/var/tmp", prefix: "saguin-cut-" });
+    try {
+      await play(folder);
+    } finally {
+      Deno.removeSync(folder, { recursive: true });
+    }
+  }
+}
+
 for (
   const [acknowledge, loses, cutOnce] of [
     ["synced", "nothing", cut],
@@ -191,14 +224,20 @@ for (
     { ignore: CAMPAIGN === 1 },
     async () => {
       const random = seeded(`power cut, ${acknowledge}`);
-      for (let round = 0; round < CAMPAIGN; round++) {
-        const folder = Deno.makeTempDirSync({ dir: "/var/tmp", prefix: "saguin-cut-" });
-        try {
-          await cutOnce(acknowledge, folder, random.below(1_500));
-        } finally {
-          Deno.removeSync(folder, { recursive: true });
-        }
-      }
+      await inRounds((folder) => cutOnce(acknowledge, folder, random.below(1_500)));
     },
+  );
+}
+
+for (
+  const [acknowledge, loses] of [
+    ["synced", "nothing"],
+    ["committed", "only its last flush interval"],
+  ] as const
+) {
+  Deno.test(
+    `with store_after, ${acknowledge} loses ${loses} when the power is cut`,
+    { ignore: CAMPAIGN === 1 },
+    () => inRounds((folder) => cutOrdinaryDay(acknowledge, folder)),
   );
 }

@@ -57,6 +57,10 @@ export class MqttPublisher extends MqttClient implements Publisher {
     this.#sendWaiting();
   }
 
+  protected retains({ stream }: Message): boolean {
+    return stream.area.retain === true;
+  }
+
   #sendWaiting(): void {
     while (this.online && this.#waiting.length > 0 && this.#inFlight.size < WINDOW) {
       const message = this.#waiting.shift()!;
@@ -69,14 +73,14 @@ export class MqttPublisher extends MqttClient implements Publisher {
   }
 
   #send(message: Message, packetId: number): void {
-    const { stream: { topic, qos, area }, payload, sends } = message;
+    const { stream: { topic, qos }, payload, sends } = message;
     this.run.ledger.sent(message);
     this.write(encodePublish({
       level: this.level,
       topic: this.prefix + topic,
       payload,
       qos,
-      retain: area.retain,
+      retain: this.retains(message),
       dup: sends > 0,
       packetId,
     }));

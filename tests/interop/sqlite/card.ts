@@ -1,0 +1,39 @@
+/** A loop-mounted ext4 image, whose copy lacks what is only in the page cache, as after a power cut. */
+import assert from "node:assert/strict";
+import type { BrokerProcess } from "../../support/broker_process.ts";
+import { until } from "../../support/wait.ts";
+
+function run(program: string, ...args: string[]): void {
+  const { success } = new Deno.Command(program, { args, stderr: "inherit" }).outputSync();
+  assert.ok(success, `${program} ${args.join(" ")}`);
+}
+
+/** Mounts an image. The journal's own timer is long, so that only the broker's flushes count. */
+export function mounted(image: string) {
+  const path = Deno.makeTempDirSync({ prefix: "saguin-card-" });
+  run("mount", "-o", "loop,commit=600", image, path);
+  return {
+    database: `${path}/broker.db`,
+    [Symbol.dispose]() {
+      run("umount", path);
+      Deno.removeSync(path);
+    },
+  };
+}
+
+function isFrozen(pid: number): boolean {
+  return [...Deno.readDirSync(`/proc/${pid}/task`)].every(({ name }) =>
+    /^State:\s+T/m.test(Deno.readTextFileSync(`/proc/${pid}/task/${name}/status`))
+  );
+}
+
+export function makeImage(image: string): void {
+  run("mkfs.ext4", "-q", "-F", "-b", "4096", image, "256M");
+}
+
+/** Freezes the broker, and copies what has reached its card. The caller then kills the broker. */
+export async function copyAtCut(broker: BrokerProcess, image: string, copy: string): Promise<void> {
+  broker.signal("SIGSTOP");
+  await until("the broker to freeze", () => isFrozen(broker.pid));
+  run("cp", "--sparse=always", image, copy);
+}
