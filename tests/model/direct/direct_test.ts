@@ -7,14 +7,12 @@ import * as fc from "fast-check";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { seeded } from "../../support/random.ts";
 import { run } from "./run.ts";
-import { type Scenario, scenarios } from "./steps.ts";
+import { PUBLISH, type Scenario, scenarios } from "./steps.ts";
 import { type Switch, SWITCHES } from "./switches.ts";
 
 function parameters(name: string, runs: number) {
   return { seed: seeded(name).seed, numRuns: runs * CAMPAIGN };
 }
-
-const PUBLISH = { do: "publish", by: 0, topic: "t/1", qos: 1 } as const;
 
 /** Scenarios in which an earlier broker broke a promise. */
 const CASES: Record<string, Scenario> = {
@@ -46,7 +44,7 @@ Deno.test("I18 order, packet identifiers and PUBACKs hold at each switch between
     (scenario) => run(scenario, true, covered),
   );
   await fc.assert(property, parameters("the direct way", 100));
-  console.log(counts);
+  console.log(counts.entries().map(([name, count]) => `${name}: ${count}`).toArray().join(", "));
   assert.deepEqual(SWITCHES.filter((name) => !counts.has(name)), []);
 });
 

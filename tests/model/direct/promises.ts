@@ -46,6 +46,13 @@ export function checkDelivery(facts: Facts, delivery: Delivery, dup: boolean, re
       check(dup || before.mayLoseDup, "again without DUP");
     }
   }
+  if (!message.written && session.durable && qos > 0 && before === undefined) {
+    // A position says that all older messages were sent, whoever published them.
+    const older = [...session.owed].find(([each, how]) =>
+      how === "durably" && each.qos === 1 && each.written && !session.deliveries.has(each)
+    );
+    check(older === undefined, `unwritten, while ${older?.[0].mark} waits in the log`);
+  }
   const skipped = due.find((each) => each.on !== on && qos > 0 && mustPrecede(each, delivery));
   check(skipped === undefined, `before ${skipped?.message.mark} is sent again`);
 }

@@ -6,7 +6,7 @@ import { Connection } from "./connection.ts";
 import { Disk } from "./disk.ts";
 import { type Client, Facts, type Published } from "./facts.ts";
 import { checkDelivered, checkWaiting, excuse } from "./promises.ts";
-import { KEY_MS, PUBLISHERS, ROLES, type Scenario, type Step, TOPICS } from "./steps.ts";
+import { KEY_MS, PUBLISH, PUBLISHERS, ROLES, type Scenario, type Step, TOPICS } from "./steps.ts";
 import {
   causeOfLateWrite,
   causeOfStoring,
@@ -290,12 +290,11 @@ class Runner {
 
     // Three acknowledgements in time make a session quick again.
     await this.step({ do: "subscribe", who: 0, topic: TOPICS[0], qos: 1, retained: false });
-    const publish = { do: "publish", by: 0, topic: TOPICS[0], qos: 1 } as const;
-    for (let i = 0; i < 3; i++) await this.step(publish);
+    for (let i = 0; i < 3; i++) await this.step(PUBLISH);
     await this.step({ do: "pass", ms: 3_500 });
     const [commits, direct] = [disk.commits, this.#ways.get("direct")];
-    await this.step({ ...publish, turns: 0 });
-    await this.step(publish);
+    await this.step({ ...PUBLISH, turns: 0 });
+    await this.step(PUBLISH);
     await this.step({ do: "pass", ms: 500 });
     if (this.withKey) {
       facts.check(this.#ways.get("direct") === direct + 2, "the direct way is not taken again");

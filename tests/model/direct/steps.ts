@@ -83,6 +83,7 @@ const ordinary = step("publish", { by: publisher, topic, qos: of(1) });
 const ack = step("ack", { who, pick: of<number | "all">(0, 1, 2, "all") });
 const crash = step("crash", { atAnswer: fc.boolean() });
 const RETURN: Step = { do: "return" };
+export const PUBLISH: Step = { do: "publish", by: 0, topic: TOPICS[0], qos: 1 };
 
 /** What may end the wait of a message, or must not. */
 const event = weighted(
@@ -129,6 +130,45 @@ function aimed(event: Step, who: number, by: number): Step {
   return event.by === undefined ? { ...event, who } : { ...event, by };
 }
 
+/** A publish arrives while an earlier one is being stored, or while a session still has a backlog. */
+const race = fc.tuple(
+  who,
+  fc.array(
+    step("publish", { by: of(0), topic: of(TOPICS[0]), qos: of(0, 1, 1), retain: of(true) }),
+    {
+      minLength: 1,
+      maxLength: 4,
+    },
+  ),
+  of<Step[]>([], [], [{ do: "ack", pick: "all" }], [{ do: "restart" }, RETURN, {
+    do: "ack",
+    pick: "all",
+  }]),
+  fc.nat(2),
+  of(0, 1),
+).map(([who, stored, between, turns, by]): Step[] => {
+  const earlier = [...stored, ...between.map((each) => ({ ...each, who }))];
+  return [
+    { do: "hold", who, holds: true },
+    ...earlier.with(-1, { ...earlier.at(-1)!, turns }),
+    { ...PUBLISH, by },
+    { do: "hold", who, holds: false },
+  ];
+});
+
+/** A session subscribes while a message waits for another one, and a start then reads the log. */
+const newcomer = fc.tuple(who, turns, of<Step>({ do: "restart" }, { do: "crash", atAnswer: false }))
+  .map(([who, turns, end]): Step[] => [
+    { do: "unsubscribe", who: who + 1, topic: TOPICS[0] },
+    { do: "hold", who, holds: true },
+    PUBLISH,
+    { do: "subscribe", who: who + 1, topic: TOPICS[0], qos: 1, retained: false, turns },
+    { do: "pass", ms: KEY_MS },
+    end,
+    RETURN,
+    { do: "hold", who, holds: false },
+  ]);
+
 /** A subscriber is away, and for longer than some sessions last. */
 const absence = fc.tuple(who, ordinary, of(250, 3_500)).map(([who, publish, ms]): Step[] => [
   { do: "hold", who, holds: true },
@@ -164,11 +204,14 @@ const mixture = fc.tuple(
 ]);
 
 /** A subscriber takes `ms` for each of several messages. */
-const lag = fc.tuple(who, of(0, 40, 45, 60), fc.integer({ min: 2, max: 7 }))
+const lag = fc.tuple(who, of(0, 40, 50, 60), fc.integer({ min: 2, max: 7 }))
   .map(([who, ms, times]): Step[] => [
+    PUBLISH,
+    // The timer of that message is still running.
+    { do: "pass", ms: 20 },
     { do: "hold", who, holds: true },
     ...Array.from({ length: times }, (): Step[] => [
-      { do: "publish", by: 0, topic: TOPICS[0], qos: 1 },
+      PUBLISH,
       { do: "pass", ms },
       { do: "ack", who, pick: "all" },
     ]).flat(),
@@ -178,6 +221,8 @@ const lag = fc.tuple(who, of(0, 40, 45, 60), fc.integer({ min: 2, max: 7 }))
 const episode = weighted<Step[]>(
   [12, interruption],
   [2, mixture],
+  [3, race],
+  [1, newcomer],
   [1, lag],
   [1, absence],
   [1, step("hold", { who, holds: fc.boolean() }).map((each) => [each])],
