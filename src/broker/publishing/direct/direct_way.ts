@@ -116,7 +116,6 @@ export class DirectWay {
     callback: PublishCallback,
     token: number,
   ): DirectPublication | undefined {
-    if (!recipients.every(({ isUpToDate }) => isUpToDate)) return undefined;
     const size = recordSize(accepted.message);
     const bytes = size + PUBLICATION_BYTES + DELIVERY_BYTES * recipients.length;
     if (this.waiting.bytes + bytes > MOST_WAITING_BYTES) return undefined;
@@ -131,7 +130,7 @@ export class DirectWay {
       const verdict = admit(reader, reader.session, outgoing, grant);
       // The rest of the burst would fill the window again, and pay for a late write each time.
       if (verdict === "full") callback.pace!.goStored(now);
-      if (verdict !== "send") return undefined;
+      if (verdict !== "send" || !reader.isUpToDate) return undefined;
       publication.deliveries.push(new DirectDelivery(publication, reader, grant));
     }
     for (const delivery of publication.deliveries) delivery.send(outgoing);
