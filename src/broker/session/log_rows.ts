@@ -138,6 +138,8 @@ export class LogRows implements WindowSource {
     const entry = newEntry(this, offset, delivery, outgoing.bytes + LOG_ENTRY_BYTES, packetId);
     const needsRow = delivery.qos === 2 || known === undefined || this.#staleRows?.has(packetId);
     const storesFirst = keepsRows && (needsRow || writer.storing);
+    // At QoS 2, a message without a row has never been sent.
+    if (storesFirst && delivery.qos === 1) entry.dup = outgoing.dup;
     if (!(storesFirst ? outbox.reserve(entry) : outbox.send(entry, outgoing.dup))) return undefined;
     const group = assignment?.group;
     this.#unwritten++;
