@@ -6,7 +6,14 @@ import {
   type ServerPacket,
 } from "../../support/mqtt_bytes.ts";
 import { Peer, type Received } from "../peer.ts";
-import { type Client, type Delivery, type Facts, type Published, SessionFacts } from "./facts.ts";
+import {
+  type Client,
+  type Delivery,
+  type Facts,
+  mayHaveExpired,
+  type Published,
+  SessionFacts,
+} from "./facts.ts";
 import { checkAccepted, checkDelivery } from "./promises.ts";
 
 export class Connection {
@@ -22,6 +29,8 @@ export class Connection {
   /** The packet identifier of the last SUBSCRIBE or UNSUBSCRIBE of each topic. */
   readonly #lastChange = new Map<string, number>();
   #lastId = 0;
+  /** When a burst of its publishes last found a window full. */
+  filledWindowAt = -Infinity;
 
   constructor(readonly client: Client, private readonly facts: Facts) {
     this.order = facts.nextEvent();
@@ -158,9 +167,7 @@ export class Connection {
     const { client, facts } = this;
     facts.tell(`  ${client.name} is connected, ${present ? "with" : "without"} its session`);
     facts.check(code === 0, `${client.name} is refused with ${code}`);
-    const awayMs = facts.now() - (client.leftAt ?? Infinity);
-    // The stored time of a disconnect has whole seconds.
-    const mayBeGone = client.session === undefined || awayMs + 1_000 >= client.role.expiry * 1_000;
+    const mayBeGone = client.session === undefined || mayHaveExpired(client, facts.now());
     facts.check(present || mayBeGone, `${client.name} has lost its session`);
     if (!present) client.session?.end();
     if (!present || !client.session) client.session = new SessionFacts(client.role.expiry > 0);

@@ -32,6 +32,36 @@ const CASES: Record<string, Scenario> = {
       { do: "return" },
     ],
   },
+  "a message that must wait for its row after a crash is resent with DUP": {
+    subscribers: ["plain"],
+    steps: [
+      PUBLISH,
+      PUBLISH,
+      { do: "hold", who: 0, holds: true },
+      // Its row has the identifier 3.
+      PUBLISH,
+      { do: "pass", ms: 50 },
+      { do: "restart" },
+      { do: "return" },
+      // The crash leaves it without a row, and its offset computes 3 as well. The next waits behind it.
+      PUBLISH,
+      { ...PUBLISH, by: 1, retain: true, turns: 2 },
+      { do: "crash", atAnswer: true },
+      { do: "return" },
+    ],
+  },
+  "a burst that reaches a Receive Maximum stays on the stored way": {
+    subscribers: ["narrow"],
+    steps: [
+      { do: "hold", who: 0, holds: true },
+      PUBLISH,
+      PUBLISH,
+      PUBLISH,
+      { do: "hold", who: 0, holds: false },
+      { do: "pass", ms: 250 },
+      PUBLISH,
+    ],
+  },
 };
 
 for (const [name, scenario] of Object.entries(CASES)) Deno.test(name, () => run(scenario, true));

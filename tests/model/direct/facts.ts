@@ -90,6 +90,11 @@ export interface Client {
   deniedFrom?: number;
 }
 
+/** The stored time of a disconnect has whole seconds. */
+export function mayHaveExpired({ leftAt = Infinity, role }: Client, now: number): boolean {
+  return now - leftAt + 1_000 >= role.expiry * 1_000;
+}
+
 export class Facts {
   readonly messages = new Map<string, Published>();
   readonly faults: string[] = [];

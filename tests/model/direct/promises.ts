@@ -1,11 +1,13 @@
 /** The promises of `store_after`, as checks on what clients and the disk have seen. */
 import type { Connection } from "./connection.ts";
-import type { Delivery, Facts, Published } from "./facts.ts";
+import { type Delivery, type Facts, mayHaveExpired, type Published } from "./facts.ts";
 
 /** A PUBACK follows the write, or the acknowledgements of all durable sessions. */
 export function checkAccepted(facts: Facts, message: Published): void {
   if (message.written) return;
-  for (const { name, session } of facts.clients) {
+  for (
+    const { name, session } of facts.clients.filter((each) => !mayHaveExpired(each, facts.now()))
+  ) {
     facts.check(
       session?.owed.get(message) !== "durably" || session.deliveries.get(message)?.acknowledged,
       `${message.mark} is answered, but neither written nor acknowledged by ${name}`,
@@ -84,8 +86,8 @@ export function checkWaiting(facts: Facts, connection: Connection, keyMs: number
   );
   check(connection.requests.size === 0 && !connection.peer.leaving, "while its connection waits");
   for (const other of facts.messages.values()) {
-    const isLater = other.from === connection && other.order > message.order ||
-      other.sentOrder! > message.sentOrder!;
+    const isLater = other.order > message.order &&
+      (other.from === connection || other.sentOrder! > message.sentOrder!);
     check(!isLater || !other.written, `although ${other.mark} is written`);
   }
 }

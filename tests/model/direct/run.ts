@@ -20,6 +20,7 @@ import {
 const MOST_WAITED_MS = 200;
 /** The key and `ack_commit_interval` are both over after this time. */
 const ACK_STORED_MS = 500;
+const BURST_MS = 500;
 const TURNS_TO_AN_ANSWER = 12;
 
 const configurations = new Map([undefined, 20, KEY_MS, 150].map((ms) => [
@@ -123,7 +124,13 @@ class Runner {
 
     // Only a step that had the broker to itself is surely the cause of what followed.
     if (isAlone && ways.get("stored_late") > late && lateCause) this.covered(lateCause);
-    if (isAlone && ways.get("stored") > stored && storingCause) this.covered(storingCause);
+    if (isAlone && ways.get("stored") > stored && storingCause) {
+      this.covered(storingCause);
+      // A session without the right would send the message the stored way first.
+      const isBurst = waiting.some(({ from }) => from === message.from) &&
+        !clients.some(({ deniedFrom }) => deniedFrom);
+      if (isBurst && storingCause === "full window") message.from.filledWindowAt = broker.now;
+    }
     if (isAlone && message?.sentFirst) this.#wentFirst(message, waited!, storingCause);
     if (waiting.some(({ accepted }) => accepted === false)) this.covered("refused late");
     if (facts.faults.length > 0) throw new Error([...facts.story, ...facts.faults].join("\n"));
@@ -132,6 +139,10 @@ class Runner {
   #wentFirst(message: Published, waited: number, obstacle: Switch | undefined): void {
     const { facts } = this;
     facts.check(waited <= MOST_WAITED_MS, `${message.mark} waits after ${waited} ms of waiting`);
+    facts.check(
+      facts.now() - message.from.filledWindowAt >= BURST_MS,
+      `${message.mark} is sent first in a burst that has filled a window`,
+    );
     facts.check(
       obstacle === undefined || obstacle === "publisher's pace",
       `${message.mark} is sent first despite the ${obstacle}`,
