@@ -31,6 +31,8 @@ export class CsvLines implements LineFormat {
   #numbers!: NumberReader;
   /** The first time that ends in letters, such as CST, and its last cell alone. */
   #abbreviated: string[] | undefined;
+  /** How many more times end in such letters than do not. */
+  #abbreviatedLead = 0;
 
   /** @param topicNames the columns from which a topic may be built. Add more before `read`. */
   constructor(
@@ -119,7 +121,10 @@ export class CsvLines implements LineFormat {
     }
     for (const times of [this.#times, ...this.#otherTimes.values()]) times.endLearning();
     this.#survey.checkUnits();
-    if (this.#abbreviated) this.#times.requireZoneFor(this.#abbreviated);
+    // A footer or a few such lines are left out like other bad lines, and stop nothing.
+    if (this.#abbreviated && this.#abbreviatedLead > 0) {
+      this.#times.requireZoneFor(this.#abbreviated);
+    }
     return [...found.values()];
   }
 
@@ -141,7 +146,10 @@ export class CsvLines implements LineFormat {
       if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
     }
     const isTaken = topics.takes(topics.of(series));
-    if (isTaken) this.#abbreviated ??= splitAbbreviation(written) && [written, cells[time.at(-1)!]];
+    if (isTaken && splitAbbreviation(written)) {
+      this.#abbreviated ??= [written, cells[time.at(-1)!]];
+      this.#abbreviatedLead++;
+    } else if (isTaken) this.#abbreviatedLead--;
     for (const i of fields) {
       const column = cells[i] ? this.documents.columnOf(names[i]) : undefined;
       if (column === undefined || isNumeric(column) && NO_NUMBER.test(cells[i])) continue;

@@ -41,7 +41,7 @@ Deno.test("an abbreviation of the other season is read as written, with a warnin
 });
 
 Deno.test("an abbreviation without a zone that uses it names the flag", async () => {
-  const london = timed(["2025-01-01 12:00 GMT", "2025-07-01 12:00 BST"]);
+  const london = timed(["2025-01-01 12:00 GMT", "2025-07-01 12:00 BST", "2025-07-02 12:00 BST"]);
   await assert.rejects(read(london, TOPIC), /ends in BST; add --time-zone/);
   const withOffset = await read(timed(["2025-07-01 12:00:00 +0200 CEST"]), TOPIC);
   assert.deepEqual(withOffset.times, parsed("2025-07-01T10:00Z"));
@@ -60,6 +60,14 @@ Deno.test("an abbreviation without a zone that uses it names the flag", async ()
     assert.match(said, new RegExp(`line 2 is left out: .* ends in ${letters}.*--time-zone`));
   }
   assert.match((await read(timed(["2025-02-30 12:00 CET"]), BERLIN)).said, /is no time such as/);
+});
+
+Deno.test("a footer with an abbreviation is left out, and stops no import", async () => {
+  for (const footer of ["2025-07-02 09:00 CEST", "2025-07-02 09:00 CEST,exported"]) {
+    const { times, said } = await read([...timed(["2025-07-01T12:00Z"]), footer], TOPIC);
+    assert.deepEqual(times, parsed("2025-07-01T12:00Z"));
+    assert.match(said, /line 3 is left out/);
+  }
 });
 
 Deno.test("the runtime still has each name that the abbreviations are listed by", () => {
