@@ -28,10 +28,15 @@ function unexplained(bar: TracePoint, next: TracePoint | undefined, per: Period)
 
 /** Returns the use that a bar got with its first reading, unless that is just one more step. */
 function carriedInto(bars: readonly TracePoint[], i: number, per: Period): number {
-  const { value, count, max } = bars[i];
+  const { at, value, count, max } = bars[i];
   if (count === 0) return value;
   const carried = i > 0 ? riseInto(bars[i], bars[i - 1], per) : unexplained(bars[0], bars[1], per);
-  const step = count > 2 ? (value - carried) / (count - 1) : 0;
+  const next = bars[i + 1];
+  // A solar meter may wake up just before a bar ends, so that only the next bar shows its step.
+  const stepOfNext = next?.count > 2 && next.at === startOf(per, at, 1)
+    ? next.value / next.count
+    : 0;
+  const step = count > 2 ? (value - carried) / (count - 1) : stepOfNext;
   return carried > 2 * step + 1e-12 * Math.abs(max) ? carried : 0;
 }
 
@@ -42,12 +47,22 @@ function hasOnlyItsStart(bars: readonly TracePoint[], i: number): boolean {
 }
 
 /**
+ * Returns true if the bars from `i` on hold only the rise since that bar's first reading. So it is
+ * if that reading lies on the bar's start, as those of a meter that is read each month may.
+ */
+function holdOnlyTheirOwn(bars: readonly TracePoint[], i: number): boolean {
+  const use = bars.slice(i).reduce((sum, { value }) => sum + value, 0);
+  const { last } = bars.findLast(({ count }) => count > 0)!;
+  return Math.abs(last - bars[i].first! - use) <= 1e-9 * Math.abs(last);
+}
+
+/**
  * Returns the bars whose own figures do not show whether the hour or day before them had readings,
  * and which hold enough use to suspect that it had none. These are the first bar, and months.
  */
 export function doubtfulBars(bars: readonly TracePoint[], per: Period): TracePoint[] {
   return bars.filter((bar, i) => {
-    if (bar.count === 0 || i > 0 && per !== "month") return false;
+    if (bar.count === 0 || i > 0 && per !== "month" || holdOnlyTheirOwn(bars, i)) return false;
     const carried = carriedInto(bars, i, per);
     const usual = per === "month" ? (bar.value - carried) / 31 : (bars[i + 1]?.value ?? 0) / 2;
     return carried > usual && (bar.count > 1 || carried > 3 * usual);

@@ -30,7 +30,8 @@ const [MOST_LIVE_POINTS, MOST_LIVE_TOPICS] = [3_600, 32];
 
 /** Returns the topic as an absent device, if its last message is older than an open range. */
 async function absentTopic({ topic = "" }: PlotSource, range: PlotRange): Promise<AbsentDevice[]> {
-  if (range.to !== undefined) return [];
+  // A table's rows may be read without the right to see messages.
+  if (range.to !== undefined || !state.me.messages) return [];
   const { message } = await askInTime<TopicFields>(withQuery("messages/last", { topic }));
   const lastAt = Date.parse(message?.at ?? "");
   const isStale = isSilence(state.me.now_ms - lastAt, []);

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { kept } from "../../bench/support/traffic.ts";
 import { ShortStart } from "../operations/short_start.ts";
+import { BrokerProcess } from "../support/broker_process.ts";
 import { published } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
+import { freePort } from "../support/ports.ts";
 import { Browser } from "./browser.ts";
 
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -14,7 +16,7 @@ Deno.test("plots tell when a device was silent", async (t) => {
     `ingest:
   routes:
     - {filter: states/#, table: states, retention_period: 40d, columns: {state: TEXT}}
-    - {filter: meters/#, table: meters, retention_period: 40d, columns: {energy: REAL}}`,
+    - {filter: meters/#, table: meters, retention_period: 400d, columns: {energy: REAL}}`,
   );
   const now = Math.floor(Date.now() / HOUR) * HOUR;
   {
@@ -39,10 +41,20 @@ Deno.test("plots tell when a device was silent", async (t) => {
       if (at < now - 10 * DAY || at > now - 7 * DAY) insert("meters/early", at, { energy });
       if (at < now - 9 * DAY) insert("meters/dead", at, { energy });
     }
+    const today = new Date(now);
+    for (let back = 4; back >= 0; back--) {
+      const at = Date.UTC(today.getUTCFullYear(), today.getUTCMonth() - back);
+      insert("meters/monthly", at, { energy: 5_000 - 300 * back });
+    }
+    // A solar meter wakes up shortly before an hour ends.
+    for (let step = -1; step < 24; step++) {
+      insert("meters/solar", now - 3 * HOUR + (step + 0.5) * 5 * MINUTE, { energy: 102 + step });
+    }
+    insert("meters/solar", now - 15 * HOUR + MINUTE, { energy: 100 });
     database.exec("COMMIT");
   }
   await using browser = Browser.start();
-  await browser.open({ url: start.link });
+  await browser.open({ url: start.link, timeZone: "UTC" });
   const go = (place: string) => browser.evaluate(`location.hash = "${place}"`);
   const state = (name: string) => `table=states&field=state&topic=states/${name}`;
   const meter = (name: string) => `table=meters&field=energy&kind=counter&topic=meters/${name}`;
@@ -83,6 +95,13 @@ Deno.test("plots tell when a device was silent", async (t) => {
     }
   });
 
+  await t.step("a bar that holds only its own use is not marked", async () => {
+    await go(`tables?${meter("monthly")}&from=-365d&per=month`);
+    assert.doesNotMatch(await browser.until("#plot", "max 300"), /without readings/);
+    await go(`tables?${meter("solar")}&from=-24h&per=hour`);
+    assert.doesNotMatch(await browser.until("#plot", "max 12"), /without readings/);
+  });
+
   await t.step("a pin tells of a long silence, and its large plot has its labels", async () => {
     const house = `${meter("gap")}&with=${encodeURIComponent(state("door"))}&name=House&unit=kWh`;
     const pins = [house, meter("dead")].map((pin) => ["pin", `tables?${pin}`]);
@@ -97,4 +116,22 @@ Deno.test("plots tell when a device was silent", async (t) => {
     assert.deepEqual(timeline, bars);
   });
   assert.deepEqual((await browser.heard()).complaints, []);
+
+  await t.step("an empty pin of rows asks no route that the reader may not use", async () => {
+    const httpPort = freePort();
+    await using closed = await BrokerProcess.start(({ port, database }) =>
+      `broker:
+  start_link: false
+  mqtt: {listen: {tcp: {address: "127.0.0.1:${port}"}}}
+  operations: {listen: {tcp: {address: "127.0.0.1:${httpPort}"}}}
+  storage: {providers: {disk: {type: sqlite, file_path: ${database}}}}
+ingest: {routes: [{filter: states/#, table: states}]}\n`
+    );
+    const pin = "topics?topic=states/door&table=states&source=rows&field=state&from=-24h";
+    await browser.open({
+      url: `http://127.0.0.1:${httpPort}/#overview?${new URLSearchParams({ pin })}`,
+    });
+    assert.match(await browser.until(".pin .empty", "[^…]$"), /no value of state in this range/);
+    await closed.stop();
+  });
 });

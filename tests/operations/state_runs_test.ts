@@ -80,3 +80,12 @@ Deno.test("a state that is never repeated holds, and an earlier, slower pace is 
   const faster = [...every(HOUR, 0, 3 * DAY, "off"), ...every(MINUTE, 3 * DAY, 4 * DAY, "off")];
   assert.deepEqual(silences(faster, 4 * DAY), []);
 });
+
+Deno.test("a device that goes on at a slower pace has not been silent", () => {
+  const quick = (day: number) => every(2 * MINUTE, day * DAY, day * DAY + 14 * HOUR, "ok");
+  const slow = (day: number) => every(HOUR, day * DAY + 14.5 * HOUR, (day + 1) * DAY, "ok");
+  const days = [0, 1, 2].flatMap((day) => [...quick(day), ...slow(day)]);
+  assert.deepEqual(silences(days, 3 * DAY), []);
+  const afterOutage = [...quick(0), ...slow(1)];
+  assert.deepEqual(silences(afterOutage, 2 * DAY), [[14 * HOUR, DAY + 14.5 * HOUR]]);
+});

@@ -26,6 +26,9 @@ const RECENT = 32;
 /** Fewer pauses may be alike by chance. */
 const FEWEST_ALIKE = 5;
 
+/** So many long pauses in a row that are alike show a slower pace. */
+const PAUSES_OF_A_PACE = 3;
+
 /** So many quick repeats are more than a burst, although they take less time than a silence. */
 const MORE_THAN_A_BURST = 100;
 
@@ -107,6 +110,22 @@ export class StateRuns<State = string> {
     }
     this.#count(at, state, isRepeat);
     if (this.#readings === RECENT) this.#judgeFirstPauses();
+    if (isOverdue) this.#allowForSlowerPace();
+  }
+
+  /** The first pauses of a slower pace were overdue, and so may be the one that leads to it. */
+  #allowForSlowerPace(): void {
+    const runs = this.#runs.slice(-PAUSES_OF_A_PACE - 2);
+    const pauses = runs.slice(1).map(({ from }, i) => from - runs[i].lastAt);
+    const pace = pauses.slice(-PAUSES_OF_A_PACE);
+    const most = 1.25 * Math.min(...pace);
+    const isUnbroken = runs.slice(-PAUSES_OF_A_PACE).every(({ from, lastAt }) =>
+      lastAt - from < 1_000
+    );
+    if (pace.length < PAUSES_OF_A_PACE || !isUnbroken || Math.max(...pace) > most) return;
+    pauses.forEach((ms, i) => {
+      if (ms <= most) runs[i].overdue = undefined;
+    });
   }
 
   /** The first pauses have no earlier ones to be compared with, so the next ones stand in. */
