@@ -1,7 +1,7 @@
 /** Names the switch between the two ways that a step has caused, to show that the seed covers each. */
 import type { Broker } from "../../../src/broker/broker.ts";
 import type { Connection } from "./connection.ts";
-import type { Client, Facts, Published } from "./facts.ts";
+import { type Client, type Facts, mayHaveExpired, type Published } from "./facts.ts";
 import { CHANNEL_TOPIC, type Step } from "./steps.ts";
 
 export const SWITCHES = [
@@ -62,6 +62,7 @@ export function recipientsOf(facts: Facts, message: Published): Client[] {
 /** Why a message that the broker has not read yet would go the stored way. */
 export function causeOfStoring(facts: Facts, core: Broker, message: Published): Switch | undefined {
   const recipients = recipientsOf(facts, message);
+  if (recipients.some((client) => mayHaveExpired(client, facts.now()))) return undefined;
   if (recipients.some(({ connection }) => !connection!.peer.usable)) return "offline session";
   if (recipients.some((client) => isSlow(core, client))) return "slow session";
   if (recipients.some(({ connection, role }) => connection!.inFlight.size >= role.receiveMaximum)) {
