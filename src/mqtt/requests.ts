@@ -377,8 +377,9 @@ export class Requests {
    * asks storage to commit now and not at the end of its commit interval.
    */
   #behindPublishes(): Promise<void> {
+    const answered = this.pacing.allAnswered();
     if (this.answers.outstanding > 0) this.broker.publisher.destinations.broadcast.order.hurry();
-    return this.pacing.allAnswered();
+    return answered;
   }
 
   async subscribe(packet: SubscribePacket): Promise<void> {

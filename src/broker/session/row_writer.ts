@@ -54,6 +54,11 @@ export class RowWriter implements Flushable {
     return this.changes.any && this.session.keepsRows;
   }
 
+  /** True if storage has all that has changed. */
+  get isWritten(): boolean {
+    return !this.dirty && this.#writes.idle;
+  }
+
   /** True if nothing is in flight or waits to be stored, so that a new writer could take over. */
   get idle(): boolean {
     return this.log.size === 0 && this.written.size === 0 && !this.changes.any && !this.storing &&

@@ -19,11 +19,11 @@ const CASES: Record<string, Scenario> = {
   "the row of an acknowledged direct delivery takes no newer message's identifier after a crash": {
     subscribers: ["plain"],
     steps: [
-      PUBLISH,
-      PUBLISH,
       { do: "hold", who: 0, holds: true },
-      // It is sent as 3, and stored late at offset 1.
       PUBLISH,
+      // It is sent as 3, and stored late at offset 1, because the first is delivered.
+      PUBLISH,
+      { do: "ack", who: 0, pick: 0 },
       { do: "pass", ms: 50 },
       { do: "ack", who: 0, pick: "all" },
       // Offset 2 computes the identifier 3.
@@ -35,11 +35,11 @@ const CASES: Record<string, Scenario> = {
   "a message that must wait for its row after a crash is resent with DUP": {
     subscribers: ["plain"],
     steps: [
-      PUBLISH,
-      PUBLISH,
       { do: "hold", who: 0, holds: true },
-      // Its row has the identifier 3.
       PUBLISH,
+      // It is sent as 3, and stored late at offset 1, because the first is delivered.
+      PUBLISH,
+      { do: "ack", who: 0, pick: 0 },
       { do: "pass", ms: 50 },
       { do: "restart" },
       { do: "return" },

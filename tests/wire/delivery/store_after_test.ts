@@ -108,21 +108,21 @@ Deno.test("D8.25 a publisher is answered after the last subscriber, and nothing 
 Deno.test("D8.26 a late write keeps the packet identifier, and the position of who has acknowledged", async () => {
   await using day = await Day.open();
   const slow = await day.subscriber("slow");
-  // Identifiers of the direct way then differ from those that follow from offsets.
-  for (let i = 0; i < 3; i++) {
-    const id = await day.send("earlier");
-    await Promise.all([taken(day.hub), taken(slow), day.device.expectPuback(id)]);
-  }
-  const id = await day.send("late");
-  await taken(day.hub, "t/x", "late");
+  // The earlier message is never stored, so the later one does not get the offset that it expected.
+  const [earlier, id] = [await day.send("earlier"), await day.send("late")];
+  const first = await slow.expectPublish("t/x", "earlier");
   const { packetId } = await slow.expectPublish("t/x", "late");
+  await slow.puback(first.packetId);
+  await taken(day.hub, "t/x", "earlier");
+  await taken(day.hub, "t/x", "late");
+  await day.device.expectPuback(earlier);
   await pinged(day.hub);
   await day.house.time.pass(KEY_MS - 1);
   await nothingMore(day.device);
   await day.house.time.pass(1);
   await day.device.expectPuback(id);
   await nothingMore(slow);
-  assert.deepEqual(day.ways, { direct: 3, stored_late: 1 });
+  assert.deepEqual(day.ways, { direct: 1, stored_late: 1 });
 
   await using killed = await day.house.killed();
   await day.house.restart();
@@ -131,6 +131,31 @@ Deno.test("D8.26 a late write keeps the packet identifier, and the position of w
     assert.deepEqual([again.packetId, again.dup], [packetId, true]);
   }
   await nothingMore(await day.resumed("hub"));
+});
+
+Deno.test("a late write shares one commit with the publish that causes it, after the commit interval", async () => {
+  const providerKeys = "publish_commit_interval: 1s\npublish_commit_max_records: 3";
+  await using day = await Day.open({ providerKeys, channels: "log: {type: append}" });
+  await day.house.time.pass(1_000);
+  await day.house.settled();
+  const { commits } = day;
+  const id = await day.send("waiting");
+  const record = { topic: "log/x", payload: "record", qos: 1 };
+  await day.device.publish({ ...record, packetId: 8 });
+  await day.hub.expectPublish("t/x", "waiting");
+  await pinged(day.device);
+  await day.device.publish({ ...record, packetId: 9 });
+  for (const each of [id, 8, 9]) await day.device.expectPuback(each);
+  assert.deepEqual([day.commits - commits, day.ways], [1, { stored_late: 1 }]);
+});
+
+Deno.test("no crash repeats a stored message after a newer one that was answered without a write", async () => {
+  await using day = await Day.open();
+  await published(day.device, "t/x", "on", { retain: true });
+  await taken(day.hub, "t/x", "on");
+  assert.equal(await day.exchange(0), "direct");
+  await using killed = await day.house.killed();
+  await nothingMore(await day.resumed("hub", {}, killed));
 });
 
 const OCCASIONS: Record<string, (day: Day) => Promise<unknown>> = {
@@ -156,12 +181,13 @@ for (const [occasion, happen] of Object.entries(OCCASIONS)) {
   Deno.test(`D8.27 a waiting message is stored at once when ${occasion}`, async () => {
     await using day = await Day.open({ channels: "log: {type: append}" });
     const id = await day.send("waiting");
-    await day.hub.expectPublish("t/x", "waiting");
+    const { packetId } = await day.hub.expectPublish("t/x", "waiting");
     await happen(day);
     await day.device.expectPuback(id);
     assert.equal(day.ways.stored_late, 1);
     await using killed = await day.house.killed();
-    await (await day.resumed("hub", {}, killed)).expectPublish("t/x", "waiting");
+    const again = await (await day.resumed("hub", {}, killed)).expectPublish("t/x", "waiting");
+    assert.deepEqual([again.packetId, again.dup], [packetId, true]);
     await nothingMore(await day.resumed("new", {}, killed));
   });
 }

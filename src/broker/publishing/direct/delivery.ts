@@ -2,10 +2,13 @@ import type { Recipient } from "../../broadcast/log.ts";
 import type { LogReader } from "../../broadcast/log_reader.ts";
 import type { Owed } from "../../broadcast/owed.ts";
 import type { SubscriptionGrant } from "../../session/filters.ts";
+import type { Delivery } from "../../session/link.ts";
+import { LOG_ENTRY_BYTES } from "../../session/log_rows.ts";
 import type { Outgoing } from "../../session/outgoing.ts";
 import type { RowWriter } from "../../session/row_writer.ts";
 import { send, type Tracker } from "../../session/sending.ts";
-import type { WindowEntry } from "../../session/window.ts";
+import type { Session } from "../../session/session.ts";
+import { newEntry, type WindowEntry } from "../../session/window.ts";
 
 /** What a delivery tells the publication that waits for it. */
 export interface DeliveryWaiter {
@@ -20,6 +23,8 @@ export interface DeliveryWaiter {
 export class DirectDelivery implements Tracker, Recipient {
   /** Set while the message is in flight. */
   #entry: WindowEntry | undefined;
+  /** True if the message is stored, and a restart could not resend it as it was sent without its row. */
+  needsRow = false;
 
   constructor(
     private readonly waiter: DeliveryWaiter,
@@ -42,6 +47,13 @@ export class DirectDelivery implements Tracker, Recipient {
     if (typeof sent !== "object") return;
     this.#entry = sent;
     this.rows.log.reserveRow();
+  }
+
+  /** `offset` is the one that the message gets if all that wait now are stored. */
+  put({ outbox }: Session, { offset, bytes }: Outgoing, delivery: Delivery) {
+    const packetId = outbox.window.idOf(offset) ?? outbox.window.nextId();
+    const entry = newEntry(this, 0, delivery, bytes + LOG_ENTRY_BYTES, packetId);
+    return outbox.send(entry) ? entry : undefined;
   }
 
   acknowledged(): void {
@@ -70,7 +82,7 @@ export class DirectDelivery implements Tracker, Recipient {
 
   owe(owed: Owed): void {
     if (this.#entry === undefined) this.reader.pass(owed);
-    else this.rows.log.adopt(this.#entry, owed.offset);
+    else this.needsRow = !this.rows.log.adopt(this.#entry, owed.offset);
   }
 
   lost(): void {

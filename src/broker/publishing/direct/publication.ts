@@ -57,10 +57,6 @@ export class DirectPublication implements DeliveryWaiter {
     if (this.#state === "waiting") this.list.storeAll();
   }
 
-  get openDeliveries(): DirectDelivery[] {
-    return this.deliveries.filter(({ isOpen }) => isOpen);
-  }
-
   /**
    * Appends the message to the log, and resolves to the failure that refuses the publish, if any. As on
    * the stored way, `max_bytes` refuses nothing, and counts the message as lost for its sessions.
@@ -74,7 +70,7 @@ export class DirectPublication implements DeliveryWaiter {
       const settled = (failure: StorageFailure | undefined) => {
         log.endWrite();
         if (row.offset > 0) log.recorded(row.offset, message, deliveries, bytes);
-        else if (isAtBound(failure)) log.noRoom(this.openDeliveries);
+        else if (isAtBound(failure)) log.noRoom(deliveries.filter(({ isOpen }) => isOpen));
         resolve(isAtBound(failure) ? undefined : failure);
       };
       log.beginWrite();

@@ -1,8 +1,10 @@
 import { TurnoverMap } from "../../../platform/collections/turnover_map.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
 import type { Provider, StorageFailure } from "../../../storage/contract.ts";
+import type { Offset } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { Pipeline } from "../pipeline.ts";
+import type { DirectDelivery } from "./delivery.ts";
 import type { DirectPublication, WaitingList } from "./publication.ts";
 
 /**
@@ -24,6 +26,11 @@ export class WaitingPublications implements WaitingList {
     private readonly publisher: Pipeline,
     private readonly home: Provider,
   ) {}
+
+  /** The offset of the next publication in the log, if it is stored with all that wait now. */
+  get nextOffset(): Offset {
+    return this.publisher.destinations.broadcastLog.end + this.#waiting.size;
+  }
 
   add(publication: DirectPublication, waitMs: number): void {
     const { message: { clientId }, callback, sentAt } = publication;
@@ -52,7 +59,10 @@ export class WaitingPublications implements WaitingList {
     if (left === 0) this.#ofClient.delete(clientId);
     else this.#ofClient.set(clientId, left);
     this.context.counters.storeAfter.add("direct");
-    this.#answer(publication, undefined);
+    // A crash would repeat the stored messages before this one, and a subscriber would end on those.
+    const behind = publication.deliveries.filter(({ rows }) => !rows.isWritten);
+    if (behind.length === 0) return this.#answer(publication, undefined);
+    this.#track(this.#writeRows(behind).then(() => this.#answer(publication, undefined)));
   }
 
   /** Stores the list if one of its publications is from this client. */
@@ -66,31 +76,42 @@ export class WaitingPublications implements WaitingList {
     this.#waiting.clear();
     this.#ofClient.clear();
     this.context.counters.storeAfter.add("stored_late", publications.length);
-    const write = this.#store(publications).finally(() => this.#lateWrites.delete(write));
-    this.#lateWrites.add(write);
+    this.#track(this.#store(publications));
   }
 
-  /** Stores the list, and resolves when all late writes have ended. Returns undefined if none runs. */
+  #track(write: Promise<void>): void {
+    this.#lateWrites.add(write);
+    void write.finally(() => this.#lateWrites.delete(write));
+  }
+
+  /**
+   * Stores the list without waiting for `publish_commit_interval`, and resolves when all late writes have
+   * ended. Returns undefined if there is none.
+   */
   flush(): Promise<unknown> | undefined {
     this.storeAll();
     this.#timer?.cancel();
     this.#timer = undefined;
-    return this.#lateWrites.size === 0 ? undefined : Promise.all(this.#lateWrites);
+    if (this.#lateWrites.size === 0) return undefined;
+    this.home.hurry?.();
+    return Promise.all(this.#lateWrites);
   }
 
-  /**
-   * The answers follow the rows of the open deliveries, so that no crash after a PUBACK changes a packet
-   * identifier. If those rows fail, they are tried again, and the messages are safe without them.
-   */
+  /** The answers follow the needed rows, so that no crash after a PUBACK changes a packet identifier. */
   async #store(publications: readonly DirectPublication[]): Promise<void> {
-    const { home, publisher: { destinations: { broadcastLog } }, context: { drain } } = this;
-    const records = publications.map((each) => each.storeLate(broadcastLog, home));
-    home.hurry?.();
-    const failures = await Promise.all(records);
-    const open = publications.flatMap(({ openDeliveries }) => openDeliveries);
-    const writers = new Set(open.map(({ rows }) => rows));
-    await Promise.all([...writers].map((rows) => drain.write(rows, "answering")));
+    const { home, publisher: { destinations: { broadcastLog } } } = this;
+    const failures = await Promise.all(
+      publications.map((each) => each.storeLate(broadcastLog, home)),
+    );
+    const deliveries = publications.flatMap(({ deliveries }) => deliveries);
+    await this.#writeRows(deliveries.filter(({ needsRow }) => needsRow));
     publications.forEach((publication, i) => this.#answer(publication, failures[i]));
+  }
+
+  /** Rows that fail are logged and tried again. No message is lost without them, so nothing is refused. */
+  async #writeRows(deliveries: readonly DirectDelivery[]): Promise<void> {
+    const writers = new Set(deliveries.map(({ rows }) => rows));
+    await Promise.all([...writers].map((rows) => this.context.drain.write(rows, "answering")));
   }
 
   #answer(publication: DirectPublication, failure: StorageFailure | undefined): void {
