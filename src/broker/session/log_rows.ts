@@ -212,7 +212,9 @@ export class LogRows implements WindowSource {
       }
       writer.touch();
     }
-    if (this.#wanted) writer.flushSoon();
+    // The direct way waits for no room. With a Receive Maximum of 1, it would never find any again.
+    const blocksDirectWay = this.session.outbox.ackDelay !== undefined && this.full;
+    if (this.#wanted || blocksDirectWay) writer.flushSoon();
   }
 
   received(entry: WindowEntry, proceed: () => void): void {

@@ -259,6 +259,13 @@ Deno.test("a burst that fills a window goes the stored way, in order", async () 
   assert.deepEqual(day.ways, { stored_late: 2, stored: 2 });
 });
 
+Deno.test("a session with a Receive Maximum of 1 returns to the direct way after a stored message", async () => {
+  await using day = await Day.open({}, { properties: { receiveMaximum: 1 } });
+  assert.equal(await day.exchange(KEY_MS), "stored_late");
+  await day.house.settled();
+  assert.equal(await day.exchange(0), "direct");
+});
+
 Deno.test("what waits is bounded, and counts as memory", async () => {
   await using day = await Day.open({ limits: "session_queue_bytes: 16MiB" });
   const { waiting } = day.house.broker.publisher.direct;
