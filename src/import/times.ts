@@ -8,6 +8,7 @@ import { cited, DATE_ORDERS, ImportStopped } from "./reading.ts";
 import type { DateOrder, ImportFlags, ImportRemark } from "./reading.ts";
 import { DAY_MS, RepeatedHour } from "./repeated_hour.ts";
 import { offsetIn } from "./heading_offset.ts";
+import { IntervalChain } from "./intervals.ts";
 
 const DATE = /^(\d{1,4}|[A-Z]{3,9})([-/. ]) ?(\d\d?|[A-Z]{3,9})[-/., ] ?(\d{1,4})(?![\d:])/;
 const CLOCK = /^(?:[T, ]+(\d\d?):(\d\d)(?::(\d\d)([.,]\d+)?)? ?(?:([AP])M)?)? *(.*)$/;
@@ -43,6 +44,7 @@ export class TimeReader {
   /** The last of the dates on which the orders differ most. A warning quotes it. */
   #example: RegExpExecArray | undefined;
   readonly #dotted = new DottedOrder();
+  readonly #intervals = new IntervalChain();
 
   /** @param column the options of the table's column, if the file's times are in that column */
   constructor(
@@ -69,6 +71,7 @@ export class TimeReader {
 
   /** Takes each time of the file in turn, to find the order of its dates and of its lines. */
   learn(text: string, tags: ReadonlyMap<string, string>): void {
+    this.#intervals.add(text);
     const split = splitAbbreviation(text);
     try {
       if (this.#zone && this.#zone.name !== "UTC" && !split) this.read(text, tags);
@@ -100,8 +103,14 @@ export class TimeReader {
     if (readingsOf(date) >= readingsOf(this.#example ?? date)) this.#example = date;
   }
 
-  /** @throws ImportStopped if what `learn` has seen speaks against the guessed order */
+  /** @throws ImportStopped if what `learn` has seen speaks against the guessed order, or shows intervals */
   endLearning(): void {
+    const { example } = this.#intervals;
+    if (example !== undefined) {
+      throw new ImportStopped(
+        `its times are intervals, such as ${cited(example)}; keep only their starts or their ends`,
+      );
+    }
     [this.#isLearning, this.#last, this.#falling] = [false, NaN, false];
     this.#repeated.rewind();
     const date = this.#example;

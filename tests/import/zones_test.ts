@@ -147,3 +147,15 @@ Deno.test("each part of a joined file, and each column of times, has its heading
   const [ten, nine] = parsed("2025-07-01T10:00Z", "2025-07-01T09:00Z");
   assert.deepEqual(docs, [{ ts: ten, a: ten, b: nine }]);
 });
+
+Deno.test("the end of an interval is not taken for an offset", async () => {
+  const on = (...times: string[]) => timed(times.map((it) => `2026-07-14 ${it}`));
+  const hours = ["9:00-10:00", "10:00-11:00", "10:00-11:00", "11:00-12:00"];
+  for (const times of [hours, hours.toReversed(), ["10:00-10:15", "10:15-10:30", "10:30-10:45"]]) {
+    await assert.rejects(read(on(...times), inZone("UTC")), /its times are intervals/);
+  }
+  // Two sites report in turn, and pass the hours that equal their offsets.
+  const sites = ["04:00", "05:00", "06:00"].flatMap((it) => [`${it}-05:00`, `${it}-06:00`]);
+  const { times } = await read(on(...sites), TOPIC);
+  assert.deepEqual(times, parsed(...sites.map((it) => `2026-07-14T${it}`)));
+});

@@ -1,0 +1,26 @@
+/** `10:00-11:00` is also a time with a UTC offset. Only the lines around it tell which is meant. */
+const SPAN = /(?<![\d:])(\d\d?):(\d\d)-(\d\d):(\d\d)$/;
+
+/** An offset may once equal the next line's time. It does not follow the clock this often in a row. */
+const LINKS = 2;
+
+/** Finds times of day that are intervals of one length, each of which begins where its neighbour ends. */
+export class IntervalChain {
+  /** A time of such a chain, if the file has one. */
+  example: string | undefined;
+  /** The last interval, in minutes of the day. */
+  #start = NaN;
+  #end = NaN;
+  #links = 0;
+
+  add(text: string): void {
+    const span = text.at(-6) === "-" ? SPAN.exec(text)?.map(Number) : undefined;
+    if (span === undefined) return;
+    const [start, end] = [60 * span[1] + span[2], 60 * span[3] + span[4]];
+    if (start === this.#start && end === this.#end) return;
+    const isAsLong = end - start === this.#end - this.#start;
+    this.#links = isAsLong && (start === this.#end || end === this.#start) ? this.#links + 1 : 0;
+    [this.#start, this.#end] = [start, end];
+    if (this.#links >= LINKS) this.example ??= text;
+  }
+}
