@@ -72,6 +72,7 @@ Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing 
       "wills_cancelled_total",
       "qos2_abandoned_total",
       "deliveries_refused_total",
+      "store_after_messages_total",
       "deliveries_dropped_total",
       "deliveries_evicted_total",
       "crossing_withheld_total",
