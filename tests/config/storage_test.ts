@@ -81,7 +81,12 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       maxAttempts: undefined,
       deadLetterChannel: undefined,
     },
-    session: { storage: "disk", ackCommitIntervalMs: 200, willGraceMs: undefined },
+    session: {
+      storage: "disk",
+      ackCommitIntervalMs: 200,
+      willGraceMs: undefined,
+      storeAfterMs: undefined,
+    },
     amqp: undefined,
     bridges: [],
     ingest: undefined,
@@ -181,6 +186,7 @@ Deno.test("02b 3.4 stores take their own provider and their own figures", () => 
     storage: "ram",
     ackCommitIntervalMs: 10,
     willGraceMs: undefined,
+    storeAfterMs: undefined,
   });
   assert.equal(configuration.logLevel, "debug");
   assert.equal(configuration.pidFile, "/run/saguin.pid");
