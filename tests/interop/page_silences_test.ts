@@ -29,6 +29,14 @@ Deno.test("plots tell when a device was silent", async (t) => {
     for (let at = now - 3 * DAY; at <= now - 2 * DAY; at += 5 * MINUTE) {
       insert("states/pump", at, { state: at < now - 2 * DAY - HOUR ? "off" : "on" });
     }
+    // Each has half an hour of repeats between two long pauses. Only the fan repeated before that.
+    insert("states/gate", now - 6 * DAY - MINUTE, { state: "open" });
+    insert("states/gate", now - 6 * DAY, { state: "closed" });
+    for (let i = 0; i < 300; i++) insert("states/fan", now - 6 * DAY - i * MINUTE, { state: "on" });
+    for (let at = now - 3 * DAY; at <= now - 3 * DAY + HOUR / 2; at += MINUTE) {
+      insert("states/gate", at, { state: "closed" });
+      insert("states/fan", at, { state: "on" });
+    }
     const modes = ["heat", "cool", "defrost", "fan", "dry", "auto", "eco", "boost"];
     for (let i = 0; i < 20; i++) {
       insert("states/door", now - 3 * DAY + i * HOUR, { state: i % 2 ? "closed" : "open" });
@@ -71,6 +79,13 @@ Deno.test("plots tell when a device was silent", async (t) => {
     await browser.until(".timeline .row", "pumpon$");
     await browser.until("#plot .key", "^onunknown \\(silent\\)$");
     assert.match(await browser.download("button:text-is('Export as CSV')"), /silent\)\r\n.*,on\r/);
+  });
+
+  await t.step("the rows before the range tell whether a few repeats are a habit", async () => {
+    await go(`tables?${state("gate")}&from=-4d`);
+    await browser.until("#plot .key", "^closed$");
+    await go(`tables?${state("fan")}&from=-4d`);
+    await browser.until("#plot .figures", "unknown for 3 d 23 h");
   });
 
   await t.step("states keep their colours, and no two share one", async () => {

@@ -89,3 +89,35 @@ Deno.test("a device that goes on at a slower pace has not been silent", () => {
   const afterOutage = [...quick(0), ...slow(1)];
   assert.deepEqual(silences(afterOutage, 2 * DAY), [[14 * HOUR, DAY + 14.5 * HOUR]]);
 });
+
+Deno.test("a door keeps its state although it once repeated it for a short while", async () => {
+  const property = fc.property(
+    fc.constantFrom(30 * SECOND, MINUTE, 5 * MINUTE),
+    fc.integer({ min: 6, max: 90 }),
+    fc.subarray([0, 6 * DAY], { minLength: 1 }),
+    fc.boolean(),
+    (ms, repeats, reports, wasOpened) => {
+      const spell = every(ms, 3 * DAY, 3 * DAY + repeats * ms, "closed");
+      const others = reports.flatMap((at) =>
+        [[at, "open"], [at + 30 * SECOND, "closed"]].slice(wasOpened ? 0 : 1)
+      );
+      assert.deepEqual(silences([...spell, ...others], 9 * DAY), []);
+    },
+  );
+  await fc.assert(property, { seed: seeded("spells").seed, numRuns: 60 });
+});
+
+Deno.test("repeats count once they are many, or have lasted longer than the pause before them", () => {
+  for (const [ms, last] of [[5 * MINUTE, 3.5 * DAY], [2 * HOUR, 7 * DAY]]) {
+    const readings = [[0, "on"], ...every(ms, 3 * DAY, last, "on")];
+    assert.deepEqual(silences(readings, 9 * DAY), [[0, 3 * DAY], [last, 9 * DAY]]);
+  }
+});
+
+Deno.test("a few repeats count if they go on after a silence, in whichever state", () => {
+  for (const state of ["on", "off"]) {
+    const last = DAY + HOUR / 2;
+    const readings = [...every(MINUTE, 0, HOUR, "on"), ...every(MINUTE, DAY, last, state)];
+    assert.deepEqual(silences(readings, 2 * DAY), [[HOUR, DAY], [last, 2 * DAY]]);
+  }
+});

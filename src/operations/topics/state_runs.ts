@@ -44,6 +44,8 @@ interface Habit {
   readonly silentAfterMs: number;
   /** How many times the length of a silence the repeats have lasted. */
   readonly evidence: number;
+  /** How long the repeats have lasted, or Infinity once they are more than a burst. */
+  readonly lastedMs: number;
 }
 
 function keepRecent(list: number[], value: number): void {
@@ -71,7 +73,8 @@ class RepeatPauses {
     if (alike.length < FEWEST_ALIKE || alike.length <= tooFew) return undefined;
     const silentAfterMs = Math.max(SHORTEST_SILENCE_MS, longest);
     const share = Math.max(median / silentAfterMs, 1 / MORE_THAN_A_BURST);
-    return { silentAfterMs, evidence: this.#count * share };
+    const lastedMs = this.#count < MORE_THAN_A_BURST ? this.#count * median : Infinity;
+    return { silentAfterMs, evidence: this.#count * share, lastedMs };
   }
 }
 
@@ -92,6 +95,8 @@ export class StateRuns<State = string> {
   /** The pauses before all reports, which are alike if the device is polled. */
   readonly #polls = new RepeatPauses();
   #wasRepeat = false;
+  /** The time of the newest repeat that followed another. */
+  #repeatedAt = -Infinity;
   #readings = 0;
   #repeats = 0;
 
@@ -187,6 +192,7 @@ export class StateRuns<State = string> {
     if (isRepeat) this.#repeats++;
     // A change may come at any time between two heartbeats, so the pause after it shows nothing.
     if (this.#wasRepeat) {
+      this.#repeatedAt = at;
       this.#ofDevice.add(pauseMs);
       if (!this.#ofState.has(state)) this.#ofState.set(state, new RepeatPauses());
       this.#ofState.get(state)!.add(pauseMs);
@@ -211,6 +217,16 @@ export class StateRuns<State = string> {
   }
 
   /**
+   * A silence has repeats before and after it. Any other pause that is longer than all the repeats
+   * shows that they were an exception, such as a door's while its link was bad.
+   */
+  #outweighs(habit: Habit, run: OpenRun<State>, next: OpenRun<State> | undefined): boolean {
+    if (run.overdue === undefined || next === undefined) return false;
+    const interruptsRepeats = run.overdue.habit !== undefined && this.#repeatedAt > next.from;
+    return !interruptsRepeats && next.from - run.lastAt > habit.lastedMs;
+  }
+
+  /**
    * Returns the habit of each state that has one. A state has none if it too often went without
    * repeats, as a door's does between bursts, and a motion sensor's while nobody moves.
    */
@@ -220,6 +236,7 @@ export class StateRuns<State = string> {
       const habit = this.#ownHabitOf(state) ?? ofDevice ??
         places.map((i) => runs[i].overdue?.habit).findLast(Boolean);
       if (habit === undefined) continue;
+      if (places.some((i) => this.#outweighs(habit, runs[i], runs.at(i + 1)))) continue;
       let against = 0;
       for (const i of places) {
         const [{ lastAt, overdue }, next] = [runs[i], runs.at(i + 1)];
