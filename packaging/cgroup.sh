@@ -1,6 +1,13 @@
 # shellcheck shell=sh
-# Read by the scripts that start the broker, which may not read /sys itself. Exports the least memory
-# limit of this process's cgroup and its parents, as launcher/cgroup.c does for the portable file.
+# Read by the scripts that start the broker, which may not read /proc or /sys itself. Exports two limits
+# of this process, as the launcher does for the portable file.
+
+# The soft limit on open files holds for every kind of build, since the runtime never lowers it.
+# shellcheck disable=SC3045 # Every shell that starts the broker has -n.
+SAGUIN_OPEN_FILES=$(ulimit -n)
+export SAGUIN_OPEN_FILES
+
+# The least memory limit of the process's cgroup and its parents.
 export SAGUIN_CGROUP_BYTES=0
 if [ -r /proc/self/cgroup ]; then
   while IFS=: read -r _ controllers group; do

@@ -126,7 +126,8 @@ static _Noreturn void refuse_directories(const struct search *search) {
  */
 static bool kept(const char *entry) {
   if (begins(entry, "DENO_V8_FLAGS=")) return entry[length("DENO_V8_FLAGS=")] != 0; /* empty is refused */
-  if (begins(entry, "SAGUIN_CGROUP_BYTES=")) return false; /* the launcher sets it */
+  /* The launcher sets these two. */
+  if (begins(entry, "SAGUIN_CGROUP_BYTES=") || begins(entry, "SAGUIN_OPEN_FILES=")) return false;
   return !begins(entry, "DENO_") && !begins(entry, "NODE_") && !begins(entry, "OTEL_");
 }
 
@@ -143,6 +144,12 @@ static char *joined(const char *first, const char *second) {
   for (size_t i = 0; i < a; i++) result[i] = first[i];
   for (size_t i = 0; i < b; i++) result[a + i] = second[i];
   return result;
+}
+
+static char *numbered(const char *name, uint64_t number) {
+  struct text digits = {.used = 0};
+  add_number(&digits, number);
+  return joined(name, digits.bytes);
 }
 
 /* What the runtime keeps for its next start: beside the program, or where the service manager says. */
@@ -163,7 +170,7 @@ static _Noreturn void execute(const struct package *package, const char *base, c
                               char *const environment[]) {
   const size_t own = package->arguments;
   char **arguments = sys_memory((own + count(given) + 1) * sizeof *arguments);
-  char **variables = sys_memory((count(environment) + 6) * sizeof *variables);
+  char **variables = sys_memory((count(environment) + 7) * sizeof *variables);
   if (arguments == NULL || variables == NULL) sys_exit(REFUSED);
   const char *runtime = NULL;
   size_t at = 0;
@@ -185,10 +192,9 @@ static _Noreturn void execute(const struct package *package, const char *base, c
   variables[kept_count++] = "DENO_NO_UPDATE_CHECK=1";
   variables[kept_count++] = "DENO_NO_PACKAGE_JSON=1";
   variables[kept_count++] = "DENO_TOKIO_EVENT_INTERVAL=1";
-  static struct text limit;
-  add(&limit, "SAGUIN_CGROUP_BYTES=");
-  add_number(&limit, cgroup_memory_limit());
-  variables[kept_count++] = joined(limit.bytes, "");
+  variables[kept_count++] = numbered("SAGUIN_CGROUP_BYTES=", cgroup_memory_limit());
+  /* The runtime raises the soft limit to the hard one. */
+  variables[kept_count++] = numbered("SAGUIN_OPEN_FILES=", sys_most_files());
 
   const long error = sys_execute(runtime, arguments, variables);
   struct text message = {.used = 0};

@@ -1,4 +1,5 @@
 #include "system.h"
+#include <asm/resource.h>
 #include <asm/unistd.h>
 
 /* ---------------------------------------------------------------------------------- the kernel */
@@ -109,6 +110,11 @@ long sys_remove(const char *path, bool directory) {
 long sys_writable(const char *path) { return at(__NR_faccessat, path, WRITABLE, 0, 0); }
 long sys_umask(int mask) { return call(__NR_umask, mask, 0, 0, 0, 0, 0); }
 long sys_user(void) { return call(__NR_geteuid, 0, 0, 0, 0, 0, 0); }
+
+uint64_t sys_most_files(void) {
+  struct { uint64_t soft, hard; } limit = {0, 0};
+  return call(__NR_prlimit64, 0, RLIMIT_NOFILE, 0, (long)&limit, 0, 0) == 0 ? limit.hard : 0;
+}
 
 long sys_execute(const char *path, char *const arguments[], char *const environment[]) {
   return call(__NR_execve, (long)path, (long)arguments, (long)environment, 0, 0, 0);

@@ -29,6 +29,7 @@ long sys_remove(const char *path, bool directory);
 long sys_writable(const char *path); /* 0 when this process may write it */
 long sys_umask(int mask);
 long sys_user(void);
+uint64_t sys_most_files(void); /* the hard limit on open files; 0 when it is not known */
 long sys_execute(const char *path, char *const arguments[], char *const environment[]);
 void *sys_memory(size_t bytes); /* zeroed; NULL when there is none */
 _Noreturn void sys_exit(int code);

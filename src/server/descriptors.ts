@@ -16,7 +16,7 @@ const TRIED_A_TURN = 256;
 /**
  * Deno does not report the descriptor limit, so this function opens one file for each allowed
  * connection and closes them again. The check takes 0.1 s or more, and runs while the first clients
- * are served.
+ * are served. It is not needed if the launcher has passed a limit that is plainly high enough.
  */
 export async function warnOfFewDescriptors(
   maxConnections: number,
@@ -24,6 +24,7 @@ export async function warnOfFewDescriptors(
   log: Log,
 ): Promise<void> {
   const wanted = Math.min(maxConnections + SPARE, MOST_TRIED);
+  if (Number(Deno.env.get("SAGUIN_OPEN_FILES")) >= wanted + SPARE) return;
   const held: Deno.FsFile[] = [];
   try {
     while (held.length + connections() < wanted) {

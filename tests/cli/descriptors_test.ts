@@ -9,7 +9,7 @@ for (const [connections, warned] of [[1_000, true], [100, false]]) {
     await using broker = await BrokerProcess.start(
       (place) => configurationText(place, { limits: `max_connections: ${connections}` }),
       undefined,
-      () => ["sh", "-c", 'ulimit -n 512; exec "$@"', "sh", executable()],
+      () => ["sh", "-c", 'ulimit -n 512; SAGUIN_OPEN_FILES=99999 exec "$@"', "sh", executable()],
     );
     assert.equal((await broker.stop()).code, 0);
     const warning = /WARN.*too few file descriptors.* room_for=[23]\d\d/;
@@ -17,6 +17,19 @@ for (const [connections, warned] of [[1_000, true], [100, false]]) {
     if (warned) await broker.line(/too few file descriptors.* hint=.*LimitNOFILE=1160/);
   });
 }
+
+Deno.test("a start tries no files if the launcher's limit is high enough", async () => {
+  await using broker = await BrokerProcess.start(
+    (place) => configurationText(place, { limits: "max_connections: 3000" }),
+    undefined,
+    () => ["sh", "-c", 'ulimit -n 4096; exec "$@"', "sh", executable()],
+  );
+  using client = await WireClient.connected(broker.port);
+  for (let i = 0; i < 200; i++) await published(client, "hall", "20.5");
+  // The kernel never shrinks the table of a process's descriptors.
+  const [, size] = /^FDSize:\s*(\d+)/m.exec(Deno.readTextFileSync(`/proc/${broker.pid}/status`));
+  assert.ok(Number(size) <= 256, `the table has room for ${size} descriptors`);
+});
 
 Deno.test("F10 only a compiled file asks for a higher soft limit", () => {
   assert.match(descriptorRemedy("compiled", 1160), /ulimit -Sn 1160/);

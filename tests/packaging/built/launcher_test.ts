@@ -210,7 +210,8 @@ for (const launcher of LAUNCHERS) {
       },
     });
     const variables = valuesOf({ lines, code: 0, stderr: "" }, "variable")
-      .filter((entry) => !/^(PWD|OLDPWD|SHLVL|_|SAGUIN_CGROUP_BYTES)=/.test(entry)).sort();
+      .filter((entry) => !/^(PWD|OLDPWD|SHLVL|_|SAGUIN_(CGROUP_BYTES|OPEN_FILES))=/.test(entry))
+      .sort();
     assert.deepEqual(variables, [
       `DENO_DIR=${cache}/compiled`,
       "DENO_NO_PACKAGE_JSON=1",
@@ -226,6 +227,19 @@ for (const launcher of LAUNCHERS) {
     const empty = await file.start({ env: { SAGUIN_CACHE: cache, DENO_V8_FLAGS: "" } });
     assert.ok(!empty.lines.join("\n").includes("DENO_V8_FLAGS"));
   });
+
+  if (launcher.name === "C") {
+    test("passes the hard limit on open files, whatever it has inherited", async () => {
+      using file = rig(launcher);
+      const outcome = await file.start({
+        file: "/bin/sh",
+        args: ["-c", 'ulimit -n 900; ulimit -Sn 300; exec "$0"', file.file],
+        env: { SAGUIN_CACHE: file.path("cache"), SAGUIN_OPEN_FILES: "99999" },
+      });
+      const passed = valuesOf(outcome, "variable").filter((entry) => entry.includes("OPEN_FILES"));
+      assert.deepEqual(passed, ["SAGUIN_OPEN_FILES=900"]);
+    });
+  }
 
   test("looks for a directory in XDG_CACHE_HOME, in the home that is there, and in /var/tmp", async () => {
     using file = rig(launcher);
