@@ -1,6 +1,7 @@
 /** Which pauses of a device make its state unknown. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
+import { isSilence, silenceAfter } from "../../src/operations/topics/measurements.ts";
 import { StateRuns } from "../../src/operations/topics/state_runs.ts";
 import { seeded } from "../support/random.ts";
 
@@ -27,6 +28,19 @@ const door = (minutes: readonly number[]) =>
 const openings = fc.uniqueArray(fc.integer({ min: 7 * 60, max: 21 * 60 }), {
   minLength: 2,
   maxLength: 60,
+});
+
+Deno.test("a pause is a silence exactly if it is longer than the limit of a stale value", () => {
+  const pause = fc.oneof(
+    fc.constantFrom(0, 999, SECOND, MINUTE, HOUR),
+    fc.integer({ min: -HOUR, max: DAY }),
+  );
+  const property = fc.property(fc.array(pause, { maxLength: 40, size: "max" }), (pauses) => {
+    const times = pauses.reduce((all, ms) => [...all, all.at(-1) + ms], [0]);
+    assert.equal(isSilence(silenceAfter(times), times), false);
+    assert.equal(isSilence(silenceAfter(times) + 1, times), true);
+  });
+  fc.assert(property, { seed: seeded("limits").seed, numRuns: 300 });
 });
 
 Deno.test("a device that repeats its state is unknown in each silence, and only then", async () => {

@@ -62,21 +62,41 @@ export function soundsLikeState(name: string): boolean {
   return /state|status|mode$|action|contact|door|alarm|power\d*$|^(payload|value|v)$/i.test(name);
 }
 
+/** A silence is so many times longer than nine tenths of a device's pauses. */
+const SILENCE_FACTOR = 5;
+const placeOfLongUsual = (pauses: number) => Math.floor(0.9 * (pauses - 1));
+
+/** Messages within a second are one report. */
+const SHORTEST_PAUSE_MS = 1_000;
+const FEWEST_PAUSES = 3;
+
 /** Returns the longest pause between two readings that is no silence, for a device with these. */
 export function longestUsualPause(pauses: readonly number[]): number {
-  return 5 * pauses.toSorted((a, b) => a - b)[Math.floor(0.9 * (pauses.length - 1))];
+  return SILENCE_FACTOR * pauses.toSorted((a, b) => a - b)[placeOfLongUsual(pauses.length)];
 }
 
 /** Returns the longest pause that is no silence, for a device that has reported at these rising times. */
 export function silenceAfter(times: readonly number[]): number {
-  // Messages within a second are one report.
-  const pauses = times.slice(1).map((each, i) => each - times[i]).filter((ms) => ms >= 1_000);
-  const longest = pauses.length < 3 ? UNKNOWN_SILENCE_MS : longestUsualPause(pauses);
+  const pauses = times.slice(1).map((each, i) => each - times[i])
+    .filter((ms) => ms >= SHORTEST_PAUSE_MS);
+  const longest = pauses.length < FEWEST_PAUSES ? UNKNOWN_SILENCE_MS : longestUsualPause(pauses);
   return Math.max(SHORTEST_SILENCE_MS, longest);
 }
 
+/** Compares a pause with `silenceAfter(times)`. It sorts nothing, since a timeline asks for each reading. */
 export function isSilence(pauseMs: number, times: readonly number[]): boolean {
-  return pauseMs > silenceAfter(times);
+  if (pauseMs <= SHORTEST_SILENCE_MS) return false;
+  let pauses = 0;
+  let farShorter = 0;
+  for (let i = 1; i < times.length; i++) {
+    const ms = times[i] - times[i - 1];
+    if (ms < SHORTEST_PAUSE_MS) continue;
+    pauses++;
+    if (SILENCE_FACTOR * ms < pauseMs) farShorter++;
+  }
+  return pauses < FEWEST_PAUSES
+    ? pauseMs > UNKNOWN_SILENCE_MS
+    : farShorter > placeOfLongUsual(pauses);
 }
 
 function rankOf(name: string): number {

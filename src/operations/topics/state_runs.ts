@@ -3,7 +3,7 @@
  * unknown. Only a device that regularly repeats an unchanged state has such a pause. The page uses
  * this file too.
  */
-import { longestUsualPause, SHORTEST_SILENCE_MS, silenceAfter } from "./measurements.ts";
+import { isSilence, longestUsualPause, SHORTEST_SILENCE_MS, silenceAfter } from "./measurements.ts";
 
 /** Readings of one state. A change ends a run, and so does a pause that may be a silence. */
 export interface StateRun<State = string> {
@@ -48,18 +48,14 @@ interface Habit {
   readonly lastedMs: number;
 }
 
-function keepRecent(list: number[], value: number): void {
-  if (list.push(value) > RECENT) list.shift();
-}
-
 /** The pauses between a device's repeats. */
 class RepeatPauses {
+  /** The recent ones, in no order. */
   readonly #pauses: number[] = [];
   #count = 0;
 
   add(pauseMs: number): void {
-    keepRecent(this.#pauses, pauseMs);
-    this.#count++;
+    this.#pauses[this.#count++ % RECENT] = pauseMs;
   }
 
   /** Returns undefined unless most of the recent pauses are alike, or nearly all if `isStrict`. */
@@ -176,7 +172,9 @@ export class StateRuns<State = string> {
   }
 
   #isOverdue(pauseMs: number): boolean {
-    return pauseMs > SHORTEST_SILENCE_MS && pauseMs > this.#staleAfterMs();
+    return this.#times.length > FEWEST_ALIKE
+      ? isSilence(pauseMs, this.#times)
+      : pauseMs > SHORTEST_SILENCE_MS;
   }
 
   #count(at: number, state: State, isRepeat: boolean): void {
@@ -186,7 +184,7 @@ export class StateRuns<State = string> {
     if (Math.abs(pauseMs) < 1_000) return;
     // The clock went back, so earlier times say nothing about the next pause.
     if (pauseMs < 0) this.#times.length = 0;
-    keepRecent(this.#times, at);
+    if (this.#times.push(at) > RECENT) this.#times.shift();
     if (this.#times.length === 1) return;
     this.#polls.add(pauseMs);
     if (isRepeat) this.#repeats++;
