@@ -224,7 +224,6 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
         );
       }
       await shot("meter");
-      await press("Pin");
       await press("Month");
       await browser.until("#plot", "use of one month");
       await browser.until("#plot [aria-pressed=true]", "^Month$");
@@ -238,6 +237,9 @@ Deno.test("05 17.61 the week's questions are answered on the page", async (t) =>
       ]);
       await choose("#plot [aria-label='Kind of energy']", "Measurement");
       await browser.until("#plot [data-kind=measurement]", "max 4,\\d+");
+      await go("#tables?table=meters&field=energy&from=-30d&figure=increase_total");
+      await browser.until("#plot [data-kind=counter]", "mean per day");
+      await press("Pin");
     },
   );
 
