@@ -114,6 +114,13 @@ export function splitAbbreviation(text: string): [time: string, abbreviation: st
   return [text.slice(0, -ending[0].length), ending[1].toUpperCase()];
 }
 
+/** Returns true if only an abbreviation gives the time's zone, and no offset before it. */
+export function isAbbreviated(text: string): boolean {
+  const [time] = splitAbbreviation(text) ?? [];
+  return time !== undefined &&
+    !/:\d\d([.,]\d+)? ?([AP]M )?(GMT|UTC)?([+-]\d\d?(:?\d\d)?|Z)$/i.test(time);
+}
+
 export function isAbbreviation(letters: string): boolean {
   return KNOWN.has(letters);
 }

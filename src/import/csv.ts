@@ -1,7 +1,7 @@
 /** Reads CSV as spreadsheets, InfluxDB and the broker's own exports write it. */
 // @ts-ignore: The package has no types of its own.
 import Papa from "papaparse";
-import { splitAbbreviation } from "./abbreviations.ts";
+import { isAbbreviated } from "./abbreviations.ts";
 import { bracketsOf, type Documents, isNumeric } from "./documents.ts";
 import { type CsvHeader, HeaderReader, headingsOf } from "./header.ts";
 import { differInOffset, offsetIn } from "./heading_offset.ts";
@@ -146,7 +146,7 @@ export class CsvLines implements LineFormat {
       if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
     }
     const isTaken = topics.takes(topics.of(series));
-    if (isTaken && splitAbbreviation(written)) {
+    if (isTaken && isAbbreviated(written)) {
       this.#abbreviated ??= [written, cells[time.at(-1)!]];
       this.#abbreviatedLead++;
     } else if (isTaken) this.#abbreviatedLead--;

@@ -6,21 +6,20 @@ const LINKS = 2;
 
 /** Finds times of day that are intervals of one length, each of which begins where its neighbour ends. */
 export class IntervalChain {
-  /** A time of such a chain, if the file has one. */
-  example: string | undefined;
   /** The last interval, in minutes of the day. */
   #start = NaN;
   #end = NaN;
   #links = 0;
 
-  add(text: string): void {
+  /** Returns true if the text ends in an interval of such a chain. */
+  add(text: string): boolean {
     const span = text.at(-6) === "-" ? SPAN.exec(text)?.map(Number) : undefined;
-    if (span === undefined) return;
+    if (span === undefined) return false;
     const [start, end] = [60 * span[1] + span[2], 60 * span[3] + span[4]];
-    if (start === this.#start && end === this.#end) return;
+    if (start === this.#start && end === this.#end) return false;
     const isAsLong = end - start === this.#end - this.#start;
     this.#links = isAsLong && (start === this.#end || end === this.#start) ? this.#links + 1 : 0;
     [this.#start, this.#end] = [start, end];
-    if (this.#links >= LINKS) this.example ??= text;
+    return this.#links >= LINKS;
   }
 }

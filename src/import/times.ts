@@ -45,6 +45,8 @@ export class TimeReader {
   #example: RegExpExecArray | undefined;
   readonly #dotted = new DottedOrder();
   readonly #intervals = new IntervalChain();
+  /** The first time that is plainly an interval. */
+  #interval: string | undefined;
 
   /** @param column the options of the table's column, if the file's times are in that column */
   constructor(
@@ -71,7 +73,7 @@ export class TimeReader {
 
   /** Takes each time of the file in turn, to find the order of its dates and of its lines. */
   learn(text: string, tags: ReadonlyMap<string, string>): void {
-    this.#intervals.add(text);
+    if (this.#intervals.add(text) && this.#looksLikeTime(text)) this.#interval ??= text;
     const split = splitAbbreviation(text);
     try {
       if (this.#zone && this.#zone.name !== "UTC" && !split) this.read(text, tags);
@@ -105,10 +107,10 @@ export class TimeReader {
 
   /** @throws ImportStopped if what `learn` has seen speaks against the guessed order, or shows intervals */
   endLearning(): void {
-    const { example } = this.#intervals;
-    if (example !== undefined) {
+    if (this.#interval !== undefined) {
       throw new ImportStopped(
-        `its times are intervals, such as ${cited(example)}; keep only their starts or their ends`,
+        `its times are intervals, such as ${cited(this.#interval)}; ` +
+          "keep only their starts or their ends",
       );
     }
     [this.#isLearning, this.#last, this.#falling] = [false, NaN, false];
@@ -164,9 +166,7 @@ export class TimeReader {
   /** Says what to do if `text` is unreadable because of the letters that end it. */
   zoneFault(text: string): string | undefined {
     const [time, letters] = splitAbbreviation(text) ?? [];
-    if (time === undefined) return undefined;
-    const isTime = partsOf(time) || COMPACT.test(time) || this.#formatted(time, "UTC") !== null;
-    if (!isTime) return undefined;
+    if (time === undefined || !this.#looksLikeTime(time)) return undefined;
     const start = `the time ${cited(text)} ends in ${letters}`;
     if (!isAbbreviation(letters!)) {
       if (!time.includes(":")) return undefined;
@@ -178,6 +178,11 @@ export class TimeReader {
     // With a zone that uses it, the fault lies in the rest of the time.
     if (this.#read(time, () => 0) === null) return undefined;
     return `${start}, which ${this.#zone.name} does not use; give --time-zone a zone that does`;
+  }
+
+  #looksLikeTime(text: string): boolean {
+    return partsOf(text) !== undefined || COMPACT.test(text) ||
+      this.#formatted(text, "UTC") !== null;
   }
 
   /** @param place gives the moment of a local time */

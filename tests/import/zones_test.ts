@@ -159,3 +159,17 @@ Deno.test("the end of an interval is not taken for an offset", async () => {
   const { times } = await read(on(...sites), TOPIC);
   assert.deepEqual(times, parsed(...sites.map((it) => `2026-07-14T${it}`)));
 });
+
+Deno.test("intervals in a footer or in comments stop no import", async () => {
+  const shifts = ["00:00-08:00", "08:00-16:00", "16:00-24:00"];
+  for (const footer of [shifts.map((it) => `${it},5`), shifts.map((it) => `# tariff ${it}`)]) {
+    const { times } = await read([...timed(["2025-07-01T12:00Z"]), ...footer], TOPIC);
+    assert.deepEqual(times, parsed("2025-07-01T12:00Z"));
+  }
+});
+
+Deno.test("times with an offset before their abbreviation need no zone", async () => {
+  const written = ["09:00:00 CEST", "10:00:00 +0200 CEST", "11:00:00 +0200 CEST"];
+  const { times } = await read(timed(written.map((it) => `2025-07-01 ${it}`)), TOPIC);
+  assert.deepEqual(times, parsed("2025-07-01T08:00Z", "2025-07-01T09:00Z"));
+});
