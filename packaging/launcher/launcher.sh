@@ -136,6 +136,7 @@ first_start() { (umask 022 && set -C && mkdir -p -- "$DENO_DIR" && : >"$DENO_DIR
 if first_start || [ -n "$(find "$analysis" -size +4096c 2>/dev/null)" ]; then
   rm -f -- "$analysis-wal" "$analysis-shm" "$analysis" 2>/dev/null || DENO_DIR=/dev/null/compiled
 fi
+unset SAGUIN_OPEN_FILES # An inherited value may be wrong, and without one the broker finds the limit.
 trap - EXIT HUP INT TERM
 # shellcheck disable=SC2086 # one word an argument
 exec "$base/$runtime" @ARGUMENTS@ "$base/$entry" "$@"
