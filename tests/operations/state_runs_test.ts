@@ -100,13 +100,16 @@ Deno.test("a device that goes on at a slower pace has not been silent", () => {
   const slow = (day: number) => every(HOUR, day * DAY + 14.5 * HOUR, (day + 1) * DAY, "ok");
   const days = [0, 1, 2].flatMap((day) => [...quick(day), ...slow(day)]);
   assert.deepEqual(silences(days, 3 * DAY), []);
+  const uneven = [0, 50, 120, 235, 290, 360, 410].map((minute) => 14.8 * HOUR + minute * MINUTE);
+  const twice = uneven.flatMap((at) => [[at, "ok"], [at + 2 * SECOND, "ok"]]);
+  assert.deepEqual(silences([...quick(0), ...twice], 22 * HOUR), []);
   const afterOutage = [...quick(0), ...slow(1)];
   assert.deepEqual(silences(afterOutage, 2 * DAY), [[14 * HOUR, DAY + 14.5 * HOUR]]);
 });
 
 Deno.test("a door keeps its state although it once repeated it for a short while", async () => {
   const property = fc.property(
-    fc.constantFrom(30 * SECOND, MINUTE, 5 * MINUTE),
+    fc.constantFrom(10 * SECOND, 30 * SECOND, MINUTE),
     fc.integer({ min: 6, max: 90 }),
     fc.subarray([0, 6 * DAY], { minLength: 1 }),
     fc.boolean(),
@@ -121,17 +124,39 @@ Deno.test("a door keeps its state although it once repeated it for a short while
   await fc.assert(property, { seed: seeded("spells").seed, numRuns: 60 });
 });
 
-Deno.test("repeats count once they are many, or have lasted longer than the pause before them", () => {
-  for (const [ms, last] of [[5 * MINUTE, 3.5 * DAY], [2 * HOUR, 7 * DAY]]) {
-    const readings = [[0, "on"], ...every(ms, 3 * DAY, last, "on")];
-    assert.deepEqual(silences(readings, 9 * DAY), [[0, 3 * DAY], [last, 9 * DAY]]);
-  }
+Deno.test("a sensor that repeats its only state in bursts keeps it", async () => {
+  const burst = fc.record({
+    repeats: fc.integer({ min: 12, max: 40 }),
+    pause: fc.integer({ min: HOUR, max: 9 * HOUR }),
+  });
+  const property = fc.property(fc.array(burst, { minLength: 2, maxLength: 60 }), (bursts) => {
+    let at = 0;
+    const readings = bursts.flatMap(({ repeats, pause }) =>
+      every(MINUTE, at += pause, at += repeats * MINUTE, "on")
+    );
+    assert.deepEqual(silences(readings, at + DAY), []);
+  });
+  await fc.assert(property, { seed: seeded("bursts").seed, numRuns: 60 });
 });
 
-Deno.test("a few repeats count if they go on after a silence, in whichever state", () => {
-  for (const state of ["on", "off"]) {
-    const last = DAY + HOUR / 2;
-    const readings = [...every(MINUTE, 0, HOUR, "on"), ...every(MINUTE, DAY, last, state)];
-    assert.deepEqual(silences(readings, 2 * DAY), [[HOUR, DAY], [last, 2 * DAY]]);
-  }
+Deno.test("a silence is found wherever the range begins, and however the device returns", async () => {
+  const pump = (from: number, to: number) =>
+    every(5 * MINUTE, from, to, "").map(([at]) => [at, at % DAY < HOUR ? "on" : "off"]);
+  const [died, back] = [3 * DAY + 20 * MINUTE, 8 * DAY];
+  const returns = fc.constantFrom([[back, "off"]], [[back, "offline"]], pump(back, back + DAY));
+  const property = fc.property(fc.integer({ min: 0, max: 600 }), returns, (earlier, later) => {
+    // Either side may show the habit.
+    fc.pre(earlier >= 200 || later.length > 1);
+    const readings = [...pump(died - earlier * 5 * MINUTE, died), ...later];
+    assert.deepEqual(silences(readings, later.at(-1)[0]), [[died, back]]);
+  });
+  const examples = [0, 4].map((earlier) => [earlier, pump(back, back + DAY)]);
+  await fc.assert(property, { seed: seeded("returns").seed, numRuns: 60, examples });
+});
+
+Deno.test("a device on a bad link is unknown in each outage, if it is heard for most of the time", () => {
+  const hours = [0, 1, 2, 3, 4, 5].map((hour) => hour * HOUR);
+  const readings = hours.flatMap((at) => every(MINUTE, at, at + 40 * MINUTE, "on"));
+  const outages = hours.map((at) => [at + 40 * MINUTE, at + HOUR]);
+  assert.deepEqual(silences(readings, 6 * HOUR), outages);
 });

@@ -26,11 +26,18 @@ const RECENT = 32;
 /** Fewer pauses may be alike by chance. */
 const FEWEST_ALIKE = 5;
 
-/** So many long pauses in a row that are alike show a slower pace. */
+/** So many long pauses in a row show a slower pace, if lost reports can explain how they differ. */
 const PAUSES_OF_A_PACE = 3;
+const SPREAD_OF_A_PACE = 3.5;
+
+/** Reports that come within this time of each other do not interrupt a slower pace. */
+const ECHO_MS = 30_000;
 
 /** So many quick repeats are more than a burst, although they take less time than a silence. */
 const MORE_THAN_A_BURST = 100;
+
+/** Reports that go on for so long are more than a burst too. */
+const LONGEST_BURST_MS = 2 * 3_600_000;
 
 /** A state that has no repeats of its own needs so much of the device's `Habit.evidence`. */
 const EVIDENCE_FOR_OTHER_STATES = 5;
@@ -44,8 +51,6 @@ interface Habit {
   readonly silentAfterMs: number;
   /** How many times the length of a silence the repeats have lasted. */
   readonly evidence: number;
-  /** How long the repeats have lasted, or Infinity once they are more than a burst. */
-  readonly lastedMs: number;
 }
 
 /** The pauses between a device's repeats. */
@@ -69,8 +74,7 @@ class RepeatPauses {
     if (alike.length < FEWEST_ALIKE || alike.length <= tooFew) return undefined;
     const silentAfterMs = Math.max(SHORTEST_SILENCE_MS, longest);
     const share = Math.max(median / silentAfterMs, 1 / MORE_THAN_A_BURST);
-    const lastedMs = this.#count < MORE_THAN_A_BURST ? this.#count * median : Infinity;
-    return { silentAfterMs, evidence: this.#count * share, lastedMs };
+    return { silentAfterMs, evidence: this.#count * share };
   }
 }
 
@@ -91,8 +95,6 @@ export class StateRuns<State = string> {
   /** The pauses before all reports, which are alike if the device is polled. */
   readonly #polls = new RepeatPauses();
   #wasRepeat = false;
-  /** The time of the newest repeat that followed another. */
-  #repeatedAt = -Infinity;
   #readings = 0;
   #repeats = 0;
 
@@ -119,9 +121,9 @@ export class StateRuns<State = string> {
     const runs = this.#runs.slice(-PAUSES_OF_A_PACE - 2);
     const pauses = runs.slice(1).map(({ from }, i) => from - runs[i].lastAt);
     const pace = pauses.slice(-PAUSES_OF_A_PACE);
-    const most = 1.25 * Math.min(...pace);
+    const most = SPREAD_OF_A_PACE * Math.min(...pace);
     const isUnbroken = runs.slice(-PAUSES_OF_A_PACE).every(({ from, lastAt }) =>
-      lastAt - from < 1_000
+      lastAt - from < ECHO_MS
     );
     if (pace.length < PAUSES_OF_A_PACE || !isUnbroken || Math.max(...pace) > most) return;
     pauses.forEach((ms, i) => {
@@ -190,7 +192,6 @@ export class StateRuns<State = string> {
     if (isRepeat) this.#repeats++;
     // A change may come at any time between two heartbeats, so the pause after it shows nothing.
     if (this.#wasRepeat) {
-      this.#repeatedAt = at;
       this.#ofDevice.add(pauseMs);
       if (!this.#ofState.has(state)) this.#ofState.set(state, new RepeatPauses());
       this.#ofState.get(state)!.add(pauseMs);
@@ -215,13 +216,18 @@ export class StateRuns<State = string> {
   }
 
   /**
-   * A silence has repeats before and after it. Any other pause that is longer than all the repeats
-   * shows that they were an exception, such as a door's while its link was bad.
+   * Returns true if the device was overdue for most of the time, and sent only a burst for each pause.
+   * So does a motion sensor, and a door that once repeated its state while its link was bad.
    */
-  #outweighs(habit: Habit, run: OpenRun<State>, next: OpenRun<State> | undefined): boolean {
-    if (run.overdue === undefined || next === undefined) return false;
-    const interruptsRepeats = run.overdue.habit !== undefined && this.#repeatedAt > next.from;
-    return !interruptsRepeats && next.from - run.lastAt > habit.lastedMs;
+  #reportsInBursts(runs: readonly OpenRun<State>[]): boolean {
+    const pauses = runs.flatMap(({ overdue, lastAt }, i) =>
+      overdue ? runs[i + 1].from - lastAt : []
+    );
+    if (pauses.length === 0) return false;
+    const overdueMs = pauses.reduce((sum, ms) => sum + ms);
+    const heardMs = runs.at(-1)!.lastAt - runs[0].from - overdueMs;
+    return heardMs < overdueMs && heardMs < pauses.length * LONGEST_BURST_MS &&
+      this.#readings < pauses.length * MORE_THAN_A_BURST;
   }
 
   /**
@@ -229,12 +235,12 @@ export class StateRuns<State = string> {
    * repeats, as a door's does between bursts, and a motion sensor's while nobody moves.
    */
   #habitsBy(runs: readonly OpenRun<State>[]): Map<State, Habit> {
+    if (this.#reportsInBursts(runs)) return new Map();
     const [habits, ofDevice] = [new Map<State, Habit>(), this.#deviceHabit()];
     for (const [state, places] of Map.groupBy(runs.keys(), (i) => runs[i].state)) {
       const habit = this.#ownHabitOf(state) ?? ofDevice ??
         places.map((i) => runs[i].overdue?.habit).findLast(Boolean);
       if (habit === undefined) continue;
-      if (places.some((i) => this.#outweighs(habit, runs[i], runs.at(i + 1)))) continue;
       let against = 0;
       for (const i of places) {
         const [{ lastAt, overdue }, next] = [runs[i], runs.at(i + 1)];
