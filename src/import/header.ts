@@ -73,8 +73,8 @@ export class HeaderReader {
   }
 
   /**
-   * Looks for the time of day of bare dates. It is under their own heading with other brackets, or
-   * else in the next cell.
+   * Looks for the time of day of bare dates. It is under their own heading with other brackets or
+   * with "time" for "date", or else in the next cell.
    */
   learnClock({ names, time: [date], fields }: CsvHeader, rows: readonly string[][]): void {
     const { documents } = this;
@@ -82,16 +82,18 @@ export class HeaderReader {
     if (dated.some((cells) => cells[date].includes(":"))) return;
     // "Start [time]" fits the same column as "Start [date]", and is no value for it.
     const columnsOfTime = [undefined, documents.columnOf(names[date]), ...documents.timeColumns];
-    const clocksNamedAs = (at: number) =>
+    const clocksUnder = (key: string | undefined) =>
       fields.filter((i) =>
-        keyOf(names[i]) === keyOf(names[at] ?? "") &&
+        keyOf(names[i]) === key &&
         columnsOfTime.includes(documents.columnOf(names[i])) &&
         dated.some((cells) => !/^\d{9}/.test(cells[date]) && TIME_OF_DAY.test(cells[i]))
       );
-    const own = clocksNamedAs(date);
-    const next = clocksNamedAs(date + 1);
+    const own = clocksUnder(keyOf(names[date]));
+    const alike = clocksUnder(clockKeyFor(keyOf(names[date])));
+    const next = clocksUnder(keyOf(names[date + 1] ?? ""));
     const ofNext = next.includes(date + 1) ? partnerOf(date, next, names) ?? date + 1 : undefined;
-    const clock = own.find((i) => i > date) ?? own[0] ?? ofNext;
+    const clock = own.find((i) => i > date) ?? own[0] ??
+      partnerOf(date, alike, names) ?? alike[0] ?? ofNext;
     this.#clock = clock === undefined ? undefined : names[clock];
   }
 
@@ -121,6 +123,11 @@ export class HeaderReader {
     const clock = clocks.find((i) => names[i] === this.#clock) ?? clocks[0];
     return clock === undefined ? [main] : [main, clock];
   }
+}
+
+/** Returns "end time" for "end date". A mere "Time" far from its "Date" may be that of a day's peak. */
+function clockKeyFor(key: string): string | undefined {
+  return key === "date" ? undefined : key.replace(/(?<!up)date/, "time");
 }
 
 /** "Time (UTC)" goes with "Date (UTC)", and "Time" with "Date" if there are several times. */

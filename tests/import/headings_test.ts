@@ -122,3 +122,29 @@ Deno.test("InfluxDB's fields that differ in brackets and share a column get a wa
   assert.deepEqual(docs, [{ temp: 1 }, { "temp(F)": 2 }]);
   assert.doesNotMatch(said, /both fill/);
 });
+
+Deno.test("a date gets the time of day of its own name, in any order of the columns", async () => {
+  for (const name of [(end, part) => `${end} ${part}`, (end, part) => `${part}_${end}`]) {
+    const cells = new Map([
+      [name("Start", "date"), "2025-07-01"],
+      [name("Start", "time"), "23:45"],
+      [name("End", "date"), "2025-07-02"],
+      [name("End", "time"), "00:15"],
+      ["temp", "3"],
+    ]);
+    const orders = fc.shuffledSubarray([...cells.keys()], { minLength: cells.size });
+    const property = fc.asyncProperty(orders, async (headings) => {
+      const lines = [headings.join(), headings.map((it) => cells.get(it)).join()];
+      for (const [end, time] of [["Start", "01T23:45"], ["End", "02T00:15"]]) {
+        const { times } = await read(lines, [...HALL, `--time-column=${name(end, "date")}`]);
+        assert.deepEqual(times, [Date.parse(`2025-07-${time}Z`)]);
+      }
+    });
+    await fc.assert(property, { seed: seeded("orders").seed, numRuns: 25 });
+  }
+  const daily = await read(["Date,temp,Time", "2025-07-01,31,15:10"], [
+    ...HALL,
+    "--time-column=Date",
+  ]);
+  assert.deepEqual(daily.times, [Date.parse("2025-07-01T00:00Z")]);
+});
