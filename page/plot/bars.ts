@@ -13,6 +13,27 @@ const FILLED = 0.84;
 
 const sumOf = (points: readonly TracePoint[]) => points.reduce((sum, { value }) => sum + value, 0);
 
+/**
+ * Returns the mean of one line's periods. The running period would lower it. A counter's silent one
+ * counts, as a later bar has its use.
+ * @param skipsFirst true if the first bar holds the use of an unknown number of earlier periods
+ */
+function meanOf(
+  points: readonly TracePoint[],
+  per: Period,
+  isCounter: boolean,
+  skipsFirst: boolean,
+): number | undefined {
+  const placeOf = ({ at }: TracePoint) => nearestStart(per, at);
+  const ended = points.filter((point) => placeOf(point) < startOf(per, state.me.now_ms));
+  const skipped = skipsFirst ? 1 : 0;
+  if (ended.length <= skipped) return undefined;
+  if (!isCounter) return sumOf(ended) / ended.length;
+  let periods = 0;
+  while (startOf(per, placeOf(ended[0]), periods) <= placeOf(ended.at(-1)!)) periods++;
+  return sumOf(ended.slice(skipped)) / (periods - skipped);
+}
+
 export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Period): Picture {
   const isCounter = lines[0]?.data.kind === "counter";
   const placeOf = (at: number) => nearestStart(per, at);
@@ -42,13 +63,8 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
       .map((outlier) => outlierNote(line, outlier, periodText(per, placeOf(outlier.point.at))))
   );
   const [only] = lines.length === 1 ? lines : [];
-  // The running period would lower the mean. A counter's silent one counts, as a later bar has its use.
-  const ended = all.filter(({ at }) => placeOf(at) < startOf(per, state.me.now_ms));
-  let periods = 0;
-  while (only && ended.length > 0 && startOf(per, times[0], periods) <= placeOf(ended.at(-1)!.at)) {
-    periods++;
-  }
-  if (only && !isCounter) periods = ended.length;
+  const isFirstMarked = only !== undefined && marked.get(only.trace)!.has(times[0]);
+  const mean = only && meanOf(all, per, isCounter, isFirstMarked);
   return {
     curve: {
       times,
@@ -71,9 +87,7 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
       },
     },
     figures: [
-      ...periods > 0
-        ? [[`mean per ${per}`, measured(sumOf(ended) / periods, decimals)] as const]
-        : [],
+      ...mean === undefined ? [] : [[`mean per ${per}`, measured(mean, decimals)] as const],
       ["max", measured(heights.at(-1), decimals)],
       ...only && isCounter ? [["counter", measured(read.at(-1)?.last)] as const] : [],
     ],

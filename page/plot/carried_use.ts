@@ -1,6 +1,6 @@
 // Finds the bars of a counter that hold the use of a time without readings. The first reading after
 // such a time brings all that was used in it.
-import { type Period, startOf } from "./plot.ts";
+import { type Period, PERIODS, startOf } from "./plot.ts";
 import type { TracePoint } from "./traces.ts";
 
 /** A bar is marked for a whole hour or day without readings, also if it is a month's. */
@@ -56,6 +56,11 @@ function holdOnlyTheirOwn(bars: readonly TracePoint[], i: number): boolean {
   return Math.abs(last - bars[i].first! - use) <= 1e-9 * Math.abs(last);
 }
 
+/** Returns the use of one period after the first bar. The second bar may hold several. */
+function usePerPeriod([first, second]: readonly TracePoint[], per: Period): number {
+  return second ? second.value / Math.round((second.at - first.at) / PERIODS[per]) : 0;
+}
+
 /**
  * Returns the bars whose own figures do not show whether the hour or day before them had readings,
  * and which hold enough use to suspect that it had none. These are the first bar, and months.
@@ -64,7 +69,7 @@ export function doubtfulBars(bars: readonly TracePoint[], per: Period): TracePoi
   return bars.filter((bar, i) => {
     if (bar.count === 0 || i > 0 && per !== "month" || holdOnlyTheirOwn(bars, i)) return false;
     const carried = carriedInto(bars, i, per);
-    const usual = per === "month" ? (bar.value - carried) / 31 : (bars[i + 1]?.value ?? 0) / 2;
+    const usual = per === "month" ? (bar.value - carried) / 31 : usePerPeriod(bars, per) / 2;
     return carried > usual && (bar.count > 1 || carried > 3 * usual);
   });
 }

@@ -1,5 +1,5 @@
 // Finds the times in which the state of a device is unknown, because it was silent.
-import { SHORTEST_SILENCE_MS } from "../../src/operations/topics/measurements.ts";
+import { SHORTEST_SILENCE_MS, soundsLikeRest } from "../../src/operations/topics/measurements.ts";
 import type { StateRun } from "../../src/operations/topics/state_runs.ts";
 import { state } from "../state.ts";
 import type { TimeSpan } from "./picture.ts";
@@ -41,7 +41,8 @@ export function judgedBy(
   const ofOtherStates = limits.length > 0 && limits.every(Boolean) ? Math.max(...limits) : null;
   return runs.map((run) => ({
     ...run,
-    silentAfterMs: run.silentAfterMs ?? known.get(run.state) ?? ofOtherStates,
+    silentAfterMs: run.silentAfterMs ?? known.get(run.state) ??
+      (soundsLikeRest(run.state) ? null : ofOtherStates),
   }));
 }
 

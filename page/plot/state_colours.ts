@@ -1,5 +1,6 @@
 // Gives each state a colour that does not depend on the range. Its name chooses the colour. If two
 // names choose the same, the later state gets a free one, and the browser remembers that.
+import { soundsLikeRest } from "../../src/operations/topics/measurements.ts";
 import { PAGE_PATH, storage } from "../state.ts";
 import type { DrawnLine } from "./picture.ts";
 
@@ -11,8 +12,7 @@ const COLOURS = [
   ...[0, 1, 2, 3].map((n) => `state-${n}`),
 ];
 
-/** These have fixed colours, so that the state at rest is pale and its opposite stands out. */
-const AT_REST = /^(off|false|0|no|closed?|idle|stop(ped)?|ok|normal|online|clear|locked)$/i;
+/** These have a fixed colour, so that they stand out from the pale state at rest. */
 const ACTIVE = /^(on|true|yes|open(ed)?|run(ning)?|offline|detected|unlocked)$/i;
 
 /** The browser remembers the colours of so many plots. */
@@ -32,7 +32,7 @@ function wishOf(field: string, state: string): string {
   if (/contact$/i.test(field) && /^(true|false)$/.test(state)) {
     return state === "true" ? PALE : COLOURS[0];
   }
-  if (AT_REST.test(state)) return PALE;
+  if (soundsLikeRest(state)) return PALE;
   if (ACTIVE.test(state)) return COLOURS[0];
   return /^[1-9]\d{0,8}$/.test(state)
     ? COLOURS[(Number(state) - 1) % COLOURS.length]

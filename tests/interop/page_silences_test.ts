@@ -49,6 +49,9 @@ Deno.test("plots tell when a device was silent", async (t) => {
       if (at < now - 10 * DAY || at > now - 7 * DAY) insert("meters/early", at, { energy });
       if (at < now - 9 * DAY) insert("meters/dead", at, { energy });
     }
+    for (let week = 0; week <= 8; week++) {
+      insert("meters/weekly", now - (58 - 7 * week) * DAY + MINUTE, { energy: 5_000 + 70 * week });
+    }
     const today = new Date(now);
     for (let back = 4; back >= 0; back--) {
       const at = Date.UTC(today.getUTCFullYear(), today.getUTCMonth() - back);
@@ -108,6 +111,16 @@ Deno.test("plots tell when a device was silent", async (t) => {
       const text = await browser.until("#plot", `max ${isMarked ? "([5-9]\\d|\\d{3})" : "2\\d"}`);
       assert.equal(text.includes("use of the days without readings"), isMarked, name);
     }
+  });
+
+  await t.step("the mean leaves out what was used before the range", async () => {
+    await go(`tables?${meter("early")}&from=-8d`);
+    await browser.until("#plot .figures", "mean per day 24max");
+    // Its range has one bar, which is marked, and no period whose use is known.
+    await go(`tables?${meter("weekly")}&from=-7d`);
+    assert.doesNotMatch(await browser.until("#plot", "max 70[^]*without readings"), /mean per day/);
+    await go(`tables?${meter("weekly")}&from=-28d`);
+    await browser.until("#plot .figures", "mean per day 10max");
   });
 
   await t.step("a bar that holds only its own use is not marked", async () => {

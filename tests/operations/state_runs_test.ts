@@ -91,6 +91,8 @@ Deno.test("a state that is never repeated holds, and an earlier, slower pace is 
     DAY + 9_000,
     2 * DAY,
   ]]);
+  const shift = every(MINUTE, 0, 8 * HOUR, "running");
+  assert.deepEqual(silences([...shift, [8 * HOUR + 9_000, "idle"]], DAY), []);
   const faster = [...every(HOUR, 0, 3 * DAY, "off"), ...every(MINUTE, 3 * DAY, 4 * DAY, "off")];
   assert.deepEqual(silences(faster, 4 * DAY), []);
 });

@@ -62,12 +62,17 @@ export function soundsLikeState(name: string): boolean {
   return /state|status|mode$|action|contact|door|alarm|power\d*$|^(payload|value|v)$/i.test(name);
 }
 
+/** Returns true for the state of a device that has nothing to do or to tell. */
+export function soundsLikeRest(state: string): boolean {
+  return /^(off|false|0|no|closed?|idle|stop(ped)?|ok|normal|online|clear|locked)$/i.test(state);
+}
+
 /** A silence is so many times longer than nine tenths of a device's pauses. */
 const SILENCE_FACTOR = 5;
 const placeOfLongUsual = (pauses: number) => Math.floor(0.9 * (pauses - 1));
 
 /** Messages within a second are one report. */
-const SHORTEST_PAUSE_MS = 1_000;
+export const SHORTEST_PAUSE_MS = 1_000;
 const FEWEST_PAUSES = 3;
 
 /** Returns the longest pause between two readings that is no silence, for a device with these. */

@@ -3,7 +3,14 @@
  * unknown. Only a device that regularly repeats an unchanged state has such a pause. The page uses
  * this file too.
  */
-import { isSilence, longestUsualPause, SHORTEST_SILENCE_MS, silenceAfter } from "./measurements.ts";
+import {
+  isSilence,
+  longestUsualPause,
+  SHORTEST_PAUSE_MS,
+  SHORTEST_SILENCE_MS,
+  silenceAfter,
+  soundsLikeRest,
+} from "./measurements.ts";
 
 /** Readings of one state. A change ends a run, and so does a pause that may be a silence. */
 export interface StateRun<State = string> {
@@ -30,7 +37,7 @@ const FEWEST_ALIKE = 5;
 const PAUSES_OF_A_PACE = 3;
 const SPREAD_OF_A_PACE = 3.5;
 
-/** Reports that come within this time of each other do not interrupt a slower pace. */
+/** A repeat within this time may be the same report, sent twice. */
 const ECHO_MS = 30_000;
 
 /** So many quick repeats are more than a burst, although they take less time than a silence. */
@@ -82,6 +89,7 @@ interface OpenRun<State> {
   readonly from: number;
   readonly state: State;
   lastAt: number;
+  isRepeated: boolean;
   /** Set if the value was stale by the end of the pause after the run. */
   overdue?: { readonly habit: Habit | undefined };
 }
@@ -107,8 +115,9 @@ export class StateRuns<State = string> {
     const isRepeat = run !== undefined && run.state === state;
     const isOverdue = run !== undefined && this.#isOverdue(at - run.lastAt);
     if (isOverdue) run.overdue = { habit: this.#ownHabitOf(run.state) ?? this.#deviceHabit() };
+    if (isRepeat && at - run.from >= SHORTEST_PAUSE_MS) run.isRepeated = true;
     if (isRepeat && !isOverdue) run.lastAt = Math.max(run.lastAt, at);
-    else if (this.#runs.push({ from: at, state, lastAt: at }) > 2 * this.most) {
+    else if (this.#runs.push({ from: at, state, lastAt: at, isRepeated: false }) > 2 * this.most) {
       this.#runs.splice(0, this.most);
     }
     this.#count(at, state, isRepeat);
@@ -183,7 +192,7 @@ export class StateRuns<State = string> {
     this.#readings++;
     this.#wasRepeat &&= isRepeat;
     const pauseMs = at - (this.#times.at(-1) ?? -Infinity);
-    if (Math.abs(pauseMs) < 1_000) return;
+    if (Math.abs(pauseMs) < SHORTEST_PAUSE_MS) return;
     // The clock went back, so earlier times say nothing about the next pause.
     if (pauseMs < 0) this.#times.length = 0;
     if (this.#times.push(at) > RECENT) this.#times.shift();
@@ -238,6 +247,8 @@ export class StateRuns<State = string> {
     if (this.#reportsInBursts(runs)) return new Map();
     const [habits, ofDevice] = [new Map<State, Habit>(), this.#deviceHabit()];
     for (const [state, places] of Map.groupBy(runs.keys(), (i) => runs[i].state)) {
+      // Many machines report only while they work, and say once that they have stopped.
+      if (soundsLikeRest(String(state)) && !places.some((i) => runs[i].isRepeated)) continue;
       const habit = this.#ownHabitOf(state) ?? ofDevice ??
         places.map((i) => runs[i].overdue?.habit).findLast(Boolean);
       if (habit === undefined) continue;
