@@ -73,8 +73,9 @@ export class HeaderReader {
   }
 
   /**
-   * Looks for the time of day of bare dates. It is under their own heading with other brackets or
-   * with "time" for "date", or else in the next cell.
+   * Looks for the time of day of bare dates. It is under their own heading with other brackets. If
+   * several dates have a time of their name, such as "End date" and "End time", it is that one. Or else
+   * it is in the next cell, since a lone "Run time" may be a duration.
    */
   learnClock({ names, time: [date], fields }: CsvHeader, rows: readonly string[][]): void {
     const { documents } = this;
@@ -82,18 +83,20 @@ export class HeaderReader {
     if (dated.some((cells) => cells[date].includes(":"))) return;
     // "Start [time]" fits the same column as "Start [date]", and is no value for it.
     const columnsOfTime = [undefined, documents.columnOf(names[date]), ...documents.timeColumns];
+    const isClock = (i: number) =>
+      columnsOfTime.includes(documents.columnOf(names[i])) &&
+      dated.some((cells) => !/^\d{9}/.test(cells[date]) && TIME_OF_DAY.test(cells[i]));
     const clocksUnder = (key: string | undefined) =>
-      fields.filter((i) =>
-        keyOf(names[i]) === key &&
-        columnsOfTime.includes(documents.columnOf(names[i])) &&
-        dated.some((cells) => !/^\d{9}/.test(cells[date]) && TIME_OF_DAY.test(cells[i]))
-      );
+      fields.filter((i) => keyOf(names[i]) === key && isClock(i));
     const own = clocksUnder(keyOf(names[date]));
-    const alike = clocksUnder(clockKeyFor(keyOf(names[date])));
+    const clockKeys = new Set(names.map(keyOf).map(clockKeyFor));
+    const paired = fields.filter((i) => clockKeys.has(keyOf(names[i])) && isClock(i));
+    const hasPairs = new Set(paired.map((i) => keyOf(names[i]))).size > 1;
+    const alike = hasPairs ? clocksUnder(clockKeyFor(keyOf(names[date]))) : [];
     const next = clocksUnder(keyOf(names[date + 1] ?? ""));
     const ofNext = next.includes(date + 1) ? partnerOf(date, next, names) ?? date + 1 : undefined;
     const clock = own.find((i) => i > date) ?? own[0] ??
-      partnerOf(date, alike, names) ?? alike[0] ?? ofNext;
+      partnerOf(date, alike, names) ?? alike.find((i) => i === date + 1) ?? alike[0] ?? ofNext;
     this.#clock = clock === undefined ? undefined : names[clock];
   }
 
@@ -125,9 +128,10 @@ export class HeaderReader {
   }
 }
 
-/** Returns "end time" for "end date". A mere "Time" far from its "Date" may be that of a day's peak. */
+/** Returns "end time" for "end date", and undefined for a key that names no date. */
 function clockKeyFor(key: string): string | undefined {
-  return key === "date" ? undefined : key.replace(/(?<!up)date/, "time");
+  const clockKey = key.replace(/(?<!up)date/, "time");
+  return clockKey === key ? undefined : clockKey;
 }
 
 /** "Time (UTC)" goes with "Date (UTC)", and "Time" with "Date" if there are several times. */

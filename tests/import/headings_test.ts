@@ -142,9 +142,20 @@ Deno.test("a date gets the time of day of its own name, in any order of the colu
     });
     await fc.assert(property, { seed: seeded("orders").seed, numRuns: 25 });
   }
-  const daily = await read(["Date,temp,Time", "2025-07-01,31,15:10"], [
-    ...HALL,
-    "--time-column=Date",
-  ]);
-  assert.deepEqual(daily.times, [Date.parse("2025-07-01T00:00Z")]);
+});
+
+Deno.test("a lone time of a date's name may be a duration, and is not its time of day", async () => {
+  for (
+    const [header, line, time] of [
+      ["Date,temp,Time", "2025-07-01,31,15:10", "00:00"],
+      ["Run date,temp,Run time", "2025-07-01,31,12:30", "00:00"],
+      ["Run date,Time,Run time,temp", "2025-07-01,08:15,01:30,31", "08:15"],
+    ]
+  ) {
+    const { times } = await read([header, line], [
+      ...HALL,
+      `--time-column=${header.split(",")[0]}`,
+    ]);
+    assert.deepEqual(times, [Date.parse(`2025-07-01T${time}Z`)], header);
+  }
 });
