@@ -63,8 +63,9 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
       .map((outlier) => outlierNote(line, outlier, periodText(per, placeOf(outlier.point.at))))
   );
   const [only] = lines.length === 1 ? lines : [];
-  const isFirstMarked = only !== undefined && marked.get(only.trace)!.has(times[0]);
-  const mean = only && meanOf(all, per, isCounter, isFirstMarked);
+  // A month is marked for a single day, which changes its use too little to leave it out.
+  const mean = only &&
+    meanOf(all, per, isCounter, per !== "month" && marked.get(only.trace)!.has(times[0]));
   return {
     curve: {
       times,

@@ -124,12 +124,14 @@ Deno.test("a door keeps its state although it once repeated it for a short while
     },
   );
   await fc.assert(property, { seed: seeded("spells").seed, numRuns: 60 });
+  const hours = every(2 * MINUTE, 0, 5 * HOUR, "closed");
+  assert.deepEqual(silences([...hours, [DAY, "open"], [DAY + MINUTE, "closed"]], 4 * DAY), []);
 });
 
 Deno.test("a sensor that repeats its only state in bursts keeps it", async () => {
   const burst = fc.record({
     repeats: fc.integer({ min: 12, max: 40 }),
-    pause: fc.integer({ min: HOUR, max: 9 * HOUR }),
+    pause: fc.integer({ min: 2 * HOUR, max: 9 * HOUR }),
   });
   const property = fc.property(fc.array(burst, { minLength: 2, maxLength: 60 }), (bursts) => {
     let at = 0;

@@ -94,6 +94,14 @@ interface OpenRun<State> {
   overdue?: { readonly habit: Habit | undefined };
 }
 
+/** Returns true if the repeats ended in a long pause, and the device has since changed more than once. */
+function goesOnWithoutRepeats<State>(runs: readonly OpenRun<State>[]): boolean {
+  const repeated = runs.findLastIndex(({ from, lastAt }) => lastAt - from >= SHORTEST_PAUSE_MS);
+  const paused = runs.findIndex(({ overdue }, i) => overdue && i >= repeated);
+  return paused >= 0 &&
+    runs.filter(({ state }, i) => i > paused && state !== runs[i - 1].state).length > 1;
+}
+
 export class StateRuns<State = string> {
   readonly #runs: OpenRun<State>[] = [];
   /** The times of the newest reports. Messages within a second are one report. */
@@ -225,18 +233,19 @@ export class StateRuns<State = string> {
   }
 
   /**
-   * Returns true if the device was overdue for most of the time, and sent only a burst for each pause.
-   * So does a motion sensor, and a door that once repeated its state while its link was bad.
+   * Returns true if the device was overdue for most of the time, and its repeats were an exception. A
+   * motion sensor sends only a burst for each pause. A door may have repeated while its link was bad.
    */
-  #reportsInBursts(runs: readonly OpenRun<State>[]): boolean {
+  #repeatsAreExceptions(runs: readonly OpenRun<State>[]): boolean {
     const pauses = runs.flatMap(({ overdue, lastAt }, i) =>
       overdue ? runs[i + 1].from - lastAt : []
     );
     if (pauses.length === 0) return false;
     const overdueMs = pauses.reduce((sum, ms) => sum + ms);
     const heardMs = runs.at(-1)!.lastAt - runs[0].from - overdueMs;
-    return heardMs < overdueMs && heardMs < pauses.length * LONGEST_BURST_MS &&
+    const areBursts = heardMs < pauses.length * LONGEST_BURST_MS &&
       this.#readings < pauses.length * MORE_THAN_A_BURST;
+    return heardMs < overdueMs && (areBursts || goesOnWithoutRepeats(runs));
   }
 
   /**
@@ -244,7 +253,7 @@ export class StateRuns<State = string> {
    * repeats, as a door's does between bursts, and a motion sensor's while nobody moves.
    */
   #habitsBy(runs: readonly OpenRun<State>[]): Map<State, Habit> {
-    if (this.#reportsInBursts(runs)) return new Map();
+    if (this.#repeatsAreExceptions(runs)) return new Map();
     const [habits, ofDevice] = [new Map<State, Habit>(), this.#deviceHabit()];
     for (const [state, places] of Map.groupBy(runs.keys(), (i) => runs[i].state)) {
       // Many machines report only while they work, and say once that they have stopped.
