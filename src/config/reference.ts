@@ -40,25 +40,38 @@ saguin --check-config saguin.yaml --strict
 saguin --config saguin.yaml
 \`\`\`
 
-The check lists every error with its line. It also reads the stored data, even beside the running broker, and warns if the broker
-will not start. With \`--strict\` it then exits with 1, and it lists the ports and any data that it could not read, so run it as the
-broker's user or root. A port in use counts as an error only if all providers are SQLite files that no broker has open.
-\`--output\` prints the configuration with its defaults.
-[Operations](operations.md) says which changes a reload applies, and [annotated.yaml](../../fixtures/annotated.yaml) uses every key.
+The first command checks the file, and lists every error with its line. It also reads the stored data, even beside the running
+broker, and warns if the broker will not start. Add \`--output\` to print the configuration with its defaults.
 
-A file is *complete* if it writes \`broker.id\`, each listener's address, each provider's type and location, and all four keys of
-\`broker.storage\`. Without an MQTT listener, a complete file listens on port 1883 of **every** interface, although \`--output\`
-does not show that. Without \`broker.operations\`, it has no web page.
+With \`--strict\`, the check exits with 1 if the broker will not start. It also lists the ports, and any data that it could not read.
+Run it as the broker's user or as root, so that it can read everything. A port that is in use is normally no error, because the
+running broker may hold it. It is an error only if the check can tell that the broker is stopped: all storage is in SQLite files,
+and no broker has them open.
+
+[Operations](operations.md#reloading) says which changes a reload applies, and [annotated.yaml](../../fixtures/annotated.yaml) uses every key.
+
+## Complete files
+
+A few defaults depend on whether the file is *complete*, which means that it sets all of these:
+
+- \`broker.id\`, and the address of each listener;
+- the type and location of each storage provider;
+- \`default\`, \`default_retention_period\`, \`default_retention_bytes\` and \`providers\` in \`broker.storage\`.
+
+A complete file has no web page unless it has a \`broker.operations\` block. If it names no MQTT listener, the broker listens on port
+1883 of **every** interface, and \`--output\` does not show that listener.
 
 ## How to write values
 
-- A duration has the units \`s\`, \`m\`, \`h\`, \`d\`, \`w\` or \`y\` (365 days), as in \`90m\` or \`1h30m\`. \`ms\` is allowed where the range
-  begins with it.
+- A duration has the units \`s\`, \`m\`, \`h\`, \`d\`, \`w\` or \`y\` (365 days), as in \`90m\` or \`1h30m\`. A key also takes \`ms\` if its
+  range in the table begins with milliseconds, as in "duration from 10ms".
 - A size is in bytes, or has the unit \`KiB\`, \`MiB\`, \`GiB\` or \`TiB\`. \`kB\`, \`MB\`, \`GB\` and \`TB\` are powers of 1000.
 - Numbers, sizes and durations are whole, and at least 1 or \`1s\` unless the table gives another minimum.
   An alert's thresholds may be any number.
-- A relative path starts at the folder of its file. The data folder is \`saguin-data\` beside the configuration, unless \`--data\` or
-  \`SAGUIN_DATA\` names another.
+- A relative path starts at the folder of the file in which it is written.
+- The *data folder*, which holds the databases by default, is \`saguin-data\` beside the configuration file. \`--data\` or \`SAGUIN_DATA\`
+  names another folder.
+- A value of the kind *provider* is the name of a storage provider in \`broker.storage.providers\`.
 - [Environment variables](install.md) can set any key, and a value can refer to one as \`\${env:SAGUIN_NAME}\`.
 - In the tables, dots separate nested keys, and \`*\` stands for a name that you choose.
 `;
@@ -98,7 +111,8 @@ function listenerSection(): string {
   const groups = Map.groupBy(listenerRows(), ({ listeners }) => namesOf(listeners));
   return [
     "## Listeners\n",
-    "Each of these keys holds one block, or a list of blocks with a `name` each.\n",
+    "A listener is an address on which the broker accepts connections. Each key below holds the settings of one\n" +
+    "listener. For several listeners of one kind, write a list and give each a `name`.\n",
     table(["Key", "Default address", "Serves"], kinds),
     ...[...groups].map(([names, rows]) =>
       `### Keys of ${names}\n\n${table(KEY_COLUMNS, rows.map(({ row }) => row))}`
@@ -111,7 +125,9 @@ function listenerRows(): { row: string[]; listeners: string[] }[] {
   const all = LISTENERS.flatMap(({ path: listener }) =>
     SCHEMA.filter(({ path }) => path.startsWith(`${listener}.`)).map((key) => {
       const name = key.path.slice(listener.length + 1);
-      const shown = name === "address" ? { ...key, default: { says: "see above" } } : key;
+      const shown = name === "address"
+        ? { ...key, default: { says: "see [Listeners](#listeners)" } }
+        : key;
       return { listener, row: cells(name, shown) };
     })
   );

@@ -8,50 +8,83 @@ export const ALERT_KEYS = [
     path: "alerts.broker",
     kind: flag,
     default: "false",
-    doc:
-      "Whether the broker's own problems are alerts too. An `on_damage` that salvages makes `true` the default.",
+    doc: "Whether the broker also publishes alerts about [its own " +
+      "problems](alerts.md#the-brokers-own-problems), such as a full disk. The default becomes " +
+      "`true` if a provider's `on_damage` is `salvage` or `salvage_or_reset`.",
   },
   {
     path: "alerts.repeat_interval",
     kind: seconds("0s"),
-    doc: "How often a firing alert is announced again.",
+    doc: "How often the broker publishes a reminder while an alert keeps firing. Without this " +
+      "key, it sends no reminders.",
   },
-  { path: "alerts.rules", kind: { of: "named", noun: "rule" }, doc: "The rules, by name." },
-  { path: "alerts.rules.*.table", kind: text, required: true, doc: "The table to watch." },
-  { path: "alerts.rules.*.topic", kind: filter, doc: "Limits the rule to these topics." },
+  {
+    path: "alerts.rules",
+    kind: { of: "named", noun: "rule" },
+    doc: "The [alert rules](alerts.md#rules), by name. Each watches the readings of one table.",
+  },
+  {
+    path: "alerts.rules.*.table",
+    kind: text,
+    required: true,
+    doc: "The table of `ingest.routes` whose readings the rule watches.",
+  },
+  {
+    path: "alerts.rules.*.topic",
+    kind: filter,
+    doc: "Limits the rule to the table's rows whose topic matches this filter.",
+  },
   {
     path: "alerts.rules.*.by",
     field: false,
     kind: text,
-    doc: "The column that tells a topic's devices apart.",
+    doc: "The column that identifies the device. Set it if several devices publish on one topic, " +
+      "so that each gets its own alert.",
   },
   {
     path: "alerts.rules.*.value",
     field: false,
     kind: text,
-    doc: "The column, or payload key, to compare.",
+    doc: "The column that the rule compares with `above`, `below` or `equals`. If the table has " +
+      "no `columns`, name a key of the payload.",
   },
-  { path: "alerts.rules.*.above", kind: number, doc: "A greater value fires." },
-  { path: "alerts.rules.*.below", kind: number, doc: "A smaller value fires." },
-  { path: "alerts.rules.*.equals", kind: text, doc: "This value fires." },
+  {
+    path: "alerts.rules.*.above",
+    kind: number,
+    doc: "The alert fires when the rule's `value` is greater than this number.",
+  },
+  {
+    path: "alerts.rules.*.below",
+    kind: number,
+    doc: "The alert fires when the rule's `value` is less than this number.",
+  },
+  {
+    path: "alerts.rules.*.equals",
+    kind: text,
+    doc: "The alert fires when the rule's `value` equals this, such as `offline` or `true`.",
+  },
   {
     path: "alerts.rules.*.silent_for",
     kind: seconds(),
-    doc: "This long without a message fires.",
+    doc: "The alert fires when a device has sent no message for this long. Use it to find [dead " +
+      "sensors](alerts.md#a-sensor-that-has-died).",
   },
   {
     path: "alerts.rules.*.for",
     kind: seconds("0s"),
-    doc: "How long the condition must hold first.",
+    doc: "How long the rule's condition must hold before the alert fires. Set it to ignore short " +
+      "spikes.",
   },
   {
     path: "alerts.rules.*.keep_firing_for",
     kind: seconds("0s"),
-    doc: "How long an alert outlasts its condition.",
+    doc: "How long the alert keeps firing after its condition has ended. Set it so that a " +
+      "wavering value does not fire again and again.",
   },
   {
     path: "alerts.rules.*.repeat_interval",
     kind: seconds("0s"),
-    doc: "Overrides `alerts.repeat_interval`. `0s` means never.",
+    doc: "How often this rule's firing alerts are published again, instead of " +
+      "`alerts.repeat_interval`. `0s` turns the reminders off.",
   },
 ] as const satisfies readonly Key[];

@@ -26,37 +26,40 @@ export const AMQP_KEYS = [
   {
     path: "broker.amqp.listen.tcp",
     kind: listeners,
-    doc: "AMQP.",
+    doc: "[AMQP 0-9-1](amqp.md), for RabbitMQ's clients.",
   },
   ...amqpListenerKeys("broker.amqp.listen.tcp"),
   {
     path: "broker.amqp.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Where durable queues are kept: sqlite or postgresql.",
+    doc: "The storage provider that keeps durable AMQP queues. It must be of type `sqlite` or " +
+      "`postgresql`.",
   },
   {
     path: "broker.amqp.vhost",
     kind: text,
     default: "/",
-    doc: "The default virtual host, which has the MQTT topics and `queue` channels.",
+    doc: "The name of the default virtual host. MQTT topics and `queue` channels are reachable " +
+      "in this virtual host.",
   },
   {
     path: "broker.amqp.definitions_file",
     kind: file,
-    doc: "A `definitions.json` of RabbitMQ or saguin, imported at every start.",
+    doc: "A [`definitions.json`](virtual-hosts.md#definitions) that was exported from RabbitMQ " +
+      "or saguin. The broker imports it at every start.",
   },
   {
     path: "broker.amqp.channel_max",
     kind: count(1, 65_535),
     default: "2047",
-    doc: "The most AMQP channels of one connection.",
+    doc: "The maximum number of AMQP channels of one connection.",
   },
   {
     path: "broker.amqp.frame_max",
     kind: size("4KiB", "16MiB"),
     default: "128KiB",
-    doc: "The largest frame.",
+    doc: "The largest AMQP frame that a client may send.",
   },
   {
     path: "broker.amqp.heartbeat",
@@ -68,7 +71,8 @@ export const AMQP_KEYS = [
     path: "broker.amqp.handshake_timeout",
     kind: seconds(),
     default: "10s",
-    doc: "The time for the handshake.",
+    doc: "How long a new AMQP connection may take to finish its handshake before the broker " +
+      "closes it.",
   },
   {
     path: "broker.amqp.max_message_size",
@@ -77,14 +81,15 @@ export const AMQP_KEYS = [
       says: "limits.max_message_size if you set it, otherwise 64MiB",
       of: (_near, _root, _name, written) => written("broker.limits.max_message_size") ?? "64MiB",
     },
-    doc: "The largest body. It must also fit into the provider's `max_bytes`.",
+    doc: "The largest body of an AMQP message. A stored message must also fit into its storage " +
+      "provider's `max_bytes`.",
   },
   {
     path: "broker.amqp.max_ready",
     kind: count(1),
     default: "2000000",
-    doc: "The most ready messages in one queue. Further publishes are refused, and nothing is " +
-      "dropped.",
+    doc: "The maximum number of messages that wait for delivery in one AMQP queue. At the limit, " +
+      "the broker refuses further publishes, and drops nothing from the queue.",
   },
   {
     path: "broker.amqp.max_ready_bytes",
@@ -94,40 +99,45 @@ export const AMQP_KEYS = [
       "no bound on what is stored",
     ),
     default: "none",
-    doc: "Their total size. With `none`, a queue still holds at most 256MiB that is not on disk.",
+    doc: "The maximum total size of the messages that wait for delivery in one AMQP queue. At " +
+      "the limit, the broker refuses further publishes. Even with `none`, a queue holds at most " +
+      "256MiB of messages that are not stored on disk.",
   },
   {
     path: "broker.amqp.max_unacked",
     kind: count(1),
     default: "65535",
-    doc: "The most unacknowledged deliveries of one AMQP channel, also with prefetch 0.",
+    doc: "The maximum number of unacknowledged deliveries on one AMQP channel, even if the " +
+      "client asks for unlimited prefetch (0). At the limit, deliveries pause.",
   },
   {
     path: "broker.amqp.consumer_timeout",
     kind: seconds("1s", undefined, "no timeout"),
     default: "none",
-    doc: "The time to acknowledge a delivery. The AMQP channel is then closed with 406, and its " +
-      "messages are requeued. A queue's `x-consumer-timeout` or `consumer-timeout` policy " +
-      "overrides it, in milliseconds. The time runs from the sending, so allow for all " +
-      "prefetched messages.",
+    doc: "How long a consumer may take to acknowledge a delivery. After that, the broker closes " +
+      "its AMQP channel with 406 and requeues its messages. The time starts when a message is " +
+      "sent, so allow enough to work through all prefetched messages. A queue can override it, " +
+      "in milliseconds, with the argument `x-consumer-timeout` or the policy `consumer-timeout`.",
   },
   {
     path: "broker.amqp.max_objects",
     kind: count(1),
     default: "50000",
-    doc: "The most queues, exchanges and bindings together.",
+    doc: "The maximum number of queues, exchanges and bindings together.",
   },
   {
     path: "broker.amqp.publish_batch",
     kind: count(1),
     default: "256",
-    doc: "The most messages of one connection in one storage transaction.",
+    doc: "The maximum number of publishes from one AMQP connection that the broker stores in one " +
+      "transaction.",
   },
   {
     path: "broker.amqp.outbound_high_water",
     kind: size("1"),
     default: "1MiB",
-    doc: "The unsent bytes at which deliveries to a connection pause.",
+    doc: "The broker pauses deliveries to an AMQP connection while this many bytes wait to be " +
+      "sent on it.",
   },
   {
     path: "broker.amqp.crossing",
@@ -139,24 +149,29 @@ export const AMQP_KEYS = [
     path: "broker.amqp.when_full",
     kind: word("a way to treat a full queue", "refuse", "always_refuse", "skip"),
     default: "refuse",
-    doc: "What happens to an MQTT message for a full durable queue. `refuse` refuses the " +
-      "publish, unless the queue's user may only read the topic and the message has another " +
-      "destination. `always_refuse` makes no such exception, for AMQP publishers either. With " +
-      "`skip`, only the full queue misses it.",
+    doc: "What happens to an MQTT publish that is routed to a [full durable AMQP " +
+      "queue](amqp.md#full-queues-and-full-storage). `skip` accepts the publish, and only the " +
+      "full queue misses it. `always_refuse` refuses the publish. `refuse` refuses it too, but " +
+      "keeps a mere reader from blocking publishers: if the queue's user may only read the topic " +
+      "and the message has another destination, the queue is skipped. `always_refuse` turns that " +
+      "exception off for AMQP publishers too.",
   },
   {
     path: "broker.amqp.dotted_levels",
     kind: word("a way to treat dots in a topic level", "check", "route"),
     default: "check",
-    doc: "What happens if a binding matches an MQTT topic only because a level contains dots. " +
-      "With `check`, the publisher needs `write` permission on the routing key too. With " +
-      "`route`, the binding gets the message unless a `deny` rule covers the routing key.",
+    doc: "What happens if an AMQP binding matches an MQTT topic only because [a level contains " +
+      "dots](amqp.md#dots-in-a-level), as `home.locks.*` matches `home/locks.front`. With " +
+      "`check`, the binding gets the message only if the publisher may also write " +
+      "`home/locks/front`. With `route`, the binding gets it unless a `deny` rule covers that " +
+      "topic.",
   },
   {
     path: "broker.amqp.requeue_counts_attempt",
     kind: flag,
     default: "true",
-    doc: "Whether a nack or reject that requeues a job of a `queue` channel uses up an attempt. " +
-      "If not, a consumer can requeue a job for ever.",
+    doc: "Whether a job of a `queue` channel uses up one of its `retry.max_attempts` when an " +
+      "AMQP consumer requeues it with a nack or reject. If false, a consumer can requeue a job " +
+      "for ever.",
   },
 ] as const satisfies readonly Key[];

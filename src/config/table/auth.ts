@@ -21,7 +21,8 @@ export function loginSourcesKey(listener: string): Key {
           : "is no login source; write users, jwt or http",
     },
     default: { says: "all that broker.auth has" },
-    doc: "Which of `users`, `jwt` and `http` are asked, always in that order. `[]` asks none.",
+    doc: "Which login sources of `broker.auth` this listener asks: `users`, `jwt` or `http`. " +
+      "They are always asked in that order. With `[]`, the listener asks none of them.",
   };
 }
 
@@ -29,8 +30,9 @@ export const AUTH_KEYS = [
   {
     path: "broker.auth",
     kind: optionalBlock,
-    doc: "Sources of logins beside password files. With any, `allow_anonymous` defaults to " +
-      "false. Adding or removing one takes a restart.",
+    doc: "Ways to log in besides password files: run-time users, tokens and an HTTP back end. If " +
+      "you configure any of them, `allow_anonymous` defaults to false. Adding or removing one " +
+      "takes a restart.",
   },
   ...USER_KEYS,
   ...JWT_KEYS,

@@ -32,8 +32,9 @@ export const CHANNEL_KEYS = [
     path: "channels.*.type",
     kind: word("a channel type", "append", "latest", "queue"),
     required: true,
-    doc: "`append` keeps every message in order, `latest` the last of each topic, and `queue` " +
-      "gives each to one worker at a time.",
+    doc: "What the channel keeps. `append` keeps every message in order. `latest` keeps the last " +
+      "message of each topic. `queue` keeps each message as a job, and gives it to one worker at " +
+      "a time.",
   },
   {
     path: "channels.*.filter",
@@ -45,7 +46,7 @@ export const CHANNEL_KEYS = [
     path: "channels.*.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Where the channel and its dead letters are kept.",
+    doc: "The storage provider that keeps the channel, and a queue's dead letters.",
   },
   {
     path: "channels.*.start",
@@ -61,7 +62,8 @@ export const CHANNEL_KEYS = [
     default: "false",
     only: APPEND,
     doc: "Whether records are delivered at the subscription's QoS, even if they were published " +
-      "at a lower one.",
+      "at a lower QoS. Set it so that a subscriber that crashes does not miss records that were " +
+      "published at QoS 0.",
   },
   {
     path: "channels.*.retention_period",
@@ -81,64 +83,73 @@ export const CHANNEL_KEYS = [
     path: "channels.*.max_bytes",
     kind: size("1"),
     only: ["append", "queue"],
-    doc: "The size at which publishes are refused.",
+    doc: "The channel's size at which the broker refuses further publishes to it. Unlike " +
+      "retention, this limit deletes nothing.",
   },
   {
     path: "channels.*.deletion_retention_period",
     kind: seconds("1s", undefined, "as long as the channel"),
     default: "1d",
     only: LATEST,
-    doc: "How long a deletion is remembered for offline subscribers.",
+    doc: "How long the channel remembers that a value was deleted, so that it can tell " +
+      "subscribers that were offline at the time.",
   },
   {
     path: "channels.*.visibility_timeout",
     kind: seconds(),
     default: "30s",
     only: QUEUE,
-    doc: "How long a worker has for a job before it is delivered again.",
+    doc: "How long a worker has to finish a job before the broker delivers the job again. Set it " +
+      "above the time that your slowest job takes.",
   },
   {
     path: "channels.*.done_on",
     kind: word("a way to finish a job", "answer", "puback"),
     default: "answer",
     only: QUEUE,
-    doc: "What finishes a job: publishing `ack` to its Response Topic, or the PUBACK, which lets " +
-      "MQTT 3.1.1 clients work.",
+    doc: "How a [worker](clients.md#work) finishes a job. With `answer`, it publishes `ack` to " +
+      "the job's Response Topic, which needs MQTT 5. With `puback`, its PUBACK finishes the job, " +
+      "so MQTT 3.1.1 clients can be workers.",
   },
   {
     path: "channels.*.job_expires_after",
     kind: seconds(),
     default: { says: "never" },
     only: QUEUE,
-    doc: "The age at which an unfinished job becomes a dead letter.",
+    doc: "The age at which an unfinished job is given up and moved to the queue's dead-letter " +
+      "channel, `<queue>__dlq`.",
   },
   { path: "channels.*.retry", kind: block, only: QUEUE, doc: "How failed jobs are retried." },
   {
     path: "channels.*.retry.max_attempts",
     kind: count(1),
     default: "5",
-    doc: "The failed attempts after which a job becomes a dead letter.",
+    doc: "The number of failed attempts after which a job is moved to the queue's dead-letter " +
+      "channel, `<queue>__dlq`.",
   },
   {
     path: "channels.*.retry.count_lost_connections",
     kind: flag,
     default: "false",
-    doc: "Whether a connection that is not closed cleanly counts as a failed attempt of the " +
-      "worker's oldest job.",
+    doc: "Whether a worker that loses its connection without a clean close uses up an attempt of " +
+      "its oldest job. Set it if your client library sends the PUBACK only after the work, or a " +
+      "job that crashes its worker is retried for ever.",
   },
   {
     path: "channels.*.retry.backoff",
     field: false,
     kind: word("a backoff", "none", "linear", "exponential"),
     default: { says: "none" },
-    doc: "After each further failure, `linear` adds `backoff_base` to the delay, and " +
-      "`exponential` doubles it. Set both keys together.",
+    doc: "How the delay before a failed job's next attempt grows. The first delay is " +
+      "`backoff_base`. After each further failure, `linear` adds `backoff_base`, and " +
+      "`exponential` doubles the delay. Set both keys together.",
   },
   {
     path: "channels.*.retry.backoff_base",
     field: false,
     kind: seconds(),
-    doc: "The delay after the first failure.",
+    doc: "The delay before a job is delivered again after its first failure. Set it together " +
+      "with `backoff`.",
   },
   {
     path: "channels.*.dlq_retention_period",
@@ -146,7 +157,8 @@ export const CHANNEL_KEYS = [
     kind: seconds("1s", undefined, KEEP),
     default: DEFAULT_PERIOD,
     only: QUEUE,
-    doc: "How long dead letters are kept, counted from their death.",
+    doc: "How long a failed or expired job is kept after it was moved to the queue's dead-letter " +
+      "channel.",
   },
   {
     path: "channels.*.dlq_retention_bytes",

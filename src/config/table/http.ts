@@ -20,13 +20,13 @@ export const HTTP_KEYS = [
   {
     path: "broker.http.listen.tcp",
     kind: listeners,
-    doc: "HTTP for applications.",
+    doc: "[HTTP for applications](http.md) that publish and read without an MQTT client.",
   },
   ...httpListenerKeys("tcp"),
   {
     path: "broker.http.listen.unix",
     kind: listeners,
-    doc: "HTTP for applications.",
+    doc: "[HTTP for applications](http.md), on a Unix socket.",
   },
   ...httpListenerKeys("unix"),
   {
@@ -34,15 +34,17 @@ export const HTTP_KEYS = [
     field: false,
     kind: { of: "texts", fault: originFault },
     default: { says: "empty" },
-    doc: "The web pages that may send requests, as `scheme://host` or `scheme://host:port`.",
+    doc: "The origins of the web pages that may send requests to the HTTP listeners, as " +
+      "`scheme://host` or `scheme://host:port`.",
   },
   {
     path: "broker.http.allowed_hosts",
     field: false,
     kind: { of: "texts", fault: hostFault },
     default: { says: "empty" },
-    doc: "The host names under which anonymous callers may reach a listener without TLS. An IP " +
-      "address and `localhost` need no entry.",
+    doc: "The host names that anonymous callers may use in the URL of an HTTP listener without " +
+      "TLS. Requests for other names are refused, so list the broker's DNS name here. IP " +
+      "addresses and `localhost` always work.",
   },
 ] as const satisfies readonly Key[];
 

@@ -26,31 +26,34 @@ export const INGEST_KEYS = [
     path: "ingest.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "The database of the tables: sqlite or postgresql.",
+    doc: "The storage provider that holds the tables. It must be of type `sqlite` or " +
+      "`postgresql`.",
   },
   {
     path: "ingest.include_amqp",
     kind: flag,
     default: "false",
-    doc: "Whether AMQP messages that cross to MQTT topics are copied too.",
+    doc: "Whether the tables also get messages that AMQP clients publish to MQTT topics through " +
+      "the `amq.topic` exchange.",
   },
   {
     path: "ingest.routes",
     kind: { of: "rows", short: routeInShort },
     required: true,
-    doc: "What goes into which table. A route can also be one string, `FILTER:TABLE`.",
+    doc: "The routes, each of which copies the messages of a topic filter into a table. A route " +
+      "without further settings can be one string, `FILTER:TABLE`.",
   },
   {
     path: "ingest.routes.filter",
     kind: filter,
     required: true,
-    doc: "The topics to copy.",
+    doc: "The topics whose messages this route copies into its table.",
   },
   {
     path: "ingest.routes.table",
     kind: text,
     required: true,
-    doc: "The table's name.",
+    doc: "The name of the SQL table that this route writes to. The broker creates the table.",
   },
   {
     path: "ingest.routes.retention_period",
@@ -76,27 +79,33 @@ export const INGEST_KEYS = [
   {
     path: "ingest.routes.each",
     kind: { of: "text", fault: eachFault },
-    doc: "The path of an array whose items each become a row, or `$` if the payload is the " +
-      "array. A message whose array is empty or missing becomes one row.",
+    doc: "Set it if one message carries [several " +
+      "readings](sql.md#several-readings-in-one-message). It is the path of an array in the " +
+      "payload, or `$` if the payload itself is the array, and each item becomes a row. A " +
+      "message whose array is empty or missing becomes one row.",
   },
   {
     path: "ingest.routes.valid_if",
     kind: { of: "pairs", fault: pathFault, isPublic: () => true },
-    doc: "JSON keys with the values that they have in a good reading, such as `{q: true}`. " +
-      "Other rows get [NULL for their values](sql.md#readings-of-bad-quality).",
+    doc: "The JSON keys and values that mark a good reading, such as `{q: true}`. Set it if your " +
+      "devices flag bad readings. A row with another value at such a key gets [NULL in its value " +
+      "columns](sql.md#readings-of-bad-quality).",
   },
   {
     path: "ingest.routes.received_at",
     kind: word("a broker", "here", "origin"),
     default: "here",
-    doc: "Whether `_received_at` of a message that another saguin broker bridged is its arrival " +
-      "here or at the first broker.",
+    doc: "Which time `_received_at` holds for a message that was bridged from another saguin " +
+      "broker: its arrival at this broker (`here`), or at the first broker (`origin`). With " +
+      "`origin`, a backlog keeps its original times.",
   },
   {
     path: "ingest.routes.qos0_commit_interval",
     kind: milliseconds("1s", "1m", "no wait"),
     default: "none",
-    doc: "How long QoS 0 rows and the table's rollups may wait for a commit.",
+    doc: "How long rows from QoS 0 messages, and updates of the table's rollups, may wait in " +
+      "memory to be committed together. Set it to [reduce wear on an SD " +
+      "card](storage.md#qos-0-readings-and-retained-messages). A crash loses the rows that wait.",
   },
   {
     path: "ingest.routes.columns",
@@ -112,23 +121,27 @@ export const INGEST_KEYS = [
   {
     path: "ingest.routes.index",
     kind: { of: "indexes" },
-    doc: "The table's indexes.",
+    doc: "The table's indexes. Each item is a column, or a list of columns for one combined " +
+      "index, as in `[site, [device, ts]]`.",
   },
   {
     path: "ingest.routes.unique",
     kind: { of: "texts" },
-    doc: "A row is not inserted if a stored one has the same values in all these columns.",
+    doc: "The columns that identify a reading, such as `[device, ts]`. The broker inserts no row " +
+      "if a stored row has the same values in all of them. Set it to keep repeated messages out " +
+      "of the table.",
   },
   {
     path: "ingest.routes.rollups",
     kind: { of: "rows" },
-    doc: "Tables with aggregates for each time bucket, which the broker keeps up to date.",
+    doc: "[Rollups](queries.md#rollups): further tables with aggregates of this table for each " +
+      "time bucket, such as each hour. The broker keeps them up to date.",
   },
   {
     path: "ingest.routes.rollups.table",
     kind: text,
     required: true,
-    doc: "The rollup's name.",
+    doc: "The name of the SQL table that holds the rollup.",
   },
   {
     path: "ingest.routes.rollups.every",
@@ -140,18 +153,20 @@ export const INGEST_KEYS = [
     path: "ingest.routes.rollups.time_zone",
     kind: { of: "text", fault: zoneFault },
     default: "UTC",
-    doc: "The time zone in which buckets, such as days, begin.",
+    doc: "The time zone that decides where buckets begin. With `Europe/Berlin`, a daily bucket " +
+      "begins at midnight in Berlin.",
   },
   {
     path: "ingest.routes.rollups.time",
     kind: text,
     default: { says: "the first TIMESTAMP column, or _received_at" },
-    doc: "The column that decides a row's bucket.",
+    doc: "The time column that decides which bucket a row belongs to.",
   },
   {
     path: "ingest.routes.rollups.by",
     kind: { of: "texts" },
-    doc: "The columns to group by.",
+    doc: "The columns to group by, such as `[device]`. Each bucket has one row for each " +
+      "combination of their values.",
   },
   {
     path: "ingest.routes.rollups.values",

@@ -45,31 +45,35 @@ export const JWT_KEYS = [
   {
     path: "broker.auth.jwt",
     kind: optionalBlock,
-    doc: "Enables [tokens](tokens.md). Write one of `secret`, `secret_file`, `public_key_file`, " +
-      "`jwks_file` and `jwks_url`. The last takes the [TLS keys](#tls-to-other-servers).",
+    doc: "Enables logins with [JSON Web Tokens](tokens.md). Write exactly one of `secret`, " +
+      "`secret_file`, `public_key_file`, `jwks_file` and `jwks_url`. With `jwks_url`, you can " +
+      "add the [TLS keys](#tls-to-other-servers).",
   },
   {
     path: "broker.auth.jwt.secret",
     kind: { of: "text", fault: secretFault },
     shown: () => HIDDEN,
-    doc: "The shared secret for HS256, HS384 or HS512.",
+    doc: "The shared secret that verifies tokens signed with HS256, HS384 or HS512. Use at least " +
+      "32 random bytes.",
   },
   {
     path: "broker.auth.jwt.secret_file",
     kind: file,
-    doc: "A file with the secret. White space after a text is ignored.",
+    doc: "A file with the shared secret, instead of `secret`. If the secret is text, white space " +
+      "at its end is ignored.",
   },
   {
     path: "broker.auth.jwt.secret_encoding",
     kind: word("an encoding of a secret", "plain", "base64"),
     default: "plain",
-    doc: "How the secret is written.",
+    doc: "Whether the secret in `secret` or `secret_file` is used as it is written (`plain`), or " +
+      "decoded from `base64` first.",
   },
   {
     path: "broker.auth.jwt.public_key_file",
     kind: file,
-    doc: "Public keys or certificates in PEM, for RS, PS, ES or EdDSA signatures. A " +
-      "certificate's dates are not checked.",
+    doc: "A PEM file with the public keys or certificates that verify tokens with RS, PS, ES or " +
+      "EdDSA signatures. A certificate's dates are not checked.",
   },
   {
     path: "broker.auth.jwt.jwks_file",
@@ -80,8 +84,9 @@ export const JWT_KEYS = [
     path: "broker.auth.jwt.jwks_url",
     kind: { of: "text", fault: urlFault },
     shown: (url: string) => url.replace(/^(\w+:\/\/)?[^/]*@/, "$1***@").replace(/\?.*/s, "?***"),
-    doc: "The address of that set. Its keys are used while it cannot be reached. They are stored " +
-      "with the sessions, or in a database if those are in memory.",
+    doc: "The URL from which the broker fetches the issuer's JSON Web Key Set. While the URL " +
+      "cannot be reached, the last fetched keys stay in use. The broker stores them in the " +
+      "provider of the sessions, or in a database provider if the sessions are in memory.",
   },
   {
     path: "broker.auth.jwt.jwks_refresh",
@@ -99,49 +104,55 @@ export const JWT_KEYS = [
   {
     path: "broker.auth.jwt.issuer",
     kind: text,
-    doc: 'The value of `iss`, or `"*"` for any. Required with `jwks_url`.',
+    doc: 'The value that a token\'s `iss` claim must have, or `"*"` to accept any. Required with ' +
+      "`jwks_url`.",
   },
   {
     path: "broker.auth.jwt.audience",
     kind: text,
-    doc: 'A value of `aud`, or `"*"` for any. Required with `jwks_url`.',
+    doc:
+      'A value that a token\'s `aud` claim must contain, or `"*"` to accept any. Required with ' +
+      "`jwks_url`.",
   },
   {
     path: "broker.auth.jwt.user_claim",
     kind: text,
     default: "sub",
-    doc: "The claim with the user name. The name of any claim may be nested, or hold dots " +
-      "itself.",
+    doc: "The claim that holds the user name. In this and the other `_claim` keys, `a.b` can " +
+      "name a nested claim or a claim with a dot in its name.",
   },
   {
     path: "broker.auth.jwt.match_user",
     kind: flag,
     default: "false",
-    doc: "Whether the sent user name must be the token's. Otherwise it is ignored.",
+    doc: "Whether the user name that a client sends must equal the user name in its token. If " +
+      "false, the broker ignores the name that the client sends.",
   },
   {
     path: "broker.auth.jwt.client_id_claim",
     kind: text,
-    doc: "A claim that must equal the MQTT client id. It does not limit AMQP.",
+    doc: "A claim whose value must equal the MQTT client id. Set it to tie each token to one " +
+      "client id. AMQP logins are not checked against it.",
   },
   {
     path: "broker.auth.jwt.roles_claim",
     kind: text,
-    doc: "The claim with the login's roles, such as `realm_access.roles`: a list, or a text with " +
-      "spaces or commas.",
+    doc: "The claim that names the user's roles in the ACL file, such as `realm_access.roles`. " +
+      "Its value is a list, or a text with spaces or commas between the roles.",
   },
   {
     path: "broker.auth.jwt.acl_claim",
     kind: text,
     default: "acl",
-    doc: "The claim with topic rules in EMQX's format.",
+    doc: "The claim that holds a token's own [topic rules](tokens.md#rights), in EMQX's format.",
   },
   {
     path: "broker.auth.jwt.leeway",
     kind: seconds("0s", "1d"),
     default: "0s",
-    doc: "How long a token counts after `exp` and before `nbf`. Five seconds before `nbf` are " +
-      "always allowed.",
+    doc: "How long a token is still accepted after its `exp` time, and already accepted before " +
+      "its `nbf` time. Raise it if the clocks of the issuer and the broker differ. Five seconds " +
+      "before `nbf` are always allowed.",
   },
   {
     path: "broker.auth.jwt.require_expiry",
@@ -153,7 +164,8 @@ export const JWT_KEYS = [
     path: "broker.auth.jwt.unset_clock",
     kind: word("a way to treat tokens without a clock", "refuse", "admit"),
     default: "refuse",
-    doc: "What happens to tokens while the clock is before 2026. `admit` may accept expired ones " +
-      "until it is set.",
+    doc: "What happens to token logins while the system clock is not set, which means that it " +
+      "shows a date before 2026. `refuse` tells clients to try again later. `admit` lets them " +
+      "in, at the risk of accepting expired tokens.",
   },
 ] as const satisfies readonly Key[];

@@ -26,14 +26,17 @@ export const LIMIT_KEYS = [
   {
     path: "broker.limits",
     kind: block,
-    doc: "[Limits](limits.md) says what a client gets at each.",
+    doc: "Limits on memory, messages and clients. [Limits](limits.md#all-limits) says what " +
+      "happens to a client that reaches one.",
   },
   {
     path: "broker.limits.memory",
     kind: size("32MiB"),
     default: { says: "85% of the memory of the machine, or of the broker's cgroup" },
-    doc: "The resident memory of the process. Memory also counts as full at 75% of the runtime's " +
-      "heap limit.",
+    doc: "The limit on the resident memory of the process. [Near the " +
+      "limit](limits.md#the-memory-limit), the broker slows publishers and then refuses new " +
+      "work. It also treats memory as full when the JavaScript heap reaches 75% of the runtime's " +
+      "own heap limit.",
   },
   {
     path: "broker.limits.max_message_size",
@@ -51,7 +54,7 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_topic_levels",
     kind: count(1, LONGEST_STRING),
     default: "200",
-    doc: "The most levels in a topic or filter.",
+    doc: "The maximum number of levels in a topic or filter.",
   },
   {
     path: "broker.limits.max_client_id_length",
@@ -64,32 +67,34 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_header_count",
     kind: count(1),
     default: "32",
-    doc: "The most User Properties in one message.",
+    doc: "The maximum number of User Properties in one message.",
   },
   {
     path: "broker.limits.max_header_bytes",
     kind: size("1", LARGEST_PACKET),
     default: "8KiB",
-    doc: "The total size of their names and values.",
+    doc: "The maximum total size of the names and values of one message's User Properties.",
   },
   {
     path: "broker.limits.max_connections",
     kind: count(1),
     default: "10000",
-    doc: "The most connections of MQTT, AMQP and `broker.http` together. An idle HTTP connection " +
-      "makes room for a new client.",
+    doc: "The maximum number of connections, counting MQTT, AMQP and `broker.http` together. At " +
+      "the limit, the broker closes an idle HTTP connection to make room for a new client.",
   },
   {
     path: "broker.limits.max_subscriptions",
     kind: count(1),
     default: "10000",
-    doc: "The most subscriptions of one client.",
+    doc: "The maximum number of subscriptions of one client.",
   },
   {
     path: "broker.limits.max_inflight_messages",
     kind: count(1, 65_535, "no limit"),
     default: "none",
-    doc: "The most unacknowledged messages to an MQTT 3.1.1 client, which has no Receive Maximum.",
+    doc: "How many unacknowledged messages the broker may have sent to one MQTT 3.1.1 client. " +
+      "Further messages wait. Set it for small devices, because MQTT 3.1.1 has no Receive " +
+      "Maximum with which they could ask for a limit.",
   },
   {
     path: "broker.limits.max_session_expiry",
@@ -103,23 +108,28 @@ export const LIMIT_KEYS = [
     kind: seconds("1s", "65535s", "no ceiling"),
     default: "none",
     why: "MQTT's keep alive ends at 65535 seconds",
-    doc: "The longest Keep Alive of an MQTT 5 client.",
+    doc: "The longest Keep Alive that an MQTT 5 client may use. If a client asks for more, the " +
+      "CONNACK lowers it to this value.",
   },
   {
     path: "broker.limits.publish_rate",
     kind: count(1),
-    doc: "The most messages per second from one client.",
+    doc: "The maximum number of messages per second from one client. The broker [reads more " +
+      "slowly](limits.md#publish-rates) from a client that sends more.",
   },
   {
     path: "broker.limits.publish_bytes",
     kind: size("1"),
-    doc: "The most bytes per second from one client, on average. A single message may be larger.",
+    doc: "The maximum number of bytes per second from one client, on average, so a single " +
+      "message may be larger. The broker [reads more slowly](limits.md#publish-rates) from a " +
+      "client that sends more.",
   },
   {
     path: "broker.limits.write_timeout",
     kind: milliseconds("1ms", undefined, "no deadline"),
     default: "5s",
-    doc: "How long a client with waiting data may neither read nor acknowledge.",
+    doc: "The broker disconnects a client that has data waiting for it, but neither reads nor " +
+      "acknowledges anything for this long. `slowest_reader` adds time for slow links.",
   },
   {
     path: "broker.limits.slowest_reader",
@@ -131,22 +141,27 @@ export const LIMIT_KEYS = [
         return typeof timeoutMs === "number" && timeoutMs < 5_000 ? "none" : "4KiB";
       },
     },
-    doc: "The bytes per second that a healthy client reads. `write_timeout` grows by the time " +
-      "that it needs for the data in the socket's buffers.",
+    doc: "The lowest speed, in bytes per second, at which a healthy client reads. The broker " +
+      "extends `write_timeout` by the time that the data in the socket's buffers takes at this " +
+      "speed. Lower it if clients on very slow links are disconnected.",
   },
   {
     path: "broker.limits.unsubscribe_wait",
     kind: milliseconds("1ms", undefined, "no wait"),
     default: "none",
-    doc: "How long an UNSUBSCRIBE waits for each acknowledgement that makes room for more of the " +
-      "retained messages and `latest` values that its filters asked for.",
+    doc: "For clients that [read current " +
+      "values](clients.md#retained-messages-and-current-values) by subscribing at QoS 1 or 2 and " +
+      "unsubscribing at once. By default, the broker drops the retained messages and `latest` " +
+      "values that exceed the client's in-flight limit. With a duration, it delays the UNSUBACK " +
+      "to send them all, and waits this long for each acknowledgement.",
   },
   {
     path: "broker.limits.connect_timeout",
     kind: seconds(),
     default: "10s",
     why: "a socket that never connects must not hold a place",
-    doc: "The time for a complete CONNECT, including the TLS and WebSocket handshakes.",
+    doc: "How long a new connection may take to send its whole CONNECT packet, including the TLS " +
+      "and WebSocket handshakes. Raise it for very slow links.",
   },
   {
     path: "broker.limits.max_connect_size",
@@ -161,7 +176,8 @@ export const LIMIT_KEYS = [
     path: "broker.limits.max_connect_rate",
     kind: count(1, undefined, "no bound"),
     default: "500",
-    doc: "The most new connections per second on each listener for clients.",
+    doc: "The maximum number of new client connections per second on each listener. Further " +
+      "connections wait.",
   },
   {
     path: "broker.limits.session_queue_bytes",
@@ -171,8 +187,9 @@ export const LIMIT_KEYS = [
       of: against(Math.max, "1MiB"),
     },
     why: "what a session is owed has to end somewhere",
-    doc: "The queue of a session or shared subscription that is offline or not reading. When it " +
-      "is full, the oldest message is dropped.",
+    doc: "The size of the queue of each session or shared subscription that is offline or not " +
+      "reading. When the queue is full, the broker drops its oldest message. Raise it if clients " +
+      "miss messages while they are away.",
   },
   {
     path: "broker.limits.burst_bytes",
@@ -182,6 +199,8 @@ export const LIMIT_KEYS = [
       of: against(Math.max, "64MiB"),
     },
     why: "a reader that is slower than its publishers would fill the memory",
-    doc: "Further queue space, shared by all subscribers that are reading but fall behind.",
+    doc: "Queue space beyond `session_queue_bytes`, shared by all subscribers that are reading " +
+      "but fall behind in a burst. When it is used up, the subscriber furthest behind loses its " +
+      "oldest messages.",
   },
 ] as const satisfies readonly Key[];

@@ -45,23 +45,25 @@ function tcpKeys<Path extends string>(listener: Path, service: keyof typeof DEFA
       default: {
         says: `${LOOPBACK_HOST}:${plain}${tls === plain ? "" : `, or port ${tls} with TLS`}`,
       },
-      doc: "The host and port. A host name stands for all its addresses, an empty host or `*` " +
-        "for every interface, and port 0 for any free port.",
+      doc: "The host and port to listen on. An empty host or `*`, as in `:1883`, means every " +
+        "interface. A host name stands for all its addresses, and port 0 for any free port.",
     },
     {
       path: `${listener}.ipv6_only`,
       field: false,
       kind: flag,
       default: { says: "false" },
-      doc: "Whether `[::]` closes connections that arrive over IPv4.",
+      doc: "Whether a listener on `[::]` serves only IPv6, and closes connections that arrive " +
+        "over IPv4.",
     },
     {
       path: `${listener}.trusted_proxies`,
       field: false,
       kind: { of: "texts", fault: networkFault },
       default: { says: "empty" },
-      doc: "The addresses or networks of load balancers, such as `10.0.0.0/8`. Their connections " +
-        "must begin with a PROXY header of version 1 or 2, before any TLS.",
+      doc: "The addresses or networks of your load balancers, such as `10.0.0.0/8`. Connections " +
+        "from these addresses must begin with a PROXY protocol header (version 1 or 2, before " +
+        "any TLS), which tells the broker the client's own address.",
     },
     {
       path: `${listener}.tls`,
@@ -72,12 +74,14 @@ function tcpKeys<Path extends string>(listener: Path, service: keyof typeof DEFA
       path: `${listener}.tls.cert_file`,
       kind: file,
       required: true,
-      doc: "The chain in PEM, with the listener's certificate first and without the root.",
+      doc: "The listener's certificate in PEM format, followed by any intermediate certificates. " +
+        "Leave out the root certificate.",
     },
     {
       path: `${listener}.tls.chain_file`,
       kind: file,
-      doc: "CA certificates in PEM, from which missing intermediate certificates are taken.",
+      doc: "CA certificates in PEM format. Set it if `cert_file` lacks intermediate " +
+        "certificates, and the broker takes them from this file.",
     },
     {
       path: `${listener}.tls.key_file`,
@@ -94,27 +98,29 @@ function tcpKeys<Path extends string>(listener: Path, service: keyof typeof DEFA
     {
       path: `${listener}.tls.client_ca_file`,
       kind: file,
-      doc: "The CA certificates that verify clients. Without it, none is asked for a " +
-        "certificate.",
+      doc: "The CA certificates that verify client certificates (mutual TLS). Without this key, " +
+        "the listener asks no client for a certificate.",
     },
     {
       path: `${listener}.tls.crl_file`,
       kind: file,
-      doc: "Revocation lists in PEM. A reload disconnects the clients whose certificates are " +
-        "revoked.",
+      doc: "Certificate revocation lists in PEM format. The listener refuses revoked client " +
+        "certificates, and a reload disconnects the clients that use them.",
     },
     {
       path: `${listener}.tls.require_crl`,
       kind: flag,
       default: { says: "false" },
-      doc: "Whether a certificate is refused if its issuer has no unexpired list in `crl_file`.",
+      doc: "Whether the listener refuses a client certificate when `crl_file` has no revocation " +
+        "list from its issuer, or only an expired list.",
     },
     {
       path: `${listener}.tls.name_from`,
       kind: word("a part of a certificate", "auto", "common_name", "subject"),
       default: { says: "auto" },
-      doc: "The user name of a certificate. `auto` takes the first Common Name, or else the " +
-        "first DNS name. `subject` looks like `CN=pump,O=Plant`.",
+      doc: "Which part of a client certificate becomes the user name. `auto` takes the first " +
+        "Common Name, or else the first DNS name. `subject` takes the whole subject, such as " +
+        "`CN=pump,O=Plant`.",
     },
     {
       path: `${listener}.tls.require_certificate`,
@@ -148,7 +154,8 @@ function unixKeys<Path extends string>(listener: Path) {
       path: `${listener}.proxy_protocol`,
       kind: flag,
       default: "false",
-      doc: "Whether every connection must begin with a PROXY protocol v2 header.",
+      doc: "Whether every connection must begin with a PROXY protocol v2 header. Set it if a " +
+        "proxy in front of the socket sends that header.",
     },
   ] as const satisfies readonly Key[];
 }
@@ -159,7 +166,8 @@ function nameKey(listener: string): Key {
     field: false,
     kind: { of: "text", fault: nameFault },
     default: { says: "the kind, such as tcp; for broker.http, http or http-unix" },
-    doc: "The name in the log and the API. Several listeners of one kind each need one.",
+    doc: "The listener's name in the log and the API. If you list several listeners of one kind, " +
+      "give each a name.",
   };
 }
 
@@ -168,7 +176,8 @@ function passwordKey(listener: string): Key {
     path: `${listener}.password_file`,
     field: false,
     kind: file,
-    doc: "Replaces the password file of `broker.mqtt`, or that of `broker.operations`.",
+    doc: "A password file for this listener alone. The listener uses it instead of the " +
+      "`password_file` of `broker.mqtt` or `broker.operations`.",
   };
 }
 
@@ -203,7 +212,8 @@ function connectKeys(listener: string): readonly Key[] {
       field: false,
       kind: flag,
       default: { says: "false" },
-      doc: "Whether the user name replaces the client id. Anonymous clients are then refused.",
+      doc: "Whether the broker uses each client's user name as its client id, so that no user " +
+        "can take over another's session. Anonymous clients are then refused.",
     },
     {
       path: `${listener}.require_client_id`,
@@ -216,15 +226,15 @@ function connectKeys(listener: string): readonly Key[] {
       path: `${listener}.client_id_prefix`,
       field: false,
       kind: text,
-      doc: "The text with which every client id must begin.",
+      doc: "The listener refuses every client whose id does not begin with this text.",
     },
     {
       path: `${listener}.protocol_versions`,
       field: false,
       kind: { of: "texts", fault: versionFault },
       default: { says: "all versions" },
-      doc: "The accepted versions, of `3.1`, `3.1.1` and `5`. `min_protocol_version` applies " +
-        "too.",
+      doc: "The MQTT versions that this listener accepts, from `3.1`, `3.1.1` and `5`. A version " +
+        "below `broker.mqtt.min_protocol_version` is refused even if it is listed.",
     },
   ];
 }
@@ -257,7 +267,7 @@ export const LISTENER_KEYS = [
   {
     path: "broker.mqtt.listen.tcp",
     kind: listeners,
-    doc: "MQTT.",
+    doc: "MQTT over TCP.",
   },
   nameKey("broker.mqtt.listen.tcp"),
   ...tcpKeys("broker.mqtt.listen.tcp", "mqtt"),
@@ -277,20 +287,22 @@ export const LISTENER_KEYS = [
     field: false,
     kind: flag,
     default: { says: "true, unless allowed_origins names a page on the listener's own port" },
-    doc: "Whether a web page from the listener's own host and port may connect, whatever its " +
-      "scheme. If false without `allowed_origins`, every page may.",
+    doc: "Whether a web page that was loaded from the listener's own host and port may connect, " +
+      "over either `http` or `https`. **With `false` and no `allowed_origins`, the origin is not " +
+      "checked, so every web page may connect**.",
   },
   {
     path: "broker.mqtt.listen.ws.allowed_origins",
     field: false,
     kind: { of: "texts", fault: originFault },
     default: { says: "empty" },
-    doc: "The web pages that may connect, as `scheme://host` or `scheme://host:port`.",
+    doc: "The origins of the web pages that may connect, as `scheme://host` or " +
+      "`scheme://host:port`. List the site that serves your dashboard.",
   },
   {
     path: "broker.mqtt.listen.unix",
     kind: listeners,
-    doc: "MQTT.",
+    doc: "MQTT on a Unix socket, for programs on this machine.",
   },
   nameKey("broker.mqtt.listen.unix"),
   ...unixKeys("broker.mqtt.listen.unix"),
@@ -299,8 +311,8 @@ export const LISTENER_KEYS = [
   {
     path: "broker.operations",
     kind: optionalBlock,
-    doc: "Enables the web page, health checks, metrics and the API. Only a complete file needs " +
-      "to write it.",
+    doc: "Enables the web page, health checks, metrics and the API. They are on without this " +
+      "block too, unless the file is [complete](#complete-files).",
   },
   {
     path: "broker.operations.listen",
@@ -310,7 +322,8 @@ export const LISTENER_KEYS = [
   {
     path: "broker.operations.listen.tcp",
     kind: listeners,
-    doc: "The page and the API. Without a login, the address must be loopback.",
+    doc: "The web page and the operations API. The address must be a loopback address unless " +
+      "operators have to log in.",
   },
   nameKey("broker.operations.listen.tcp"),
   ...tcpKeys("broker.operations.listen.tcp", "operations"),
@@ -318,7 +331,7 @@ export const LISTENER_KEYS = [
   {
     path: "broker.operations.listen.unix",
     kind: listeners,
-    doc: "The page and the API.",
+    doc: "The web page and the operations API, on a Unix socket.",
   },
   nameKey("broker.operations.listen.unix"),
   ...unixKeys("broker.operations.listen.unix"),
@@ -327,21 +340,26 @@ export const LISTENER_KEYS = [
     path: "broker.operations.password_file",
     field: false,
     kind: file,
-    doc: "The operators of all listeners without their own file.",
+    doc: "The password file of the operators, who log in to the web page and the API. It applies " +
+      "to every operations listener that has no `password_file` of its own.",
   },
   {
     path: "broker.operations.actions",
     kind: flag,
     default: "false",
-    doc: "Whether operators may make changes, which requires a `password_file`. A written " +
-      "`false` also disables the page's token, and hides the topics from `SAGUIN_USER`.",
+    doc: "Whether operators may make changes through the web page and the API, such as " +
+      "disconnecting a client. `true` requires a `password_file`. Writing `false` does more than " +
+      "leaving the key out: it also disables the [link with the " +
+      "token](page.md#the-link-with-the-token), and the page shows no topics to the user in " +
+      "`SAGUIN_USER`.",
   },
   {
     path: "broker.operations.min_scrape_interval",
     kind: seconds("60s"),
     default: "60s",
     why: "the metrics are gathered at most once a minute",
-    doc: "Within this time, `/metrics` repeats the values that it last collected.",
+    doc: "The shortest time between two collections of the metrics. A request for `/metrics` " +
+      "that comes sooner gets the previous values again.",
   },
 ] as const satisfies readonly Key[];
 

@@ -12,7 +12,8 @@ export const LOGIN_BACK_END_KEYS = [
   {
     path: "broker.auth.http",
     kind: optionalBlock,
-    doc: "Enables a [login back end](login-back-ends.md). It also takes the [TLS " +
+    doc: "Enables a [login back end](login-back-ends.md): your HTTP service, which the broker " +
+      "asks whether a user may log in. The block also takes the [TLS " +
       "keys](#tls-to-other-servers).",
   },
   {
@@ -20,45 +21,50 @@ export const LOGIN_BACK_END_KEYS = [
     kind: word("a dialect", "go-auth", "emqx"),
     required: true,
     why: "status 200 means yes in one and can mean no in the other",
-    doc: "Whether it was written for mosquitto-go-auth or EMQX 5.",
+    doc: "The kind of requests and answers that your login back end uses: those of " +
+      "mosquitto-go-auth, or those of EMQX 5.",
   },
   {
     path: "broker.auth.http.url",
     kind: url,
     required: true,
     shown: withoutSecrets,
-    doc: "Decides logins. With `emqx`, its path and query may have placeholders.",
+    doc: "The URL that the broker asks whether a user may log in. With `dialect: emqx`, its path " +
+      "and query may have placeholders such as `${clientid}`.",
   },
   {
     path: "broker.auth.http.superuser_url",
     kind: url,
     shown: withoutSecrets,
-    doc: "With `go-auth`, decides whether a user may do everything.",
+    doc: "The URL that the broker asks whether a user may do everything. Only for `dialect: " +
+      "go-auth`.",
   },
   {
     path: "broker.auth.http.acl_url",
     kind: url,
     shown: withoutSecrets,
-    doc: "With `go-auth`, decides the topics and filters of other users.",
+    doc: "The URL that the broker asks whether a user may use a topic or filter. It is not asked " +
+      "about superusers. Only for `dialect: go-auth`.",
   },
   {
     path: "broker.auth.http.method",
     kind: word("a method", "POST", "GET", "PUT"),
     default: "POST",
-    doc: "With `emqx`, `GET` sends the fields of `body` in the query.",
+    doc: "The HTTP method of requests to the login back end. With `dialect: emqx`, `GET` sends " +
+      "the fields of `body` in the URL's query.",
   },
   {
     path: "broker.auth.http.format",
     kind: word("a format", "json", "form"),
     default: "json",
-    doc: "The encoding of a request's body.",
+    doc: "Whether the body of a request to the login back end is JSON or a URL-encoded form.",
   },
   {
     path: "broker.auth.http.response",
     kind: word("a response mode", "status", "text", "json"),
     default: { says: "`status`" },
-    doc:
-      "With `go-auth`, what means yes: any 2xx status, the text `ok`, or JSON whose `ok` is true.",
+    doc: "How a `go-auth` back end says yes: with any 2xx status (`status`), with the body `ok` " +
+      "(`text`), or with JSON whose `ok` is true (`json`).",
   },
   {
     path: "broker.auth.http.body",
@@ -70,7 +76,8 @@ export const LOGIN_BACK_END_KEYS = [
       isPublic: (_: string, value: string) => isPlaceholder(value),
     },
     default: { says: "`username`, `password` and `clientid`" },
-    doc: "With `emqx`, the request's fields. They may be nested and have placeholders.",
+    doc: "The fields that the broker sends to an `emqx` back end. They may be nested, and have " +
+      "placeholders such as `${username}`.",
   },
   {
     path: "broker.auth.http.headers",
@@ -81,47 +88,51 @@ export const LOGIN_BACK_END_KEYS = [
       isPublic: (name: string, value: string) =>
         isPlaceholder(value) || /^(accept|content-type)$/i.test(name),
     },
-    doc: "Further headers, whose fixed values are never printed. With `emqx`, they may have " +
-      "placeholders.",
+    doc: "Further headers for requests to the login back end, such as an API key. The broker " +
+      "never prints their fixed values. With `dialect: emqx`, a value may have placeholders.",
   },
   {
     path: "broker.auth.http.user_agent",
     kind: { of: "text", fault: (text: string) => headerFault("User-Agent", text) },
     default: "saguin",
-    doc: "The `User-Agent` header.",
+    doc: "The `User-Agent` header of requests to the login back end.",
   },
   ...clientTlsKeys("broker.auth.http"),
   {
     path: "broker.auth.http.timeout",
     kind: milliseconds("10ms", "60s"),
     default: "5s",
-    doc: "The time for an answer. A request also waits this long for its turn.",
+    doc: "How long the broker waits for an answer of the login back end. If `max_requests` are " +
+      "already under way, a request may first wait equally long for its turn.",
   },
   {
     path: "broker.auth.http.max_requests",
     kind: count(1, 1024),
     default: "64",
-    doc: "The most requests to each address at once.",
+    doc: "The maximum number of simultaneous requests to each URL of the login back end. Raise " +
+      "it if a fleet reconnects all at once.",
   },
   {
     path: "broker.auth.http.cache_time",
     kind: seconds("1s", "24h", "every login is asked"),
     default: "60s",
-    doc: "How long an accepted login is remembered.",
+    doc: "How long the broker remembers an accepted login instead of asking the back end again. " +
+      "A user whom you remove there can still log in for this long.",
   },
   {
     path: "broker.auth.http.acl_cache_time",
     kind: seconds("1s", "24h"),
     default: "60s",
-    doc: "How long a yes from `acl_url` is remembered, and how often a connected superuser is " +
-      "asked about again.",
+    doc: "How long the broker remembers that `acl_url` allowed a topic. At the same interval, it " +
+      "asks whether a connected superuser still is one.",
   },
   {
     path: "broker.auth.http.cache_jitter",
     kind: seconds("0s", "24h"),
     default: { says: "a tenth of the cache time" },
-    doc: "Shortens each cache time at random, by at most half, so that a fleet's answers do not " +
-      "expire together.",
+    doc: "The broker forgets each cached answer early by a random time up to this value, so that " +
+      "a fleet's answers do not expire together. It never takes off more than half of the cache " +
+      "time.",
   },
 ] as const satisfies readonly Key[];
 

@@ -6,7 +6,7 @@ export const PROCESS_KEYS = [
   {
     path: "broker",
     kind: block,
-    doc: "The process, with its listeners, storage and limits.",
+    doc: "The settings of the broker itself: its listeners, storage and limits.",
   },
   {
     path: "broker.id",
@@ -24,32 +24,35 @@ export const PROCESS_KEYS = [
   {
     path: "broker.pid_file",
     kind: path,
-    doc: "A file for the process id.",
+    doc: "A file into which the broker writes its process id, for scripts that send it signals.",
   },
   {
     path: "broker.standby",
     kind: flag,
     default: "false",
-    doc: "Whether to wait for another broker on the same storage to stop, and then take over.",
+    doc: "Whether this broker waits while another broker uses the same storage, and takes over " +
+      "when that broker stops. Set it for a [standby pair](more-than-one-machine.md).",
   },
   {
     path: "broker.start_link",
     field: false,
     kind: flag,
     default: { says: "true unless the file is complete" },
-    doc: "Whether a start prints the [link with the token](page.md#the-link-with-the-token), and " +
-      "opens the page without an `operations` block.",
+    doc: "Whether each start prints a [link with a token](page.md#the-link-with-the-token) that " +
+      "opens the web page without a password. If true, the page is served even without a " +
+      "`broker.operations` block. Write `false` if others can read the broker's output.",
   },
   {
     path: "broker.mqtt",
     kind: block,
-    doc: "MQTT and its logins.",
+    doc: "The MQTT listeners, and who may connect to them.",
   },
   {
     path: "broker.mqtt.password_file",
     field: false,
     kind: file,
-    doc: "The password file of all listeners without their own.",
+    doc: "The [file of user names and password hashes](security.md#passwords) that clients log " +
+      "in with. It applies to every listener that has no `password_file` of its own.",
   },
   {
     path: "broker.mqtt.allow_anonymous",
@@ -61,14 +64,15 @@ export const PROCESS_KEYS = [
   {
     path: "broker.mqtt.acl_file",
     kind: file,
-    doc: "The [roles and their users](security.md#permissions). Without it, every client may do " +
-      "everything.",
+    doc: "The ACL file, which defines [roles and gives them to users](security.md#permissions). " +
+      "Without an ACL file, every client may do everything.",
   },
   {
     path: "broker.mqtt.sys_interval",
     kind: seconds("1s", undefined, "no $SYS topics"),
     default: "none",
-    doc: "How often mosquitto's `$SYS/broker` topics are updated.",
+    doc: "How often the broker publishes statistics on mosquitto's `$SYS/broker` topics. Set it " +
+      "if a dashboard reads those topics.",
   },
   {
     path: "broker.mqtt.min_protocol_version",
@@ -81,26 +85,30 @@ export const PROCESS_KEYS = [
     path: "broker.mqtt.control_characters",
     kind: word("a way to treat control characters", "allow", "refuse"),
     default: "allow",
-    doc: "Whether topics and properties may have control characters. Many clients disconnect on " +
-      "them.",
+    doc: "Whether the broker accepts messages with control characters in their topic or " +
+      "properties. Many clients disconnect when they receive such a message, and `refuse` " +
+      "protects them.",
   },
   {
     path: "broker.mqtt.sparkplug",
     kind: block,
-    doc: "The [Sparkplug aware server](plant.md#missed-births).",
+    doc: "Settings that help Sparkplug applications and tables that have [missed a node's birth " +
+      "message](plant.md#missed-births).",
   },
   {
     path: "broker.mqtt.sparkplug.certificates",
     kind: flag,
     default: "false",
-    doc: "Whether the newest NBIRTH and DBIRTH of each sender is retained below " +
-      "`$sparkplug/certificates/`.",
+    doc: "Whether the broker retains the newest NBIRTH and DBIRTH of each Sparkplug node and " +
+      "device below `$sparkplug/certificates/`. Set it for applications that connect after the " +
+      "births were sent.",
   },
   {
     path: "broker.mqtt.sparkplug.request_rebirth",
     kind: flag,
     default: "false",
-    doc: "Whether a node is asked for a rebirth when a table gets aliases that are unknown or in " +
-      "doubt.",
+    doc: "Whether the broker asks a Sparkplug node to repeat its births when a table gets metric " +
+      "aliases that are unknown, or whose [birth was missed](sql.md#a-missed-sparkplug-birth). " +
+      "Set it on only one of several bridged brokers.",
   },
 ] as const satisfies readonly Key[];

@@ -52,7 +52,8 @@ export const STORAGE_KEYS = [
     kind: provider,
     required: true,
     default: { says: `the only provider, or else the one named ${DEFAULT_PROVIDER_NAME}` },
-    doc: "The provider wherever no `storage` key names one.",
+    doc: "The storage provider for everything that does not name another in its own `storage` " +
+      "key.",
   },
   {
     path: "broker.storage.default_retention_period",
@@ -66,21 +67,24 @@ export const STORAGE_KEYS = [
     field: false,
     kind: size("1", undefined, KEEP),
     default: "256MiB",
-    doc: "How much an `append` channel without `retention_bytes` keeps.",
+    doc: "The size above which an `append` channel deletes its oldest records, unless the " +
+      "channel sets its own `retention_bytes`.",
   },
   {
     path: "broker.storage.providers",
     kind: { of: "named", noun: "provider", include: true },
     required: true,
     default: { says: `one SQLite provider named ${DEFAULT_PROVIDER_NAME}` },
-    doc: "The storage providers, by name.",
+    doc: "The [storage providers](storage.md), by name. A provider is a place where the broker " +
+      "keeps data, such as a SQLite file.",
   },
   {
     path: "broker.storage.providers.*.type",
     kind: word("a provider type", "memory", "sqlite", "postgresql"),
     required: true,
     default: { says: "postgresql if url is set, memory if snapshot_dir is set, otherwise sqlite" },
-    doc: "Memory, one SQLite file, or one PostgreSQL schema.",
+    doc: "Whether the provider keeps its data in memory, in one SQLite file, or in one " +
+      "PostgreSQL schema.",
   },
   {
     path: "broker.storage.providers.*.file_path",
@@ -89,13 +93,15 @@ export const STORAGE_KEYS = [
     required: SQLITE,
     default: { says: "NAME.db in the data folder; saguin.db for the provider named disk" },
     only: SQLITE,
-    doc: "The database file. `--data` replaces its folder.",
+    doc: "The database file. If the broker is started with `--data`, it uses a file of this name " +
+      "in that folder instead.",
   },
   {
     path: "broker.storage.providers.*.file_mode",
     kind: { of: "mode" },
     only: SQLITE,
-    doc: "The permissions that the database gets at each start. Without it, a new file gets " +
+    doc: "The permissions that the broker gives the database file at each start. Set it, with " +
+      "`file_group`, to let another program read the file. Without this key, a new file gets " +
       "0600.",
   },
   {
@@ -109,8 +115,8 @@ export const STORAGE_KEYS = [
     kind: seconds("5s", "1h"),
     default: "60s",
     only: SQLITE,
-    doc: "How long a publish waits while another program holds the write lock. It is then " +
-      "refused with 0x83.",
+    doc: "How long a publish waits while another program holds the database's write lock. After " +
+      "that, the broker refuses the publish with 0x83.",
   },
   {
     path: "broker.storage.providers.*.snapshot_dir",
@@ -119,13 +125,15 @@ export const STORAGE_KEYS = [
     required: ["memory"],
     default: { says: "NAME-snapshots in the data folder" },
     only: ["memory"],
-    doc: "Where the data is saved at a clean stop.",
+    doc: "The folder in which the provider saves its data at a clean stop, to load it at the " +
+      "next start. A crash loses all changes since the start.",
   },
   {
     path: "broker.storage.providers.*.max_bytes",
     kind: size("1"),
-    doc: "The most data. Publishes are refused shortly before, because a part is reserved for " +
-      "writes that free storage.",
+    doc: "The [size limit](storage.md#limit-the-size) of the provider's data. Set it to keep the " +
+      "provider from filling the disk or the memory. Publishes are refused slightly below the " +
+      "limit, because the broker reserves a part for the writes that free storage.",
   },
   {
     path: "broker.storage.providers.*.acknowledge",
@@ -135,31 +143,36 @@ export const STORAGE_KEYS = [
       of: (near) => defaultAcknowledge(near("type")),
     },
     only: [...SQLITE, ...POSTGRESQL],
-    doc: "When a publish is acknowledged: after the commit, after its flush to disk, or once it " +
-      "is also on the disk of a PostgreSQL standby.",
+    doc: "When the broker acknowledges a publish. `committed` waits for the commit, which a " +
+      "power cut can still undo. `synced` also waits for the flush to disk. `replicated` waits " +
+      "until a PostgreSQL standby has the commit on its disk too.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_interval",
     field: false,
     kind: milliseconds("1ms", "1s", "one transaction for each publish"),
     only: SQLITE,
-    doc: "How long a transaction waits for more messages. By default it commits at once, and " +
-      "what arrives meanwhile forms the next.",
+    doc: "How long a transaction waits for more messages before it commits. Set it, together " +
+      "with `publish_commit_max_records`, to [reduce wear on an SD " +
+      "card](storage.md#all-other-messages) at the price of later acknowledgements. By default a " +
+      "transaction commits at once, and the messages that arrive meanwhile share the next one.",
   },
   {
     path: "broker.storage.providers.*.publish_commit_max_records",
     field: false,
     kind: count(2),
     only: SQLITE,
-    doc: "The number of messages that ends that wait. Set both keys together.",
+    doc: "A transaction that has this many messages commits without waiting for the rest of " +
+      "`publish_commit_interval`. Set both keys together, and keep this one below your clients' " +
+      "in-flight limit.",
   },
   {
     path: "broker.storage.providers.*.read_connections",
     kind: count(0, 8),
     default: "2",
     only: SQLITE,
-    doc: "The most connections for reading, opened as needed. With 0, reads use the write " +
-      "connection.",
+    doc: "The maximum number of database connections for reading, which the broker opens as " +
+      "needed. With 0, reads use the connection that writes.",
   },
   {
     path: "broker.storage.providers.*.page_size",
@@ -167,8 +180,9 @@ export const STORAGE_KEYS = [
     kind: word("a page size", "512", "1024", "2048", "4096"),
     default: { says: "512 without `file_path`; otherwise 2048, or 4096 with `max_bytes`" },
     only: SQLITE,
-    doc: "The page size of a new database. Small pages wear an SD card less, and large ones are " +
-      "faster under load. Upgrades, backups and migrations keep the size.",
+    doc: "SQLite's page size in bytes, for a new database. Small pages wear an SD card less, and " +
+      "large pages are faster under load. An existing database keeps its page size, also through " +
+      "upgrades, backups and migrations.",
   },
   {
     path: "broker.storage.providers.*.flush_interval",
@@ -176,16 +190,18 @@ export const STORAGE_KEYS = [
     default: "150ms",
     only: SQLITE,
     why: "it is what a power cut may lose and cannot be turned off",
-    doc: "How often commits are flushed to disk. A power cut can lose those that are not.",
+    doc: "How often the broker flushes commits to disk. A power cut can lose the commits since " +
+      "the last flush.",
   },
   {
     path: "broker.storage.providers.*.on_damage",
     kind: word("an answer to damage", "keep", "salvage", "salvage_or_reset"),
     default: "keep",
     only: SQLITE,
-    doc: "With `salvage`, the broker replaces a damaged database by what can still be read. " +
-      "It stops for this, so a service must restart it. With `salvage_or_reset`, it also starts " +
-      "empty if nothing can be read.",
+    doc: "What the broker does with a [damaged database](storage.md#a-damaged-database). `keep` " +
+      "leaves the file for you to repair. `salvage` replaces it with a copy of what can still be " +
+      "read. A running broker stops for that, so a service manager must restart it. " +
+      "`salvage_or_reset` does the same, and starts empty if nothing can be read.",
   },
   {
     path: "broker.storage.providers.*.backup_dir",
@@ -205,14 +221,17 @@ export const STORAGE_KEYS = [
     kind: count(1),
     default: "7",
     only: SQLITE,
-    doc: "How many backups are kept. The oldest goes only after a new one is verified.",
+    doc: "How many scheduled backups are kept. The broker deletes the oldest only after it has " +
+      "verified a new backup, so leave room for one more.",
   },
   {
     path: "broker.storage.providers.*.backup_check",
     kind: word("a kind of check", "full", "pages"),
     default: "full",
     only: SQLITE,
-    doc: "`pages` checks only the structure of a scheduled backup, and reads it once.",
+    doc: "How the broker [verifies each scheduled backup](backups.md#daily-backups). `full` " +
+      "reads the copy several times. `pages` reads it once and checks only its structure, so it " +
+      "misses damage inside a row.",
   },
   {
     path: "broker.storage.providers.*.url",
@@ -221,14 +240,16 @@ export const STORAGE_KEYS = [
     required: POSTGRESQL,
     only: POSTGRESQL,
     shown: withoutPassword,
-    doc: "Such as `postgresql://user@host:5432,other:5432/database?sslmode=verify-full`. Of " +
-      "several hosts, the primary is used.",
+    doc: "The connection URL, such as " +
+      "`postgresql://user@host:5432,other:5432/database?sslmode=verify-full`. If it lists " +
+      "several hosts, the broker uses the one that is the primary.",
   },
   {
     path: "broker.storage.providers.*.password_file",
     kind: file,
     only: POSTGRESQL,
-    doc: "A file with the user's password, read for each new connection.",
+    doc: "A file with the password of the database user. The broker reads it again for each new " +
+      "connection.",
   },
   {
     ...unprovedServerKey("broker.storage.providers.*"),
@@ -247,15 +268,16 @@ export const STORAGE_KEYS = [
     kind: count(1, 32),
     default: "4",
     only: POSTGRESQL,
-    doc: "The most connections for reading. The broker opens two more, for writing and for its " +
-      "lock.",
+    doc: "The maximum number of connections for reading. The broker opens two more, for writing " +
+      "and for its lock.",
   },
   {
     path: "broker.storage.providers.*.lease",
     kind: seconds("1s", "1h"),
     default: "5s",
     only: POSTGRESQL,
-    doc: "How long the active broker may be out of contact before a standby takes over.",
+    doc: "How long the active broker may be out of contact with PostgreSQL before a [standby " +
+      "broker](more-than-one-machine.md) takes over.",
   },
   {
     path: "broker.storage.providers.*.wait_for_database",
@@ -270,20 +292,21 @@ export const STORAGE_KEYS = [
     kind: seconds("1s", "1h"),
     default: "30s",
     only: POSTGRESQL,
-    doc: "The most time for one SQL statement.",
+    doc: "How long one SQL statement may run before it fails.",
   },
 
   {
     path: "broker.retained",
     kind: block,
     why: "retained messages are always kept; deny them to a client in the ACL file",
-    doc: "Retained messages of topics without a channel.",
+    doc: "Settings for retained messages on ordinary topics, which are the topics that belong to " +
+      "no channel.",
   },
   {
     path: "broker.retained.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Where they are kept.",
+    doc: "The storage provider that keeps retained messages.",
   },
   {
     path: "broker.retained.retention_period",
@@ -295,92 +318,113 @@ export const STORAGE_KEYS = [
     path: "broker.retained.qos0_commit_interval",
     kind: milliseconds("1s", "1m", "no wait"),
     default: "none",
-    doc: "How long QoS 0 values may wait for a commit.",
+    doc: "How long retained QoS 0 messages may wait in memory, so that only the newest of each " +
+      "topic is written. Set it to [reduce wear on an SD " +
+      "card](storage.md#qos-0-readings-and-retained-messages). A crash loses the messages that " +
+      "wait.",
   },
   {
     path: "broker.qos2",
     kind: block,
     why: "QoS 2 is always offered; deny it to a client in the ACL file",
-    doc: "Incoming QoS 2 messages that wait for PUBREL.",
+    doc: "Limits for unfinished QoS 2 publishes, which the broker has received and holds until " +
+      "the publisher sends PUBREL.",
   },
   {
     path: "broker.qos2.max_inflight_per_client",
     kind: count(1, 65_535),
     default: "1024",
-    doc: "The most for one client, announced as Receive Maximum. From an MQTT 3.1.1 client, no " +
-      "more are read at a time.",
+    doc: "The maximum number of unfinished QoS 2 publishes of one client. An MQTT 5 client gets " +
+      "it as Receive Maximum, and is disconnected if it sends more. An MQTT 3.1.1 client cannot " +
+      "be told, so the broker reads only this many of its publishes at a time.",
   },
   {
     path: "broker.qos2.expires_after",
     kind: seconds(),
     default: { says: "as long as a durable session lasts, and five minutes for any other" },
-    doc: "When such a message is dropped and logged. An MQTT 3.1.1 publisher cannot be told.",
+    doc: "How long the broker waits for the PUBREL of a QoS 2 publish before it drops the " +
+      "message and logs that. An MQTT 3.1.1 publisher does not learn of the loss.",
   },
-  { path: "broker.share", kind: block, doc: "Shared subscriptions (`$share/group/filter`)." },
+  {
+    path: "broker.share",
+    kind: block,
+    doc: "Settings for [shared subscriptions](groups.md) (`$share/group/filter`), whose " +
+      "subscribers are the members of a group.",
+  },
   {
     path: "broker.share.expires_after",
     kind: seconds(),
     default: { says: "kept as long as the group has a member session" },
-    doc: "The age at which a waiting message is dropped. A channel's record is skipped, and " +
-      "stays in the channel.",
+    doc: "The age at which a message that waits for a shared subscription is dropped. If the " +
+      "message is a channel's record, the group skips it, and it stays in the channel.",
   },
   {
     path: "broker.share.ack_timeout",
     kind: seconds(),
     default: { says: "no timeout" },
-    doc: "How long a member may leave a message unacknowledged. It is then disconnected, and " +
-      "others get its QoS 1 messages.",
+    doc: "How long a member of a shared subscription may leave a message unacknowledged. After " +
+      "that, the broker disconnects the member and sends its QoS 1 messages to the other " +
+      "members. Set it if workers can hang.",
   },
   {
     path: "broker.share.max_attempts",
     kind: count(1),
     default: { says: "no limit" },
-    doc: "How often members may crash or hang on one record of an `append` channel. It is then " +
-      "copied to `dead_letter_channel` and skipped.",
+    doc: "How many times one record of an `append` channel may make members of a shared " +
+      "subscription crash or hang. After that, the broker copies the record to " +
+      "`dead_letter_channel`, and the group skips it.",
   },
   {
     path: "broker.share.dead_letter_channel",
     kind: text,
-    doc: "The `append` channel for those records. Its filter must be a fixed prefix and `/#`, " +
-      "such as `dead/#`.",
+    doc: "The `append` channel that gets the records which have used up " +
+      "`broker.share.max_attempts`. Its filter must be a fixed prefix followed by `/#`, such as " +
+      "`dead/#`.",
   },
   {
     path: "broker.share.deliver_expired",
     kind: flag,
     default: "false",
-    doc: "Whether groups also get the records of `append` channels that are past their Message " +
-      "Expiry Interval or `expires_after`.",
+    doc: "Whether shared subscriptions also get the records of `append` channels that are older " +
+      "than their Message Expiry Interval or `broker.share.expires_after`. If false, they skip " +
+      "those records.",
   },
   {
     path: "broker.session",
     kind: block,
     why: "persistent sessions are always offered; deny them to a client in the ACL file",
-    doc: "Durable sessions.",
+    doc: "Settings for [durable sessions](channels.md#messages-for-offline-clients), which the " +
+      "broker keeps while their clients are offline.",
   },
   {
     path: "broker.session.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Where sessions and their queued messages are kept.",
+    doc: "The storage provider that keeps durable sessions and their queued messages.",
   },
   {
     path: "broker.session.will_grace",
     kind: seconds(),
     default: { says: "1.5 times the client's Keep Alive, from 5s to 60s" },
-    doc: "How long a restarted broker waits for a client before it publishes a Will that has no " +
-      "Will Delay.",
+    doc: "How long the broker waits after a restart for a previously connected client to return, " +
+      "before it publishes that client's Will. It waits at most 1.5 times the client's Keep " +
+      "Alive, whatever you set. A Will Delay can lengthen the wait.",
   },
   {
     path: "broker.session.ack_commit_interval",
     kind: milliseconds("10ms", "1s"),
     default: "200ms",
-    doc: "The most time before a client's acknowledgement is stored.",
+    doc: "How long a subscriber's acknowledgement may wait before it is stored. After a crash, " +
+      "the broker delivers the messages again whose acknowledgements were still waiting.",
   },
   {
     path: "broker.session.store_after",
     kind: milliseconds("1ms", "1m", "store first"),
     default: "none",
-    doc: "How long a QoS 1 publish on an ordinary topic may wait for its connected durable " +
-      "subscribers. If they all acknowledge it in that time, it is never written.",
+    doc: "How long the broker delays storing a QoS 1 message on an ordinary topic while its " +
+      "durable subscribers are all connected. If they all acknowledge it in that time, the " +
+      "message is never written, which [reduces wear on an SD " +
+      "card](storage.md#qos-1-messages-on-ordinary-topics). The publisher's PUBACK waits too, so " +
+      "a crash loses no acknowledged message.",
   },
 ] as const satisfies readonly Key[];

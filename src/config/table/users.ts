@@ -7,18 +7,21 @@ export const USER_KEYS = [
   {
     path: "broker.auth.users",
     kind: optionalBlock,
-    doc: "Enables [run-time users](users.md). Without it, stored users stay but cannot log in.",
+    doc: "Enables [run-time users](users.md), which you manage while the broker runs. If you " +
+      "remove the block, the stored users are kept but cannot log in.",
   },
   {
     path: "broker.auth.users.storage",
     kind: provider,
     default: DEFAULT_PROVIDER,
-    doc: "Where the users are kept: sqlite, or postgresql without `acknowledge: committed`.",
+    doc: "The storage provider that keeps the run-time users. It must be of type `sqlite` or " +
+      "`postgresql`, and a `postgresql` provider must not have `acknowledge: committed`.",
   },
   {
     path: "broker.auth.users.max_users",
     kind: count(1, 1_000_000),
     default: "100000",
-    doc: "The most users, each of about 0.5 kB in memory. Stored users above it are kept.",
+    doc: "The maximum number of run-time users. Each takes about 0.5 kB of memory. Lowering the " +
+      "limit deletes no stored user.",
   },
 ] as const satisfies readonly Key[];
