@@ -5,6 +5,7 @@ import { applyCounters, type ChannelState, reportEviction } from "../channel_sta
 import { CommitInterval } from "./commit_interval.ts";
 import { DeferredEntries } from "./deferred_entries.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
+import { buildGroup, type BuiltGroup, type QueuedPublishes } from "./group_building.ts";
 import { LockWaits } from "./lock_waits.ts";
 import type {
   Failure,
@@ -19,14 +20,12 @@ import type {
 } from "../messages.ts";
 import { errorOf, Outcomes } from "./outcomes.ts";
 import { Packer } from "../packing.ts";
-import { PublishGroup } from "./publish_group.ts";
+import type { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionWriteQueue } from "./session_queue.ts";
 import { withAdjustedTimestamps } from "../restamping.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
 
 const ENTRIES_PER_GROUP = 256;
-/** Limits how much is copied to the database's writer thread at once. */
-const BYTES_PER_GROUP = 8 * 1024 * 1024;
 const JOB_WRITES_PER_GROUP = 64;
 
 /**
@@ -146,6 +145,10 @@ export class WriteQueue {
     if (this.#onceIdle !== undefined) this.#pumpSoon();
   });
   readonly #heard = (entry: PublishEntry) => this.waiting.settled(entry.bytes);
+  readonly #queued: QueuedPublishes = {
+    peek: () => this.#publishes.peek(),
+    take: () => this.#takePublish(),
+  };
 
   constructor(private readonly options: WriteQueueOptions) {
     const { publishCommit, timers } = options;
@@ -399,95 +402,102 @@ export class WriteQueue {
     return group;
   }
 
+  /** Removes the oldest publish. Returns false if a locked table keeps it from being written now. */
+  #takePublish(): boolean {
+    const entry = this.#publishes.shift()!;
+    if (isRelease(entry)) this.#releases--;
+    const isTakenOver = this.lockWaits.takes(entry);
+    if (isTakenOver) this.waiting.settled(entry.bytes);
+    return !isTakenOver;
+  }
+
   #runPublishes(): void {
     this.#queueDeferred();
     const intervalCommitted = this.#interval?.next();
-    const group = new PublishGroup(this.#packer);
     const { kind } = this.options.publishCommit;
-    const most = this.publishMost || 1;
-    let bytes = 0;
-    let full = false;
-    // Deferred publishes waited in order to share their pages, so they do not fill a group.
-    let awaited = 0;
-    let uncounted = 0;
-    for (let entry = this.#publishes.peek(); entry !== undefined; entry = this.#publishes.peek()) {
-      full = group.length > 0 && bytes + entry.bytes > BYTES_PER_GROUP;
-      if (awaited >= most || full) break;
-      this.#publishes.shift();
-      if (isRelease(entry)) this.#releases--;
-      if (this.lockWaits.takes(entry)) {
-        this.waiting.settled(entry.bytes);
-        continue;
-      }
-      bytes += entry.bytes;
-      if (entry.marks !== undefined && entry.rows.length === 0) uncounted++;
-      else if (!entry.deferred) awaited++;
-      group.add(entry);
-    }
-    group.addNotes();
+    const built = buildGroup(this.#queued, this.#packer, kind, this.publishMost || 1);
+    const { group } = built;
     this.#lastHadNotes = group.hasNotes;
-    const closedBy = kind === "each"
-      ? "unbatched"
-      : full || awaited >= most
-      ? "records"
-      : kind === "interval"
-      ? "interval"
-      : "commit";
     this.#signal();
     if (group.rows === 0) {
       this.#settleGroup(group, undefined, undefined);
       return this.#pumpSoon();
     }
     const pack = group.pack();
-    const publishes = group.length - uncounted;
+    // One client has sent this whole batch and more than as much before it, so it seems to be alone.
     const lone = this.#packer.streak > 2 * pack.rows;
     this.#groupsUnanswered++;
     this.#ask<PublishAnswer>({ ask: "publish", pack, lone }, [pack.buffer], (answer) => {
       group.discharge();
       this.#groupsUnanswered--;
-      if (answer === undefined) {
-        group.endNotes(undefined);
-        return this.#settleGroup(group, undefined, this.#closed);
-      }
-      const { failure, counters, sizes } = answer;
-      applyCounters(this.options.states, counters);
-      reportEviction(this.options.states, answer);
-      group.endNotes(answer);
-      if (answer.lockedTable !== undefined) {
-        this.lockWaits.locked(answer.lockedTable, failure!);
-        return this.#putBack(group.entries);
-      }
-      if (failure === undefined) {
-        this.#committed(sizes, publishes, awaited + uncounted === 0);
-        intervalCommitted?.();
-        this.publishCommits[closedBy]++;
-        this.publishRecords += Math.max(
-          0,
-          publishes - group.refused - (answer.failures?.size ?? 0),
-        );
-      } else this.options.failed(failure);
-      const isMixed = awaited > 0 && awaited < publishes;
-      // A retry must not come after a later batch that is under way.
-      if (failure?.kind === "full" && isMixed && this.#running === 0) {
-        return this.#retryWithoutDeferred(group.entries, errorOf(failure));
-      }
-      const refusal = failure === undefined ? this.#refusing : errorOf(failure);
-      const { answerable } = this.options;
-      if (refusal !== undefined || answerable === undefined || awaited + uncounted === 0) {
-        // Start the next batch first, so that the writer is busy while this batch's callbacks run.
-        this.#groupsUnanswered++;
-        this.#pump();
-        this.#groupsUnanswered--;
-        return this.#settleGroup(group, answer, refusal);
-      }
-      this.#groupsUnanswered++;
-      answerable((unsynced) => {
-        this.#groupsUnanswered--;
-        this.#settleGroup(group, answer, unsynced);
-        this.#pumpSoon();
-      });
-      this.#pump();
+      this.#takeAnswer(built, answer, intervalCommitted);
     });
+  }
+
+  /** @param answer undefined if the writer has ended */
+  #takeAnswer(
+    built: BuiltGroup,
+    answer: PublishAnswer | undefined,
+    intervalCommitted: (() => void) | undefined,
+  ): void {
+    const { group } = built;
+    if (answer === undefined) {
+      group.endNotes(undefined);
+      return this.#settleGroup(group, undefined, this.#closed);
+    }
+    const { failure, counters, sizes } = answer;
+    applyCounters(this.options.states, counters);
+    reportEviction(this.options.states, answer);
+    group.endNotes(answer);
+    if (answer.lockedTable !== undefined) {
+      this.lockWaits.locked(answer.lockedTable, failure!);
+      return this.#putBack(group.entries);
+    }
+    if (failure !== undefined) return this.#failGroup(built, answer, failure);
+    this.#committed(sizes, built.publishes, built.isAllDeferred);
+    intervalCommitted?.();
+    this.#countCommit(built, answer);
+    this.#acknowledge(built, answer);
+  }
+
+  #countCommit({ group, closedBy, publishes }: BuiltGroup, { failures }: PublishAnswer): void {
+    this.publishCommits[closedBy]++;
+    this.publishRecords += Math.max(0, publishes - group.refused - (failures?.size ?? 0));
+  }
+
+  #acknowledge({ group, isAllDeferred }: BuiltGroup, answer: PublishAnswer): void {
+    const { answerable } = this.options;
+    if (this.#refusing !== undefined || answerable === undefined || isAllDeferred) {
+      return this.#pumpAndSettle(group, answer, this.#refusing);
+    }
+    this.#groupsUnanswered++;
+    answerable((unsynced) => {
+      this.#groupsUnanswered--;
+      this.#settleGroup(group, answer, unsynced);
+      this.#pumpSoon();
+    });
+    this.#pump();
+  }
+
+  #failGroup({ group, isMixed }: BuiltGroup, answer: PublishAnswer, failure: Failure): void {
+    this.options.failed(failure);
+    // A retry must not come after a later batch that is under way.
+    const mayRetry = failure.kind === "full" && isMixed && this.#running === 0;
+    if (mayRetry) this.#retryWithoutDeferred(group.entries, errorOf(failure));
+    else this.#pumpAndSettle(group, answer, errorOf(failure));
+  }
+
+  /** Starts the next batch first, so that the writer is busy while this batch's callbacks run. */
+  #pumpAndSettle(
+    group: PublishGroup,
+    answer: PublishAnswer,
+    failure: StorageFailure | undefined,
+  ): void {
+    // The group counts as unanswered meanwhile, or `drain` could end before its callbacks.
+    this.#groupsUnanswered++;
+    this.#pump();
+    this.#groupsUnanswered--;
+    this.#settleGroup(group, answer, failure);
   }
 
   /** What was only taken along must not fail a publish that fits, or a deletion that makes room. */
