@@ -19,6 +19,9 @@ import { insertWithChecksum } from "../sqlite/checksums/tables.ts";
 /** No record with its index entry is smaller, which bounds the length of a log. */
 const LEAST_RECORD_BYTES = 32;
 
+const STORED_LAST = "SELECT next - 1 AS offset FROM channels WHERE name = ?1";
+const STORED_FLOOR = "SELECT floor AS offset FROM channels WHERE name = ?1";
+
 const MISSING_OFFSETS =
   `SELECT b AS offset FROM ${MISSING} WHERE of IN ('records', 'queue_items') ` +
   `AND a = ?1 AND typeof(b) = 'integer' AND b BETWEEN 1 AND ${WILD_OFFSET}`;
@@ -43,12 +46,17 @@ const DELETE_PASSED = `DELETE FROM records WHERE channel = ?1 AND offset < (
   AND NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 AND offset = floor - 1))`;
 
 export function repairChannels(salvaging: Salvaging): void {
-  const { target, losses } = salvaging;
+  const { target } = salvaging;
   target.function(
     "saguin_end_of",
     (offset, beyond) => rangesEnd(offset as Offset, readRanges(beyond).acknowledgedRanges),
   );
   removeStrays(salvaging);
+  for (const [name, kind] of findChannels(salvaging)) repairChannel(salvaging, name, kind);
+}
+
+/** A channel's own row may be lost, so other rows can name it too. The first source says its kind. */
+function findChannels({ target, losses }: Salvaging): Map<string, StoreKind> {
   const kinds = new Map<string, StoreKind>();
   const add = (kind: string, select: string) => {
     for (const name of namesOf(target, select)) {
@@ -63,24 +71,23 @@ export function repairChannels(salvaging: Salvaging): void {
   }
   add("append", "SELECT DISTINCT channel AS name FROM positions");
   add("append", `SELECT '${BROADCAST_LOG}' AS name FROM sessions LIMIT 1`);
+  // An empty queue may have left only its dead letters.
   for (const name of [...kinds.keys()].filter((name) => name.endsWith(DEAD_LETTER_SUFFIX))) {
     const queue = name.slice(0, -DEAD_LETTER_SUFFIX.length);
     if (!kinds.has(queue) && cached(target, DEAD_JOBS).get(queue)) kinds.set(queue, "queue");
   }
-  for (const [name, kind] of kinds) repairChannel(salvaging, name, kind);
+  return kinds;
 }
 
 /** A row is garbled or long deleted if both the counters and the old index speak against it. */
 function removeStrays({ file, target, losses }: Salvaging): void {
   for (const table of [TABLES.append, TABLES.queue]) {
     const indexed = `SELECT 1 FROM ${table} WHERE channel = ? AND offset = ?`;
-    target.function(
-      "saguin_is_stray",
-      (channel, offset) =>
-        Number(
-          unlessUnreadable(() => !cached(file.database, indexed).get(channel, offset)) ?? false,
-        ),
-    );
+    target.function("saguin_is_stray", (channel, offset) => {
+      // An index that cannot be read speaks against no row.
+      const isStray = unlessUnreadable(() => !cached(file.database, indexed).get(channel, offset));
+      return isStray ? 1 : 0;
+    });
     const { changes } = target.prepare(
       `DELETE FROM ${table} WHERE rowid IN (SELECT t.rowid FROM ${table} t ` +
         "LEFT JOIN channels ON name = channel " +
@@ -90,54 +97,109 @@ function removeStrays({ file, target, losses }: Salvaging): void {
   }
 }
 
+interface SalvagedChannel {
+  readonly name: string;
+  readonly kind: StoreKind;
+  readonly table: string;
+  /** True for an `append` channel or a bridge's buffer, whose lost records get placeholders. */
+  readonly isLog: boolean;
+  /** The SQL condition for an `offset` that is not garbled. */
+  readonly possible: string;
+}
+
+interface RepairedCounters {
+  readonly next: Offset;
+  readonly floor: Offset;
+  /** Below this offset, a gap in a log is no loss. */
+  readonly gaplessFrom: Offset;
+  /** True if the stored `next` was missing or garbled. */
+  readonly wereLost: boolean;
+}
+
 function repairChannel(salvaging: Salvaging, name: string, kind: StoreKind): void {
   const { target, losses } = salvaging;
   const table = TABLES[kind];
   const isLog = kind === "append" && name !== BROADCAST_LOG;
-  const rows = `SELECT offset FROM ${table} WHERE channel = ?1`;
-  const counter = (sql: string) => `SELECT ${sql} AS offset FROM channels WHERE name = ?1`;
   cached(target, DELETE_PASSED).run(name);
   const [least, most] = isLog ? possibleOffsets(salvaging, name) : [0, WILD_OFFSET];
-  const possible = `offset BETWEEN ${least} AND ${most}`;
-  const find = (end: "min" | "max", selects: string[]) =>
-    selects.flatMap((select) =>
-      cached(target, `SELECT ${end}(offset) AS n FROM (${select}) WHERE ${possible}`)
-        .get(name)!.n as Offset | null ?? []
-    );
-  const dead = kind === "queue" ? [DEAD_JOBS] : [];
-  const wrong = [`NOT ${possible}`, ...dead.map((jobs) => `offset IN (${jobs})`)].join(" OR ");
-  cached(target, `DELETE FROM ${table} WHERE channel = ?1 AND (${wrong})`).run(name);
-  const counted = find("max", [counter("next - 1")]);
-  if (counted.length === 0) losses.withoutCounters.push(name);
-  const missing = counted.length === 0 ? [MISSING_OFFSETS] : [];
-  const next = Math.max(0, ...counted, ...find("max", [rows, USED, ...missing, ...dead])) + 1;
-  const hasAllRows = isLog && !losses.unsure.has(table) &&
-    !cached(target, MISSING_OFFSETS).get(name);
-  // Counters that went back have an older floor too, and retention has deleted what lay above it.
-  const wentBack = hasAllRows && counted.length > 0 && find("max", [rows])[0] > counted[0];
-  const sent = hasAllRows && ownGapsOf(name) === "behind readers"
-    ? find("max", [FURTHEST_READER])
-    : [];
-  const stored = wentBack ? [] : find("min", [counter("floor"), ...missing]);
-  const lowest = Math.min(next, ...find("min", [rows]));
-  const floors = name === BROADCAST_LOG ? [] : stored.map((floor) => Math.max(floor, ...sent));
-  const unknown = kind !== "append" && counted.length === 0;
-  const floor = unknown ? FIRST_OFFSET : Math.min(lowest, ...floors);
-  if (isLog) fillGaps(salvaging, name, Math.max(floor, ...sent), next);
-  else if (kind === "latest") {
-    const select = `SELECT 1 FROM ${MISSING} WHERE of = ? AND a = ?`;
-    for (const _ of iterate(target, select, [table, name])) losses.addRecords(name, 1);
+  const channel = { name, kind, table, isLog, possible: `offset BETWEEN ${least} AND ${most}` };
+  removeWrongRows(salvaging, channel);
+
+  const { next, floor, gaplessFrom, wereLost } = countersOf(salvaging, channel);
+  if (wereLost) losses.withoutCounters.push(name);
+  if (isLog) {
+    fillGaps(salvaging, name, gaplessFrom, next);
   } else {
-    for (const { offset } of iterate(target, `${MISSING_OFFSETS} ORDER BY 1`, [name])) {
-      losses.addRecords(name, 1, offset as Offset);
-    }
+    countMissing(salvaging, channel);
+    const wasUsed = next > FIRST_OFFSET || wereLost;
+    if (wasUsed && losses.unsure.has(table)) losses.doubtChannel(name);
   }
-  const wasUsed = next > FIRST_OFFSET || counted.length === 0;
-  if (!isLog && wasUsed && losses.unsure.has(table)) losses.doubtChannel(name);
   cached(target, `DELETE FROM ${MISSING} WHERE of = ? AND a = ?`).run(table, name);
   const bytes = kind === "append" ? LOG_BYTES : 0;
   cached(target, `REPLACE INTO channels VALUES (?1, ?2, ?3, ?4, (${bytes}))`)
     .run(name, kind, next, floor);
+}
+
+/** Removes the rows with garbled offsets, and the jobs that are dead letters already. */
+function removeWrongRows({ target }: Salvaging, channel: SalvagedChannel): void {
+  const { name, kind, table, possible } = channel;
+  const wrong = [`NOT ${possible}`];
+  if (kind === "queue") wrong.push(`offset IN (${DEAD_JOBS})`);
+  cached(target, `DELETE FROM ${table} WHERE channel = ?1 AND (${wrong.join(" OR ")})`).run(name);
+}
+
+function countersOf({ target, losses }: Salvaging, channel: SalvagedChannel): RepairedCounters {
+  const { name, kind, table, isLog, possible } = channel;
+  /** Returns undefined if `select` has no possible offset. */
+  const find = (end: "min" | "max", select: string): Offset | undefined => {
+    const sql = `SELECT ${end}(offset) AS n FROM (${select}) WHERE ${possible}`;
+    return cached(target, sql).get(name)!.n as Offset | null ?? undefined;
+  };
+  const rows = `SELECT offset FROM ${table} WHERE channel = ?1`;
+  const lastCounted = find("max", STORED_LAST);
+  const lastRow = find("max", rows);
+  const wereLost = lastCounted === undefined;
+
+  // No offset may be given out twice, so every trace of one counts.
+  const used = [lastCounted, lastRow, find("max", USED)];
+  if (wereLost) used.push(find("max", MISSING_OFFSETS));
+  if (kind === "queue") used.push(find("max", DEAD_JOBS));
+  const next = Math.max(0, ...known(used)) + 1;
+
+  const hasAllRows = isLog && !losses.unsure.has(table) &&
+    !cached(target, MISSING_OFFSETS).get(name);
+  // A bridge's buffer has itself deleted what is missing below its reader.
+  const deletesSent = hasAllRows && ownGapsOf(name) === "behind readers";
+  const sentUpTo = (deletesSent ? find("max", FURTHEST_READER) : undefined) ?? -Infinity;
+  // Counters that went back have an older floor too, and retention has deleted what lay above it.
+  const wentBack = hasAllRows && !wereLost && lastRow !== undefined && lastRow > lastCounted;
+
+  // The floor lies below the first row only if records in between may be lost.
+  let floor = Math.min(next, find("min", rows) ?? next);
+  if (wereLost && kind !== "append") {
+    floor = FIRST_OFFSET;
+  } else if (!wentBack && name !== BROADCAST_LOG) {
+    const formerFloors = [find("min", STORED_FLOOR)];
+    if (wereLost) formerFloors.push(find("min", MISSING_OFFSETS));
+    for (const former of known(formerFloors)) floor = Math.min(floor, Math.max(former, sentUpTo));
+  }
+  return { next, floor, gaplessFrom: Math.max(floor, sentUpTo), wereLost };
+}
+
+function known(offsets: readonly (Offset | undefined)[]): Offset[] {
+  return offsets.filter((offset) => offset !== undefined);
+}
+
+/** Counts the lost records that an index has named. That of a `latest` channel has no offsets. */
+function countMissing({ target, losses }: Salvaging, { name, kind, table }: SalvagedChannel): void {
+  if (kind === "latest") {
+    const select = `SELECT 1 FROM ${MISSING} WHERE of = ? AND a = ?`;
+    for (const _ of iterate(target, select, [table, name])) losses.addRecords(name, 1);
+    return;
+  }
+  for (const { offset } of iterate(target, `${MISSING_OFFSETS} ORDER BY 1`, [name])) {
+    losses.addRecords(name, 1, offset as Offset);
+  }
 }
 
 /** An offset is garbled if the file could not hold all records from there to the log's middle. */

@@ -106,7 +106,9 @@ export class DamagedFile {
       empty.exec(`PRAGMA page_size=${this.pageSize}; CREATE VIEW v AS SELECT 1; DROP VIEW v`);
       const first = bytesAt(`${this.path}-empty`, 0, this.pageSize);
       using file = Deno.openSync(this.path, { write: true });
-      file.writeSync(first.fill(0, HEADER_PAGES_AT, HEADER_PAGES_AT + 4));
+      // Without a number of pages in the header, SQLite goes by the size of the file.
+      first.fill(0, HEADER_PAGES_AT, HEADER_PAGES_AT + 4);
+      file.writeSync(first);
     }
     this.#connect(false);
     pragma(this.database, "synchronous=OFF");
@@ -161,7 +163,8 @@ export function bytesAt(path: string, at: number, length: number): Buffer {
 function readAt(file: Deno.FsFile, at: number, bytes: Uint8Array): void {
   try {
     file.seekSync(at, Deno.SeekMode.Start);
-    file.readSync(bytes.fill(0));
+    bytes.fill(0);
+    file.readSync(bytes);
   } catch (error) {
     if (!UNREADABLE_SECTOR.test(String(error))) throw error;
   }
@@ -179,9 +182,13 @@ function copyReadable(from: string, to: string): void {
   using source = Deno.openSync(from);
   using copy = Deno.openSync(to, { createNew: true, write: true, mode: 0o600 });
   inheritOwner(to);
-  const [bytes, { size }] = [new Uint8Array(COPIED_BYTES), source.statSync()];
-  for (let at = 0; at < size; at += copy.writeSync(bytes.subarray(0, size - at))) {
+  const bytes = new Uint8Array(COPIED_BYTES);
+  const { size } = source.statSync();
+  let at = 0;
+  while (at < size) {
     readAt(source, at, bytes);
+    const written = copy.writeSync(bytes.subarray(0, size - at));
+    at += written;
   }
 }
 

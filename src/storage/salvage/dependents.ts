@@ -14,9 +14,7 @@ import {
 import { isInSchema } from "../sqlite/tables/index_list.ts";
 import { hasTable } from "../sqlite/workers/upgrade.ts";
 import { BUCKET } from "../tables/figures.ts";
-import { RangeReader } from "./key_ranges.ts";
-import { WILD_OFFSET } from "./sound_rows.ts";
-import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
+import { namesOf, type Salvaging } from "./table_copy.ts";
 
 const noChannel = (condition: string) => none(`channels WHERE name = t.channel AND ${condition}`);
 
@@ -45,23 +43,38 @@ const ORPHANS: readonly Fault[] = [
 ];
 
 export function removeOrphans(salvaging: Salvaging, tables: readonly string[]): void {
-  const { target, losses } = salvaging;
-  const remove = ([table, condition]: Fault) => {
-    if (!hasTable(target, table)) return 0;
-    const { changes } = target.prepare(`DELETE FROM ${quoted(table)} AS t WHERE ${condition}`)
-      .run();
-    losses.addRows(table, Number(changes));
-    return changes;
-  };
+  const { target } = salvaging;
   defineSessionTests(target);
   removeFailedWills(salvaging);
-  ORPHANS.forEach(remove);
+  for (const orphans of ORPHANS) removeRows(salvaging, orphans);
+  const isFaultyRow = ROW_FAULTS.map(([, where]) => where).join(" OR ");
   for (const table of tables.filter((table) => isIngestTable(target, table))) {
-    remove([table, ROW_FAULTS.map(([, where]) => where).join(" OR ")]);
+    removeRows(salvaging, [table, isFaultyRow]);
   }
+  removeBrokenReferences(salvaging, tables);
+  replaceLostCursors(salvaging);
+}
+
+/** Counts the rows as lost, and returns their number. */
+function removeRows({ target, losses }: Salvaging, [table, condition]: Fault): number {
+  if (!hasTable(target, table)) return 0;
+  const { changes } = target.prepare(`DELETE FROM ${quoted(table)} AS t WHERE ${condition}`).run();
+  losses.addRows(table, Number(changes));
+  return Number(changes);
+}
+
+/** A removed row may be the parent of others, so the search begins again after each removal. */
+function removeBrokenReferences(salvaging: Salvaging, tables: readonly string[]): void {
   const references = tables.flatMap((table) => brokenReferences(salvaging, table));
-  while (references.some(remove));
-  // A session that has lost its cursor gets messages twice rather than never.
+  let next = 0;
+  while (next < references.length) {
+    const removed = removeRows(salvaging, references[next]);
+    next = removed > 0 ? 0 : next + 1;
+  }
+}
+
+/** A session that has lost its cursor gets messages twice rather than never. */
+function replaceLostCursors({ target }: Salvaging): void {
   const floor = `(SELECT floor FROM channels WHERE name = '${BROADCAST_LOG}')`;
   const cursor = `'${BROADCAST_LOG}', 'mqtt:' || client, ${floor}, expiry, away_since`;
   const into = "positions (channel, reader, offset, expiry, last_seen)";
@@ -69,15 +82,15 @@ export function removeOrphans(salvaging: Salvaging, tables: readonly string[]): 
 }
 
 function removeFailedWills({ target, losses }: Salvaging): void {
+  const [, isFailed] = FAILED_WILL;
   const clients = namesOf(
     target,
-    `UPDATE sessions SET will = NULL, will_due = 0 WHERE ${
-      FAILED_WILL[1]
-    } RETURNING client AS name`,
+    `UPDATE sessions SET will = NULL, will_due = 0 WHERE ${isFailed} RETURNING client AS name`,
   );
   for (const client of clients) losses.notes.push(`table sessions: lost ${nameOfWill(client)}`);
 }
 
+/** Returns, for each foreign key of `table`, the rows whose parent is missing. */
 function brokenReferences({ target }: Salvaging, table: string): Fault[] {
   const columns = target.prepare("SELECT * FROM pragma_foreign_key_list(?)")
     .all(table) as { id: number; table: string; from: string; to: string | null }[];
@@ -85,36 +98,13 @@ function brokenReferences({ target }: Salvaging, table: string): Fault[] {
     const parent = key[0].table;
     const select = "SELECT name FROM pragma_table_info(?) WHERE pk ORDER BY pk";
     const ours = key.map(({ from }) => `t.${quoted(from)}`);
+    // A key with a NULL does not equal itself, and needs no parent.
     const isSet = `(${ours}) = (${ours})`;
     if (!hasTable(target, parent)) return [table, isSet];
+    // A foreign key that names no columns refers to the primary key.
     const theirs = key.map(({ to }, i) => quoted(to ?? namesOf(target, select, parent)[i]));
     return [table, `${isSet} AND ${none(`${quoted(parent)} AS p WHERE (${theirs}) = (${ours})`)}`];
   });
-}
-
-/** Keeps tables from giving out an `_id` again, which rollups and readers would skip. */
-export function raiseSequences({ file, target, losses }: Salvaging): void {
-  if (!hasTable(target, "sqlite_sequence")) return;
-  const insert = target.prepare("INSERT INTO sqlite_sequence VALUES (?, ?)");
-  const rows = { from: "sqlite_sequence", key: ["rowid"], rest: ["name", "seq"] };
-  const whole = new RangeReader(file.database, rows, ([, name, last]) => {
-    if (typeof name !== "string" || typeof last !== "bigint") return false;
-    insert.run(name, last);
-    return true;
-  }).readAll();
-  if (!whole) losses.unsure.add("sqlite_sequence");
-  const marks = [`SELECT of, max(id) FROM ${MISSING} WHERE id < ${WILD_OFFSET} GROUP BY of`];
-  if (hasTable(target, "saguin_rollups")) {
-    marks.push("SELECT definition ->> 'of', up_to FROM saguin_rollups");
-  }
-  target.prepare(
-    `WITH marks(of, id) AS (${marks.join(" UNION ALL ")}) INSERT INTO sqlite_sequence ` +
-      `SELECT of, id FROM marks JOIN sqlite_schema ON name = of WHERE ${!whole} AND sql LIKE '%AUTOINCREMENT%'`,
-  ).run();
-  target.prepare(
-    "DELETE FROM sqlite_sequence WHERE rowid NOT IN " +
-      "(SELECT id FROM (SELECT rowid AS id, max(seq) FROM sqlite_sequence GROUP BY name))",
-  ).run();
 }
 
 /** Nothing tells which rows a rollup without its state has counted, and it would stop the start. */
@@ -123,8 +113,9 @@ export function setRollupsAside({ target, losses }: Salvaging, tables: readonly 
     ? namesOf(target, "SELECT lower(name) AS name FROM saguin_rollups")
     : [];
   for (const table of tables.filter((table) => !known.includes(table.toLowerCase()))) {
-    const [id, bucket] = columnsOf(target, table);
-    if (id !== "_id" || bucket !== BUCKET) continue;
+    const [first, second] = columnsOf(target, table);
+    const isRollup = first === "_id" && second === BUCKET;
+    if (!isRollup) continue;
     let aside = `${table}_salvaged`;
     while (isInSchema(target, aside)) aside += "_";
     for (const index of [timeIndex(table), topicIndex(table)]) {

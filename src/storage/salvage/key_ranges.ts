@@ -1,6 +1,6 @@
 /** Reads a damaged table or index by ranges of its key. Behind each damage it tries further keys. */
 import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
-import { isDamaged, sqliteCode } from "../sqlite/result_codes.ts";
+import { isDamaged, SQLITE_ERROR, SQLITE_TOOBIG, sqliteCode } from "../sqlite/result_codes.ts";
 import { cached } from "../sqlite/workers/statements.ts";
 
 export type RowCells = SQLOutputValue[];
@@ -19,11 +19,21 @@ interface RangeEnd {
 }
 
 /** SQLite's codes for a table that it could not define, and for a wild length. */
-const UNREADABLE = [1, 18];
+const UNREADABLE = [SQLITE_ERROR, SQLITE_TOOBIG];
 
 /** So many keys are tried one by one. The steps then grow, so a lost range costs its logarithm. */
 const SINGLE_STEPS = 256;
+/** Beyond this distance each step doubles it, so that the end of all integers is soon reached. */
+const DOUBLING_DISTANCE = 2 ** 32;
+/** Other texts are made by varying one of so many first characters, within the printable ASCII codes. */
 const VARIED_CHARACTERS = 64;
+const TRIED_CODES = { first: 0x20, last: 0x7f };
+
+/** As a bound, this key leaves its end of a range open. */
+const OPEN_END: RowCells = [];
+
+/** What `saguin_take` returns. A query ends with its first result, so only a failure gives one. */
+const SCAN = { goOn: 0, stop: 1 };
 
 export function isUnreadable(error: unknown): boolean {
   return isDamaged(error) || UNREADABLE.includes(sqliteCode(error)!);
@@ -59,10 +69,10 @@ export class RangeReader {
       try {
         if (take(row)) this.#taken = row;
         else this.#whole = false;
-        return 0;
+        return SCAN.goOn;
       } catch (error) {
         this.#failure = error;
-        return 1;
+        return SCAN.stop;
       }
     });
   }
@@ -70,16 +80,18 @@ export class RangeReader {
   /** Returns true if one pass gave all rows, and all were taken. */
   readAll(): boolean {
     if (!unlessUnreadable(() => this.database.prepare(this.#select))) return false;
-    let reached: RowCells = [];
-    for (let tries = keysBeyond([0n], 1), at = reached; at; at = tries.next().value) {
-      const { ended, last } = this.#scan("ASC", at, []);
-      if (at.length > 0 && (ended || last)) this.#goBack(at, reached);
+    let reached = OPEN_END;
+    let tries = keysBeyond([0n], 1);
+    for (let at: RowCells | undefined = OPEN_END; at !== undefined; at = tries.next().value) {
+      const { ended, last } = this.#scan("ASC", at, OPEN_END);
+      const hasPassedDamage = at.length > 0 && (ended || last !== undefined);
+      if (hasPassedDamage) this.#goBack(at, reached);
       if (ended) return this.#whole;
       if (last === undefined) continue;
       reached = last;
       tries = keysBeyond(last, 1);
     }
-    this.#goBack([], reached);
+    this.#goBack(OPEN_END, reached);
     return false;
   }
 
@@ -88,17 +100,20 @@ export class RangeReader {
     let misses = 0;
     for (const key of keys) {
       misses++;
-      if (misses % Math.ceil(misses / SINGLE_STEPS) !== 0) continue;
-      if (!this.#run(this.#bound("=", key), key).last) continue;
+      const step = Math.ceil(misses / SINGLE_STEPS);
+      if (misses % step !== 0) continue;
+      const { last } = this.#run(this.#bound("=", key), key);
+      if (last === undefined) continue;
       misses = 0;
-      this.#scan("ASC", key, []);
-      this.#scan("DESC", [], key);
+      this.#scan("ASC", key, OPEN_END);
+      this.#scan("DESC", OPEN_END, key);
     }
   }
 
   /** Reads backwards what the steps forwards have jumped over. */
   #goBack(start: RowCells, floor: RowCells): void {
-    for (let tries = keysBeyond(start, -1), at = start; at; at = tries.next().value) {
+    let tries = keysBeyond(start, -1);
+    for (let at: RowCells | undefined = start; at !== undefined; at = tries.next().value) {
       const { ended, last } = this.#scan("DESC", floor, at);
       if (ended) return;
       if (last) tries = keysBeyond(last, -1);
@@ -134,20 +149,33 @@ export class RangeReader {
 /** Yields keys and beginnings of keys that lie ever further from `key`. */
 function* keysBeyond(key: RowCells, direction: 1 | -1): Generator<RowCells> {
   for (let column = key.length - 1; column >= 0; column--) {
-    const [before, cell] = [key.slice(0, column), key[column]];
+    const before = key.slice(0, column);
+    const cell = key[column];
     if (typeof cell === "bigint") {
-      for (let far = 1;; far += far > 2 ** 32 ? far : Math.ceil(far / SINGLE_STEPS)) {
-        const number = cell + BigInt(direction * far);
-        if (number !== BigInt.asIntN(64, number)) break;
-        yield [...before, number];
-      }
+      for (const number of integersBeyond(cell, direction)) yield [...before, number];
     } else if (typeof cell === "string") {
-      for (let i = Math.min(cell.length, VARIED_CHARACTERS) - 1; i >= 0; i--) {
-        const next = cell.charCodeAt(i) + direction;
-        for (let code = next; code >= 0x20 && code <= 0x7f; code += direction) {
-          yield [...before, cell.slice(0, i) + String.fromCharCode(code)];
-        }
-      }
+      for (const text of textsBeyond(cell, direction)) yield [...before, text];
+    }
+  }
+}
+
+function* integersBeyond(start: bigint, direction: 1 | -1): Generator<bigint> {
+  let distance = 1;
+  for (;;) {
+    const number = start + BigInt(direction * distance);
+    const fitsSqlite = number === BigInt.asIntN(64, number);
+    if (!fitsSqlite) return;
+    yield number;
+    distance += distance > DOUBLING_DISTANCE ? distance : Math.ceil(distance / SINGLE_STEPS);
+  }
+}
+
+function* textsBeyond(start: string, direction: 1 | -1): Generator<string> {
+  const { first, last } = TRIED_CODES;
+  for (let i = Math.min(start.length, VARIED_CHARACTERS) - 1; i >= 0; i--) {
+    const next = start.charCodeAt(i) + direction;
+    for (let code = next; code >= first && code <= last; code += direction) {
+      yield start.slice(0, i) + String.fromCharCode(code);
     }
   }
 }

@@ -1,16 +1,11 @@
 /** Copies the sound rows of one table, and asks its indexes which rows are missing. */
-import { isUtf8 } from "node:buffer";
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../config/ingest/names.ts";
-import { sqliteCode } from "../sqlite/result_codes.ts";
 import { cached, iterate } from "../sqlite/workers/statements.ts";
 import type { DamagedFile } from "./damaged_file.ts";
 import { RangeReader, type RowCells, unlessUnreadable } from "./key_ranges.ts";
-import { RowTest } from "./sound_rows.ts";
 import type { Losses } from "./report.ts";
-
-/** SQLite's codes for a failed expression, a broken constraint and a rowid that is no integer. */
-const REFUSED = [1, 19, 20];
+import { type CopiedColumns, RowCopier } from "./row_copy.ts";
 
 /** The new database has this table during a salvage. `a` and `b` begin the key of a lost row. */
 export const MISSING = "saguin_missing";
@@ -30,85 +25,91 @@ export function namesOf(database: DatabaseSync, select: string, ...values: strin
 
 export function copyTable(salvaging: Salvaging, table: string, isOwn: boolean): void {
   const { file, target, losses } = salvaging;
-  const name = quoted(table);
-  const stored = "SELECT name FROM pragma_table_info(?)";
-  const known = unlessUnreadable(() => namesOf(file.database, stored, table)) ?? [];
   const hasRowid = !cached(target, "SELECT wr FROM pragma_table_list(?)").get(table)!.wr;
-  const key = hasRowid ? ["_rowid_"] : namesOf(target, `${stored} WHERE pk ORDER BY pk`, table);
-  const rest = namesOf(target, stored, table)
-    .filter((column) => known.includes(column) && !key.includes(column));
-  const columns = [...key, ...rest];
-  const insert = target.prepare(
-    `INSERT OR ABORT INTO ${name} (${columns.map(quoted)}) VALUES (${columns.map(() => "?")})`,
-  );
-  const test = new RowTest(file, table, columns, isOwn, losses.notes);
-  const byKey = `WHERE (${key.map(quoted)}) = (${key.map(() => "?")})`;
-  let count = 0;
+  const columns = columnsToCopy(salvaging, table, hasRowid);
+  const copier = new RowCopier(salvaging, table, columns, isOwn);
+  const rows = {
+    from: `${quoted(table)} NOT INDEXED`,
+    key: columns.key.map(quoted),
+    rest: columns.rest.map(quoted),
+  };
+  const newReader = () => new RangeReader(file.database, rows, (row) => copier.copy(row));
+  const whole = newReader().readAll();
 
-  /** The runtime replaces the bytes of a text that are not UTF-8, so they are read again. */
-  function undecodable(row: RowCells): [column: string, bytes: Uint8Array | undefined][] {
-    return columns.filter((_, i) => hasReplacement(row[i])).map(quoted).flatMap((column) => {
-      const select = cached(
-        file.database,
-        `SELECT CAST(${column} AS BLOB) b FROM ${name} ${byKey}`,
-      );
-      const bytes = unlessUnreadable(() =>
-        select.get(...row.slice(0, key.length))?.b as Uint8Array
-      );
-      return bytes && isUtf8(bytes) ? [] : [[column, bytes]];
-    });
-  }
-
-  function take(row: RowCells): boolean {
-    salvaging.copied(row.reduce((sum: number, cell) => sum + ((cell as string)?.length ?? 4), 0));
-    const texts = row.some(hasReplacement) ? undecodable(row) : [];
-    if (texts.some(([, bytes]) => test.isBrokers || !bytes) || !test.passes(row)) return false;
-    try {
-      insert.run(...row);
-    } catch (error) {
-      if (!REFUSED.includes(sqliteCode(error)!)) throw error;
-      return false;
-    }
-    for (const [column, bytes] of texts) {
-      cached(target, `UPDATE ${name} SET ${column} = CAST(? AS TEXT) ${byKey}`)
-        .run(bytes!, ...row.slice(0, key.length));
-    }
-    count++;
-    return true;
-  }
-
-  const rows = { from: `${name} NOT INDEXED`, key: key.map(quoted), rest: rest.map(quoted) };
-  const whole = new RangeReader(file.database, rows, take).readAll();
-  const list = "SELECT name FROM pragma_index_list(?) WHERE NOT partial ORDER BY seq DESC";
-  const indexes = hasRowid && unlessUnreadable(() => namesOf(file.database, list, table)) || [];
-  const hasMore = (index: string) =>
-    cached(file.database, `SELECT 1 FROM ${name} INDEXED BY ${quoted(index)} LIMIT 1 OFFSET ?`)
-      .get(BigInt(count));
-  if (whole && !unlessUnreadable(() => indexes.slice(0, 1).some(hasMore))) return;
-  const isExact = indexes.some((index) => noteMissing(salvaging, table, index) === count);
+  const indexes = hasRowid ? fullIndexesOf(file, table) : [];
+  // A damaged page can hide rows without an error, so one index is asked for a second opinion.
+  const seemsComplete = whole &&
+    (indexes.length === 0 || !hasMoreEntries(file, table, indexes[0], copier.count));
+  if (seemsComplete) return;
+  const isExact = noteMissingRows(salvaging, table, indexes, copier.count);
   if (!isExact) losses.unsure.add(table);
   if (indexes.length === 0) return;
+
+  // A search for a row's own id may get past damage that the steps between ranges did not.
   const missing = `FROM ${MISSING} AS m WHERE of = ?`;
-  new RangeReader(file.database, rows, take)
-    .readEach(
-      iterate<RowCells>(target, `SELECT id ${missing} ORDER BY id`, [table], "bigint arrays"),
-    );
+  const selectIds = `SELECT id ${missing} ORDER BY id`;
+  newReader().readEach(iterate<RowCells>(target, selectIds, [table], "bigint arrays"));
   // If the table was read whole, an index that does not know its rows is the damaged one.
-  const isThere = whole && !isExact || `EXISTS (SELECT 1 FROM ${name} WHERE _rowid_ = m.id)`;
-  target.prepare(`DELETE ${missing} AND ${isThere}`).run(table);
+  const isIndexDamaged = whole && !isExact;
+  if (isIndexDamaged) {
+    target.prepare(`DELETE ${missing}`).run(table);
+  } else {
+    const isCopied = `EXISTS (SELECT 1 FROM ${quoted(table)} WHERE _rowid_ = m.id)`;
+    target.prepare(`DELETE ${missing} AND ${isCopied}`).run(table);
+  }
 }
 
-function hasReplacement(cell: unknown): boolean {
-  return typeof cell === "string" && cell.includes("\ufffd");
+/** The new table may have columns that the damaged one lacks. */
+function columnsToCopy(
+  { file, target }: Salvaging,
+  table: string,
+  hasRowid: boolean,
+): CopiedColumns {
+  const select = "SELECT name FROM pragma_table_info(?)";
+  const old = unlessUnreadable(() => namesOf(file.database, select, table)) ?? [];
+  const key = hasRowid ? ["_rowid_"] : namesOf(target, `${select} WHERE pk ORDER BY pk`, table);
+  const rest = namesOf(target, select, table)
+    .filter((column) => old.includes(column) && !key.includes(column));
+  return { key, rest };
+}
+
+/** Returns the indexes that have an entry for each row. */
+function fullIndexesOf(file: DamagedFile, table: string): string[] {
+  const select = "SELECT name FROM pragma_index_list(?) WHERE NOT partial ORDER BY seq DESC";
+  return unlessUnreadable(() => namesOf(file.database, select, table)) ?? [];
+}
+
+/** Returns false if the index cannot be read that far. */
+function hasMoreEntries(file: DamagedFile, table: string, index: string, count: number): boolean {
+  const select = `SELECT 1 FROM ${quoted(table)} INDEXED BY ${quoted(index)} LIMIT 1 OFFSET ?`;
+  return unlessUnreadable(() => cached(file.database, select).get(BigInt(count))) !== undefined;
+}
+
+/**
+ * Asks one index after another for the rows that were not copied. Returns true once an index is sound
+ * and knows all `copied` rows, because the list of missing rows is then complete.
+ */
+function noteMissingRows(
+  salvaging: Salvaging,
+  table: string,
+  indexes: readonly string[],
+  copied: number,
+): boolean {
+  for (const index of indexes) {
+    const known = noteMissingFromIndex(salvaging, table, index);
+    if (known === copied) return true;
+  }
+  return false;
 }
 
 /** Returns how many of the copied rows the index has, or undefined if it is damaged. */
-function noteMissing(
+function noteMissingFromIndex(
   { file, target }: Salvaging,
   table: string,
   index: string,
 ): number | undefined {
   const columns = namesOf(file.database, "SELECT name FROM pragma_index_info(?)", index);
+  // An expression in an index has no name, so it cannot serve as a key.
   if (!columns.every(Boolean)) return undefined;
   const has = target.prepare(`SELECT 1 FROM ${quoted(table)} WHERE _rowid_ = ?`);
   const note = target.prepare(`INSERT OR IGNORE INTO ${MISSING} VALUES (?, ?, ?, ?)`);

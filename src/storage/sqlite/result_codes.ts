@@ -1,10 +1,14 @@
 /** Tells SQLite's errors apart by their result codes. */
 
+export const SQLITE_ERROR = 1;
 export const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
 export const SQLITE_CORRUPT = 11;
 export const SQLITE_FULL = 13;
 const SQLITE_CANTOPEN = 14;
+export const SQLITE_TOOBIG = 18;
+export const SQLITE_CONSTRAINT = 19;
+export const SQLITE_MISMATCH = 20;
 export const SQLITE_NOTADB = 26;
 /**
  * SQLite takes EIO for damage. It gives this extended code to other failed reads, such as the EBADMSG
