@@ -16,8 +16,11 @@ export const MOST_SALVAGES = 3;
 /** The new database needs room for its write-ahead log too. */
 const SPARE_BYTES = 1024 * 1024;
 
+/** Stands for `damaged` if no file is known to be damaged. */
+export const NO_INODE = -1;
+
 export interface SalvageHistory {
-  /** The inode of the file in which damage was met, or -1. A copy may have been written over it since. */
+  /** The inode of the file in which damage was met, or `NO_INODE`. A copy may have been written over it since. */
   readonly damaged: number;
   /** Why the last salvage of that file failed, or an empty text. */
   readonly failure: string;
@@ -42,7 +45,7 @@ export interface LossReport {
 }
 
 const NO_HISTORY: SalvageHistory = {
-  damaged: -1,
+  damaged: NO_INODE,
   failure: "",
   attempts: 0,
   salvages: 0,
@@ -61,7 +64,8 @@ export function readHistory(path: string): SalvageHistory {
       [damaged, attempts, salvages, ranMs, read.sinceLostCommitsMs ?? 0].every(Number.isFinite) &&
       texts.every((text) => typeof text === "string");
     if (!isValid) throw new Error("a value is missing");
-    return damaged === inodeAt(path) ? read : { ...read, damaged: -1, failure: "" };
+    const isSameFile = damaged === inodeAt(path);
+    return isSameFile ? read : { ...read, damaged: NO_INODE, failure: "" };
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return NO_HISTORY;
     // Without its counts, the broker could stop again and again.
@@ -84,7 +88,9 @@ export function obstacleAtStart(
   history: SalvageHistory,
   isReset: boolean,
 ): string | undefined {
-  if (history.attempts >= MOST_ATTEMPTS || history.salvages >= MOST_SALVAGES && !isReset) {
+  const isOutOfAttempts = history.attempts >= MOST_ATTEMPTS;
+  const isOutOfSalvages = history.salvages >= MOST_SALVAGES && !isReset;
+  if (isOutOfAttempts || isOutOfSalvages) {
     const why = history.failure || "it was tried too often, so check the disk";
     return `${why}; remove ${basename(fileOf(path))} and restart to try again`;
   }

@@ -15,6 +15,7 @@ import { sizeOf } from "../sqlite/workers/connection.ts";
 import {
   type LossReport,
   MOST_SALVAGES,
+  NO_INODE,
   obstacleAtStart,
   readHistory,
   type SalvageHistory,
@@ -70,7 +71,8 @@ export class Recovery {
     const { path } = this.options;
     const history = readHistory(path);
     const reports = history.reports.filter(({ kept }) => lookAt(`${dirname(path)}/${kept}`));
-    return this.#remembered = { ...history, reports };
+    this.#remembered = { ...history, reports };
+    return this.#remembered;
   }
 
   /** Call it before `open`. `lost` says why the log is not used. */
@@ -92,17 +94,20 @@ export class Recovery {
     }
     if (ignored === "lost") this.#saveOrWarn({ sinceLostCommitsMs: 0 });
     if (ignored !== "none") this.#orWarn(() => keepDamagedLog(path));
-    if (this.#history.damaged !== -1 && await this.#isSoundAfterAll()) {
+    if (this.#history.damaged !== NO_INODE && await this.#isSoundAfterAll()) {
       const { provider, log } = this.options;
       log.info("a database that was damaged now passes its check", { provider, path });
-      this.#saveOrWarn({ damaged: -1, failure: "" });
+      this.#saveOrWarn({ damaged: NO_INODE, failure: "" });
     }
-    const isKnown = this.#history.damaged !== -1 || isEmptied(path) && this.#wouldReset();
-    if (isKnown) await this.salvageOnce();
+    const isKnownDamaged = this.#history.damaged !== NO_INODE ||
+      (isEmptied(path) && this.#wouldReset());
+    if (isKnownDamaged) await this.salvageOnce();
     try {
       await attempt();
     } catch (error) {
-      if (!this.#sawDamage || !await this.salvageOnce()) throw error;
+      if (!this.#sawDamage) throw error;
+      const isReplaced = await this.salvageOnce();
+      if (!isReplaced) throw error;
       await attempt();
     }
     this.#isOpen = true;
@@ -165,7 +170,8 @@ export class Recovery {
   async #salvage(): Promise<boolean> {
     const { provider, path, log } = this.options;
     const { reports, salvages } = this.#history;
-    if (!this.#begin(() => this.#obstacleAtStart())) return false;
+    const hasBegun = this.#begin(() => this.#obstacleAtStart());
+    if (!hasBegun) return false;
     log.info("a damaged database is being salvaged", { provider, path });
     const kept = nextKeptFolder(path);
     let lost: string;
@@ -183,7 +189,7 @@ export class Recovery {
     }
     settleSwap(path);
     log.warn("a damaged database was salvaged", { provider, path, kept, lost });
-    this.#saveOrWarn({ salvages: salvages + 1, damaged: -1, failure: "" });
+    this.#saveOrWarn({ salvages: salvages + 1, damaged: NO_INODE, failure: "" });
     this.#sawDamage = false;
     return true;
   }
@@ -193,9 +199,8 @@ export class Recovery {
     const obstacle = () =>
       this.#history.failure || this.#obstacleAtStart() ||
       (this.#wouldReset() ? undefined : foresee());
-    if (this.#begin(obstacle)) {
-      restart(new Error(`storage ${path} is damaged, and the next start salvages it`));
-    }
+    const hasBegun = this.#begin(obstacle);
+    if (hasBegun) restart(new Error(`storage ${path} is damaged, and the next start salvages it`));
   }
 
   /** Notes the damage for later starts. Returns true if an attempt may begin, and is counted. */
@@ -203,7 +208,7 @@ export class Recovery {
     let obstacle: string | undefined;
     try {
       obstacle = findObstacle();
-      const damaged = inodeAt(this.options.path) ?? -1;
+      const damaged = inodeAt(this.options.path) ?? NO_INODE;
       if (!obstacle) this.#save({ damaged, attempts: this.#history.attempts + 1, ranMs: 0 });
       else if (damaged !== this.#history.damaged) this.#save({ damaged });
     } catch (error) {
@@ -224,7 +229,8 @@ export class Recovery {
   #reviewLater(): void {
     this.options.timers.after(REVIEW_MS, () => {
       this.#reviewLater();
-      this.#countTime();
+      this.#ageLostCommits();
+      this.#ageAttempts();
       // The broker has run without the lost commits, so they must not prevent a later salvage.
       this.#orWarn(() => removeIfThere(this.options.path + KEPT_LOG));
       // The disk may have room by now.
@@ -232,16 +238,24 @@ export class Recovery {
     }, "roughly");
   }
 
-  #countTime(): void {
-    const { attempts, ranMs, reports, sinceLostCommitsMs: since } = this.#history;
-    if (since !== undefined) {
-      if (since < REMEMBERED_MS) this.#saveOrWarn({ sinceLostCommitsMs: since + REVIEW_MS });
-      else if (!this.options.isCutOff()) this.#saveOrWarn({ sinceLostCommitsMs: undefined });
-    }
+  #ageLostCommits(): void {
+    const since = this.#history.sinceLostCommitsMs;
+    if (since === undefined) return;
+    if (since < REMEMBERED_MS) this.#saveOrWarn({ sinceLostCommitsMs: since + REVIEW_MS });
+    else if (!this.options.isCutOff()) this.#saveOrWarn({ sinceLostCommitsMs: undefined });
+  }
+
+  /** The counts are forgotten first. The reports follow when their alert can have got through. */
+  #ageAttempts(): void {
+    const { attempts, ranMs, reports, failure } = this.#history;
     if (attempts === 0) {
       if (reports.length > 0 && !this.options.isCutOff()) this.#saveOrWarn({ reports: [] });
-    } else if (ranMs < REMEMBERED_MS) this.#saveOrWarn({ ranMs: ranMs + REVIEW_MS });
-    else this.#saveOrWarn({ attempts: 0, salvages: 0, ...!this.#obstacle && { failure: "" } });
+    } else if (ranMs < REMEMBERED_MS) {
+      this.#saveOrWarn({ ranMs: ranMs + REVIEW_MS });
+    } else {
+      // While the damaged file is in use, its failure keeps the broker from stopping for it again.
+      this.#saveOrWarn({ attempts: 0, salvages: 0, failure: this.#obstacle ? failure : "" });
+    }
   }
 
   #save(change: Partial<SalvageHistory>): void {
