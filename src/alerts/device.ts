@@ -1,7 +1,8 @@
 /** What a rule knows of one device, in memory and in storage. */
 import type { ReadingValue } from "./conditions.ts";
 import type { AlertMessage } from "./messages.ts";
-import type { ArrivedReading, ReadingOrder } from "./order.ts";
+import type { ReadingOrder } from "./order.ts";
+import type { ArrivedReading } from "./pace.ts";
 import type { DeviceName } from "./readings.ts";
 import type { SenderStanding } from "./standing.ts";
 

@@ -31,8 +31,10 @@ export class Hearing {
     this.#refusedWrites = refusedWrites;
     // Publishers wait for a database that does not answer.
     if (this.ofTables.unconfirmed || this.ofTables.stalled) return true;
-    if (failing && now - this.#outage.from < RETRY_MS) return true;
+    const hasJustBegun = failing && now - this.#outage.from < RETRY_MS;
+    if (hasJustBegun) return true;
     const isShutOut = now - this.context.counters.shutOutAt < LONGEST_PAUSE_MS;
-    return isShutOut && now - this.#outage.to < RETRY_MS;
+    const mayBeComingBack = now - this.#outage.to < RETRY_MS;
+    return isShutOut && mayBeComingBack;
   }
 }

@@ -2,7 +2,7 @@
  * Keeps what a device's older readings say while it is unknown whether its clock has fallen back.
  * If it has, they are judged after all, so that the wait delays an alert and does not lose it.
  */
-import type { ArrivedReading } from "./order.ts";
+import type { ArrivedReading } from "./pace.ts";
 
 /** A device that crosses its limit more often during one wait keeps the latest crossings. */
 const MOST_RUNS = 16;

@@ -1,14 +1,8 @@
 /** Plays a device's stored rows through the order of readings, as if they had just arrived. */
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { meets } from "./conditions.ts";
-import {
-  afterReading,
-  afterTime,
-  isTooFast,
-  type OrderStep,
-  type ReadingOrder,
-  UNHEARD,
-} from "./order.ts";
+import { afterReading, afterTime, type OrderStep, type ReadingOrder, UNHEARD } from "./order.ts";
+import { isTooFast } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
 import {

@@ -7,7 +7,7 @@
  */
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import type { ReadingValue } from "./conditions.ts";
-import type { CountedReading } from "./order.ts";
+import type { CountedReading } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
 
 type RankedReading =

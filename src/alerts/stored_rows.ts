@@ -24,7 +24,8 @@ import { watchedTopic } from "./watched_topic.ts";
  */
 const ROWS_SEARCHED = { ofATopic: 100, inAll: 100_000, ofUploads: 100_000 };
 
-const LARGEST_PAGE = 500;
+/** The last reading is nearly always in the newest rows, so the pages of a search begin small. */
+const PAGE_ROWS = { first: 2, growth: 7, most: 500 };
 
 const IMPORTED: RowChoice = { ...EVERY_ROW, among: new Map([["_message_id", [IMPORTED_ID]]]) };
 
@@ -107,8 +108,9 @@ export async function lastReadings(
     const diedAt = wills?.diedAt(topic);
     const seen = rules.map((): FoundReading[] => []);
     let before: IngestPlace | undefined;
-    for (let read = 0, limit = 2; open.length > 0 && goesOn(); limit *= 7) {
-      limit = Math.min(limit, LARGEST_PAGE);
+    let read = 0;
+    let limit = PAGE_ROWS.first;
+    while (open.length > 0 && goesOn()) {
       const page = await store.query({ table, topic, to: time + 1, conditions: [], before, limit });
       for (const { id, receivedAt, messageId, doc } of page.rows) {
         if (messageId === IMPORTED_ID) continue;
@@ -125,8 +127,10 @@ export async function lastReadings(
       }
       before = page.next;
       if (before === undefined) break;
-      if (open.every((i) => read >= usualRows(i))) spare -= limit;
+      const wasSparePage = open.every((i) => read >= usualRows(i));
+      if (wasSparePage) spare -= limit;
       read += limit;
+      limit = Math.min(PAGE_ROWS.growth * limit, PAGE_ROWS.most);
       // No reading is dated after its receipt, so older rows cannot have a later one.
       const isFound = (i: number) =>
         seen[i].some(({ time, isHistorical, role, birthId }) => {
@@ -143,7 +147,9 @@ export async function lastReadings(
           !seen[i].some((each) => each.by === by && !each.isHistorical)
         );
       const goesFurther = (i: number) => spare > 0 && (isInUpload(i) || isAfterBirth(i));
-      open = open.filter((i) => read < usualRows(i) ? rules[i].by || !isFound(i) : goesFurther(i));
+      // With `by`, any row of the topic may be the last one of another device.
+      const mayFindMore = (i: number) => rules[i].by !== undefined || !isFound(i);
+      open = open.filter((i) => read < usualRows(i) ? mayFindMore(i) : goesFurther(i));
     }
     for (const [i, ofTopic] of seen.entries()) {
       for (const [key, readings] of Map.groupBy(ofTopic, deviceKey)) {

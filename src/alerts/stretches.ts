@@ -53,7 +53,8 @@ export function stretched(
     ? stretchFrom(before.to, isSlow(before) ? before.slowBefore + 1 : 0)
     : before;
   const lastedMs = open.lastedMs + afterMs;
-  const [earliest, latest] = [Math.min(open.earliest, time), Math.max(open.latest, time)];
+  const earliest = Math.min(open.earliest, time);
+  const latest = Math.max(open.latest, time);
   const round = beginsRound
     ? { to: time, rounds: open.rounds + 1, roundMs: lastedMs }
     : { to: Math.max(open.to, time) };

@@ -7,12 +7,12 @@ import { deviceText } from "./messages.ts";
 import {
   afterReading,
   afterTime,
-  type ArrivedReading,
   ignoredForMs,
   isInDoubt,
   type OrderStep,
   UNHEARD,
 } from "./order.ts";
+import type { ArrivedReading } from "./pace.ts";
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings.ts";
 import { recallDevice } from "./recall.ts";
@@ -30,6 +30,12 @@ const TELL_IGNORED_MS = 600_000;
 
 /** The history of an outage comes in several messages, and is taken to be over after this pause. */
 const HISTORY_PAUSE_MS = 5_000;
+
+/**
+ * mosquitto sends a copy for each of its attempts to connect. So an equal payload is a repeat within
+ * this share of `silent_for` after a resend. A live device soon sends another.
+ */
+const REPEATS_WITHIN_SHARE = 0.25;
 
 export const ALERTS_HOLDER = "alerts";
 
@@ -310,8 +316,8 @@ function isRepeat(
     return dated === device.dated || isSamePayload && dated < device.dated;
   }
   if (from.origin !== undefined) return from.origin === device.origin;
-  // mosquitto sends a copy for each of its attempts to connect. A live device soon sends another.
-  return isSamePayload && (from.sinceResendMs ?? Infinity) <= silentForMs / 4;
+  const followsResend = (from.sinceResendMs ?? Infinity) <= REPEATS_WITHIN_SHARE * silentForMs;
+  return isSamePayload && followsResend;
 }
 
 function termsOf(rule: AlertRule): WatchTerms {
