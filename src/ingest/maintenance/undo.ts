@@ -11,6 +11,7 @@ import { NoteStore } from "../../storage/notes/store.ts";
 import { EXPIRY_NOTED_FROM } from "../../storage/notes/table_kinds.ts";
 import { Groups } from "../queries/tally.ts";
 import type { BucketCounts, KeptRollup } from "../rollups/rollup.ts";
+import { coverageOf, meetsComparison } from "./coverage.ts";
 import { expiredIn } from "./expired_imports.ts";
 import { notedFromKey, oldestImported, passesIn } from "./imported.ts";
 import { EVERY_ROW } from "./removal.ts";
@@ -33,46 +34,64 @@ export async function expiredOf(
   kept: KeptRollup,
   choice: RowChoice,
 ): Promise<BucketCounts> {
-  const { table, buckets, rollup: { time, values } } = kept;
-  // An import gives a row the same time in both columns.
-  const same = ["_received_at", timeColumnOf(table)];
-  const times = same.includes(time) ? same : [time];
-  const { ofId = [], ofTime = [], conditions = [] } = Object.groupBy(
-    choice.conditions,
-    ({ column }) => column === "_id" ? "ofId" : times.includes(column) ? "ofTime" : "conditions",
-  );
+  const { table, buckets, rollup: { values } } = kept;
+  const { ofId, ofTime, others } = sortedConditions(kept, choice);
   const among = new Map([...choice.among].filter(([column]) => column !== "_message_id"));
-  const own = kept.translate({ ...choice, among, conditions });
-  const stored = await kept.storedBuckets(own ?? EVERY_ROW);
-  const inTime = (bucket: number) => endsMeeting(ofTime, [bucket, buckets.end(bucket) - 1]);
+  // It is undefined if the rollup's groups cannot tell which rows the choice means.
+  const ofGroups = kept.translate({ ...choice, among, conditions: others });
+  const stored = await kept.storedBuckets(ofGroups ?? EVERY_ROW);
+  const timeCoverage = (bucket: number) => coverageOf(ofTime, [bucket, buckets.end(bucket) - 1]);
   const found: BucketCounts = new Groups(() => new Map());
-  // An older broker or a full storage lets rows expire without a note.
-  const marks = await NoteStore.open(provider, EXPIRY_NOTED_FROM);
-  const notedFrom = await marks.read(notedFromKey(table.name)) ?? Infinity;
-  const mayBeUnnoted = notedFrom > 0 && endsMeeting(ofId, [0, notedFrom - 1]) > 0;
+
+  const mayBeUnnoted = await mayHaveExpiredUnnoted(provider, table.name, ofId);
   const oldest = await oldestImported(provider, table.name);
-  for (const [group, starts] of mayBeUnnoted ? stored.sorted() : []) {
-    for (const bucket of starts) {
-      if (buckets.end(bucket) > oldest && inTime(bucket) > 0) found.of(group).set(bucket, []);
+  if (mayBeUnnoted) {
+    for (const [group, starts] of stored.sorted()) {
+      for (const bucket of starts) {
+        const mayCountThem = buckets.end(bucket) > oldest && timeCoverage(bucket) !== "none";
+        if (mayCountThem) found.of(group).set(bucket, []);
+      }
     }
   }
+
   for await (const { items } of expiredIn(provider, kept)) {
     for (const [group, bucket, ids, counts] of items) {
-      const ends = Math.min(endsMeeting(ofId, ids), inTime(bucket));
-      if (ends === 0 || !stored.of(group).has(bucket)) continue;
+      const byId = coverageOf(ofId, ids);
+      const byTime = timeCoverage(bucket);
+      if (byId === "none" || byTime === "none" || !stored.of(group).has(bucket)) continue;
+      const areAllChosen = ofGroups !== undefined && byId === "whole" && byTime === "whole";
       const before = found.of(group).get(bucket) ?? [];
       const sums = values.map((value, i) => (before[i] ?? 0) + (+counts[value] || 0));
-      found.of(group).set(bucket, own !== undefined && ends === 2 ? sums : before);
+      found.of(group).set(bucket, areAllChosen ? sums : before);
     }
   }
   return found;
 }
 
-/** Returns 2 if a whole range meets the comparisons, 1 if a part of it may, and otherwise 0. */
-function endsMeeting(conditions: readonly IngestCondition[], ends: readonly number[]): number {
-  const meets = (end: number, { is, value }: IngestCondition) =>
-    is.includes(end === Number(value) ? "=" : end < Number(value) ? "<" : ">");
-  return Math.min(2, ...conditions.map((each) => ends.filter((end) => meets(end, each)).length));
+/** The notes of expired rows know their ids and buckets, so those conditions are judged apart. */
+function sortedConditions(
+  { table, rollup: { time } }: KeptRollup,
+  { conditions }: RowChoice,
+): Record<"ofId" | "ofTime" | "others", IngestCondition[]> {
+  // An import gives a row the same time in both columns.
+  const same = ["_received_at", timeColumnOf(table)];
+  const times = same.includes(time) ? same : [time];
+  const { ofId = [], ofTime = [], others = [] } = Object.groupBy(conditions, ({ column }) => {
+    if (column === "_id") return "ofId";
+    return times.includes(column) ? "ofTime" : "others";
+  });
+  return { ofId, ofTime, others };
+}
+
+/** An older broker or a full storage lets rows expire without a note. */
+async function mayHaveExpiredUnnoted(
+  provider: Provider,
+  table: string,
+  ofId: readonly IngestCondition[],
+): Promise<boolean> {
+  const marks = await NoteStore.open(provider, EXPIRY_NOTED_FROM);
+  const notedFrom = await marks.read(notedFromKey(table)) ?? Infinity;
+  return notedFrom > 0 && coverageOf(ofId, [0, notedFrom - 1]) !== "none";
 }
 
 /** Lets the files whose rows `choice` has all deleted be imported again. */
@@ -81,9 +100,12 @@ export async function forgetPasses(
   table: string,
   { filter, among, conditions }: RowChoice,
 ): Promise<void> {
-  if (filter || among.size > 1 || conditions.some(({ column }) => column !== "_id")) return;
+  const isOnlyById = !filter && among.size <= 1 &&
+    conditions.every(({ column }) => column === "_id");
+  if (!isOnlyById) return;
+  // A lower limit must take in the first row of a pass, and an upper limit its last.
   const isDeleted = ([first, last]: readonly number[]) =>
-    conditions.every((it) => endsMeeting([it], [it.is === ">=" ? first : last]) > 0);
+    conditions.every((limit) => meetsComparison(limit.is === ">=" ? first : last, limit));
   for await (const { items, keep } of passesIn(provider, table)) {
     await keep(items.filter(({ ids = [0, Infinity] }) => !isDeleted(ids)));
   }
