@@ -2,12 +2,7 @@ import { isUtf8 } from "node:buffer";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { appended } from "../../platform/collections/appended.ts";
 import { isOutage, type Provider, StorageFailure } from "../../storage/contract.ts";
-import {
-  type BorrowedMessage,
-  type Headers,
-  NO_PROPERTIES,
-  utf8Length,
-} from "../../storage/record.ts";
+import { type BorrowedMessage, type Headers, NO_PROPERTIES } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import {
   inProperties,
@@ -16,6 +11,7 @@ import {
   TOPIC_REFUSAL,
 } from "../control_characters.ts";
 import { type Destination, setsValue } from "../destination.ts";
+import { headersRefusal } from "../header_limits.ts";
 import { admitsPublish, OUT_OF_MEMORY } from "../memory_use.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
 import { refusedPublish, reportControlCharacters } from "../refusals/refusing.ts";
@@ -168,31 +164,12 @@ export class Publisher implements Pipeline {
 
   #propertiesRefusal(request: PublishRequest): Refusal | undefined {
     const { userProperties, payloadFormat } = request.properties;
-    return (userProperties && this.#headersRefusal(this.limitedHeaders(request))) ??
+    return (userProperties && headersRefusal(this.limitedHeaders(request), this.context.limits)) ??
       (payloadFormat === 1 && !isUtf8(request.payload) ? NOT_UTF8 : undefined);
   }
 
   protected limitedHeaders({ properties }: PublishRequest): Headers {
     return properties.userProperties!;
-  }
-
-  #headersRefusal(headers: Headers): Refusal | undefined {
-    const { maxHeaderCount, maxHeaderBytes } = this.context.limits;
-    if (headers.length > maxHeaderCount) {
-      return {
-        code: Reason.QuotaExceeded,
-        reason: `more User Properties than limits.max_header_count (${maxHeaderCount})`,
-        limit: "max_header_count",
-      };
-    }
-    let bytes = 0;
-    for (const [name, value] of headers) bytes += utf8Length(name) + utf8Length(value);
-    if (bytes <= maxHeaderBytes) return undefined;
-    return {
-      code: Reason.QuotaExceeded,
-      reason: `User Properties larger than limits.max_header_bytes (${maxHeaderBytes})`,
-      limit: "max_header_bytes",
-    };
   }
 
   #characterRefusal(request: PublishRequest, route: Route): Refusal | undefined {

@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { type Headers, type PublishProperties, utf8Length } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import { inProperties } from "../../control_characters.ts";
+import { headersRefusal } from "../../header_limits.ts";
 import type { ClientLink, Delivery } from "../../session/link.ts";
 
 /** The longest string of MQTT, in bytes. */
@@ -22,10 +23,8 @@ export function withRequester(
   if (added.length === 0 || inProperties({}, added)) return job;
   const labelled = { ...job, labels: [...job.labels, ...added] };
   const all = [...headers, ...labelled.labels];
-  const sizes = all.flat().map(utf8Length);
-  const fits = all.length <= limits.maxHeaderCount &&
-    sizes.reduce((sum, size) => sum + size) <= limits.maxHeaderBytes &&
-    sizes.every((size) => size <= LONGEST_VALUE) &&
+  const fits = headersRefusal(all, limits) === undefined &&
+    all.flat().every((text) => utf8Length(text) <= LONGEST_VALUE) &&
     link.takes(labelled);
   return fits ? labelled : job;
 }
