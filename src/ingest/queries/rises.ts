@@ -68,8 +68,10 @@ export class Rises {
       return false;
     }
     if (value === 0 && !risesBelowZero(this.#readings, this.#readings.length - 1)) {
-      if (this.#zeros++ === 0) this.#zerosSince = at;
+      if (this.#zeros === 0) this.#zerosSince = at;
+      this.#zeros++;
       if (last !== undefined) last.isBeforeZeros = true;
+      // The first and the last zero of a run are needed, so only a third can stand for another.
       return this.#zeros > 2;
     }
     const isRepeat = this.#isNeedlessRepeat(value);
@@ -144,7 +146,8 @@ export class Rises {
 
   #stepsBy(figure: IncreaseFigure): readonly CounterStep[] {
     if (figure !== "increase") return stepsOf(this.#readings, figure);
-    return this.#guessed ??= withoutThinGuesses(this.#readings, stepsOf(this.#readings, figure));
+    this.#guessed ??= withoutThinGuesses(this.#readings, stepsOf(this.#readings, figure));
+    return this.#guessed;
   }
 }
 
