@@ -194,7 +194,8 @@ function create(element: HTMLElement, live: Chart["live"]): Chart {
   plot.over.onpointermove = (event) => {
     const x = leftOf(event);
     if (touchedAt !== undefined) {
-      const [left, width] = [Math.min(x, touchedAt), Math.abs(x - touchedAt)];
+      const left = Math.min(x, touchedAt);
+      const width = Math.abs(x - touchedAt);
       plot.setSelect({ left, width, top: 0, height: plot.over.clientHeight }, false);
     }
     live.events.point(plot.posToVal(x, "x"));
@@ -274,7 +275,8 @@ export function nearest(times: Curve["times"], values: Values, time: number, wit
   let best: number | undefined;
   times.forEach((each, i) => {
     if (typeof values[i] !== "number" || Math.abs(each - time) > within) return;
-    [best, within] = [i, Math.abs(each - time)];
+    best = i;
+    within = Math.abs(each - time);
   });
   return best;
 }

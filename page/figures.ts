@@ -85,7 +85,8 @@ export function periodText(period: keyof typeof PERIOD_FORMATS, ms: number): str
 /** Formats a label of a time axis whose labels are `stepMs` apart. */
 export function axisTime(ms: number, stepMs: number): string {
   if (stepMs < 60_000) return withSeconds.format(ms);
-  const [time, year] = [ofToday.format(ms), new Date(ms).getFullYear()];
+  const time = ofToday.format(ms);
+  const year = new Date(ms).getFullYear();
   const days = stepMs / 86_400_000;
   if (days >= 28) return days >= 365 ? String(year) : monthOnly.format(ms);
   if (days < 1 && time !== "00:00") return time;

@@ -21,7 +21,8 @@ export function colour(name: string, opacity = ""): () => string {
 
 export function paint(plot: uPlot, draw?: (painter: Painter) => void): void {
   const { ctx, bbox } = plot;
-  const [ratio, colours] = [uPlot.pxRatio, new Map<string, string>()];
+  const ratio = uPlot.pxRatio;
+  const colours = new Map<string, string>();
   const fill = (name: string, shape: (path: Path2D) => void) => {
     if (!colours.has(name)) colours.set(name, colour(name)());
     ctx.fillStyle = colours.get(name)!;

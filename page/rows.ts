@@ -97,7 +97,8 @@ export function showReading(table: string, searches: readonly Query[]): void {
     const { rows: [row] = [], next } = answer.body ?? {};
     if (row) return rowDetails(table, row);
     if (next === null && search + 1 < searches.length) {
-      [search, before] = [search + 1, undefined];
+      search = search + 1;
+      before = undefined;
       queueMicrotask(state.draw);
       return {};
     }

@@ -55,7 +55,8 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
     decimalsOf(read.flatMap(({ min, max, last }) => [min, isCounter ? last : max])),
   );
   const heights = all.map(({ value }) => value).sort((a, b) => a - b);
-  const [bottom, top] = [Math.min(0, heights[0] ?? 0), Math.max(0, heights.at(-1) ?? 0)];
+  const bottom = Math.min(0, heights[0] ?? 0);
+  const top = Math.max(0, heights.at(-1) ?? 0);
   // No bar is cut. A counter's outlier that no bar shows is named, so that it can be deleted.
   const marks = lines.flatMap((line) =>
     scaleOf([{ ...line.trace, showsAll: !isCounter || line.data.isThinned }]).outliers[0]

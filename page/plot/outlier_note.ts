@@ -24,7 +24,8 @@ function showRow({ source, trace, data }: DrawnLine, { point, value }: Outlier):
 }
 
 export function outlierNote(line: DrawnLine, outlier: Outlier, when: string): Content {
-  const [{ trace, label }, { value, isHigh }] = [line, outlier];
+  const { trace, label } = line;
+  const { value, isHigh } = outlier;
   return h(
     "p.absurd",
     null,

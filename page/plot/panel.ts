@@ -22,7 +22,8 @@ export function sourceFeed(
   index: number,
   id = "",
 ): Feed<SourceData> {
-  const [source, range] = [sources[index], { from, to, per }];
+  const source = sources[index];
+  const range = { from, to, per };
   const read = source.source ? TOPIC_READERS[source.source] : fromColumn;
   return computed<TableData>(
     JSON.stringify([id, { ...source, line: undefined }]),
@@ -120,7 +121,8 @@ export function chartsOf(plot: Plot, feeds: readonly Feed<SourceData>[]): ChartG
   );
   const data = sources.map(({ data }) => data);
   if (data.length === 0) return [];
-  const [key, known] = [JSON.stringify(plot), made.get(data[0])];
+  const key = JSON.stringify(plot);
+  const known = made.get(data[0]);
   if (
     known?.key === key && known.data.length === data.length &&
     known.data.every((each, i) => each === data[i])
@@ -162,7 +164,8 @@ function toggle(plot: Plot, lines: readonly PlotLine[], { index, name, colour }:
 const withUnit = (text: string, unit = "") => unit && text !== "–" ? `${text} ${unit}` : text;
 
 function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: PlotLook): Content {
-  const [isLarge, { units }] = [look.size === "large", look];
+  const isLarge = look.size === "large";
+  const { units } = look;
   const { curve, headline, legend, note, below } = picture;
   const [unit, ...otherUnits] = new Set(lines.map(({ index }) => units[index] ?? ""));
   const sharedUnit = otherUnits.length === 0 && !curve.isTimeline ? unit : "";

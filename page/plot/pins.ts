@@ -53,7 +53,8 @@ function editPin(pin: string): void {
 export function pinButton(plot: Plot, data: readonly SourceData[], labels: PlotLabels): Content {
   // A pin names the kinds that were guessed, so that it stays what the user has seen.
   const sources = plot.sources.map((source, i) => ({ ...source, kind: data[i]?.kind }));
-  const [pin, pins] = [linkTo({ ...plot, sources }, labels), storedPins()];
+  const pin = linkTo({ ...plot, sources }, labels);
+  const pins = storedPins();
   const others = pins.filter((each) => linkTo(readPin(each).plot) !== linkTo(readPin(pin).plot));
   const isPinned = others.length < pins.length;
   const onclick = () =>

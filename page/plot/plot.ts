@@ -140,7 +140,9 @@ export function startOf(period: Period, ms: number, later = 0): number {
   const date = new Date(ms);
   // Setting the hour would be ambiguous when the clocks go back.
   if (period === "hour") return ms - date.getMinutes() * 60_000 - ms % 60_000 + later * HOUR_MS;
-  const [year, month, day] = [date.getFullYear(), date.getMonth(), date.getDate()];
+  const year = date.getFullYear();
+  const month = date.getMonth();
+  const day = date.getDate();
   return period === "day" ? +new Date(year, month, day + later) : +new Date(year, month + later);
 }
 

@@ -112,7 +112,8 @@ function silencesOf({ readings, silences }: DeviceReadings, range: PlotRange) {
 }
 
 export function dataOf(source: PlotSource, range: PlotRange, devices: readonly DeviceReadings[]) {
-  const [all, points] = [devices.flatMap(({ readings }) => readings), devices.map(pointsOf)];
+  const all = devices.flatMap(({ readings }) => readings);
+  const points = devices.map(pointsOf);
   const isText = all.length > 0 && points.flat().length === 0;
   const isState = all.length > 0 && all.every(([, value]) => isStateValue(value));
   const kind = isText

@@ -135,7 +135,8 @@ export function linesPlan(
   readings: number,
 ): SeriesPlan {
   const [chosenFrom, to] = timesOf(range);
-  const [from, cutoff] = [Math.max(chosenFrom, first), cutoffOf(table)];
+  const from = Math.max(chosenFrom, first);
+  const cutoff = cutoffOf(table);
   const serving = servingRollups(table, source, from);
   const fitting = BUCKETS.filter(([, ms]) => (to - from) / ms <= MOST_BUCKETS || ms === DAY_MS);
   const rollup = from < cutoff

@@ -140,7 +140,8 @@ class ColumnReader {
     const { source, table, range } = this;
     let kind = this.isText ? "state" : knownKind(source) ??
       (this.devices.isBoolean || this.devices.hasWords ? "state" : undefined);
-    let [first, readings] = [-Infinity, Infinity];
+    let first = -Infinity;
+    let readings = Infinity;
     let done: Answered | undefined;
     // Each answer shows when the values begin and how many they are, which may allow a finer plan.
     for (let tries = 0; tries < 6; tries++) {
@@ -194,7 +195,8 @@ class ColumnReader {
 
   async #update(done: Answered, askedAt: number, first: number): Promise<TableData> {
     const { kind, plan, query, answer } = done;
-    const [now, edge] = [state.me.now_ms, askedAt - OVERLAP_MS];
+    const now = state.me.now_ms;
+    const edge = askedAt - OVERLAP_MS;
     // Only the time of a row is known to be the start of a bucket.
     const from = kind === "state" ? edge : answer.rows.map(timeOf).filter((at) => at <= edge)
       .reduce((a, b) => Math.max(a, b), first);

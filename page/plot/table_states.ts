@@ -28,7 +28,8 @@ export class TableStates {
     if (![...this.#runs.values()].some((runs) => hasUnclearPause(runs, this.range))) return;
     const devices = await askInTime<DeviceAnswer>(`${devicesRoute}&_runs=1`);
     devices.rows.forEach((row, i) => {
-      const [name, limits = []] = [this.nameOf(row), devices.row_marks[i].silent_after_ms];
+      const name = this.nameOf(row);
+      const { silent_after_ms: limits = [] } = devices.row_marks[i];
       const known = new Map(limits.map(([cell, ms]) => [this.stateOf(cell), ms]));
       if (this.#runs.has(name)) this.#runs.set(name, judgedBy(this.#runs.get(name)!, known));
     });
@@ -56,7 +57,8 @@ export class TableStates {
 
   of(name: string): Pick<Trace, "changes" | "silences"> {
     const runs = this.#runs.get(name) ?? [];
-    const [last, lagMs] = [runs.at(-1), this.#lags.get(name)];
+    const last = runs.at(-1);
+    const lagMs = this.#lags.get(name);
     const allowed = lagMs && last?.silentAfterMs
       ? runs.with(-1, { ...last, silentAfterMs: last.silentAfterMs + lagMs })
       : runs;

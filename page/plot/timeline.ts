@@ -84,7 +84,8 @@ function keyEntry(colour: string, state: string) {
 export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Picture {
   const rows = new Map(lines.map((line) => [line, staysOf(line, span)]));
   const stays = [...rows.values()].flat();
-  const [known, silent] = [stays.filter(isKnown), stays.filter((stay) => !isKnown(stay))];
+  const known = stays.filter(isKnown);
+  const silent = stays.filter((stay) => !isKnown(stay));
   const states = [...Map.groupBy(known, ({ line }) => line.index).values()].flatMap(byState);
   const colourOf = stateColours(lines, states.map(([first]) => first));
   const coloured = states.map((some) => [colourOf(some[0].line, some[0].state), some] as const);
@@ -114,7 +115,8 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
         for (const { line, colour, from, to } of shortestLast) {
           if (from > span.to) continue;
           // The axis may be wider than the span, if bars share it.
-          const [start, end] = [x(Math.max(from, span.from)), x(Math.min(to, span.to))];
+          const start = x(Math.max(from, span.from));
+          const end = x(Math.min(to, span.to));
           const width = Math.max(end - start, LEAST_PIXELS);
           const left = Math.min(start, x(span.to) - LEAST_PIXELS);
           const top = y(lines.length - lines.indexOf(line) - 0.48);

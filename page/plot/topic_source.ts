@@ -22,11 +22,15 @@ import {
 import { dataOf, devicesIn, type MessageValues } from "./readings.ts";
 import { type AbsentDevice, knownKind, type SourceData, type StateChange } from "./traces.ts";
 
-/** The most rows that a table's route returns at once, and the most changes that are asked for. */
-const [MOST_ROWS, MOST_CHANGES] = [1_000, 2_000];
+/** The most rows that a table's route returns at once. */
+const MOST_ROWS = 1_000;
+/** The most changes that are asked for. */
+const MOST_CHANGES = 2_000;
 
-/** The page keeps this many messages of a topic without history, and this many such topics. */
-const [MOST_LIVE_POINTS, MOST_LIVE_TOPICS] = [3_600, 32];
+/** The page keeps this many messages of a topic without history. */
+const MOST_LIVE_POINTS = 3_600;
+/** The page keeps the messages of this many topics without history. */
+const MOST_LIVE_TOPICS = 32;
 
 /** Returns the topic as an absent device, if its last message is older than an open range. */
 async function absentTopic({ topic = "" }: PlotSource, range: PlotRange): Promise<AbsentDevice[]> {

@@ -91,8 +91,10 @@ export function withMenuHint(note: string): string {
 }
 
 export function bucketPoint(at: number, readings: readonly number[]): TracePoint {
-  const [count, sum] = [readings.length, readings.reduce((a, b) => a + b)];
-  const [min, max] = [Math.min(...readings), Math.max(...readings)];
+  const count = readings.length;
+  const sum = readings.reduce((a, b) => a + b);
+  const min = Math.min(...readings);
+  const max = Math.max(...readings);
   return {
     at,
     value: sum / count,
@@ -134,7 +136,9 @@ function kindOf(field: string, devices: readonly (readonly TracePoint[])[]): Val
   const values = new Set(devices.flat().flatMap(({ min, max, last }) => [min, max, last]));
   const isNamed = soundsLikeCounter(field);
   if (!isNamed && values.size === 2 && values.has(0) && values.has(1)) return "state";
-  let [rises, falls, restarts] = [0, 0, 0];
+  let rises = 0;
+  let falls = 0;
+  let restarts = 0;
   for (const points of devices) {
     const steps = points.flatMap(({ min, last }) => [min, last]);
     steps.forEach((value, i) => {

@@ -127,7 +127,8 @@ function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Co
     return h("button.plain.name", { onclick, title: nameOf(row) }, h("bdi", null, nameOf(row)));
   };
   const cell = (row: Cells, name: string) => {
-    const [value, marks] = [row[name], body!.row_marks[body!.rows.indexOf(row)]];
+    const value = row[name];
+    const marks = body!.row_marks[body!.rows.indexOf(row)];
     const isBoolean = body!.booleans.includes(name) || marks.booleans.includes(name);
     return [
       marks.of_birth.includes(name) && h("span.quiet", null, "at birth "),

@@ -291,7 +291,8 @@ export class Alerts {
         this.watches.flatMap((watch) => watch.firing())
           .map((alert) => [alertTopicOf(alert.rule, alert), alert]),
       );
-    const [before, changes] = [firing(), journal.count];
+    const before = firing();
+    const changes = journal.count;
     const wasQuiet = journal.waiting === 0;
     const retained = await retainedFiring(publisher.destinations.retained, clock.wall());
     const writes = [];

@@ -349,7 +349,8 @@ export class RuleWatch {
    *   reports often costs no further write
    */
   checkpoint(openMs: number): boolean {
-    const [devices, now] = [this.#noted(), this.deps.time.listening()];
+    const devices = this.#noted();
+    const now = this.deps.time.listening();
     for (const device of devices) {
       const isOpen = device.heard && isWell(device) && now - device.heardAt < openMs;
       const stored = isOpen ? "open" : "current";

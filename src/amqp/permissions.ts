@@ -137,7 +137,8 @@ export class AmqpPermissions {
   #compile(owner: string): UserRules | undefined {
     const { access, objects } = this;
     const { acl } = access;
-    const [user, carried] = [userOf(owner), loginOf(owner)];
+    const user = userOf(owner);
+    const carried = loginOf(owner);
     const rights = carried && access.rightsOf(user, carried);
     if (rights?.superuser || (acl === undefined && rights === undefined)) return undefined;
     const rules = access.rules(user, undefined, undefined, carried);

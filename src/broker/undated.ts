@@ -89,7 +89,8 @@ export class UndatedRetention {
       // so they are marked before retention reaches them.
       if (await allUndated(next - 1, next)) await this.expiredBelow(channel, next, periodMs);
       const { offset: end } = await store.firstAtOrAfter(before);
-      let [low, high] = [store.floor(), end - 1];
+      let low = store.floor();
+      let high = end - 1;
       if (high < low || !await allUndated(high, end)) return end;
       // This searches for the start of the undated records, which is usually the floor.
       for (let tried = low; low < high; tried = Math.floor((low + high) / 2)) {
@@ -114,7 +115,8 @@ export class UndatedRetention {
   ): Promise<Removed> {
     if (periodMs === undefined) return { removed: 0, freed: 0 };
     const before = now - fromMilliseconds(periodMs);
-    let [lowest, end] = [Infinity, 0];
+    let lowest = Infinity;
+    let end = 0;
     const trim = (keptFrom: Offset) =>
       store.trim(
         kind === "values" ? before : 0n,

@@ -51,7 +51,8 @@ export function readImport(
     if (other === undefined) return { ...common, channel };
     return { refusal: `--${other} is for an import into a table, and cannot go with --channel` };
   }
-  const [table, zone] = [of("table"), of("time-zone")];
+  const table = of("table");
+  const zone = of("time-zone");
   const timeZone = zone && zoneFault(zone) ? zoneOfOffset(zone) ?? zone : zone;
   if (table === undefined) {
     return { refusal: "--import needs a table; add --table NAME, or --channel NAME for an export" };

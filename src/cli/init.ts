@@ -17,7 +17,8 @@ const PASSWORD_BYTES = 12;
 export async function init(directory: string, on: PasswdStreams): Promise<number> {
   const [users, operators, configuration] = [USERS_FILE, OPERATORS_FILE, CONFIGURATION_FILE]
     .map((name) => join(directory, name));
-  const [userPassword, operatorPassword] = [newPassword(), newPassword()];
+  const userPassword = newPassword();
+  const operatorPassword = newPassword();
   const written: string[] = [];
   try {
     Deno.mkdirSync(directory, { recursive: true });

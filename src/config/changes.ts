@@ -17,7 +17,8 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
   const named: string[] = [];
   let whole: string | undefined;
   for (const path of new Set([...after.keys(), ...before.keys()])) {
-    const [text, other] = [after.get(path), before.get(path)];
+    const text = after.get(path);
+    const other = before.get(path);
     if ((text ?? other) === ITEM) whole = text === other ? undefined : `${path}.`;
     else if (whole !== undefined && path.startsWith(whole)) continue;
     if (text === other || RELOADED.has(path.slice(path.lastIndexOf(".") + 1))) continue;

@@ -44,7 +44,8 @@ export function settingsInForce(
   next.overrides = running.settings.overrides;
   next.complete = running.settings.complete;
   next.emptyFile = now.settings.emptyFile;
-  const [broker, written] = [next.block("broker"), now.settings.block("broker")];
+  const broker = next.block("broker");
+  const written = now.settings.block("broker");
   take(broker, written, ["log_level"]);
   take(broker.block("storage"), written.block("storage"), [
     "default_retention_period",
@@ -59,7 +60,8 @@ export function settingsInForce(
   const presence = written.blocks.get("presence");
   if (presence !== undefined) broker.blocks.set("presence", presence);
   else broker.blocks.delete("presence");
-  const [http, writtenHttp] = [broker.blocks.get("http"), written.blocks.get("http")];
+  const http = broker.blocks.get("http");
+  const writtenHttp = written.blocks.get("http");
   if (http && writtenHttp) take(http, writtenHttp, ["allowed_origins", "allowed_hosts"]);
   takeFirstPasswordFiles(broker, written);
   takeLoginSources(broker, written);
@@ -133,7 +135,8 @@ function take(block: Block, written: Block, keys: readonly string[]): void {
  * `password_file` needs a restart.
  */
 function takeFirstPasswordFiles(broker: Block, written: Block): void {
-  const [mqtt, writtenMqtt] = [broker.block("mqtt"), written.block("mqtt")];
+  const mqtt = broker.block("mqtt");
+  const writtenMqtt = written.block("mqtt");
   // Another `acl_file` needs a restart. Until then nothing would limit newly admitted anonymous clients.
   const aclWaits = mqtt.text("acl_file") !== writtenMqtt.text("acl_file");
   if (aclWaits && writesAnonymous(written)) return;

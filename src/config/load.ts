@@ -21,7 +21,8 @@ import type { Settings } from "./settings.ts";
 import { referencesIn } from "./defaults/variables.ts";
 import { DEFAULT_LOAD_OPTIONS, type LoadOptions, unreadable, walk } from "./walk.ts";
 
-const [CR, LF] = [0x0d, 0x0a];
+const CR = 0x0d;
+const LF = 0x0a;
 
 export type Loading =
   | {

@@ -139,7 +139,8 @@ class Walker {
     }
     if (items.length === 0) this.findings.add(place, path, "is an empty list; write at least one");
     if (items.length === 0 || shown.size < items.length) return block.refuse(name);
-    const [value, itemTexts] = [[...shown.keys()], [...shown.values()]];
+    const value = [...shown.keys()];
+    const itemTexts = [...shown.values()];
     const text = itemTexts.join(", ");
     block.settings.set(name, { key, path, place, text, value, itemTexts, written: true });
   }

@@ -274,7 +274,8 @@ export class CsvLines implements LineFormat {
 function tagsOf(header: CsvHeader, cells: readonly string[], remark?: ImportRemark) {
   const tags = new Map<string, string>();
   for (const i of header.tags.filter((i) => cells[i])) {
-    const [tag, text] = [tagName(header.keys[i]), unguarded(cells[i])];
+    const tag = tagName(header.keys[i]);
+    const text = unguarded(cells[i]);
     if ((tags.get(tag) ?? text) !== text) {
       remark?.("Tags that a later one replaces, not stored", tag);
     }

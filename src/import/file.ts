@@ -55,7 +55,8 @@ export class ImportFile {
   /** Yields batches of readings and of the reasons why lines are bad, each with its line number. */
   async *readings(format: LineFormat): AsyncIterable<[line: number, read: FileReading | string][]> {
     const isOdd = (line: string) => line.includes('"') && countOf(format.quotes, line) % 2 === 1;
-    let [waiting, before] = [[] as string[], 0];
+    let waiting: string[] = [];
+    let before = 0;
     const take = (isEnd: boolean) => {
       const taken: [number, FileReading | string][] = [];
       let at = 0;
@@ -68,11 +69,15 @@ export class ImportFile {
           const mayClose = next.length < MOST_JOINED - 1 && next.join("").length < LONGEST_LINE;
           if (more === 0 && mayClose && !isEnd) break;
           const whole = more && readLine(format, waiting.slice(at, at + more + 1).join("\n"), line);
-          if (typeof whole === "object") [read, at] = [whole, at + more];
+          if (typeof whole === "object") {
+            read = whole;
+            at = at + more;
+          }
         }
         if (read !== undefined) taken.push([line, read]);
       }
-      [waiting, before] = [waiting.slice(at), before + at];
+      waiting = waiting.slice(at);
+      before = before + at;
       return taken;
     };
     for await (const lines of this.lines()) {

@@ -133,14 +133,18 @@ export class TableImport {
   async #storeLines(provider: Provider): Promise<void> {
     const { file, report } = this;
     const { earlier, commit } = await this.#resume(provider);
-    let [rows, characters, reached, checksum] = [[] as ImportedRow[], 0, 0, 0];
+    let rows: ImportedRow[] = [];
+    let characters = 0;
+    let reached = 0;
+    let checksum = 0;
     let committing = Promise.resolve();
     const flush = async () => {
       await committing;
       if (rows.length > 0) committing = commit(rows, reached, checksum);
       // A failure is thrown where the commit is awaited.
       committing.catch(() => {});
-      [rows, characters] = [[], 0];
+      rows = [];
+      characters = 0;
     };
     try {
       for await (const batch of file.readings(this.#format)) {

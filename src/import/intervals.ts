@@ -15,11 +15,13 @@ export class IntervalChain {
   add(text: string): boolean {
     const span = text.at(-6) === "-" ? SPAN.exec(text)?.map(Number) : undefined;
     if (span === undefined) return false;
-    const [start, end] = [60 * span[1] + span[2], 60 * span[3] + span[4]];
+    const start = 60 * span[1] + span[2];
+    const end = 60 * span[3] + span[4];
     if (start === this.#start && end === this.#end) return false;
     const isAsLong = end - start === this.#end - this.#start;
     this.#links = isAsLong && (start === this.#end || end === this.#start) ? this.#links + 1 : 0;
-    [this.#start, this.#end] = [start, end];
+    this.#start = start;
+    this.#end = end;
     return this.#links >= LINKS;
   }
 }

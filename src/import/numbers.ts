@@ -41,7 +41,8 @@ export class NumberReader {
 
   learn(written: string): void {
     const text = written.replace("−", "-");
-    const [point, comma] = [FORMS.point.test(text), FORMS.comma.test(text)];
+    const point = FORMS.point.test(text);
+    const comma = FORMS.comma.test(text);
     if (point !== comma && /\d/.test(text)) this.#seen.add(point ? "point" : "comma");
   }
 

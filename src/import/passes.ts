@@ -94,7 +94,8 @@ export class EarlierPasses {
       return `undo all imports into the table with ${request("")}`;
     }
     const ranges = passes.map(({ ids }) => ids!);
-    const [first, last] = [ranges[0][0], ranges.at(-1)![1]];
+    const first = ranges[0][0];
+    const last = ranges.at(-1)![1];
     // Only a single request can empty a bucket in which the rows of two runs have expired.
     const isOtherBetween = this.ofOtherFiles.some(({ ids, read }) =>
       ids ? ids[0] <= last && ids[1] >= first : read !== undefined

@@ -44,7 +44,9 @@ class SeriesClock {
       if (step) this.falling = step < 0;
     }
     this.#lines = step === 0 ? this.#lines + 1 : 1;
-    [this.local, this.#guessed, this.#hour] = [local, guess, hour];
+    this.local = local;
+    this.#guessed = guess;
+    this.#hour = hour;
     if (hour === undefined || hour.signs.size < 2 || !tellsHours(hour)) return guess;
     // A file that is sorted by local time has each time doubled, and any other turns back.
     const isSecond = hour.turns ? this.#turned : this.#lines > this.#together;

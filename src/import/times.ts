@@ -113,7 +113,9 @@ export class TimeReader {
           "keep only their starts or their ends",
       );
     }
-    [this.#isLearning, this.#last, this.#falling] = [false, NaN, false];
+    this.#isLearning = false;
+    this.#last = NaN;
+    this.#falling = false;
     this.#repeated.rewind();
     const date = this.#example;
     const guess = date && this.#orders.find(({ order }) => order === this.#orderOf(date));

@@ -119,7 +119,10 @@ function timeSetting(text: string, has: TimeOptions, receivedMs: number): string
   let least = FAR_MS;
   const attempt = (ms: number | null, setting: string) => {
     const distance = Math.abs((ms ?? Infinity) - receivedMs);
-    if (distance < least) [best, least] = [setting, distance];
+    if (distance < least) {
+      best = setting;
+      least = distance;
+    }
   };
   if (number !== null && has.format === undefined) {
     for (const unit of TIME_UNITS) attempt(timeOfNumber(number, unit), `unit: ${unit}`);

@@ -210,7 +210,10 @@ function compressed(groups: readonly string[]): string {
   for (let i = 0; i < groups.length; i++) {
     let run = 0;
     while (i + run < groups.length && groups[i + run] === "0") run++;
-    if (run > length) [start, length] = [i, run];
+    if (run > length) {
+      start = i;
+      length = run;
+    }
   }
   if (start < 0) return groups.join(":");
   return groups.slice(0, start).join(":") + "::" + groups.slice(start + length).join(":");

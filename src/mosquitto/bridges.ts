@@ -256,7 +256,8 @@ function rulesOf(line: Remark, queues: boolean, move: MosquittoImport): BridgeTo
       "write a pattern, then in, out or both, a QoS, and two prefixes without wildcards",
     );
   }
-  const [local, remote] = [localPrefix + pattern, remotePrefix + pattern];
+  const local = localPrefix + pattern;
+  const remote = remotePrefix + pattern;
   const fault = filterFault(local) ?? filterFault(remote);
   if (fault !== undefined) return leftOut(`${fault}; fix the pattern or its prefixes`);
   if (

@@ -122,7 +122,8 @@ export class ImportedState implements Disposable {
       `shared or reserved filters of ${id}`,
       "let it subscribe again",
     );
-    let [unmatched, bytes] = [0, 0];
+    let unmatched = 0;
+    let bytes = 0;
     const waiting = session.waiting.filter((entry) => {
       const message = this.#usable(unpack(entry).message);
       if (message === undefined) return false;

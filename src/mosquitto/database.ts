@@ -127,7 +127,8 @@ export class SavedState implements Disposable {
    */
   #numberOf(chunk: Buffer): MessageNumber | undefined {
     const id = idOf(chunk);
-    let [low, high] = [0, this.#ids.length];
+    let low = 0;
+    let high = this.#ids.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#ids[middle] < id) low = middle + 1;

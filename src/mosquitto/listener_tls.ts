@@ -38,7 +38,8 @@ export function translateTls(section: Section, name: string, move: MosquittoImpo
     section.note("tls_version", "is at least 1.2 here; end TLS for older devices in a proxy");
   }
   const minVersion = version === "tlsv1.3" ? "1.3" : "1.2";
-  const [certFile, keyFile] = [move.path(cert), move.path(key)];
+  const certFile = move.path(cert);
+  const keyFile = move.path(key);
   const crlFile = requireCertificate && list ? move.path(list) : undefined;
   if (crlFile !== undefined && section.get("protocol")?.value.startsWith("websockets")) {
     move.note(

@@ -19,7 +19,8 @@ export class AclRoles {
   }
 
   #freeName(wanted: string): string {
-    let [name, number] = [wanted, this.#numbers.get(wanted) ?? 1];
+    let name = wanted;
+    let number = this.#numbers.get(wanted) ?? 1;
     while (this.all.has(name)) name = `${wanted}-${++number}`;
     this.#numbers.set(wanted, number);
     return name;

@@ -93,7 +93,8 @@ class SavedProperties {
         properties.correlationData = reader.binary();
         return true;
       case PropertyId.UserProperty: {
-        const [name, value] = [reader.textOrUndefined(), reader.textOrUndefined()];
+        const name = reader.textOrUndefined();
+        const value = reader.textOrUndefined();
         if (name === undefined || value === undefined) return false;
         this.userProperties.push([name, value]);
         return true;

@@ -116,7 +116,8 @@ async function list(
   { query }: HttpRequest,
   pace: Pace,
 ): Promise<HttpResponse> {
-  const [page, size] = [Number(query.get("page") ?? 1), Number(query.get("page_size") ?? 100)];
+  const page = Number(query.get("page") ?? 1);
+  const size = Number(query.get("page_size") ?? 100);
   if (![page, size].every((n) => Number.isInteger(n) && n > 0) || size > LARGEST_PAGE) {
     return failure(400, `page counts from 1, and page_size is from 1 to ${LARGEST_PAGE}`);
   }

@@ -30,7 +30,8 @@ export class RecentCounts {
     for (const counter of counters) {
       if (counter.count === 0) continue;
       const before = this.#counted.get(counter.key) ?? { total: 0, rises: [] };
-      const [by, last] = [counter.count - before.total, before.rises.at(-1)];
+      const by = counter.count - before.total;
+      const last = before.rises.at(-1);
       if (by > 0 && last !== undefined && this.#sampledAt - last.at < STEP_MS) last.by += by;
       else if (by > 0) before.rises.push({ at: this.#sampledAt, by });
       const rises = before.rises.filter(({ at }) => now - at < LATELY_MS);

@@ -28,6 +28,7 @@ export function hidesPayloads(settings: Settings): boolean {
 }
 
 export function carriesToken(authorization: string | undefined, token: string): boolean {
-  const [given, right] = [Buffer.from(authorization ?? ""), Buffer.from(`Bearer ${token}`)];
+  const given = Buffer.from(authorization ?? "");
+  const right = Buffer.from(`Bearer ${token}`);
   return given.length === right.length && timingSafeEqual(given, right);
 }

@@ -9,7 +9,8 @@ import { dirname } from "node:path/posix";
  */
 export function demandOwner(path: string, model = dirname(path)): void {
   if (Deno.uid() !== 0) return;
-  const [now, { uid, gid }] = [Deno.lstatSync(path), Deno.statSync(model)];
+  const now = Deno.lstatSync(path);
+  const { uid, gid } = Deno.statSync(model);
   if (now.uid !== uid || now.gid !== gid) lchownSync(path, uid!, gid!);
 }
 

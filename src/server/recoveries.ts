@@ -29,7 +29,8 @@ export function makeRecoveries(
   const recoveries = new Map<string, Recovery>();
   for (const settings of inUse(configuration)) {
     if (settings.type !== "sqlite") continue;
-    const [provider, path] = [settings.name, behindLinks(settings.filePath)];
+    const provider = settings.name;
+    const path = behindLinks(settings.filePath);
     const rights = rightsIn(configuration, provider);
     const resets = settings.onDamage === "salvage_or_reset";
     const run = (request: RecoveryRequest) => runOn(spawn(SALVAGE_WORKER), request, log, stop);
@@ -59,7 +60,8 @@ export function wouldSalvage(
   provider: ProviderConfiguration,
 ): boolean {
   if (provider.type !== "sqlite" || provider.onDamage === "keep") return false;
-  const [path, rights] = [behindLinks(provider.filePath), rightsIn(configuration, provider.name)];
+  const path = behindLinks(provider.filePath);
+  const rights = rightsIn(configuration, provider.name);
   const isReset = provider.onDamage === "salvage_or_reset" && canReset(path, rights);
   return !obstacleAtStart(path, readHistory(path), isReset) && (isReset || !foresee(path, rights));
 }

@@ -527,7 +527,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   }
 
   #trace(direction: "in" | "out", channel: number, type: MethodName, args: object): void {
-    const [address, user] = [this.address, userOf(this.user)];
+    const address = this.address;
+    const user = userOf(this.user);
     traceMethod({ address, user, name: this.#handshake.name }, direction, channel, type, args);
   }
 

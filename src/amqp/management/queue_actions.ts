@@ -23,7 +23,8 @@ export function deathOf(message: AmqpMessage) {
   const latest = deaths?.type === "A" ? deaths.value[0] : undefined;
   if (latest?.type !== "F") return undefined;
   const death = latest.value;
-  const [queue, time] = [textOf(death.get("queue")), death.get("time")];
+  const queue = textOf(death.get("queue"));
+  const time = death.get("time");
   return queue === undefined ? undefined : {
     queue,
     reason: textOf(death.get("reason")),

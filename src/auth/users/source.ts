@@ -164,7 +164,9 @@ export class UserSource implements LoginSource {
       if (this.#unknownRolesOf(name).length > 0) unknownRoles.add(name);
       if (this.ignoresRolesOf(name)) this.#unrestricted.add(name);
     }
-    const [[hidden], [roleless], [unrestricted]] = [shadowed, unknownRoles, this.#unrestricted];
+    const [hidden] = shadowed;
+    const [roleless] = unknownRoles;
+    const [unrestricted] = this.#unrestricted;
     if (unrestricted !== undefined) this.#warnOfUnrestricted(unrestricted);
     if (hidden !== undefined) {
       log.warn("a password file has the name of a run-time user, and is asked first", {

@@ -39,7 +39,8 @@ async function upgrade(link: ByteLink, { text, path }: PeerAddress): Promise<Byt
     "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n";
   await link.write(new TextEncoder().encode(request));
   const bytes = new Uint8Array(LONGEST_HEAD_BYTES);
-  let [length, end] = [0, -1];
+  let length = 0;
+  let end = -1;
   while (end < 0) {
     const count = length < bytes.length ? await link.read(bytes.subarray(length)) : null;
     if (count === null) throw new Error("the request for a WebSocket got no HTTP answer");

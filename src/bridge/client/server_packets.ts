@@ -179,7 +179,8 @@ export class ServerPackets {
       if (!(error instanceof MalformedPacket)) throw error;
       fault = error.reason;
     }
-    const [dup, retain] = [(first & 8) !== 0, (first & 1) !== 0];
+    const dup = (first & 8) !== 0;
+    const retain = (first & 1) !== 0;
     const payload = reader.rest().slice();
     const oversized = payload.length > this.largest;
     if (oversized) fault = this.#tooLarge(payload.length);

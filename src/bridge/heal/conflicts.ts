@@ -162,7 +162,8 @@ export class Conflicts {
 
   /** Returns true if an unsent local value must be dropped, because the peer is past it. */
   #loses(here: TopicSide, there: TopicSide, both: boolean, { aheadMs }: PeerQueries): boolean {
-    const [mine, theirs] = [here.version!, there.version];
+    const mine = here.version!;
+    const theirs = there.version;
     if (mine.bridged || mine.hash === theirs?.hash) return false;
     if (there.past.some((report) => isSameReport(report, mine))) return true;
     // The peer has a later value of this very broker if this broker was restored from a backup.

@@ -307,11 +307,13 @@ export class Healer {
     const began = clock.monotonic();
     await this.#until(link, () => !this.subscriptions.asking);
     const pauseMs = QUIET_MS + 2 * (clock.monotonic() - began);
-    let [received, heardAt] = [deps.received, clock.monotonic()];
+    let received = deps.received;
+    let heardAt = clock.monotonic();
     await this.#until(link, () => {
       const now = clock.monotonic();
       if (deps.received !== received || this.bridge.inbox.lag > 0) {
-        [received, heardAt] = [deps.received, now];
+        received = deps.received;
+        heardAt = now;
       }
       return now - heardAt >= pauseMs || now - began >= BACKLOG_MS;
     });

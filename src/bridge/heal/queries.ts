@@ -92,7 +92,8 @@ export class PeerQueries {
       if (size > this.queryBytes) continue;
       if (bytes + size > this.queryBytes || batch.length === MOST_QUERY_TOPICS) {
         yield batch;
-        [batch, bytes] = [[], 0];
+        batch = [];
+        bytes = 0;
       }
       batch.push(topic);
       bytes += size;

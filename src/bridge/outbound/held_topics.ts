@@ -427,7 +427,8 @@ export class HeldTopics {
    */
   store(): Promise<void> {
     return this.#writes.run(async () => {
-      const [topics, urgent] = [[...this.#changed], this.#urgent];
+      const topics = [...this.#changed];
+      const urgent = this.#urgent;
       this.#changed.clear();
       this.#urgent = false;
       if (topics.length === 0) return;
@@ -442,7 +443,8 @@ export class HeldTopics {
   }
 
   #row(topic: string) {
-    const [{ store }, name] = [this.#notes, this.#notes.nameOf(topic)];
+    const { store } = this.#notes;
+    const name = this.#notes.nameOf(topic);
     const held = this.#topics.get(topic);
     if (held === undefined) return store.deletion(name);
     const { offset, last, accepted, records, publishedMs, hold: state } = held;

@@ -41,7 +41,8 @@ export class LossCheck {
   }
 
   async #check(peer: PeerQueries, address: string): Promise<void> {
-    const [{ deps }, streams] = [this, this.#streams];
+    const { deps } = this;
+    const streams = this.#streams;
     try {
       const claims = streams.map((stream) => stream.progress.claim());
       const { verdicts = [] } = await peer.ask({ ask: "progress", claims });

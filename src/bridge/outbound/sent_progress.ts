@@ -316,7 +316,8 @@ export class SentProgress {
   #lossWith(behind: StreamVerdict["behind"]): PeerLoss | undefined {
     const { sent, top } = this.#stream;
     const { position } = this.reader;
-    const [owed, held] = [{ ...this.loss?.owed }, { ...this.loss?.held }];
+    const owed = { ...this.loss?.owed };
+    const held = { ...this.loss?.held };
     let ranges = this.#missing;
     for (const note of behind) {
       ranges = unite(ranges, subtract(unite(sent, [[position, top]]), note.has));

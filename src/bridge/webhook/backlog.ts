@@ -58,11 +58,13 @@ class Growth {
   take(figure: number, now: number): boolean {
     this.#low = Math.min(this.#low, figure);
     if (now - this.sampledAt < this.periodMs / SAMPLES_OF_A_PERIOD) return false;
-    const [lows, low] = [this.#lows, this.#low];
+    const lows = this.#lows;
+    const low = this.#low;
     const isHighest = low > Math.max(...lows);
     lows.shift();
     lows.push(low);
-    [this.#low, this.sampledAt] = [Infinity, now];
+    this.#low = Infinity;
+    this.sampledAt = now;
     const [first, second, third] = [0, 1, 2].map((n) =>
       Math.min(...lows.slice(n * SAMPLES_OF_A_PERIOD, (n + 1) * SAMPLES_OF_A_PERIOD))
     );

@@ -57,7 +57,8 @@ export class CutWills {
 
   #add(session: Session, will: StoredWill): void {
     const { login } = session.lifetime;
-    const [key, runs] = [keyOf(will, login), runsOf(login)];
+    const key = keyOf(will, login);
+    const runs = runsOf(login);
     const groups = this.#lost.get(key) ?? [];
     const group = groups.find((other) => other.runs.join() === runs.join());
     if (group === undefined) groups.push({ runs, sessions: new Map([[will, session]]) });

@@ -282,8 +282,10 @@ export class Relays {
   }
 
   #remember(key: string): void {
-    if (this.#recent.add(key).size < REMEMBERED) return;
-    [this.#older, this.#recent] = [this.#recent, new Set()];
+    this.#recent.add(key);
+    if (this.#recent.size < REMEMBERED) return;
+    this.#older = this.#recent;
+    this.#recent = new Set();
   }
 }
 

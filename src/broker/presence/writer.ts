@@ -287,8 +287,12 @@ export class PresenceWriter {
     const state = this.showing ? newest : undefined;
     const refusal = await this.#publishOf(topic, state ? statePayloadOf(state) : EMPTY, true)
       .attempt(record.noted === newest ? undefined : this.#noteOf(record, newest));
-    if (refusal === undefined) [record.shown, record.noted] = [state, newest];
-    else if (refusal.code === Reason.QuotaExceeded) await this.#removeWrongState(record, state);
+    if (refusal === undefined) {
+      record.shown = state;
+      record.noted = newest;
+    } else if (refusal.code === Reason.QuotaExceeded) {
+      await this.#removeWrongState(record, state);
+    }
     return refusal;
   }
 

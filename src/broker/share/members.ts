@@ -132,7 +132,8 @@ export class Members {
   }
 
   #after(clientId: string): number {
-    let [low, high] = [0, this.#all.length];
+    let low = 0;
+    let high = this.#all.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#all[middle].session.clientId <= clientId) low = middle + 1;

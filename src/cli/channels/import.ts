@@ -145,7 +145,8 @@ class ChannelImport {
     // A repeat recognises a note without its records, but not records without their note.
     provider.saveFirst?.(IMPORTED_LINES.store);
     const store = storeOf(provider, channel);
-    const [floor, next] = [store.floor(), store.next()];
+    const floor = store.floor();
+    const next = store.next();
     const bytes = store.kind === "latest" ? 0 : store.bytes();
     const target = openTarget(provider, channel);
     if (bytes + file.bytes > maxBytesOf(channel)) {

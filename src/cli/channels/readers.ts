@@ -91,7 +91,8 @@ async function* notesOf<T>(
 }
 
 function nameOf(reader: string): Pick<ListedReader, "kind" | "name"> | undefined {
-  const [client, group] = [clientOfReader(reader), groupOfReader(reader)];
+  const client = clientOfReader(reader);
+  const group = groupOfReader(reader);
   if (client !== undefined) return { kind: "session", name: client };
   if (group !== undefined) return { kind: "group", name: group };
   if (!reader.startsWith(BRIDGE_PREFIX)) return undefined;

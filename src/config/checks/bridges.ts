@@ -125,7 +125,8 @@ class BridgeChecks {
   }
 
   #webhookRule(bridge: Block, row: Block): void {
-    const [peer, written] = [bridge.text("peer"), row.text("filter")];
+    const peer = bridge.text("peer");
+    const written = row.text("filter");
     if (peer === undefined || written === undefined || !isWebhookUrl(peer)) return;
     const filters = expandBraces(written);
     if (isFault(filters) || filters.some((filter) => filterFault(filter) !== undefined)) return;

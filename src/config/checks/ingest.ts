@@ -89,7 +89,8 @@ function checkFormat(
   formats: readonly string[],
   findings: Findings,
 ): void {
-  const [setting, format] = [route.settings.get(key), route.text("payload") ?? "json"];
+  const setting = route.settings.get(key);
+  const format = route.text("payload") ?? "json";
   if (setting === undefined || formats.includes(format)) return;
   const says = `does not go with payload: ${format}; remove one of the two`;
   findings.add(setting.place, setting.path, says, route.text(key));
@@ -287,7 +288,8 @@ function checkKeys(
 ): void {
   if (setting === undefined) return;
   const { columns } = table;
-  const [types, names] = [typesOf(table), keys.map(columnName)];
+  const types = typesOf(table);
+  const names = keys.map(columnName);
   for (const [i, key] of keys.entries()) {
     if (names.indexOf(names[i]) < i) {
       findings.add(setting.place, setting.path, "names a column twice; write it once", key);

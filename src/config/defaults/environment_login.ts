@@ -28,7 +28,8 @@ export function environmentPasswordFile(variables: Variables, readFile: ReadFile
 }
 
 function valueOf(name: string, variables: Variables, readFile: ReadFile): string {
-  const [value, file] = [variables[name], variables[`${name}_FILE`]];
+  const value = variables[name];
+  const file = variables[`${name}_FILE`];
   if (file === undefined) {
     if (value !== undefined) return value;
     throw new Error(`${name} is not set; a login needs SAGUIN_USER and SAGUIN_PASSWORD`);

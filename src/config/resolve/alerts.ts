@@ -61,7 +61,8 @@ function routesTo(settings: Settings, table: string | undefined): Block[] {
 
 /** Returns what a query means by `word`, or undefined if the table has no such thing. */
 export function ruleColumn(table: IngestTable, word: string): RuleColumn | undefined {
-  const [types, columns] = [typesOf(table), columnsOf(table)];
+  const types = typesOf(table);
+  const columns = columnsOf(table);
   const name = [columnName(word), `_${word}`].find((each) => types.has(each));
   if (name !== undefined) {
     return columns.find((column) => column.name === name) ?? { name, type: types.get(name) };

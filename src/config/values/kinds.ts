@@ -157,7 +157,8 @@ const KINDS: { readonly [Of in Kind["of"]]: Treatment<KindOf<Of>> } = {
 
 function rangeForManual(kind: KindOf<"count" | "size" | "duration">): string {
   const noun = kind.of === "count" ? "number" : kind.of;
-  const [from, to] = [unit(kind, kind.min), unit(kind, kind.max)];
+  const from = unit(kind, kind.min);
+  const to = unit(kind, kind.max);
   const least = from === "1" || from === "1s" ? "" : ` from ${from}`;
   const most = isOpen(kind) ? "" : `${least === "" ? " up" : ""} to ${to}`;
   return noun + least + most + noneForManual(kind.none);

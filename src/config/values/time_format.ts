@@ -25,7 +25,8 @@ export function timeFormatOf(text: string): TimeFormat | undefined {
   const fixed = text.replace(/([.,]%f)?( ?%z|Z)?$/, "");
   if (!/^(%[YymbdHMS]|[A-Za-z0-9 /:.,_-]){1,32}$/.test(fixed)) return undefined;
   const fields = new Map<TimeField, { at: number; width: number }>();
-  let [pattern, length] = ["", 0];
+  let pattern = "";
+  let length = 0;
   for (const [character, letter] of fixed.matchAll(/%(.)|./g)) {
     const field = letter as TimeField | undefined;
     const width = field === undefined ? 1 : WIDTHS[field];

@@ -138,7 +138,8 @@ export class DocumentReader {
     const children = this.#begun.get(collection) ?? noChildren(this.place(offset));
     this.#begun.set(collection, children);
     const { items, entries } = children;
-    const [firstItem, firstEntry] = [items.length, entries.length];
+    const firstItem = items.length;
+    const firstEntry = entries.length;
     this.#addChildren(piece.node as YAMLMap | YAMLSeq, children, path, depth);
     // The reader cuts a small collection only if a step ends inside it.
     if (items.length + entries.length < MANY_CHILDREN) return;

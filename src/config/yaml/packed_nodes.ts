@@ -8,7 +8,11 @@ import type { Place } from "./finding.ts";
 /** The most nodes in one JSON string. */
 const MOST_NODES = 1_000;
 
-const [EMPTY, PLAIN, QUOTED, LIST, MAP] = [0, 1, 2, 3, 4] as const;
+const EMPTY = 0;
+const PLAIN = 1;
+const QUOTED = 2;
+const LIST = 3;
+const MAP = 4;
 
 /** Each node adds its kind, its line, its column, and its text or children. */
 type Cells = (string | number)[];

@@ -47,7 +47,8 @@ async function* pagePieces(
   { clock, log }: Context,
 ): AsyncGenerator<Uint8Array, void> {
   const { name } = reader.channel;
-  const [start, deadline] = [reader.at, clock.monotonic() + PAGE_MS];
+  const start = reader.at;
+  const deadline = clock.monotonic() + PAGE_MS;
   const write = (record: StoredRecord) => recordJson(record, clock, reader.taken > 1 ? "," : "");
   let head = `{"channel":${JSON.stringify(name)},"records":[`;
   let bytes = 0;

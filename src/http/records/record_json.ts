@@ -20,7 +20,8 @@ export function recordJson(
   const fields = JSON.stringify(
     Object.assign(recordFields(record, clock), { payload_encoding: plain ? "plain" : "base64" }),
   );
-  const [head, tail] = [`${before}${fields.slice(0, -1)},"payload":"`, `"}${after}`];
+  const head = `${before}${fields.slice(0, -1)},"payload":"`;
+  const tail = `"}${after}`;
   if (payload.length > PART_BYTES) return inParts(head, payload, plain, tail);
   return [head + (plain ? escaped(decoder.decode(payload)) : payload.toBase64()) + tail].values();
 }

@@ -59,7 +59,8 @@ export class RecordAdmission {
 
   #headerFault(message: Message): string | undefined {
     const { maxHeaderCount, maxHeaderBytes } = this.configuration.limits;
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     for (const [name, value] of message.headers) {
       if (LABELS.test(name)) return `the User Property ${cited(name)} is reserved`;
       // The limits are for publishers, and not for what the broker stores with a message.

@@ -51,7 +51,8 @@ export class ImportBatches {
   }
 
   async *all(progress: (read: number) => void): AsyncGenerator<ImportBatch> {
-    let [messages, bytes] = [[] as Message[], 0];
+    let messages: Message[] = [];
+    let bytes = 0;
     for await (const piece of this.file.pieces()) {
       for (const line of piece) {
         const { message } = line;
@@ -65,7 +66,8 @@ export class ImportBatches {
         bytes += recordSize(message);
         if (messages.length < BATCH_LINES && bytes < BATCH_BYTES) continue;
         yield await this.#batchOf(messages);
-        [messages, bytes] = [[], 0];
+        messages = [];
+        bytes = 0;
       }
       progress(this.counts.read);
     }
@@ -91,7 +93,8 @@ export class ImportBatches {
   }
 
   async #newerValues(read: readonly Message[]): Promise<Omit<ImportBatch, "note">> {
-    const [messages, writes] = [[] as Message[], [] as Message[]];
+    const messages: Message[] = [];
+    const writes: Message[] = [];
     if (this.isStored) this.#unstored.clear();
     let at = 0;
     for await (const values of this.target.values(read.map(({ topic }) => topic))) {

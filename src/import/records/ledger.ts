@@ -77,7 +77,8 @@ export class ImportLedger {
       );
     }
     if (!await this.#holds(note)) return this.#add();
-    [this.#known, this.#at] = [note.marks, MARK_LENGTH];
+    this.#known = note.marks;
+    this.#at = MARK_LENGTH;
     return true;
   }
 

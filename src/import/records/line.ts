@@ -56,7 +56,8 @@ function recordOf(line: JsonFields): RecordLine {
   if (typeof retain !== "boolean") throw bad("retain is true or false");
   const written = fieldsOf("properties", line.properties ?? {}, PROPERTIES);
   const correlation = written.correlation_data;
-  const [at, expiresAt] = [timeOf("time", time), timeOf("expires_at", expires_at)];
+  const at = timeOf("time", time);
+  const expiresAt = timeOf("expires_at", expires_at);
   const headers = headersOf(written.user_properties);
   const interval = at === undefined || expiresAt === undefined
     ? written.message_expiry_interval

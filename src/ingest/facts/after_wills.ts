@@ -38,7 +38,8 @@ export function willsBearingOn(
   scan: IngestScan,
 ): KnownWill[] {
   if (all.size === 0) return [];
-  const [isRead, isChosen] = [readsWill(table, scan), mayBeChosen(table, scan)];
+  const isRead = readsWill(table, scan);
+  const isChosen = mayBeChosen(table, scan);
   const bearing = [];
   for (const will of all.values()) {
     const { kind } = will.note;

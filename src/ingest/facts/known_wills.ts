@@ -125,7 +125,8 @@ export class TableWills {
   ofSender(topic: string): KnownWill | undefined {
     if (this.#deaths.size === 0) return this.#last.get(topic);
     const { kind, sender, node } = readSparkplugTopic(topic);
-    const [own, ofNode] = [kind && this.#deaths.get(sender), kind && this.#deaths.get(node)];
+    const own = kind && this.#deaths.get(sender);
+    const ofNode = kind && this.#deaths.get(node);
     if (own === undefined || ofNode === undefined) return own ?? ofNode ?? this.#last.get(topic);
     return own.receivedAt > ofNode.receivedAt ? own : ofNode;
   }

@@ -38,7 +38,8 @@ export function mayPrecedeWill(
     let lastIdOfAll = 0;
     for (const will of wills) {
       const value = levelOfSender(will, source.level);
-      const [key, id] = [notedCell(value ?? null), will.id ?? 0];
+      const key = notedCell(value ?? null);
+      const id = will.id ?? 0;
       if (value === undefined) lastIdOfAll = Math.max(lastIdOfAll, id);
       else lastIds.set(key, Math.max(id, lastIds.get(key) ?? 0));
     }

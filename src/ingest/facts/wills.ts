@@ -116,7 +116,8 @@ export class WillNotes {
   ): WillWrites | undefined {
     // Such a table is ordered by arrival anyway.
     if (timeColumnOf(table) === "_received_at" && kind !== "outdated") return undefined;
-    const [wills, will] = [this.of(table.name), KnownWill.of(table, row, kind)];
+    const wills = this.of(table.name);
+    const will = KnownWill.of(table, row, kind);
     const followed = kind === "outdated" ? undefined : this.follow(table.name, wills, row.topic);
     will.replaced = wills.all.get(will.key);
     wills.add(will);

@@ -53,7 +53,8 @@ async function expire(
   columns: readonly string[],
   rows: readonly ScannedRow[],
 ): Promise<number> {
-  const [store, table] = [provider.ingest(), rollups[0].table.name];
+  const store = provider.ingest();
+  const table = rollups[0].table.name;
   const expiring = await NoteStore.open(provider, EXPIRING_IDS);
   const expired = new NoteStore(provider, EXPIRED_ROWS);
   const marks = new NoteStore(provider, EXPIRY_NOTED_FROM);
@@ -69,9 +70,11 @@ async function expire(
     const places = columnsRead(kept).map((column) => 2 + columns.indexOf(column));
     const groups = new Groups(() => new Map<number, ExpiredRows>());
     for (const row of fresh) {
-      const [id, [at, ...group]] = [row[0], places.map((place) => row[place])];
+      const id = row[0];
+      const [at, ...group] = places.map((place) => row[place]);
       if (id > upTo || !isCounted(at, since)) continue;
-      const [cells, bucket] = [group.splice(by.length), kept.buckets.start(at)];
+      const cells = group.splice(by.length);
+      const bucket = kept.buckets.start(at);
       const [, , range = [], counts = {}] = groups.of(group).get(bucket) ?? [];
       for (const [i, value] of values.entries()) {
         if (Number.isFinite(Number(cells[i] ?? NaN))) counts[value] = (+counts[value] || 0) + 1;

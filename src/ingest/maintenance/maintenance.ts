@@ -166,7 +166,8 @@ export class IngestMaintenance {
     const { provider } = this;
     const { name } = this.store.tables[table];
     await this.waiting.commit(table);
-    let [figures, kept] = [0, [] as KeptSpan[]];
+    let figures = 0;
+    let kept: KeptSpan[] = [];
     for (const rollup of this.rollups[table]) {
       const expired = isUndo(choice) ? await expiredOf(provider, rollup, choice) : undefined;
       const { changed, settled, mixed } = await rollup.forget(choice, expired);
@@ -280,7 +281,8 @@ export class IngestMaintenance {
     const { log } = this.context;
     const error = await this.#attempt("indexes", async () => {
       const isDue = this.#everyWhile();
-      let [begun, built] = ["", ""];
+      let begun = "";
+      let built = "";
       while (!this.#stopped) {
         const progress = await this.store.buildIndexes();
         if (progress === undefined) return;

@@ -14,7 +14,8 @@ export async function removeChosen(
   choice: Omit<IngestScan, "columns">,
 ): Promise<number> {
   const scan = { ...choice, columns: [] };
-  let [newest, removed] = [-Infinity, 0];
+  let newest = -Infinity;
+  let removed = 0;
   for await (const rows of store.scan(scan)) {
     for (const [id] of rows) newest = Math.max(newest, id);
   }

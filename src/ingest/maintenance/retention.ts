@@ -123,7 +123,8 @@ export class IngestRetention {
   async #trimUndated(table: string, to: number, periodMs: number): Promise<number> {
     const scan = { ...EVERY_ROW, table, time: "_received_at", to, columns: ["_message_id"] };
     const name = `table/${table}`;
-    let [removed, end] = [0, 0];
+    let removed = 0;
+    let end = 0;
     let below: number | undefined;
     for await (const rows of this.store.scan(scan)) {
       const expired: number[] = [];

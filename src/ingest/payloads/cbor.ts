@@ -20,7 +20,8 @@ const NUMBERS: Readonly<Record<string, (content: never) => unknown>> = {
  * These stand for what JSON cannot hold, with characters that no JSON text has. They are no error
  * at once, because a repeated key may still replace the value that contains them.
  */
-const [TOO_DEEP, NO_NAME] = [new SerialisedJson("\x00"), new SerialisedJson("\x01")];
+const TOO_DEEP = new SerialisedJson("\x00");
+const NO_NAME = new SerialisedJson("\x01");
 
 const NO_BYTES = new SerialisedJson('""');
 const BREAK = Symbol("break");

@@ -83,7 +83,8 @@ function* itemDocuments(
   const isArray = Array.isArray(items);
   const seen = new Set<string>();
   for (const key of isArray ? items.keys() : Object.keys(items)) {
-    const [item, text] = [items[key], spellings.at([...path, key])!];
+    const item = items[key];
+    const text = spellings.at([...path, key])!;
     const isObject = isContainer(item) && !Array.isArray(item);
     const identified = isArray && isObject &&
       uniqueKeys.some((name) => (item[name] ?? null) !== null);

@@ -87,7 +87,8 @@ function resolve(fields: RecordFields, { bn, bu, bt = 0, bv, bs }: BaseFields, n
   if (bn !== undefined) set("n", `${bn}${valueOf("n") ?? ""}`);
   if (bu !== undefined && !fields.has("u")) set("u", bu);
   const add = (label: string, base: unknown) => {
-    const [start, own] = [numberIn(base), fields.has(label) ? numberIn(valueOf(label)) : 0];
+    const start = numberIn(base);
+    const own = fields.has(label) ? numberIn(valueOf(label)) : 0;
     // If a part is no number, the field is no number either, so that its column reports a misfit.
     if (own !== undefined) set(label, start === undefined ? `${base} + ${own}` : sum(start, own));
   };

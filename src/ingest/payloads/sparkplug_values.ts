@@ -25,7 +25,10 @@ const NUMBER_ARRAYS = [
   Float32Array,
   Float64Array,
 ];
-const [FIRST_ARRAY, BOOLEAN_ARRAY, STRING_ARRAY, TIME_ARRAY] = [22, 32, 33, 34];
+const FIRST_ARRAY = 22;
+const BOOLEAN_ARRAY = 32;
+const STRING_ARRAY = 33;
+const TIME_ARRAY = 34;
 
 export function valueOf(valued: Valued, datatype = valued.datatype ?? 0): unknown {
   const { isNull, single, bytes, dataset, set, list } = valued;

@@ -42,7 +42,8 @@ export class FigureSink {
   /** Takes a row of the table, which has all values of the query. */
   readonly addRow = (row: ScannedRow): void => {
     const { grouped, oldest, wanted } = this;
-    const [at, start] = [row[1], this.#start];
+    const at = row[1];
+    const start = this.#start;
     if (at < EARLIEST || at >= LATEST) return;
     const cells = this.#wantsAll ? row : row.map((cell, i) => wanted[i - start] ? cell : null);
     const { tally } = this.aggregates;

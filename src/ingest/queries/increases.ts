@@ -40,7 +40,11 @@ const LAST_EVIDENCE_MS = FIRST_EVIDENCE_MS * EVIDENCE_GROWTH ** 2;
 const MOST_READINGS = 10_000;
 
 /** These ids order the figures of a rollup's row, and put them before uncounted rows. */
-const [FIRST_ID, NEAR_MAX_ID, MAX_ID, MIN_ID, LAST_ID] = [-5, -4, -3, -2, -1];
+const FIRST_ID = -5;
+const NEAR_MAX_ID = -4;
+const MAX_ID = -3;
+const MIN_ID = -2;
+const LAST_ID = -1;
 
 const SIDES = ["before", "after"] as const;
 type SearchSide = typeof SIDES[number];
@@ -132,7 +136,8 @@ export class Increases {
     this.#count++;
     if (this.#count <= MOST_COUNTERS) {
       const { from, to } = this.range;
-      const [before, after] = [unsearched(from), unsearched(to + 1)];
+      const before = unsearched(from);
+      const after = unsearched(to + 1);
       return { key, isInRange: false, min: Infinity, max: -Infinity, before, after };
     }
     throw new QueryLimitExceeded(
@@ -303,7 +308,8 @@ export class Increases {
 
   /** Reads what the counters lack of one side, up to `span` from the range. */
   async #widen(counters: Counter[], side: SearchSide, span: number, read: SpanReader) {
-    const [way, bound] = [WAYS[side], this.#boundOf(side)];
+    const way = WAYS[side];
+    const bound = this.#boundOf(side);
     const start = side === "before" ? this.range.from : this.range.to + 1;
     const far = span > LAST_SPAN_MS || span > way * (bound - start) ? bound : start + way * span;
     for (const [near, some] of Map.groupBy(counters, (each) => each[side].edge)) {

@@ -235,7 +235,8 @@ class Inquiry {
       ([group, , , found]) => {
         const row: [time: number, ...Cell[]] = [-Infinity, ...group];
         for (let index = 0; index < scans.length; index++) {
-          const [plausible, ahead] = [found[index], found[scans.length + index]];
+          const plausible = found[index];
+          const ahead = found[scans.length + index];
           const arrived = found[2 * scans.length + index] ?? plausible;
           const byTime = ahead && !(arrived?.[0] > ahead[0]) ? ahead : plausible;
           const newest = byTime && (afterWills[index]?.answer(group, byTime) ?? byTime);

@@ -52,7 +52,8 @@ export class SortedRuns<T> implements Disposable {
       bytes += encoded.length;
       if (bytes < BYTES_A_WRITE) continue;
       await file.append(Buffer.concat(unwritten));
-      [unwritten, bytes] = [[], 0];
+      unwritten = [];
+      bytes = 0;
     }
     await file.append(Buffer.concat(unwritten));
   }

@@ -88,12 +88,14 @@ export class RollupCorrections {
   async #complete(scan: IngestScan, totals: Groups<number[]>): Promise<void> {
     const { source, source: { buckets }, state, upToAtStart } = this;
     const early = new Tally();
-    let [first, last] = [Infinity, -Infinity];
+    let first = Infinity;
+    let last = -Infinity;
     const tooMany = () => early.size > MOST_CORRECTED && buckets.end(first) <= last;
     for await (const rows of source.store.scan(scan)) {
       for (const [id, at, ...cells] of rows) {
         if (id > upToAtStart) continue;
-        [first, last] = [Math.min(first, at), Math.max(last, at)];
+        first = Math.min(first, at);
+        last = Math.max(last, at);
         if (!tooMany()) source.add(early, id, at, cells);
       }
     }
@@ -112,7 +114,8 @@ export class RollupCorrections {
   /** Computes a group's buckets before 1975 again, unless they also count rows that are deleted. */
   async #emptyEarlyBuckets(totals: Groups<number[]>): Promise<void> {
     const { rollup: { name: table, by, values }, buckets, store } = this.source;
-    const [from, to] = [buckets.start(0), buckets.start(FIRST_VALID_TIME)];
+    const from = buckets.start(0);
+    const to = buckets.start(FIRST_VALID_TIME);
     const columns = [...by, ...figureColumns(values).map(({ name }) => name)];
     const stored = new Tally();
     for await (const rows of store.scan({ ...EVERY_ROW, table, time: BUCKET, from, to, columns })) {

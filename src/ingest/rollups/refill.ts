@@ -24,10 +24,12 @@ export async function* wholeBuckets(
   progress: (rows: number) => void,
   to = LATEST,
 ): AsyncIterable<RollupRow[]> {
-  let [first, last] = [Infinity, -Infinity];
+  let first = Infinity;
+  let last = -Infinity;
   try {
     using runs = new SortedRuns<FigureCells>(source.temporaryFolder);
-    let [tally, read] = [new Tally(), 0];
+    let tally = new Tally();
+    let read = 0;
     for await (const rows of upTo === 0 ? [] : source.byId(0, upTo)) {
       for (const [id, , at, ...cells] of rows) {
         if (!isCounted(at, since) || at >= to) continue;

@@ -134,7 +134,9 @@ export class KeptRollup {
     await this.#fillNewValues(progress);
     const { upTo, since } = await this.#known();
     const scan = this.#source.byId(upTo, undefined);
-    let [tally, reached, read] = [new Tally(), upTo, 0];
+    let tally = new Tally();
+    let reached = upTo;
+    let read = 0;
     const write = async () => {
       await this.#change([...tally.rows()], false, { upTo: reached, since });
       tally = new Tally();
@@ -254,7 +256,8 @@ export class KeptRollup {
    */
   async forget(choice: RowChoice, touched: BucketCounts = new Groups(() => new Map())) {
     const { name: table, by } = this.rollup;
-    const [settled, mixed] = [bucketSets(), bucketSets()];
+    const settled = bucketSets();
+    const mixed = bucketSets();
     const own = this.translate(choice);
     if (own !== undefined) {
       const changed = await removeChosen(this.store, { ...own, table, time: BUCKET });
@@ -272,7 +275,8 @@ export class KeptRollup {
         conditions: [],
       };
       const starts = Float64Array.from(buckets.keys()).sort();
-      const [from, to] = [starts[0], this.buckets.end(starts.at(-1)!)];
+      const from = starts[0];
+      const to = this.buckets.end(starts.at(-1)!);
       const staying = (await this.#tally({ ...ofGroup, except: choice }, from, to)).groups.of(
         group,
       );
@@ -283,7 +287,8 @@ export class KeptRollup {
         const stored of this.store.scan({ ...ofGroup, table, time: BUCKET, from, to, columns })
       ) {
         for (const [id, bucket, ...counts] of stored) {
-          const [gone, figures] = [buckets.get(bucket), staying.get(bucket)];
+          const gone = buckets.get(bucket);
+          const figures = staying.get(bucket);
           if (gone === undefined) continue;
           const surplus = counts.map((n, i) => Number(n) - (figures?.[i]?.count ?? 0));
           const isDone = surplus.every((n) => n === 0);

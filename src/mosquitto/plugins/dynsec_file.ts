@@ -83,16 +83,15 @@ export function readDynsec(
       throw new Error(`its ${list} are not a list`);
     }
     return objectsOf(root[list]).flatMap((fields, i) => {
-      const [name, line] = [fields[key], lines.get(list)![i]];
+      const name = fields[key];
+      const line = lines.get(list)![i];
       if (typeof name === "string" && name !== "") return { name, line, fields };
       passedOver(line, `an entry of ${list} without a ${key}`);
       return [];
     });
   };
-  const [roleEntries, clientEntries] = [
-    entries("roles", "rolename"),
-    entries("clients", "username"),
-  ];
+  const roleEntries = entries("roles", "rolename");
+  const clientEntries = entries("clients", "username");
   const newer = "changeindex" in root ||
     roleEntries.some(({ fields }) => "allowwildcardsubs" in fields) ||
     clientEntries.some(({ fields }) => "encoded_password" in fields);
@@ -178,7 +177,8 @@ function entryLines(text: string): Map<string, number[]> {
   const lines = new Map<string, number[]>();
   const open: Set<string>[] = [];
   let list: number[] = [];
-  let [line, last] = [1, ""];
+  let line = 1;
+  let last = "";
   for (const [token] of text.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]:\n]/g)) {
     if (token === "\n") line++;
     else if (token === "}" || token === "]") open.pop();

@@ -276,7 +276,8 @@ export class GoAuth implements AccessPlugin {
 
   #readPrefixes(): Map<string, string> {
     const { options, backEnds, move } = this;
-    const [prefixes, strips] = [options.list("prefixes"), options.line("strip_prefix")];
+    const prefixes = options.list("prefixes");
+    const strips = options.line("strip_prefix");
     if (options.text("check_prefix") !== "true" || prefixes?.length !== backEnds.length) {
       return new Map();
     }

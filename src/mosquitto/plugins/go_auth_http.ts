@@ -17,7 +17,8 @@ export function httpKeys(
   move: MosquittoImport,
 ) {
   const secure = options.text("http_with_tls") === "true";
-  const [host, port] = [options.text("http_host"), options.text("http_port")];
+  const host = options.text("http_host");
+  const port = options.text("http_port");
   const paths = {
     user: options.text("http_getuser_uri"),
     superuser: options.text("http_superuser_uri"),
@@ -30,7 +31,9 @@ export function httpKeys(
     if (!url || url.username !== "" || url.password !== "" || url.href.includes("${")) return null;
     return url.origin + url.pathname + url.search;
   };
-  const [url, superuser_url, acl_url] = [urlOf("user"), urlOf("superuser"), urlOf("acl")];
+  const url = urlOf("user");
+  const superuser_url = urlOf("superuser");
+  const acl_url = urlOf("acl");
   if (!url || superuser_url === null || acl_url === null) {
     return move.note(
       options.line("backends")!,
@@ -67,7 +70,8 @@ export function httpKeys(
 function cacheKeys(options: PluginOptions, asksTopics: boolean, move: MosquittoImport) {
   const time = (name: string, otherwise: number) =>
     seconds(options, `${name}_seconds`, otherwise, DAY_SECONDS, move);
-  const [logins, topics] = [time("auth_cache", 30), time("acl_cache", 30)];
+  const logins = time("auth_cache", 30);
+  const topics = time("acl_cache", 30);
   const jitter = Math.max(time("auth_jitter", 0), time("acl_jitter", 0));
   const cached = options.text("cache") === "true";
   if (asksTopics && !cached) {

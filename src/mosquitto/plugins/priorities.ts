@@ -31,12 +31,14 @@ export function flatten<R extends RankedRule>(rules: readonly R[]): Flattened<R>
   }
   const live: R[] = [];
   for (const rule of rules) if (!isCovered(rule.filter, live)) live.push(rule);
-  const [denied, idle]: R[][] = [[], []];
+  const denied: R[] = [];
+  const idle: R[] = [];
   const losses = [];
   for (const [i, rule] of live.entries()) {
     if (rule.allow) continue;
     const touches = ({ allow, filter }: R) => allow && mayOverlap(filter, rule.filter);
-    const [above, below] = [live.slice(0, i).filter(touches), live.slice(i).filter(touches)];
+    const above = live.slice(0, i).filter(touches);
+    const below = live.slice(i).filter(touches);
     if (above.length === 0) {
       (below.length === 0 ? idle : denied).push(rule);
       continue;
@@ -73,7 +75,8 @@ function forAnyClient(filter: string): string {
  * the client id, `exact` is false, and the filter is a part of `a` that includes those topics.
  */
 export function overlap(a: string, b: string): { filter: string; exact: boolean } {
-  const [own, other] = [a.split("/"), b.split("/")];
+  const own = a.split("/");
+  const other = b.split("/");
   const levels: string[] = [];
   let exact = true;
   for (let i = 0; i < Math.max(own.length, other.length); i++) {

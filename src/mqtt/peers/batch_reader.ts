@@ -108,8 +108,10 @@ export class BatchReader implements NestedPackets {
   next(): PublishPacket {
     if (this.#unopened !== undefined) this.#unpack(this.#unopened);
     const reader = this.#reader;
-    const [flags, labelFlags] = [reader.byte(), reader.byte()];
-    const [qos, firstQos] = [flags & 3, flags >> 4 & 3] as QoS[];
+    const flags = reader.byte();
+    const labelFlags = reader.byte();
+    const qos = (flags & 3) as QoS;
+    const firstQos = (flags >> 4 & 3) as QoS;
     if (qos > 2 || firstQos > 2) this.#fail("has a record with QoS 3");
     const topic = this.#topic();
     const packetId = qos === 0 ? 0 : this.#packetId = this.#packetId + this.#number() & 0xffff;
@@ -196,7 +198,8 @@ export class BatchReader implements NestedPackets {
     } catch (error) {
       if (!(error instanceof MalformedPacket)) throw error;
       this.fault = error.reason;
-      [reader.at, reader.end] = [at, end];
+      reader.at = at;
+      reader.end = end;
       this.#bytes(reader.variableByteInteger());
       return NO_PROPERTIES;
     }

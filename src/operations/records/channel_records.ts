@@ -116,7 +116,8 @@ async function pageOf(
 ) {
   const { store } = channel;
   const limit = wholeNumber(query, "limit", MOST_ROWS) ?? DEFAULT_ROWS;
-  const [at, from] = [query.get("at"), wholeNumber(query, "from")];
+  const at = query.get("at");
+  const from = wholeNumber(query, "from");
   const asked = at === null
     ? from ?? wholeNumber(query, "before") ?? Infinity
     : await withoutStep(clock, () => offsetOf(channel, targetIn(at, clock), choice, clock));

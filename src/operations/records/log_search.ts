@@ -124,7 +124,8 @@ export async function searchBackwards<Row extends { readonly offset: Offset }>(
     if (window.reached < end) size = Math.max(count, Math.floor((end - start) / 4));
     else {
       rows.push(...window.rows.reverse());
-      [end, size] = [start, 4 * size];
+      end = start;
+      size = 4 * size;
     }
   }
   if (rows.length > count) end = rows[count - 1].offset;

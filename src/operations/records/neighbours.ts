@@ -81,7 +81,8 @@ async function valuesAround<Row extends { readonly offset: Offset }>(
       side.add(choice.rowOf(record));
     }
   });
-  const [below, above] = [older.values(), newer.values()];
+  const below = older.values();
+  const above = newer.values();
   return {
     older: {
       rows: below.slice(0, olderCount),
@@ -104,7 +105,8 @@ async function visitValues(
   clock: Clock,
   visit: (record: StoredRecord) => void,
 ): Promise<boolean> {
-  const [pace, deadline] = [new Pace(clock), clock.monotonic() + VALUES_MS];
+  const pace = new Pace(clock);
+  const deadline = clock.monotonic() + VALUES_MS;
   const scan = store.scan(filters?.[0] ?? "#", from, false);
   for (let page; (page = await scan.next(PAGE_VALUES, PAGE_BYTES)).length > 0;) {
     page.filter(shows).forEach(visit);
@@ -142,7 +144,8 @@ export async function offsetAtTime(
 
 /** A queue has no index of times. If its times go back, this finds one of the places that fit. */
 async function jobAtTime(store: QueueStore, time: Nanoseconds): Promise<Offset> {
-  let [low, high] = [store.floor(), store.next()];
+  let low = store.floor();
+  let high = store.next();
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
     const [job] = await store.read(middle, 1, 1);

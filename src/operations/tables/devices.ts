@@ -21,7 +21,9 @@ const DEVICES = 50;
 const MOST_DEVICES = 200;
 
 /** Each device gets its share of `ROWS_OF_ALL` recent rows, within these bounds. */
-const [FEWEST_ROWS, MOST_ROWS, ROWS_OF_ALL] = [20, 500, 1_500];
+const FEWEST_ROWS = 20;
+const MOST_ROWS = 500;
+const ROWS_OF_ALL = 1_500;
 
 /** After this time, the remaining devices are listed with their last row. */
 const LONGEST_MS = 3_000;
@@ -215,7 +217,8 @@ export class DeviceList {
   /** @param i the place of the column among the query's values */
   #fillCell(row: DeviceRow, i: number, recent: readonly RecentRow[]): void {
     const { by, values: { [i]: name }, bySender } = this.query;
-    const [column, place] = [this.#columns.get(name)!, 1 + by.length + i];
+    const column = this.#columns.get(name)!;
+    const place = 1 + by.length + i;
     const having = recent.filter(({ values }) => values.cell(column) !== null);
     if (having.length === 0) return;
     const cell = having[0].values.cell(column);

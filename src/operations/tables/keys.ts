@@ -35,7 +35,8 @@ const LONGEST_EXACT = 15;
 /** Replaces each path in the parameters by the name of the column that has it as its `from`. */
 export function withColumnNames(table: IngestTable, parameters: URLSearchParams): URLSearchParams {
   if (hasNoPayloadColumns(table)) return parameters;
-  const [types, columns] = [typesOf(table), columnsOf(table)];
+  const types = typesOf(table);
+  const columns = columnsOf(table);
   const nameOf = (key: string) => {
     if (types.has(columnName(key)) || types.has(`_${key}`)) return key;
     const path = pathOf(key.replace(/^doc\./, ""));

@@ -6,8 +6,10 @@ import type { IngestQuery, IngestStore } from "../../storage/ingest.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 
-/** The most rows that are read of one birth, and in a search for a death or a value. */
-const [ROWS_OF_A_BIRTH, FEW_ROWS] = [500, 20];
+/** The most rows that are read of one birth. */
+const ROWS_OF_A_BIRTH = 500;
+/** The most rows that are read in a search for a death or a value. */
+const FEW_ROWS = 20;
 
 export interface RecentRow {
   readonly id: number;

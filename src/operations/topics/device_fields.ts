@@ -72,8 +72,9 @@ export function deviceFields(
     .sort((a, b) => distinct(b) - distinct(a));
 }
 
-/** A channel's plot tells so many devices apart, and has so many points for each. */
-export const [MOST_DEVICES, POINTS_PER_DEVICE] = [24, 500];
+/** A channel's plot tells so many devices apart. */
+export const MOST_DEVICES = 24;
+export const POINTS_PER_DEVICE = 500;
 
 /** Names the line of a message's field. A plot of one of the fields `by` has only one line. */
 export function lineName(

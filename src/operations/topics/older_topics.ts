@@ -30,9 +30,11 @@ export async function addOlderTopics(
   for (const { name, store } of channels) {
     if (store.kind !== "latest") unread.set(name, backwards(store));
   }
-  const [pace, fullAt] = [new Pace(clock), seen.bytes + MOST_TREE_BYTES];
+  const pace = new Pace(clock);
+  const fullAt = seen.bytes + MOST_TREE_BYTES;
   const failed: string[] = [];
-  let [records, bytes] = [0, 0];
+  let records = 0;
+  let bytes = 0;
   while (unread.size > 0) {
     for (const [name, pages] of unread) {
       if (records >= MOST_RECORDS || bytes >= MOST_READ_BYTES || seen.bytes >= fullAt) {
@@ -64,12 +66,15 @@ export async function addOlderTopics(
 
 /** Yields the records newest first. A window that is more than one page is tried again smaller. */
 async function* backwards(store: OrderedStore): AsyncGenerator<readonly StoredRecord[]> {
-  for (let [end, size] = [store.next(), WINDOW]; end > store.floor();) {
+  let end = store.next();
+  let size = WINDOW;
+  while (end > store.floor()) {
     const start = Math.max(store.floor(), end - size);
     const { records, next } = (await pagesOf(store, start, end).next()).value!;
     if (next < end) size = Math.ceil((end - start) / 4);
     else {
-      [end, size] = [start, size < WINDOW || records.length < WINDOW / 2 ? 2 * size : size];
+      end = start;
+      if (size < WINDOW || records.length < WINDOW / 2) size *= 2;
       yield records.reverse();
     }
   }

@@ -192,7 +192,8 @@ export class TopicRequest {
 
   async #message(): Promise<HttpResponse> {
     const began = this.broker.context.clock.monotonic();
-    const [channel, last] = [this.#channel, await this.#orFromTable(await this.#last())];
+    const channel = this.#channel;
+    const last = await this.#orFromTable(await this.#last());
     const { kind } = this.broker.routes.route(this.#topic);
     const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
     const whole = last && last.payload.length === last.bytes ? last.payload : new Uint8Array();
@@ -270,14 +271,18 @@ export class TopicRequest {
       new FieldSeries(points, Math.min(to, this.#now), query.has("changes"), query.has("pauses"));
     const sample = query.has("devices") ? await this.#sample() : [];
     const by = deviceFields(this.#topic, sample.map(({ payload }) => valuesIn(payload)));
-    const [all, devices] = [newSeries(most), new Map<string, FieldSeries>()];
+    const all = newSeries(most);
+    const devices = new Map<string, FieldSeries>();
     const fields = new Set<string>();
     let field = query.get("field") ?? undefined;
-    let [records, complete, hasMoreDevices] = [0, true, false];
+    let records = 0;
+    let complete = true;
+    let hasMoreDevices = false;
     for await (const page of (await this.#stored()).pages()) {
       for (const { message } of page) {
         field ??= firstToPlot([...numbersIn(message.payload).keys()]);
-        const [values, labels] = [[] as PayloadValue[], new Map<string, PayloadValue>()];
+        const values: PayloadValue[] = [];
+        const labels = new Map<string, PayloadValue>();
         visitFields(message.payload, (name, value) => {
           if (name === field) values.push(value);
           if (by.includes(name)) labels.set(name, String(value).slice(0, LONGEST_STATE));
@@ -336,7 +341,9 @@ export class TopicRequest {
   }
 
   async #suggestion(): Promise<object> {
-    const [topic, levels, { now }] = [this.#topic, this.#topic.split("/"), this.seen];
+    const topic = this.#topic;
+    const levels = this.#topic.split("/");
+    const { now } = this.seen;
     const provider = this.broker.providers.get(tableProviderOf(this.settings));
     const stored = await provider?.tableNames?.() ?? [];
     const own = (await this.#sample()).map((message) => ({ ...message, topic }));

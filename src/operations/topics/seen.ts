@@ -114,7 +114,8 @@ export class SeenTopics {
    * memory for them.
    */
   watch(topic: string): SeenTopic | undefined {
-    const [before, seen] = [this.#watched, this.topics.get(topic)];
+    const before = this.#watched;
+    const seen = this.topics.get(topic);
     const isListed = before !== undefined && this.topics.get(before.topic) === before;
     if (isListed && before !== seen && this.#long > LONG_PAYLOADS_BYTES) {
       this.#setBuffer(before, before.buffer.slice(0, PREVIEW_BYTES));

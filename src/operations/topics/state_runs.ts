@@ -254,7 +254,8 @@ export class StateRuns<State = string> {
    */
   #habitsBy(runs: readonly OpenRun<State>[]): Map<State, Habit> {
     if (this.#repeatsAreExceptions(runs)) return new Map();
-    const [habits, ofDevice] = [new Map<State, Habit>(), this.#deviceHabit()];
+    const habits = new Map<State, Habit>();
+    const ofDevice = this.#deviceHabit();
     for (const [state, places] of Map.groupBy(runs.keys(), (i) => runs[i].state)) {
       // Many machines report only while they work, and say once that they have stopped.
       if (soundsLikeRest(String(state)) && !places.some((i) => runs[i].isRepeated)) continue;
@@ -263,7 +264,8 @@ export class StateRuns<State = string> {
       if (habit === undefined) continue;
       let against = 0;
       for (const i of places) {
-        const [{ lastAt, overdue }, next] = [runs[i], runs.at(i + 1)];
+        const { lastAt, overdue } = runs[i];
+        const next = runs.at(i + 1);
         const limit = (overdue?.habit ?? habit).silentAfterMs;
         // A pause that ends with a change is just what a door has, so it counts twice.
         if (next && next.from - lastAt > limit) {

@@ -67,7 +67,9 @@ function diskUse(
   );
   const figures = present * VALUE_BYTES + (values.length - present) * ABSENT_VALUE_BYTES;
   const topicCopies = time === undefined && items.length === 0 ? 2 : 3;
-  let [messages, table, rollup] = [0, 0, 0];
+  let messages = 0;
+  let table = 0;
+  let rollup = 0;
   for (const { topic, bytes, perSecond } of traffic) {
     const perDay = 86_400 * perSecond;
     messages += perDay;

@@ -46,8 +46,10 @@ const NAMEABLE = /^[^"\\[\]${\p{Cc}]+$/u;
 /** The keys of an OPC UA DataSetMessage that name its writer. A field's name is unique only there. */
 const WRITERS = ["DataSetWriterId", "DataSetWriterName"];
 
-/** The number of levels, and of items on each level, in which a list is looked for. */
-const [DEEPEST_LIST, MOST_SEARCHED] = [4, 8];
+/** The number of levels in which a list is looked for. */
+const DEEPEST_LIST = 4;
+/** The number of items on each level in which a list is looked for. */
+const MOST_SEARCHED = 8;
 
 export interface TagList {
   /** The route's `each`. */

@@ -212,7 +212,8 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     "seek-reader": {
       keys: ["channel", "reader", "to"],
       async run(body, done) {
-        const [channel, reader] = [textIn(body, "channel"), textIn(body, "reader")];
+        const channel = textIn(body, "channel");
+        const reader = textIn(body, "reader");
         await seekReader(broker, { channel, reader, to: positionIn(body) });
         done(1);
       },

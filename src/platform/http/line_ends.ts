@@ -5,7 +5,8 @@
  */
 import { Buffer } from "node:buffer";
 
-const [CR, LF] = [0x0d, 0x0a];
+const CR = 0x0d;
+const LF = 0x0a;
 const LINE_END = Buffer.of(CR, LF);
 
 /** The start of a line says all that is needed here. */

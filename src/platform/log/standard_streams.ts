@@ -3,7 +3,8 @@ import { fstatSync, writeSync } from "node:fs";
 import { Socket } from "node:net";
 import { LogOutput, type QueuedOutput, TerminalOutput } from "./output.ts";
 
-const [STDOUT, STDERR] = [1, 2];
+const STDOUT = 1;
+const STDERR = 2;
 
 /** The part of Deno's socket that its types leave out. */
 interface BlockingSocket {
@@ -20,7 +21,8 @@ let streams: StandardStreams | undefined;
 export function standardStreams(): StandardStreams {
   if (streams !== undefined) return streams;
   const stdout = outputOf(STDOUT);
-  const [out, error] = [fstatSync(STDOUT), fstatSync(STDERR)];
+  const out = fstatSync(STDOUT);
+  const error = fstatSync(STDERR);
   // One reader gets one queue, so that its lines stay whole and in order.
   const sameReader = out.ino !== 0 && out.ino === error.ino && out.dev === error.dev;
   streams = { stdout, stderr: sameReader ? stdout : outputOf(STDERR) };

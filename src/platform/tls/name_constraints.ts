@@ -115,7 +115,8 @@ function uri(text: string): ConstrainedName {
 
 /** A base that begins with a dot stands for the hosts below it, and any other for one host. */
 function isHostIn(host: string, base: string): boolean {
-  const [name, wanted] = [host.toLowerCase(), base.toLowerCase()];
+  const name = host.toLowerCase();
+  const wanted = base.toLowerCase();
   return wanted.startsWith(".") ? name.endsWith(wanted) : name === wanted;
 }
 

@@ -30,7 +30,8 @@ export function isProvedByHandshake({ der }: Certificate): boolean {
   };
   const isStrictExtension = (extension: DerValue) => {
     const parts = strictly(extension, SEQUENCE, 3);
-    const [id, value] = [parts[0], expect(parts.at(-1), OCTET_STRING)];
+    const id = parts[0];
+    const value = expect(parts.at(-1), OCTET_STRING);
     if (PARSED_EXTENSION.test(hex(id.from, id.to))) {
       expect(strictly(value, OCTET_STRING, 1)[0], SEQUENCE);
     }

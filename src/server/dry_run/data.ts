@@ -83,7 +83,8 @@ async function dryRun(
 ): Promise<void> {
   const { amqp, auth, ingest, limits } = configuration;
   const { name } = provider;
-  const [stores, place] = [storesOf(configuration, name), placeOf(provider)];
+  const stores = storesOf(configuration, name);
+  const place = placeOf(provider);
   // Another path to the same data counts too.
   const real = (path?: string) => realPath(path) ?? path;
   const ours = running && place &&

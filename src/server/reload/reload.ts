@@ -66,7 +66,8 @@ export async function reload(
     log.error("nothing was reloaded", { error: `${file} is empty` });
     return false;
   }
-  const [old, now] = [running.inForce.configuration, loading.configuration];
+  const old = running.inForce.configuration;
+  const now = loading.configuration;
   const heldTables = isDeepStrictEqual(old.ingest, now.ingest)
     ? undefined
     : await (await import("./dry_run.ts")).tablesToHold(old, now, log);

@@ -139,7 +139,8 @@ export class Services {
 
   *#ownProblems(): Iterable<Problem | Doubt> {
     const { features: { amqp, backups, bridges }, identities: { sources } } = this;
-    const [presence, alerts] = [this.#presence.service, this.#alerts.service];
+    const presence = this.#presence.service;
+    const alerts = this.#alerts.service;
     for (const service of [this.#certificates, sources, backups, presence, alerts, bridges, amqp]) {
       yield* service?.problems() ?? [];
     }
@@ -215,7 +216,8 @@ export class Services {
       timers: this.context.timers,
       extensions: () => {
         const { ingest, bridges } = features;
-        const [presence, alerts] = [this.#presence.service, this.#alerts.service];
+        const presence = this.#presence.service;
+        const alerts = this.#alerts.service;
         return [sources, amqp, http, ingest, bridges, backups, presence, alerts, certificates]
           .flatMap((service) => service?.families ?? []);
       },

@@ -49,7 +49,9 @@ export class DatabaseChannels implements ChannelData {
       name,
     );
     if (row === undefined) return undefined;
-    const [kind, floor, next] = [row[0] as StoreKind, Number(row[1]), Number(row[2])];
+    const kind = row[0] as StoreKind;
+    const floor = Number(row[1]);
+    const next = Number(row[2]);
     if (Object.hasOwn(MESSAGE_TABLE, kind) && floor >= 1 && floor <= next) {
       return { name, kind, floor, next };
     }
@@ -115,7 +117,8 @@ export class DatabaseChannels implements ChannelData {
     const gone = (offset: Offset) => this.#missing(name, offset, offset + 1);
     for await (const [from, end] of this.#stretches(name, selection)) {
       const rows = await table.page(name, from, end);
-      let [start, expected] = [0, from];
+      let start = 0;
+      let expected = from;
       for (let at = 0; at <= rows.length; at++) {
         const found = rows[at]?.[0] ?? end;
         if (found > expected || at === rows.length) {
@@ -146,9 +149,11 @@ export class DatabaseChannels implements ChannelData {
       else for (const each of literals!) segment.mark(each, at - first, marks);
       marks.fill(0, end - first);
       for (let start = marks.indexOf(1); start >= 0;) {
-        let [last, next] = [start, start];
+        let last = start;
+        let next = start;
         while (next >= 0 && next - last <= NEAR_RECORDS && next - start < PAGE_ROWS) {
-          [last, next] = [next, marks.indexOf(1, next + 1)];
+          last = next;
+          next = marks.indexOf(1, next + 1);
         }
         yield [first + start, first + last + 1];
         start = next;

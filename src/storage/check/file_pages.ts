@@ -19,7 +19,10 @@ const LOCK_BYTE = 2 ** 30;
 const FILE_HEADER = { bytes: 100, reservedAt: 20, freeListAt: 32, freeCountAt: 36, vacuumAt: 52 };
 
 /** What a page is. A reference to a root allows both kinds of tree. */
-const [TABLE, INDEX, OVERFLOW, UNUSED] = [1, 2, 4, 8];
+const TABLE = 1;
+const INDEX = 2;
+const OVERFLOW = 4;
+const UNUSED = 8;
 
 /** The bit of a type byte that marks a leaf. Without it, 5 is a table and 2 is an index. */
 const LEAF = 8;
@@ -141,7 +144,8 @@ class FilePages {
     if (!isLeaf) this.#refer(view.getUint32(header + 8), kind);
     const pointers = header + (isLeaf ? 8 : 12);
     const pointersEnd = pointers + 2 * view.getUint16(header + 3);
-    const [content, end] = [start + (view.getUint16(header + 5) || 65_536), start + this.#usable];
+    const content = start + (view.getUint16(header + 5) || 65_536);
+    const end = start + this.#usable;
     if (pointersEnd > content || content > end) this.#fail("has a wrong header");
     // The cells, the free blocks and the fragments between them fill the content area exactly.
     let filled = view.getUint8(header + 7);

@@ -48,4 +48,5 @@ export type TableRead =
   | { readonly op: "rollupState"; readonly rollup: string };
 
 /** The bits of a packed row's `extra`, which stand for the fields of an `IngestRow`. */
-export const [CONTINUES, IS_DOCUMENT] = [1, 2];
+export const CONTINUES = 1;
+export const IS_DOCUMENT = 2;

@@ -164,7 +164,8 @@ function openNewest(path: string, report: TableReport): DatabaseSync {
   try {
     const file = openToInspect(path);
     const fault = schemaFault(file) ?? partFault(file, AMQP_TABLES);
-    const [version, amqp] = [schemaVersion(file), partVersion(file, AMQP_TABLES) || Infinity];
+    const version = schemaVersion(file);
+    const amqp = partVersion(file, AMQP_TABLES) || Infinity;
     if (
       fault === undefined && version === SCHEMA_VERSION &&
       amqp >= versionAfter(1, AMQP_TABLES.steps)

@@ -52,7 +52,9 @@ export async function transfer(
   target: StorageImport,
   { into, report, failure, isDiskFailure, leavesData = false }: TransferOptions,
 ): Promise<MigrationOutcome> {
-  let [moved, failed, sessions] = [0, 0, false];
+  let moved = 0;
+  let failed = 0;
+  let sessions = false;
   const skip = (name: string, error: unknown) => {
     failed++;
     report.failed(

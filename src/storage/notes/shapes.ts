@@ -50,7 +50,8 @@ export function fields<R extends FieldShapes, O extends FieldShapes = Record<nev
   required: R,
   optional = {} as O,
 ): JsonShape<ShapedFields<R> & Partial<ShapedFields<O>>> {
-  const [always, sometimes] = [Object.entries(required), Object.entries(optional)];
+  const always = Object.entries(required);
+  const sometimes = Object.entries(optional);
   return (value): value is ShapedFields<R> & Partial<ShapedFields<O>> => {
     if (!isObject(value) || !always.every(([name, shape]) => shape(value[name]))) return false;
     const unknown = Object.keys(value).filter((name) => !(name in required || name in optional));

@@ -84,7 +84,8 @@ export class NoteStore<T> {
       const page = await scan.next(pageNotes, PAGE_BYTES).catch((error) => {
         if (hasFailed || !(error instanceof StorageFailure)) throw error;
         // A scan that has failed may have passed notes that it did not return.
-        [scan, hasFailed] = [begin(), true];
+        scan = begin();
+        hasFailed = true;
       });
       if (page?.length === 0) return;
       for (const record of page ?? []) {

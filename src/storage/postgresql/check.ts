@@ -278,7 +278,8 @@ async function checkChannel(
   const select =
     `SELECT "offset", topic, timestamp, message_id, headers, props, length(payload), size
     FROM ${TABLE_OF_KIND[channel.kind]} WHERE channel = $1 ORDER BY 1`;
-  let [entries, bytes] = [0, 0];
+  let entries = 0;
+  let bytes = 0;
   for await (const rows of piecesOf(runner, SEGMENT_RECORDS, select, name)) {
     report.progress(`channel ${name}, ${entries += rows.length} entries so far`);
     for (const [offset, topic, , messageId, headers, props, byteLength, size] of rows) {

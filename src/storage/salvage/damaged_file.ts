@@ -77,7 +77,8 @@ export class DamagedFile {
 
   /** Yields each frame of the write-ahead log, valid or not. It begins with its page's number. */
   *frames(suffix = "-wal"): Generator<Buffer> {
-    const [log, length] = [this.source + suffix, FRAME.headerBytes + this.pageSize];
+    const log = this.source + suffix;
+    const length = FRAME.headerBytes + this.pageSize;
     for (let at = LOG.headerBytes; at < sizeOf(log); at += length) yield bytesAt(log, at, length);
   }
 

@@ -74,7 +74,8 @@ function needsOf(salvaging: Salvaging, { channel, count, offsets }: ChannelLoss)
 }
 
 function nameOf(reader: string): string {
-  const [client, group] = [clientOfReader(reader), groupOfReader(reader)];
+  const client = clientOfReader(reader);
+  const group = groupOfReader(reader);
   if (client !== undefined) return `client ${client}`;
   return group !== undefined ? `group ${group}` : reader.split(" ")[0].replace(":", " ");
 }
@@ -131,7 +132,8 @@ function lostCounter(lost: ChannelLoss["offsets"]): (claims: readonly OffsetClai
   const before = [0];
   for (const [first, last] of lost) before.push(before.at(-1)! + last + 1 - first);
   const lostBelow = (offset: Offset) => {
-    let [low, high] = [0, lost.length];
+    let low = 0;
+    let high = lost.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (lost[middle][1] < offset) low = middle + 1;
@@ -140,7 +142,8 @@ function lostCounter(lost: ChannelLoss["offsets"]): (claims: readonly OffsetClai
     return before[low] + (low < lost.length ? Math.max(0, offset - lost[low][0]) : 0);
   };
   return (claims) => {
-    let [count, end] = [0, 0];
+    let count = 0;
+    let end = 0;
     for (const [from, to] of claims.map(({ span }) => span).sort(([a], [b]) => a - b)) {
       if (to <= Math.max(from, end)) continue;
       count += lostBelow(to) - lostBelow(Math.max(from, end));

@@ -71,7 +71,8 @@ export async function salvage(
 }
 
 function counting(progress: CopyProgress, total: number): (bytes: number) => void {
-  let [done, reported] = [0, 0];
+  let done = 0;
+  let reported = 0;
   return (bytes) => {
     done += bytes;
     if (done - reported < STEP_BYTES) return;

@@ -55,7 +55,8 @@ export class ChannelFile implements Disposable {
       this.#end = size - CHECKSUM_BYTES;
       if (!onlyCounts) checkSum(this.#checksum(), this.#bytes(this.#end, size));
       const { header, format } = readHeader(beginning, FileKind.Channels);
-      [this.writtenAt, this.#format] = [header.writtenAt, format];
+      this.writtenAt = header.writtenAt;
+      this.#format = format;
       this.channels = this.#list((isLast) => this.#channel(onlyCounts && isLast));
     } catch (error) {
       this.#file.close();
@@ -108,7 +109,8 @@ export class ChannelFile implements Disposable {
     const records = this.#next((from) => from.u32());
     const blocks: SnapshotBlock[] = [];
     let times: [Nanoseconds, Nanoseconds] | undefined;
-    let [bytes, inBlock] = [0, 0];
+    let bytes = 0;
+    let inBlock = 0;
     for (let count = 0; count < records; count++) {
       const start = this.#at;
       const { offset, message } = this.#next(kind === "queue" ? decodeJob : decodeRecord);
@@ -121,7 +123,8 @@ export class ChannelFile implements Disposable {
         blocks.push(block = { start, end: start, first: offset, last: offset, newest: time });
         inBlock = 0;
       }
-      [block.end, block.last] = [this.#at, offset];
+      block.end = this.#at;
+      block.last = offset;
       if (time > block.newest) block.newest = time;
       bytes += recordSize(message);
       if (time === 0n) continue;

@@ -44,7 +44,8 @@ function hasAdoptedLog(path: string): boolean {
 /** A copy can keep its source's `mtime`, and the runtime gives `ctime` only in whole seconds. */
 function lastChangeOf(path: string): number {
   const { ctime, mtime } = Deno.statSync(path);
-  const [second, written] = [Number(ctime), Number(mtime)];
+  const second = Number(ctime);
+  const written = Number(mtime);
   return written >= second ? written : second + 1_000;
 }
 

@@ -105,7 +105,8 @@ interface LogFrame {
 
 function* framesOf(log: Deno.FsFile, skipped: number): Generator<LogFrame> {
   const start = bytesOf(log, 0, LOG.headerBytes);
-  const [length, { size }] = [frameBytesOf(start), log.statSync()];
+  const length = frameBytesOf(start);
+  const { size } = log.statSync();
   if (length < PAGE_BYTES.least || length > FRAME.headerBytes + PAGE_BYTES.most) return;
   for (let at = LOG.headerBytes + skipped * length; at + length <= size; at += length) {
     const header = bytesOf(log, at, FRAME.headerBytes);

@@ -99,7 +99,8 @@ export class SqliteStoredData implements StoredData {
   }
 
   dryRun(request: OpeningRequest): Promise<void> {
-    const [file, filePath] = [this.#database, this.#path];
+    const file = this.#database;
+    const filePath = this.#path;
     const say = () => {};
     const isNew = isEmpty(file);
     using copy = new DatabaseSync(":memory:");

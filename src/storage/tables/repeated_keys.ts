@@ -1,7 +1,8 @@
 /** Finds keys that occur twice in one JSON object. `JSON.parse` silently keeps the last value. */
 import { endOfString } from "./spellings.ts";
 
-const [SPACE, QUOTE] = [0x20, 0x22];
+const SPACE = 0x20;
+const QUOTE = 0x22;
 
 /** `doc` must be valid JSON, and `parsed` is its value. */
 export function repeatsKey(doc: string, parsed: unknown): boolean {

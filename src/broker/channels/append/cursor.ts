@@ -182,7 +182,9 @@ export class AppendCursor {
    */
   async fetch(records = READ_RECORDS): Promise<void> {
     const { store, end } = this.channel;
-    const [from, epoch, filters] = [this.#at, this.#epoch, this.filters()?.concat(ERASED_TOPIC)];
+    const from = this.#at;
+    const epoch = this.#epoch;
+    const filters = this.filters()?.concat(ERASED_TOPIC);
     const page = await readAhead.take({ store, from, filters, records, bytes: READ_BYTES });
     if (this.#at !== from || this.#epoch !== epoch) return readAhead.release(page);
     this.#leavePage();

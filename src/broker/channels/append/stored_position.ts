@@ -113,7 +113,8 @@ export class StoredPosition implements Flushable {
     const { options } = this;
     if (this.#closed) this.#unwritten = 0;
     if (this.#closed || options.writable?.() === false) return;
-    const [standing, forced] = [options.current(), this.#forced];
+    const standing = options.current();
+    const forced = this.#forced;
     this.#unwritten = 0;
     this.#forced = false;
     if (!forced && sameStanding(standing, this.#stored)) return;

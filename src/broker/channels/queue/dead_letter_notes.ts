@@ -37,7 +37,8 @@ export class DeadLetterNotes {
     usesReserve = false,
   ): Promise<void> {
     const rows = (["closed", "purged"] as const).flatMap((list) => {
-      const [notes, ranges] = [new NoteStore(this.provider, KINDS[list]), lists[list]];
+      const notes = new NoteStore(this.provider, KINDS[list]);
+      const ranges = lists[list];
       return ranges ? { ...notes.row(`${list}/${this.log.channel}`, ranges), usesReserve } : [];
     });
     const stored = storeRows(this.provider, [...jobs, ...rows]);

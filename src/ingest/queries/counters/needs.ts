@@ -46,7 +46,8 @@ function needForZeros(
 
 /** Returns the largest rise to a reading that is too far from any fall to be an outlier. */
 function largestSureStep(readings: readonly CounterReading[]): number {
-  let [largest, nextTop] = [0, Infinity];
+  let largest = 0;
+  let nextTop = Infinity;
   for (let i = readings.length - 1; i > 0; i--) {
     if (isTop(readings, i)) nextTop = i;
     if (readings[i].zeros > 0 || nextTop - i < LONGEST_OUTLIER) continue;

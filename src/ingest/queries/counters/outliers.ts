@@ -18,7 +18,8 @@ export const LONGEST_OUTLIER = 3;
  * A reading this many times above what the counter otherwise reaches is wild. A counter gets more
  * room if its kind is unknown or it is read seldom, since one reading may then be a day of heavy rain.
  */
-const [WILD_FACTOR, CAUTIOUS_WILD_FACTOR] = [10, 100];
+const WILD_FACTOR = 10;
+const CAUTIOUS_WILD_FACTOR = 100;
 
 /** A resetting counter that falls below this share of its value is as good as back at zero. */
 const NEAR_ZERO_SHARE = 0.1;

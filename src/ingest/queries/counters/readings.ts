@@ -12,7 +12,8 @@ export const JUMP_SHARE = 0.25;
 export const MOST_JUMPED_STEPS = 100;
 
 /** After a dropout, a counter is usually between these shares of its former value. */
-const [LEAST_RESUMED, MOST_RESUMED] = [0.99, 1.25];
+const LEAST_RESUMED = 0.99;
+const MOST_RESUMED = 1.25;
 
 /** The days of a daily counter that is read seldom may rise a few times in a row by chance. */
 const FEWEST_RISES = 5;
@@ -100,7 +101,8 @@ export function without(
   isUnwanted: (reading: CounterReading, index: number) => boolean,
 ): CounterReading[] {
   const kept: CounterReading[] = [];
-  let [zeros, since] = [0, Infinity];
+  let zeros = 0;
+  let since = Infinity;
   readings.forEach((reading, index) => {
     if (!isUnwanted(reading, index)) {
       kept.push(zeros === 0 ? reading : { ...reading, zeros: zeros + reading.zeros, since });

@@ -18,7 +18,8 @@ export function trustedReadings(
   if (extremes === 0 || extremes > readings.length / 2) return readings;
   // Otherwise an extreme may be a wild value, unless it lies between its neighbours.
   return without(readings, ({ value, isExtreme }, i) => {
-    const [before, after] = [readings[i - 1]?.value ?? value, readings[i + 1]?.value];
+    const before = readings[i - 1]?.value ?? value;
+    const after = readings[i + 1]?.value;
     const isRising = before <= value &&
       (after === undefined ? value <= 2 * before : value <= after);
     return isExtreme && !isRising;
@@ -28,7 +29,8 @@ export function trustedReadings(
 /** Yields each reading that goes on where the counter was, after a zero that only a minimum shows. */
 export function* hiddenDropouts(readings: readonly CounterReading[]): Generator<CounterReading> {
   let before: CounterReading | undefined;
-  let [hasHiddenZero, hasZeros] = [false, false];
+  let hasHiddenZero = false;
+  let hasZeros = false;
   for (const reading of readings) {
     hasHiddenZero ||= reading.isAfterHiddenZero;
     hasZeros ||= reading.zeros > 0;

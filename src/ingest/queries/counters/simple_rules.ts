@@ -31,7 +31,8 @@ export function simpleUses(readings: readonly CounterReading[]): (SimpleUses | u
     return isExtreme ? undefined : values.push(value) - 1;
   });
   if (readings.at(-1)?.isBeforeZeros) values.push(0);
-  const [byFalls, bySteps] = [usesByFalls(values), usesBySteps(values)];
+  const byFalls = usesByFalls(values);
+  const bySteps = usesBySteps(values);
   return indexes.map((index, i) =>
     index === undefined || readings[i - 1]?.isExtreme
       ? undefined
@@ -93,7 +94,8 @@ function usesBySteps(values: readonly number[]): number[] {
 
   samples.forEach((sample, i) => {
     const { index, value, zeros } = sample;
-    const [next, later] = [samples.at(i + 1), samples.at(i + 2)];
+    const next = samples.at(i + 1);
+    const later = samples.at(i + 2);
     if (isSpike(sample, next, later)) return;
     const isDropout = zeros === 1
       ? !hasFallen(base, value)

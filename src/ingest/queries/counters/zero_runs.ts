@@ -311,7 +311,8 @@ function hasTimeOfDay(from: number, to: number, time: number): boolean {
 
 /** @param restarts at least one, in the order of their times */
 function nearest(restarts: readonly CounterReading[], time: number): CounterReading {
-  let [low, high] = [0, restarts.length - 1];
+  let low = 0;
+  let high = restarts.length - 1;
   while (high - low > 1) {
     const middle = (low + high) >> 1;
     if (restarts[middle].since < time) low = middle;

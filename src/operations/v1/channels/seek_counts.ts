@@ -45,8 +45,11 @@ export async function countMove(
   const sent = new Set(inFlight);
   const start = Math.max(store.floor(), Math.min(to, standing.offset));
   const end = Math.min(store.next(), Math.max(to, done.at(-1)![1], (inFlight.at(-1) ?? 0) + 1));
-  const [pace, deadline] = [new Pace(clock), clock.monotonic() + SEARCH_MS];
-  let [repeated, skipped, read] = [0, 0, start];
+  const pace = new Pace(clock);
+  const deadline = clock.monotonic() + SEARCH_MS;
+  let repeated = 0;
+  let skipped = 0;
+  let read = start;
   for await (const { records, next } of pagesOf(store, start, end, filters)) {
     for (const { offset, message } of records) {
       if (!gets(message)) continue;

@@ -144,7 +144,8 @@ export async function sessionRows(
   });
   const sessions = [...broker.sessions.values()].values().map((session) => {
     const { clientId, user, link, subscriptions, outbox, lifetime } = session;
-    const [waiting, behind] = [queuedFor(session), behindOf.get(session) ?? 0];
+    const waiting = queuedFor(session);
+    const behind = behindOf.get(session) ?? 0;
     const slow = behind > FAR_BEHIND || isClogged(session, broker);
     return {
       client_id: clientId,

@@ -81,7 +81,8 @@ export abstract class DatabaseRecordStore implements RecordStore, StateHolder {
     );
     const whole: (StoredRecord | undefined)[] = [...records];
     leftOut.forEach((at, i) => {
-      const [{ offset, message }, payload] = [records[at], payloads[i]];
+      const { offset, message } = records[at];
+      const payload = payloads[i];
       whole[at] = payload && { offset, message: { ...message, payload } };
     });
     return whole;

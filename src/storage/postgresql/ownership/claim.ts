@@ -126,7 +126,8 @@ export const AT_ONCE: LockWaitOptions = {
 export async function takeLock(session: Runner, options: LockWaitOptions): Promise<SchemaLease> {
   const { signal, alive } = options;
   const silence = new OwnerSilence(options);
-  let [announced, preparedAt] = [false, -Infinity];
+  let announced = false;
+  let preparedAt = -Infinity;
   for (;; await sleep(LOOK_EVERY_MS, undefined, { signal })) {
     // The owner cannot send a heartbeat while the database accepts no writes. So a write must
     // succeed before the owner counts as silent. A slow write restarts the measurement.

@@ -62,7 +62,8 @@ export class OwnerSilence {
     // A heartbeat from before a pause can arrive just after it, though its sender must reconnect.
     if (renewed && now - this.#resumedAt > this.#leaseMs / 2) this.#interrupted = false;
     if (paused) this.#interrupted = true;
-    [this.#seen, this.#seenAt] = [state, now];
+    this.#seen = state;
+    this.#seenAt = now;
     return renewed;
   }
 }

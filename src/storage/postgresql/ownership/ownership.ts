@@ -341,7 +341,9 @@ export class Ownership {
       ]);
       if (!locked) throw new Error("another session holds the owner's lock");
       if (this.ended !== undefined) throw this.ended;
-      [this.session, this.pid, this.#outage] = [session, pid, undefined];
+      this.session = session;
+      this.pid = pid;
+      this.#outage = undefined;
     } catch (error) {
       await session.close();
       throw error;

@@ -137,7 +137,8 @@ export function createRollup(table: IngestTable, rollup: Rollup): Statement[] {
 
 function createRollupTable(table: IngestTable, rollup: Rollup): Statement[] {
   const { by, values } = rollup;
-  const [wide, stored] = [isWide(rollup), tableOfRollup(rollup)];
+  const wide = isWide(rollup);
+  const stored = tableOfRollup(rollup);
   const figures = wide
     ? arraysOf(rollup).map(({ array }) => `${array} float8[]`)
     : columnsOfValues(values);

@@ -102,7 +102,8 @@ export function scanSelect(
   indexed: readonly string[] | undefined,
   levels: ChosenLevels,
 ): Statement {
-  const [table, time] = [quoted(scan.table), quoted(scan.time)];
+  const table = quoted(scan.table);
+  const time = quoted(scan.time);
   const where = new PostgresqlWhere().add(`${time} IS NOT NULL`).compare(scan.time, ">=", scan.from)
     .compare(scan.time, "<", scan.to).conditions(scan.conditions).matching(scan.filter);
   const topics = `${indexed}` === "_topic" ? scan.among.get("_topic") : undefined;

@@ -175,7 +175,8 @@ export class PostgresqlIngest implements IngestStore, Runner {
   async #selectOf(scan: IngestScan, maintenance: TableMaintenance | undefined): Promise<Statement> {
     if (maintenance === undefined) return scanSelect(scan, () => false, undefined, []);
     const { table, indexes } = maintenance;
-    const [types, columns] = [typesOf(table), columnsOf(table)];
+    const types = typesOf(table);
+    const columns = columnsOf(table);
     const isText = (column: string) => types.get(column) === "TEXT";
     let keys = newestKeys(scan, isText, indexes);
     const levels = newestLevels(scan, columns);

@@ -176,7 +176,9 @@ function deleteQueue(condition: string): string {
 function settle({ queues, seqs, fates, copies }: AmqpSettlement): Statement[] {
   const alike = Map.groupBy(queues.keys(), (i) => `${queues[i]} ${fates[i]}`);
   const statements = [...alike.values()].map((places): Statement => {
-    const [queue, fate, some] = [queues[places[0]], fates[places[0]], places.map((i) => seqs[i])];
+    const queue = queues[places[0]];
+    const fate = fates[places[0]];
+    const some = places.map((i) => seqs[i]);
     if (fate === REMOVED) return deleteCopies(queue, some);
     if (fate !== DROPPED) {
       return [

@@ -42,7 +42,8 @@ function removal(
   condition: string,
   ...values: Value[]
 ): Required<Pick<Plan, "statements" | "stores" | "value">> {
-  const [table, counters] = [TABLE_OF_KIND[kind], COUNTED[kind]];
+  const table = TABLE_OF_KIND[kind];
+  const counters = COUNTED[kind];
   const sums = "FROM (SELECT count(*), coalesce(sum(size), 0) FROM gone) AS sums (removed, freed)";
   const statements: Statement[] = [[
     `WITH gone AS (DELETE FROM ${table} WHERE ${condition} RETURNING size)

@@ -177,7 +177,8 @@ function guessWithLevels(
   declared: readonly Column[],
   guess: (scan: IngestScan) => ScanPlan,
 ): ScanPlan {
-  const [own, levels] = [guess(scan), newestLevels(scan, declared)];
+  const own = guess(scan);
+  const levels = newestLevels(scan, declared);
   if (levels.length === 0) return own;
   if (own.newestOnly && levels.every((name) => own.leading.includes(name))) return own;
   const byTopic = guess(newestByTopic(scan, levels));

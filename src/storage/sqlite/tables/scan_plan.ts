@@ -78,7 +78,8 @@ export function planOf(
   for (const { name: index, columns, lastDescending } of indexes) {
     const covering = needed.every((column) => columns.includes(column));
     const perRow = covering ? 1 : COST_OF_A_DOCUMENT;
-    let [strands, rows] = [1, ROWS];
+    let strands = 1;
+    let rows = ROWS;
     for (const [depth, along] of [...columns, "_id"].entries()) {
       const leading = columns.slice(0, depth);
       const newestOnly = along === time && newestBy !== undefined &&
@@ -92,7 +93,8 @@ export function planOf(
       const cost = strands * COST_OF_A_STRAND + read * perRow * counting;
       const trailing = [...columns.slice(depth + 1), "_id"];
       if (cost < least && depth >= lastDescending) {
-        [least, best] = [cost, { index, leading, along, trailing, newestOnly, covering }];
+        least = cost;
+        best = { index, leading, along, trailing, newestOnly, covering };
       }
       // The columns behind a time are measurements, with too many values to take one after another.
       if (early && leading.includes(placed!.name)) break;

@@ -47,7 +47,8 @@ export class LogGaps {
       this.database,
       "SELECT floor, next, bytes FROM channels WHERE name = ?",
     ).get(channel) as Record<string, number>;
-    const [first, end] = [Math.max(Math.ceil(expected), floor), Math.min(found, next)];
+    const first = Math.max(Math.ceil(expected), floor);
+    const end = Math.min(found, next);
     if (first >= end) return;
     if (ownGapsOf(channel) === "behind readers") {
       const sent = cached(this.database, FURTHEST_READER).get(channel)!.offset as Offset;

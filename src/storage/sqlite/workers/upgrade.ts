@@ -121,7 +121,8 @@ export function partVersion(database: DatabaseSync, { name, knownBy }: SchemaPar
 
 /** Returns an error text if the version is too new for this broker, or else undefined. */
 export function partFault(database: DatabaseSync, part: SchemaPart): string | undefined {
-  const [found, newest] = [partVersion(database, part), versionAfter(1, part.steps)];
+  const found = partVersion(database, part);
+  const newest = versionAfter(1, part.steps);
   if (found <= newest) return undefined;
   return `its ${part.name} tables are of version ${found}, which a newer saguin wrote; ` +
     `this broker reads them up to version ${newest}`;

@@ -10,7 +10,8 @@ import { nameOfWill, willPasses } from "../../checksums/sessions.ts";
 import { BrokenInvariant } from "../../damage.ts";
 import { cached, iterate } from "../statements.ts";
 
-const [WILL, WILL_DUE] = [4, 5];
+const WILL = 4;
+const WILL_DUE = 5;
 
 /** A session that has no stored read position is invalid, and is left out. */
 export function storedSessions(

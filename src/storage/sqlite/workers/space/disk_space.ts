@@ -162,7 +162,9 @@ export class DiskSpace {
    */
   recover(noSpace: boolean, share: ReserveShare): boolean {
     return this.#guarded(() => {
-      const [pages, free, starved] = [this.#publishPages, this.#free, this.starved];
+      const pages = this.#publishPages;
+      const free = this.#free;
+      const starved = this.starved;
       if (noSpace) this.#learnDenied();
       this.#measure();
       const worthwhile = noSpace || this.#growth() > 0 || this.#logIsOversized();
@@ -176,7 +178,8 @@ export class DiskSpace {
   }
 
   #moveReserveToLog(share: ReserveShare): boolean {
-    const [held, log] = [this.#reserve.bytes, sizeOf(this.filePath + "-wal")];
+    const held = this.#reserve.bytes;
+    const log = sizeOf(this.filePath + "-wal");
     // Publishes can reuse free pages only if the write-ahead log has some space, and a stop deletes
     // that log.
     const keptFromPublishes = log < SMALLEST_LOG_BYTES ? SMALLEST_RESERVE_BYTES : Infinity;

@@ -118,7 +118,8 @@ function withOwn(
   values: SQLInputValue[],
   { seq, exchange, routingKey, content, propertyBytes }: AmqpCopy,
 ): SQLInputValue[] {
-  const [props, body] = [content.subarray(0, propertyBytes), content.subarray(propertyBytes)];
+  const props = content.subarray(0, propertyBytes);
+  const body = content.subarray(propertyBytes);
   values.push(seq, amqpChecksum(seq, exchange, routingKey, props, body, null), props, body);
   return values;
 }

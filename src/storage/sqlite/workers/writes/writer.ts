@@ -319,7 +319,8 @@ export class SqliteWriter {
     const offsets = new Float64Array(rows.rows);
     const failures = new Map(notes.map((row) => [row, failure]));
     const publish = (from: number, to: number, attempts = 0): void => {
-      const [first, end] = [entries[from], entries[to]];
+      const first = entries[from];
+      const end = entries[to];
       try {
         this.#transactions.begin();
         this.#transactions.useReserve(full);
