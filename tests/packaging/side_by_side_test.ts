@@ -25,7 +25,7 @@ Deno.test("the test runner prints a line a file, failures in full, and one total
     assert.match(printed, /Error: why[^]*FAILED: bad_test\.ts/);
     assert.match(printed, /missing\.ts[^]*FAILED: broken_test\.ts/);
     assert.equal(printed.match(/^(ok|FAILED) \| /gm)?.length, 1);
-    assert.match(printed, /\nFAILED \| 3 passed \| 2 failed \(3 files, \d+ s, \d+ s busy\)\n$/);
+    assert.match(printed, /\nFAILED \| 3 passed \| 2 failed \(3 runs, \d+ s, \d+ s busy\)\n$/);
   } finally {
     Deno.removeSync(cwd, { recursive: true });
   }

@@ -28,13 +28,13 @@ import { assemble, loadOptions } from "./assembly.ts";
 import type { BrokerOptions } from "./broker_process.ts";
 import { Faults } from "./faults.ts";
 import type { ConnectOptions } from "./mqtt_bytes.ts";
+import { storageThread } from "./storage_threads.ts";
 import { StoreActivity } from "./store_activity.ts";
 import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
 import { openDatabase } from "./database.ts";
 
 const RUN = new URL("../../run/tests/", import.meta.url).pathname;
-const WORKER = new URL("../storage/sqlite/support/worker_entry.ts", import.meta.url);
 
 export type ProviderKind = "memory" | "sqlite";
 
@@ -101,7 +101,7 @@ export class House implements AsyncDisposable {
       timers: this.#storageTimers,
       log: this.log,
       revision: "0".repeat(40),
-      spawn: (name) => new Worker(WORKER, { type: "module", name }),
+      spawn: storageThread,
       types: { memory: MemoryProvider, sqlite: SqliteProvider },
       onFatal: (error) => {
         throw error;

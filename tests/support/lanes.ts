@@ -87,6 +87,6 @@ export async function runSideBySide(files: readonly TestFile[]): Promise<boolean
   const total = `${sum("passed")} passed | ${sum("failed")} failed`;
   const verdict = failedFiles.length === 0 ? "ok" : "FAILED";
   const time = `${secondsSince(from)} s, ${sum("busy").toFixed(0)} s busy`;
-  console.log(`${verdict} | ${total} (${results.length} files, ${time})`);
+  console.log(`${verdict} | ${total} (${results.length} runs, ${time})`);
   return failedFiles.length === 0;
 }

@@ -2,6 +2,7 @@ import { systemClock } from "../../../src/platform/time/clock.ts";
 import { LogfmtLog } from "../../../src/platform/log/log.ts";
 import { HeapTimers } from "../../../src/platform/time/timers.ts";
 import { SqliteProvider } from "../../../src/storage/sqlite/loop/provider.ts";
+import { storageThread } from "../../support/storage_threads.ts";
 import { type Bound, type Opened, STORES, type Subject } from "./subject.ts";
 
 function discard(): void {}
@@ -9,8 +10,6 @@ function discard(): void {}
 function thrown(error: unknown): void {
   throw error;
 }
-
-const ENTRY = new URL("./worker_entry.ts", import.meta.url).href;
 
 async function openSqlite(readConnections: number, bound?: Bound): Promise<Opened> {
   const directory = await Deno.makeTempDir({ prefix: "saguin-conformance-" });
@@ -29,7 +28,7 @@ async function openSqlite(readConnections: number, bound?: Bound): Promise<Opene
       timers,
       log: new LogfmtLog("broker", "error", systemClock, discard),
       revision: "0123456789abcdef",
-      spawn: (name) => new Worker(ENTRY, { type: "module", name }),
+      spawn: storageThread,
       onFatal: thrown,
     });
   const opened: Opened = {

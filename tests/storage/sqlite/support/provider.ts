@@ -19,6 +19,7 @@ import {
   SqliteProvider,
   type SqliteProviderOptions,
 } from "../../../../src/storage/sqlite/loop/provider.ts";
+import { storageThread } from "../../../support/storage_threads.ts";
 
 /** Lines a provider logged, for tests that read them. */
 export class RecordedLog implements Log {
@@ -40,9 +41,7 @@ export class RecordedLog implements Log {
   }
 }
 
-export function spawnStorageWorker(name: string): Worker {
-  return new Worker(new URL("./worker_entry.ts", import.meta.url), { type: "module", name });
-}
+export const spawnStorageWorker = storageThread;
 
 export interface TestProvider {
   readonly provider: SqliteProvider;

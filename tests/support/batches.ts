@@ -1,0 +1,54 @@
+/**
+ * Lets small test files share a process. A file that tests the source in its own process often takes
+ * longer to load that source than to test it.
+ */
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+/** More files would leave one batch running alone at the end. */
+const FILES_IN_A_BATCH = 8;
+const BROKERS_IN_THE_PROCESS = ["tests/support/house.ts", "tests/broker/rig.ts"];
+const EXECUTABLE = "tests/support/broker_process.ts";
+/** A file that uses or changes the state of the whole process needs a process of its own. */
+const PROCESS_WIDE = /memory\/account\.ts|Deno\.(chdir|env\.set|test\.(before|after))|prototype\./;
+const RELATIVE_IMPORT = /^(?:import|export|\}) (?!type ).*"(\.[^"]+\.ts)";$/gm;
+
+/** Returns the file and all files below tests/ that it imports, directly or not. */
+function loadedBy(path: string, found = new Set<string>()): Set<string> {
+  if (found.has(path) || !path.startsWith("tests/") || !existsSync(path)) return found;
+  found.add(path);
+  for (const [, target] of Deno.readTextFileSync(path).matchAll(RELATIVE_IMPORT)) {
+    loadedBy(join(dirname(path), target), found);
+  }
+  return found;
+}
+
+function mayShareAProcess(path: string): boolean {
+  if (path.startsWith("tests/interop/") || PROCESS_WIDE.test(Deno.readTextFileSync(path))) {
+    return false;
+  }
+  const loaded = loadedBy(path);
+  // A file that only starts the executable loads little, and would keep the others waiting.
+  return BROKERS_IN_THE_PROCESS.some((broker) => loaded.has(broker)) || !loaded.has(EXECUTABLE);
+}
+
+/** Returns the files of each process, in the given order. Only files of one folder share a process. */
+export function inBatches(paths: readonly string[]): string[][] {
+  const batches: string[][] = [];
+  const openByFolder = new Map<string, string[]>();
+  for (const path of paths) {
+    if (!mayShareAProcess(path)) {
+      batches.push([path]);
+      continue;
+    }
+    const folder = path.split("/", 2).join("/");
+    let batch = openByFolder.get(folder);
+    if (batch === undefined || batch.length === FILES_IN_A_BATCH) {
+      batch = [];
+      openByFolder.set(folder, batch);
+      batches.push(batch);
+    }
+    batch.push(path);
+  }
+  return batches;
+}
