@@ -336,8 +336,9 @@ Deno.test("05 7.4 position-lost: a reader that comes back to a floor above its p
     await publisher.expectPuback(packetId);
   }
   await house.time.pass(2_000);
-  await until("retention", () => house.broker.channels[0].store.floor() > 1);
-  const floor = house.broker.channels[0].store.floor();
+  // Retention deletes in steps, until two of the ten records are left.
+  const floor = 9;
+  await until("retention", () => house.broker.channels[0].store.floor() === floor);
   const { client, present } = await house.connect({ clientId: "r", ...DURABLE });
   assert.equal(present, false);
   const body = await ops.json("position-lost");
