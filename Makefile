@@ -1,9 +1,10 @@
 # saguin: everything a clone needs, from Node, npm and make alone.
 #
 #   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
-#   make test     unit, contract and wire tests; make test-long  kills, fuzzing and load
+#   make test     the logic of every folder; make test-long  kills, fuzzing, load and the executable
 #   make build    executables in dist/; make deb, make npm  packages
 #   make ci       what .ci/run calls: the STAGES below, each with its time
+#   make test-release   what CI leaves to a release: packages, benches and tests/release_tests.txt
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
 # nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes of
@@ -28,7 +29,13 @@ INTEROP_TESTS += $(filter-out $(INTEROP_TESTS),$(filter tests/interop/%,$(ALL_TE
 BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
 OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
 LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
-TESTS := $(filter-out $(LONG_TESTS),$(OWN_TESTS))
+# The tests of protocols wait longest, so they come first.
+QUICK_TESTS := $(filter-out $(LONG_TESTS),$(filter tests/amqp/% tests/wire/%,$(OWN_TESTS)))
+QUICK_TESTS += $(filter-out $(LONG_TESTS) $(QUICK_TESTS),$(OWN_TESTS))
+TESTS := $(QUICK_TESTS)
+# CI and `test-release` divide these files between them.
+WITH_EXECUTABLE := $(INTEROP_TESTS) $(LONG_TESTS) $(QUICK_TESTS)
+RELEASE_TESTS := $(filter $(shell grep '^t' tests/release_tests.txt),$(WITH_EXECUTABLE))
 CAMPAIGNS = $(shell grep -lE 'support/campaign\.ts|\bseeded."' $(OWN_TESTS) $(INTEROP_TESTS))
 BENCHES := $(wildcard bench/*.ts)
 TYPED = main.ts worker.ts $(shell find src packaging -name '*.ts')
@@ -51,7 +58,7 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 
 .PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
-	ci check-and-build other-interop built-and-benches clean dependencies
+	ci check-and-build test-release release-files built-and-benches clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -180,17 +187,17 @@ smoke: dependencies
 first-hour: peers
 	$(MAKE) test TESTS=$(FIRST_HOUR) $(EXECUTABLE)
 
-# The tests of databases, `first-hour`, `test-long` and `test` in one run, with the executable that `build`
-# made, which starts in half the time. If there is none they run from source.
+# The tests of CI in one run, with the executable that `build` made, which starts in half the time.
+# If there is none they run from source.
 # The variable is the service's, for a compiled executable; a portable one drops it and sets its own.
 EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 \
 	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin SAGUIN_CACHE=$(CURDIR)/.packaging/cache
 IF_BUILT = $(if $(wildcard $(BUILT)-$(HOST)/saguin),$(EXECUTABLE))
 test-executable: bin/saguin peers
-	@$(IF_BUILT) $(SIDE_BY_SIDE) $(DATABASE_TESTS) $(FIRST_HOUR) $(LONG_TESTS) $(TESTS)
+	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
-other-interop: bin/saguin peers
-	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(DATABASE_TESTS) $(FIRST_HOUR),$(INTEROP_TESTS))
+release-files: bin/saguin peers
+	@$(IF_BUILT) $(SIDE_BY_SIDE) $(RELEASE_TESTS)
 
 # `compat` with that executable, without the files that today's tests still contain.
 compat-executable:
@@ -204,13 +211,13 @@ release-check: dependencies
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
 release: peers deb npm
-	$(MAKE) test test-long $(EXECUTABLE)
+	$(MAKE) test-executable release-files $(EXECUTABLE)
 	$(MAKE) compat ARGS=tests/ $(EXECUTABLE)
-	$(MAKE) test-built DOWNLOADS=
+	$(MAKE) built-and-benches
 	cd dist && sha256sum --check checksums.txt
 
 # A stage that fails does not stop the next ones.
-STAGES := check-and-build test-executable other-interop compat-executable built-and-benches
+STAGES := check-and-build test-executable compat-executable smoke
 ci:
 	@times=; failed=; for stage in $(STAGES); do \
 	  from=$$(date +%s); \
@@ -218,11 +225,15 @@ ci:
 	  times="$${times}stage $$stage took $$(($$(date +%s) - from)) s\n"; \
 	done; printf "$$times"; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
+# What CI leaves out, except for the older releases' tests.
+test-release:
+	@$(MAKE) --no-print-directory ci STAGES='small-debian release-files built-and-benches'
+
 # In these two stages each part mostly uses one core, so the parts run side by side. The tools
 # are installed first, because apt takes one caller at a time.
 check-and-build: bin/saguin
-	packaging/tools.sh $(subst $(comma), ,$(LINUX)) deb test
-	$(MAKE) --jobs=4 --output-sync=recurse check peers deb npm .packaging/debian.tar
+	packaging/tools.sh $(HOST) test
+	$(MAKE) --jobs=3 --output-sync=recurse check peers build TARGETS=$(HOST)
 
 built-and-benches:
 	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built DOWNLOADS=

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Fails when a test file is on no command line of the targets that CI runs, or when a file declares tests
-# under a name that no target looks for and nothing imports it.
+# Fails when a test file is on no command line of the targets that CI and a release run, or when a file
+# declares tests under a name that no target looks for and nothing imports it.
 set -eu
 
-plan=$(MAKEFLAGS='' make --dry-run test-executable other-interop test-built | grep ' test ')
+plan=$(MAKEFLAGS='' make --dry-run test-executable release-files test-built | grep ' test ')
 status=0
 for file in $(find bench packaging src tests -name '*_test.ts'); do
   case "$plan" in

@@ -1,102 +1,19 @@
 /** Gateways and centres lose pages of their databases, and the bridges go on without a double. */
 import assert from "node:assert/strict";
 import { runToEnd } from "../support/broker_process.ts";
-import { openDatabase, zeroPage } from "../support/database.ts";
+import { zeroPage } from "../support/database.ts";
 import { until } from "../support/wait.ts";
-import { WireClient } from "../support/wire.ts";
 import { backUp, healed, restore } from "./disks.ts";
 import { BadLink } from "./peers.ts";
-import { numbered, type Plan, publish, rule, Site, to } from "./sites.ts";
+import { forgetIds, payloadsAt, send, sql } from "./resuming.ts";
+import { type Plan, publish, rule, Site, to } from "./sites.ts";
 
-const SALVAGES = { providerKeys: "on_damage: salvage" };
 const RESEND = { resend_lost: true };
-
-function sql({ broker }: Site, query: string) {
-  using database = openDatabase(broker.database, { timeout: 10_000 });
-  return database.prepare(query).all().map((row) => Object.values(row));
-}
-
-const payloadsAt = (site: Site) =>
-  sql(site, "SELECT CAST(payload AS TEXT) FROM records WHERE channel = 'log' AND topic <> '$'")
-    .flat().sort();
-
-/** Publishes the readings with a window, and adds them to the ledger. */
-async function send(gateway: Site, ledger: string[], name: string, count: number) {
-  using client = await WireClient.connected(gateway.port, { clientId: "device" });
-  const payloads = numbered(count, (n) => `${name} ${ledger.length} ${n}`);
-  for (let at = 0; at < count; at += 200) {
-    const some = payloads.slice(at, at + 200);
-    for (const [n, payload] of some.entries()) {
-      await client.publish({ topic: `log/${n % 5}`, payload, qos: 1, packetId: n + 1 });
-    }
-    for (const _ of some) assert.ok(!((await client.expect("puback")).reasonCode >= 0x80));
-  }
-  ledger.push(...payloads);
-}
 
 async function problemsAt(site: Site): Promise<string> {
   const { problems } = JSON.parse(await site.get("/v1/operations/overview/status"));
   return problems.map(({ severity, text }) => `${severity} ${text}`).join("\n");
 }
-
-/** Makes a centre forget all ids, as other gateways' records would. */
-async function forgetIds(centre: Site) {
-  await centre.broker.kill();
-  sql(centre, "UPDATE records SET message_id = upper(message_id)");
-  await centre.broker.startAgain();
-}
-
-/** Returns the streams whose notes do not name exactly the records of the same commit. */
-function wrongNotes(centre: Site) {
-  return sql(
-    centre,
-    `SELECT noted, stored FROM (SELECT
-      (SELECT total((value ->> 1) - (value ->> 0)) FROM latest_values, json_each(CAST(payload AS TEXT), '$.has')
-        WHERE channel = '$bridge/progress') AS noted,
-      (SELECT next - 1 FROM channels WHERE name = 'log') AS stored) WHERE noted <> stored`,
-  );
-}
-
-Deno.test("D18.53 twenty gateways lose their positions, and a restarted centre doubles nothing", async () => {
-  await using centre = await Site.start();
-  await using stack = new AsyncDisposableStack();
-  const ledger: string[] = [];
-  const gateways: Site[] = [];
-  const inFours = async (work: (n: number) => Promise<unknown>) => {
-    for (let n = 0; n < 20; n += 4) await Promise.all([n, n + 1, n + 2, n + 3].map(work));
-  };
-  const lagging = [];
-  const watch = setInterval(() => lagging.push(...wrongNotes(centre)), 50);
-  await inFours(async (n) => {
-    const bridges = { up: to(centre, [rule("out", "log/#")], { client_id: `gateway${n}` }) };
-    const gateway = gateways[n] = stack.use(await Site.start({ ...SALVAGES, bridges }));
-    await send(gateway, ledger, `${n}`, 5_050);
-    await healed(gateway);
-    // The peer reports no version for these.
-    for (let lone = 0; lone < 3; lone++) {
-      await send(gateway, ledger, `${n}`, 1);
-      await healed(gateway);
-    }
-    await gateway.broker.kill();
-    sql(gateway, "PRAGMA wal_checkpoint(TRUNCATE)");
-    if (n % 4 === 0) zeroPage(gateway.broker.database, "positions");
-    else sql(gateway, "DELETE FROM positions");
-    if (n % 4 === 1) sql(gateway, "DELETE FROM latest_values");
-  }).finally(() => clearInterval(watch));
-  assert.deepEqual(lagging, []);
-
-  await forgetIds(centre);
-  await inFours(async (n) => {
-    const gateway = gateways[n];
-    await gateway.broker.startAgain();
-    await gateway.said(/has lost its position, and goes on where its peer is.*from=5054/);
-    await send(gateway, ledger, `${n}`, 5);
-    assert.equal((await healed(gateway)).sent, 5);
-    await gateway.broker.kill();
-  });
-  assert.ok(ledger.length > 100_000);
-  assert.deepEqual(payloadsAt(centre), ledger.sort());
-});
 
 Deno.test("D18.53 a restored gateway without a position sends the new records at old offsets", async () => {
   await using centre = await Site.start();
