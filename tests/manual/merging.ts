@@ -11,7 +11,7 @@ export const isMapping = (value: unknown): value is Mapping =>
 const NOT_MERGED = "a file of its own";
 
 /** A block is meant for that starting file alone if its paragraph says so. */
-const ONLY_FOR = /In the file of `(--[\w-]+)`/;
+const ONLY_FOR = /In the `saguin.yaml`\s+that `(--[\w-]+)` wrote/;
 
 /** A key or an item with this comment gives way to the one that the file has. */
 const OPTIONAL = "unless you have one";
