@@ -1,0 +1,170 @@
+/** What a gateway and a centre note of each other, and what they do when one of them loses data. */
+import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
+import { MINUTE, rulesOf, SECOND, type Sent, Server } from "../support/server.ts";
+import { until } from "../support/wait.ts";
+
+const CHANNELS = "log: {type: append}\nstate: {type: latest}";
+const OUT = { direction: "out", filter: "log/#", topic: "log/$#" };
+const SENT_NOTE =
+  "FROM latest_values WHERE channel = '$saguin/bridges' AND topic GLOB '*/log/sent'";
+
+const numbers = (from: number, to: number) =>
+  Array.from({ length: to - from + 1 }, (_, n) => `${from + n}`);
+
+async function pair(...topics: object[]) {
+  const centre = await Server.start({ channels: CHANNELS });
+  const up = { peer: `tcp://127.0.0.1:${centre.port}`, client_id: "gateway", topics };
+  const gateway = await Server.start({
+    channels: CHANNELS,
+    more: `bridges: ${JSON.stringify({ up })}`,
+  });
+  /** Returns the bridge's report once it has nothing left to send. */
+  const caughtUp = () =>
+    until("the bridge to catch up", async () => {
+      const [report] = (await gateway.answer("bridges")).bridges;
+      if (report.state !== "connected" || report.in_flight > 0) return false;
+      if (!report.healing && report.lag_records === 0) return report;
+      // The clock moves only while no record waits for its answer, so that none times out.
+      gateway.time.passAtOnce(100);
+    });
+  await caughtUp();
+  return {
+    centre,
+    gateway,
+    caughtUp,
+    async send(from: number, to: number) {
+      await gateway.publish(...numbers(from, to).map((n): Sent => [`log/${+n % 3}`, n]));
+      await caughtUp();
+    },
+    /** Stops both brokers for `work`, and starts them again. */
+    async whileStopped(work: () => void) {
+      await gateway.stop();
+      await centre.stop();
+      work();
+      await centre.start();
+      await gateway.start();
+    },
+    backUp: () => void centre.sql(`VACUUM INTO '${centre.place.directory}/backup'`),
+    restore: () => Deno.copyFileSync(`${centre.place.directory}/backup`, centre.place.database),
+    /** Records of different topics may overtake each other. */
+    atCentre: () => centre.payloads("log").sort((a, b) => +a - +b),
+    async [Symbol.asyncDispose]() {
+      await gateway[Symbol.asyncDispose]();
+      await centre[Symbol.asyncDispose]();
+    },
+  };
+}
+
+Deno.test("the note of what a gateway has sent", async (context) => {
+  await using sites = await pair({ ...OUT, resend_lost: true });
+  const { gateway } = sites;
+  const rule = rulesOf(context);
+  const restartedAfter = async (...statements: string[]) => {
+    await gateway.stop();
+    for (const statement of statements) gateway.sql(statement);
+    await gateway.start();
+  };
+
+  await rule("it follows the records, and an idle bridge does not write it", async () => {
+    const notes = gateway.broker.providers.get("store")!.latest("$saguin/bridges");
+    let writes = 0;
+    const rewrite = notes.rewrite!.bind(notes);
+    notes.rewrite = (...args) => {
+      writes++;
+      return rewrite(...args);
+    };
+    for (const last of [5, 10]) {
+      await sites.send(last - 4, last);
+      await until(`the note of ${last} records`, async () => {
+        await gateway.time.pass(SECOND);
+        return gateway.sql(`SELECT CAST(payload AS TEXT) ->> 'top' ${SENT_NOTE}`)[0] === last + 1;
+      });
+    }
+    assert.ok(writes > 0);
+
+    writes = 0;
+    await gateway.time.pass(10 * SECOND);
+    assert.equal(writes, 0);
+  });
+
+  await rule("D18.32 a restart is no loss", async () => {
+    await restartedAfter();
+    assert.equal((await sites.caughtUp()).sent, 0);
+    assert.deepEqual(await gateway.problems("bridge"), []);
+  });
+
+  await rule(
+    "D18.53 without it and its position, a rule sends only what the centre lacks",
+    async () => {
+      await restartedAfter("DELETE FROM positions", `DELETE ${SENT_NOTE}`);
+      await sites.send(11, 12);
+      assert.equal((await sites.caughtUp()).sent, 2);
+      assert.deepEqual(sites.atCentre(), numbers(1, 12));
+    },
+  );
+
+  await rule("a garbled one is a warning for 15 minutes, and nothing is sent again", async () => {
+    await restartedAfter(
+      "UPDATE latest_values SET payload = x'7b', checksum = NULL " +
+        `WHERE rowid IN (SELECT rowid ${SENT_NOTE})`,
+    );
+    assert.equal((await sites.caughtUp()).sent, 0);
+    const isShown = async () =>
+      /lost its note of what the peer has/.test(`${await gateway.problems("bridge")}`);
+    await gateway.time.leap(14 * MINUTE);
+    assert.ok(await isShown());
+    await gateway.time.leap(2 * MINUTE);
+    assert.ok(!await isShown());
+  });
+});
+
+Deno.test("D18.30 with resend_lost, a restored centre gets exactly what it lacks", async () => {
+  await using sites = await pair({ ...OUT, resend_lost: true });
+  await sites.send(1, 10);
+  sites.backUp();
+  await sites.send(11, 30);
+  await sites.whileStopped(sites.restore);
+  assert.equal((await sites.caughtUp()).sent, 20);
+  assert.deepEqual(sites.atCentre(), numbers(1, 30));
+});
+
+Deno.test("D18.31 without resend_lost, a problem names the seek, which sends only the lost records", async () => {
+  await using sites = await pair(OUT);
+  const { gateway } = sites;
+  await sites.send(1, 10);
+  sites.backUp();
+  await sites.send(11, 20);
+  await sites.whileStopped(sites.restore);
+  await sites.send(21, 25);
+  assert.deepEqual(sites.atCentre(), [...numbers(1, 10), ...numbers(21, 25)]);
+  const [problem] = await gateway.problems("bridge");
+  assert.match(problem, /^critical: The peer of bridge up has lost acknowledged records of log/);
+
+  assert.equal(await gateway.act("seek-bridge", JSON.parse(problem.match(/{.*}/)![0])), 200);
+  assert.equal((await sites.caughtUp()).sent, 5 + 10);
+  assert.deepEqual(sites.atCentre(), numbers(1, 25));
+});
+
+Deno.test("an empty centre gets all records and values again, and wipes no value", async () => {
+  await using sites = await pair({ ...OUT, resend_lost: true }, {
+    direction: "both",
+    filter: "state/#",
+  });
+  const { gateway, centre } = sites;
+  const VALUES =
+    "SELECT CAST(payload AS TEXT) FROM latest_values WHERE channel = 'state' ORDER BY 1";
+  const bothHaveAll = () =>
+    until("both values at both ends", async () => {
+      await sites.caughtUp();
+      return [gateway, centre].every((server) => `${server.sql(VALUES)}` === "north,south");
+    });
+  await sites.send(1, 5);
+  await gateway.publish(["state/a", "north"]);
+  await centre.publish(["state/b", "south"]);
+  await bothHaveAll();
+
+  await sites.whileStopped(() => rmSync(centre.place.database));
+  await bothHaveAll();
+  assert.deepEqual(sites.atCentre(), numbers(1, 5));
+});
