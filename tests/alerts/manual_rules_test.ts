@@ -1,7 +1,7 @@
 /** The examples of alerts.md, from a device's publish to the message, on a clock that the test moves. */
 import assert from "node:assert/strict";
 import { examples } from "../manual/pages.ts";
-import { HOUR, MINUTE, type Sent, Server } from "../support/server.ts";
+import { HOUR, MINUTE, SECOND, type Sent, Server } from "../support/server.ts";
 
 const BLOCKS = examples("rfcs/manual/alerts.md").filter(({ language }) => language === "yaml");
 const exampleWith = (text: string) => BLOCKS.find((block) => block.text.includes(text))!.text;
@@ -92,6 +92,26 @@ Deno.test("a wavering battery fires once, and is resolved a day after its last l
   assert.deepEqual(timeline(await site.told("battery")), [
     "1 zigbee2mqtt/door firing",
     "1444 zigbee2mqtt/door resolved",
+  ]);
+});
+
+Deno.test("a sensor is silent 25 hours after its last_seen came, however often its old state is sent again", async () => {
+  await using site = await siteWith(FIRST);
+  const seen = (name: string, ms: number): Sent => [
+    `zigbee2mqtt/${name}`,
+    { last_seen: new Date(site.began + ms).toISOString() },
+  ];
+  await site.at(0, seen("dead", 0), seen("alive", 0), ["zigbee2mqtt/undated", { battery: 50 }]);
+  await site.at(HOUR, seen("dead", 0), seen("alive", HOUR));
+  // The broker takes a longer jump for a stall, in which it could not have heard a device.
+  while (site.now < site.began + 25.4 * HOUR) {
+    site.time.begin(site.time.monotonic() + 4 * SECOND);
+    site.time.passAtOnce(0);
+  }
+  await site.at(25.5 * HOUR, seen("dead", 25.5 * HOUR));
+  assert.deepEqual(timeline(await site.told("silent")), [
+    "1500 zigbee2mqtt/dead firing",
+    "1530 zigbee2mqtt/dead resolved",
   ]);
 });
 

@@ -119,7 +119,7 @@ Deno.test("the note of what a gateway has sent", async (context) => {
   });
 });
 
-Deno.test("D18.30 with resend_lost, a restored centre gets exactly what it lacks", async () => {
+Deno.test("with resend_lost, a restored centre gets exactly what it lacks", async () => {
   await using sites = await pair({ ...OUT, resend_lost: true });
   await sites.send(1, 10);
   sites.backUp();
@@ -129,7 +129,7 @@ Deno.test("D18.30 with resend_lost, a restored centre gets exactly what it lacks
   assert.deepEqual(sites.atCentre(), numbers(1, 30));
 });
 
-Deno.test("D18.31 without resend_lost, a problem names the seek, which sends only the lost records", async () => {
+Deno.test("without resend_lost, a problem names the seek, which sends only the lost records", async () => {
   await using sites = await pair(OUT);
   const { gateway } = sites;
   await sites.send(1, 10);

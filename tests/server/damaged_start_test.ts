@@ -14,7 +14,7 @@ async function stopped(): Promise<Server> {
 
 const check = ({ file }: Server) => command("--check-config", file, "--strict");
 
-Deno.test("S290 by default a damaged file stops the start, and with salvage it is replaced and kept", async () => {
+Deno.test("by default a damaged file stops the start, and with salvage it is replaced and kept", async () => {
   await using server = await stopped();
   const path = server.place.database;
   zeroPage(path, "channels");

@@ -79,7 +79,7 @@ const LOG = "SELECT offset, hex(payload) FROM records WHERE channel = 'log' AND 
 const without = (offsets: string) =>
   `DELETE FROM records WHERE channel = 'log' AND offset ${offsets}`;
 
-Deno.test("S310 a sound file loses nothing, and is not changed", async () => {
+Deno.test("a sound file loses nothing, and is not changed", async () => {
   using file = copy();
   const bytes = Deno.readFileSync(file.path);
   const report = await file.report();
@@ -104,7 +104,7 @@ Deno.test("S310 a sound file loses nothing, and is not changed", async () => {
   assert.deepEqual(file.after(COUNTERS), file.before(COUNTERS));
 });
 
-Deno.test("S310 zeroed pages of a log cost just their records, and the report names each", async () => {
+Deno.test("zeroed pages of a log cost just their records, and the report names each", async () => {
   using sound = copy();
   const leaves = pagesOf(sound.path, "records").slice(1);
   const counts = sound.before(
@@ -128,7 +128,7 @@ Deno.test("S310 zeroed pages of a log cost just their records, and the report na
   );
 });
 
-Deno.test("S310 a zeroed index costs nothing", async () => {
+Deno.test("a zeroed index costs nothing", async () => {
   using file = copy();
   const records = file.before(LOG);
   file.zero(
@@ -206,7 +206,7 @@ Deno.test("S366 a reader needs the lost records from its position on, unless pos
   assert.deepEqual(unread.after("SELECT client FROM sessions"), ["desk"]);
 });
 
-Deno.test("S310 a lost session takes its subscriptions with it", async () => {
+Deno.test("a lost session takes its subscriptions with it", async () => {
   using file = copy();
   file.zero(...pagesOf(file.path, "sessions"));
   const losses = await file.losses();
@@ -214,7 +214,7 @@ Deno.test("S310 a lost session takes its subscriptions with it", async () => {
   assert.deepEqual(file.after("SELECT client FROM saguin_subscriptions"), []);
 });
 
-Deno.test("S310 a user's rows go with the rows that they refer to, however long the chain is", async () => {
+Deno.test("a user's rows go with the rows that they refer to, however long the chain is", async () => {
   using file = copy(`
     CREATE TABLE c (b REFERENCES b); CREATE TABLE b (id INTEGER PRIMARY KEY, a REFERENCES a);
     CREATE TABLE a (id INTEGER PRIMARY KEY); CREATE VIEW v AS SELECT b FROM c;
@@ -224,14 +224,14 @@ Deno.test("S310 a user's rows go with the rows that they refer to, however long 
   assert.deepEqual(file.after("SELECT quote(b) FROM v"), ["1", "NULL"]);
 });
 
-Deno.test("S310 a table that has lost its rows gives out none of their ids again", async () => {
+Deno.test("a table that has lost its rows gives out none of their ids again", async () => {
   using file = copy();
   file.zero(...pagesOf(file.path, "t"), ...pagesOf(file.path, "sqlite_sequence"));
   assert.ok((await file.losses()).includes("table t: lost 5 rows"));
   assert.deepEqual(file.after("SELECT seq FROM sqlite_sequence WHERE name = 't'"), ["5"]);
 });
 
-Deno.test("S310 a rollup that has lost its state is set aside with its figures", async () => {
+Deno.test("a rollup that has lost its state is set aside with its figures", async () => {
   using file = copy();
   file.zero(...pagesOf(file.path, "saguin_rollups"));
   assert.match(
@@ -246,7 +246,7 @@ const note = (channel: string, topic: string, payload: string) =>
   INSERT INTO latest_values (channel, topic, offset, message_id, timestamp, payload, retain, qos)
     VALUES ('${channel}', '${topic}', 1, 'id', 1, CAST('${payload}' AS BLOB), 1, 1)`;
 
-Deno.test("S312 rights are at risk if a run-time user is lost, and not if only values are", async () => {
+Deno.test("rights are at risk if a run-time user is lost, and not if only values are", async () => {
   using garbled = copy(note("$saguin/users", "anna", "{"));
   assert.deepEqual((await garbled.report()).rights, ["users"]);
 
@@ -284,7 +284,7 @@ Deno.test("D18.55 a salvage that loses records leaves a note, if a bridge has se
   }
 });
 
-Deno.test("S310 a damaged first page loses everything, and no file is written", async () => {
+Deno.test("a damaged first page loses everything, and no file is written", async () => {
   using file = copy();
   file.zero({ at: 0, length: 512 });
   await assert.rejects(file.report(), NothingReadable);
