@@ -50,17 +50,6 @@ and no broker has them open.
 
 [Operations](operations.md#reloading) says which changes a reload applies, and [annotated.yaml](../../fixtures/annotated.yaml) uses every key.
 
-## Complete files
-
-A few defaults depend on whether the file is *complete*, which means that it sets all of these:
-
-- \`broker.id\`, and the address of each listener;
-- the type and location of each storage provider;
-- \`default\`, \`default_retention_period\`, \`default_retention_bytes\` and \`providers\` in \`broker.storage\`.
-
-A complete file has no web page unless it has a \`broker.operations\` block. If it names no MQTT listener, the broker listens on port
-1883 of **every** interface, and \`--output\` does not show that listener.
-
 ## How to write values
 
 - A duration has the units \`s\`, \`m\`, \`h\`, \`d\`, \`w\` or \`y\` (365 days), as in \`90m\` or \`1h30m\`. A key also takes \`ms\` if its
@@ -74,6 +63,18 @@ A complete file has no web page unless it has a \`broker.operations\` block. If 
 - A value of the kind *provider* is the name of a storage provider in \`broker.storage.providers\`.
 - [Environment variables](install.md) can set any key, and a value can refer to one as \`\${env:SAGUIN_NAME}\`.
 - In the tables, dots separate nested keys, and \`*\` stands for a name that you choose.
+
+## Complete files
+
+A few defaults depend on whether the file is *complete*, which means that it sets all of these:
+
+- \`broker.id\`, and the address of each listener;
+- the type and location of each storage provider;
+- \`default\`, \`default_retention_period\`, \`default_retention_bytes\` and \`providers\` in \`broker.storage\`.
+
+With a complete file, the broker serves no web page unless you write a \`broker.operations\` block or \`broker.start_link: true\`.
+If a complete file names no MQTT listener, the broker listens on port 1883 of **every** interface, and \`--output\` does not show
+that listener.
 `;
 
 const KEY_COLUMNS = ["Key", "Values", "Default", "Meaning"];

@@ -151,10 +151,10 @@ export const AMQP_KEYS = [
     default: "refuse",
     doc: "What happens to an MQTT publish that is routed to a [full durable AMQP " +
       "queue](amqp.md#full-queues-and-full-storage). `skip` accepts the publish, and only the " +
-      "full queue misses it. `always_refuse` refuses the publish. `refuse` refuses it too, but " +
-      "keeps a mere reader from blocking publishers: if the queue's user may only read the topic " +
-      "and the message has another destination, the queue is skipped. `always_refuse` turns that " +
-      "exception off for AMQP publishers too.",
+      "full queue misses it. `refuse` refuses the publish, except that it skips a [queue whose " +
+      "user may only read the topic](amqp.md#a-readers-queue-that-rejects-publishes) if the " +
+      "message has another destination. `always_refuse` makes no such exception, for MQTT or " +
+      "AMQP publishers.",
   },
   {
     path: "broker.amqp.dotted_levels",

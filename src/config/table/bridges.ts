@@ -226,9 +226,9 @@ export const BRIDGE_KEYS = [
     default: "1",
     doc: "The maximum number of unacknowledged messages of one topic. Raise it if [a busy topic " +
       "lags](bridges.md#speed), and accept that later messages can then overtake one that the " +
-      "peer refuses. Do not set it if the peer is a saguin, which is fast and in order with the " +
-      "default. The limit applies only to topics of a channel, and to rules with a size in " +
-      "`keep`.",
+      "peer refuses. Do not set it if the peer is a saguin: the default is already fast there, " +
+      "and a higher number gives up the order. The limit applies only to topics of a channel, " +
+      "and to rules with a size in `keep`.",
   },
   {
     path: "bridges.*.whole_window",
@@ -248,8 +248,9 @@ export const BRIDGE_KEYS = [
     default: "false",
     doc: "Whether the bridge sends stored Sparkplug messages in their original order across " +
       "topics, instead of only within each topic. Set it whenever you [bridge " +
-      "Sparkplug](bridges.md#sparkplug). `inflight_per_topic` then limits these messages only if " +
-      "you write that key, and one topic at the limit makes all others wait.",
+      "Sparkplug](bridges.md#sparkplug). The default of `inflight_per_topic` then does not apply " +
+      "to these messages. If you write an `inflight_per_topic` yourself, a topic that reaches it " +
+      "makes all Sparkplug topics wait.",
   },
   {
     path: "bridges.*.max_publish_rate",

@@ -132,8 +132,8 @@ export const CHANNEL_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether a worker that loses its connection without a clean close uses up an attempt of " +
-      "its oldest job. Set it if your client library sends the PUBACK only after the work, or a " +
-      "job that crashes its worker is retried for ever.",
+      "its oldest job. Set it if your client library sends the PUBACK only after the work. " +
+      "Otherwise a job that crashes such a worker is retried for ever.",
   },
   {
     path: "channels.*.retry.backoff",
@@ -142,7 +142,7 @@ export const CHANNEL_KEYS = [
     default: { says: "none" },
     doc: "How the delay before a failed job's next attempt grows. The first delay is " +
       "`backoff_base`. After each further failure, `linear` adds `backoff_base`, and " +
-      "`exponential` doubles the delay. Set both keys together.",
+      "`exponential` doubles the delay. Set it together with `backoff_base`.",
   },
   {
     path: "channels.*.retry.backoff_base",

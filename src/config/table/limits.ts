@@ -149,11 +149,11 @@ export const LIMIT_KEYS = [
     path: "broker.limits.unsubscribe_wait",
     kind: milliseconds("1ms", undefined, "no wait"),
     default: "none",
-    doc: "For clients that [read current " +
-      "values](clients.md#retained-messages-and-current-values) by subscribing at QoS 1 or 2 and " +
-      "unsubscribing at once. By default, the broker drops the retained messages and `latest` " +
-      "values that exceed the client's in-flight limit. With a duration, it delays the UNSUBACK " +
-      "to send them all, and waits this long for each acknowledgement.",
+    doc: "How long the broker waits for each acknowledgement while it delays an UNSUBACK to send " +
+      "the remaining retained messages and `latest` values. Set it if clients [read current " +
+      "values](clients.md#reading-current-values-at-qos-1-or-2) by subscribing at QoS 1 or 2 and " +
+      "unsubscribing at once. With `none`, such a client misses the values that exceed its " +
+      "in-flight limit.",
   },
   {
     path: "broker.limits.connect_timeout",

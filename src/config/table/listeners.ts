@@ -80,8 +80,8 @@ function tcpKeys<Path extends string>(listener: Path, service: keyof typeof DEFA
     {
       path: `${listener}.tls.chain_file`,
       kind: file,
-      doc: "CA certificates in PEM format. Set it if `cert_file` lacks intermediate " +
-        "certificates, and the broker takes them from this file.",
+      doc: "A PEM file of CA certificates, from which the broker takes the intermediate " +
+        "certificates that `cert_file` lacks.",
     },
     {
       path: `${listener}.tls.key_file`,
@@ -312,7 +312,8 @@ export const LISTENER_KEYS = [
     path: "broker.operations",
     kind: optionalBlock,
     doc: "Enables the web page, health checks, metrics and the API. They are on without this " +
-      "block too, unless the file is [complete](#complete-files).",
+      "block too, unless `broker.start_link` is false, which is its default in a [complete " +
+      "file](#complete-files).",
   },
   {
     path: "broker.operations.listen",

@@ -39,8 +39,9 @@ export const PROCESS_KEYS = [
     kind: flag,
     default: { says: "true unless the file is complete" },
     doc: "Whether each start prints a [link with a token](page.md#the-link-with-the-token) that " +
-      "opens the web page without a password. If true, the page is served even without a " +
-      "`broker.operations` block. Write `false` if others can read the broker's output.",
+      "opens the web page without a password. Write `false` if others can read the broker's " +
+      "output. With `false`, the broker serves the web page, health checks and metrics only if " +
+      "the file has a `broker.operations` block.",
   },
   {
     path: "broker.mqtt",
@@ -52,7 +53,8 @@ export const PROCESS_KEYS = [
     field: false,
     kind: file,
     doc: "The [file of user names and password hashes](security.md#passwords) that clients log " +
-      "in with. It applies to every listener that has no `password_file` of its own.",
+      "in with. It applies to every MQTT, HTTP and AMQP listener that has no `password_file` of " +
+      "its own.",
   },
   {
     path: "broker.mqtt.allow_anonymous",

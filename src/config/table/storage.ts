@@ -407,8 +407,9 @@ export const STORAGE_KEYS = [
     kind: seconds(),
     default: { says: "1.5 times the client's Keep Alive, from 5s to 60s" },
     doc: "How long the broker waits after a restart for a previously connected client to return, " +
-      "before it publishes that client's Will. It waits at most 1.5 times the client's Keep " +
-      "Alive, whatever you set. A Will Delay can lengthen the wait.",
+      "before it publishes that client's Will. If you set more than 1.5 times a client's Keep " +
+      "Alive, that client gets only 1.5 times its Keep Alive. If a durable session's Will Delay " +
+      "is longer, the broker waits for that instead.",
   },
   {
     path: "broker.session.ack_commit_interval",
