@@ -136,3 +136,14 @@ Deno.test("N40 a site without imports pays nothing for them in a sweep or a dele
   site.provider.ingest().scan = () => assert.fail("the table was read");
   assert.equal(await site.expire(), 0);
 });
+
+for (const ids of ["1-5", "6-10"]) {
+  Deno.test(`N40 a file is not imported twice after its rows ${ids} were deleted`, async () => {
+    await using site = await openSite();
+    await site.imports(csvOf(10));
+    await site.undo(`ingest/t/${ids}?_message_id=import`);
+    assert.equal(site.rows("SELECT 1 FROM t").length, 5);
+    await site.imports(csvOf(10));
+    assert.equal(site.rows("SELECT 1 FROM t").length, 5);
+  });
+}

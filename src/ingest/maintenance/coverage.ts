@@ -22,7 +22,7 @@ export function coverageOf(
   return coverage;
 }
 
-export function meetsComparison(number: number, { is, value }: IngestCondition): boolean {
+function meetsComparison(number: number, { is, value }: IngestCondition): boolean {
   const limit = Number(value);
   if (number === limit) return is.includes("=");
   return is.includes(number < limit ? "<" : ">");

@@ -11,7 +11,7 @@ import { NoteStore } from "../../storage/notes/store.ts";
 import { EXPIRY_NOTED_FROM } from "../../storage/notes/table_kinds.ts";
 import { Groups } from "../queries/tally.ts";
 import type { BucketCounts, KeptRollup } from "../rollups/rollup.ts";
-import { coverageOf, meetsComparison } from "./coverage.ts";
+import { coverageOf } from "./coverage.ts";
 import { expiredIn } from "./expired_imports.ts";
 import { notedFromKey, oldestImported, passesIn } from "./imported.ts";
 import { EVERY_ROW } from "./removal.ts";
@@ -103,11 +103,8 @@ export async function forgetPasses(
   const isOnlyById = !filter && among.size <= 1 &&
     conditions.every(({ column }) => column === "_id");
   if (!isOnlyById) return;
-  // A lower limit must take in the first row of a pass, and an upper limit its last.
-  const isDeleted = ([first, last]: readonly number[]) =>
-    conditions.every((limit) => meetsComparison(limit.is === ">=" ? first : last, limit));
   for await (const { items, keep } of passesIn(provider, table)) {
-    await keep(items.filter(({ ids = [0, Infinity] }) => !isDeleted(ids)));
+    await keep(items.filter(({ ids = [0, Infinity] }) => coverageOf(conditions, ids) !== "whole"));
   }
 }
 
