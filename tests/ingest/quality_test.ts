@@ -78,7 +78,7 @@ Deno.test("N83 every tested key must have its value, in any spelling, or be abse
   assert.deepEqual(bad.filter(isValid), []);
 });
 
-Deno.test("N83 an invalid row keeps the spared columns, loses no text, and has no other value", () => {
+Deno.test("N83 an invalid row keeps the spared columns, loses no text, and has no other value", async () => {
   const { test, table } = testOf(
     "valid_if: {q: true}, unique: [a.b], rollups: [{table: r, time: c, values: [b]}], columns: " +
       "{q: TEXT, a.b: TEXT, c: INTEGER, t: {type: TIMESTAMP, from: 'b[1].a'}, " +
@@ -107,7 +107,7 @@ Deno.test("N83 an invalid row keeps the spared columns, loses no text, and has n
       assert.equal(after, isSpared ? before : null, name);
     }
   });
-  fc.assert(property, { seed: 83, numRuns: 500 });
+  await fc.assert(property, { seed: 83, numRuns: 500 });
 });
 
 Deno.test("N83 the check refuses a valid_if that cannot work", () => {

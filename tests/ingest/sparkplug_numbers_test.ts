@@ -15,9 +15,9 @@ Deno.test("a 64-bit number of Sparkplug keeps all its digits", () => {
   }
 });
 
-Deno.test("decoded keys and numbers are written as JSON.stringify writes them", () => {
+Deno.test("decoded keys and numbers are written as JSON.stringify writes them", async () => {
   const key = fc.oneof(fc.string(), fc.string({ unit: "binary" }), fc.constant("a\n"));
-  fc.assert(
+  await fc.assert(
     fc.property(key, fc.double(), (name, number) => {
       const expected = JSON.stringify({ [name]: number });
       assert.equal(jsonText({ [name]: number }), expected);

@@ -60,7 +60,7 @@ for (const index of ["", "[device, ts]"]) {
   });
 }
 
-Deno.test("N75 a range with an undated row has a witness of its topic, however many arrive", () => {
+Deno.test("N75 a range with an undated row has a witness of its topic, however many arrive", async () => {
   const start = Date.UTC(2026, 0);
   const arrivals = fc.array(fc.tuple(fc.nat(150), fc.nat(5 * HOUR)), {
     maxLength: 3_000,
@@ -82,5 +82,5 @@ Deno.test("N75 a range with an undated row has a witness of its topic, however m
     }
     assert.deepEqual(spans.witnesses("ts", at + 1, Infinity), []);
   });
-  fc.assert(property, { seed: seeded("undated spans").seed, numRuns: 10 });
+  await fc.assert(property, { seed: seeded("undated spans").seed, numRuns: 10 });
 });

@@ -30,7 +30,7 @@ const openings = fc.uniqueArray(fc.integer({ min: 7 * 60, max: 21 * 60 }), {
   maxLength: 60,
 });
 
-Deno.test("a pause is a silence exactly if it is longer than the limit of a stale value", () => {
+Deno.test("a pause is a silence exactly if it is longer than the limit of a stale value", async () => {
   const pause = fc.oneof(
     fc.constantFrom(0, 999, SECOND, MINUTE, HOUR),
     fc.integer({ min: -HOUR, max: DAY }),
@@ -40,7 +40,7 @@ Deno.test("a pause is a silence exactly if it is longer than the limit of a stal
     assert.equal(isSilence(silenceAfter(times), times), false);
     assert.equal(isSilence(silenceAfter(times) + 1, times), true);
   });
-  fc.assert(property, { seed: seeded("limits").seed, numRuns: 300 });
+  await fc.assert(property, { seed: seeded("limits").seed, numRuns: 300 });
 });
 
 Deno.test("a device that repeats its state is unknown in each silence, and only then", async () => {

@@ -7,8 +7,8 @@ const ranges = fc.array(fc.tuple(fc.nat(END), fc.oneof(fc.nat(END), fc.constant(
   maxLength: 6,
 });
 
-Deno.test("a difference of ranges has exactly the offsets of the first that the second lacks", () => {
-  fc.assert(
+Deno.test("a difference of ranges has exactly the offsets of the first that the second lacks", async () => {
+  await fc.assert(
     fc.property(ranges, ranges, (a, b) => {
       const rest = subtract(a, b);
       assert.deepEqual(rest, unite(rest, []), "sorted, and neither empty nor touching");

@@ -33,7 +33,7 @@ Deno.test("after a stall of the database, the owner gets a new lease and the tim
   assert.equal(takeover(stalled, (second) => Math.min(second, 30)), 30 + 10 + 1);
 });
 
-Deno.test("the pattern of a topic filter takes the topics that the filter matches", () => {
+Deno.test("the pattern of a topic filter takes the topics that the filter matches", async () => {
   const levels = (...more: string[]) =>
     fc.array(fc.constantFrom("a", "", "a.b", "axb", "(", "$a", "a|b", "\\", ...more), {
       minLength: 1,
@@ -41,7 +41,7 @@ Deno.test("the pattern of a topic filter takes the topics that the filter matche
     });
   const filters = fc.tuple(levels("+", "+", "+"), fc.boolean())
     .map(([some, isOpen]) => (isOpen ? some.with(-1, "#") : some).join("/"));
-  fc.assert(
+  await fc.assert(
     fc.property(filters, levels().map((some) => some.join("/")), (filter, topic) => {
       fc.pre(filter !== "" && topic !== "");
       const where = new PostgresqlWhere().matching(filter);
