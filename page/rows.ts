@@ -97,7 +97,7 @@ export function showReading(table: string, searches: readonly Query[]): void {
     const { rows: [row] = [], next } = answer.body ?? {};
     if (row) return rowDetails(table, row);
     if (next === null && search + 1 < searches.length) {
-      search = search + 1;
+      search++;
       before = undefined;
       queueMicrotask(state.draw);
       return {};

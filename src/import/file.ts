@@ -71,13 +71,13 @@ export class ImportFile {
           const whole = more && readLine(format, waiting.slice(at, at + more + 1).join("\n"), line);
           if (typeof whole === "object") {
             read = whole;
-            at = at + more;
+            at += more;
           }
         }
         if (read !== undefined) taken.push([line, read]);
       }
       waiting = waiting.slice(at);
-      before = before + at;
+      before += at;
       return taken;
     };
     for await (const lines of this.lines()) {

@@ -125,7 +125,7 @@ export async function searchBackwards<Row extends { readonly offset: Offset }>(
     else {
       rows.push(...window.rows.reverse());
       end = start;
-      size = 4 * size;
+      size *= 4;
     }
   }
   if (rows.length > count) end = rows[count - 1].offset;

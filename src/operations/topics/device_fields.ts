@@ -74,6 +74,7 @@ export function deviceFields(
 
 /** A channel's plot tells so many devices apart. */
 export const MOST_DEVICES = 24;
+/** A channel's plot has so many points for each device. */
 export const POINTS_PER_DEVICE = 500;
 
 /** Names the line of a message's field. A plot of one of the fields `by` has only one line. */

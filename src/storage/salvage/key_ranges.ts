@@ -25,7 +25,7 @@ const UNREADABLE = [SQLITE_ERROR, SQLITE_TOOBIG];
 const SINGLE_STEPS = 256;
 /** Beyond this distance each step doubles it, so that the end of all integers is soon reached. */
 const DOUBLING_DISTANCE = 2 ** 32;
-/** Other texts are made by varying one of so many first characters, within the printable ASCII codes. */
+/** Other texts are made by varying one of so many first characters, within these ASCII codes. */
 const VARIED_CHARACTERS = 64;
 const TRIED_CODES = { first: 0x20, last: 0x7f };
 

@@ -63,7 +63,7 @@ export class RowTest {
     isOwn: boolean,
     notes: string[],
   ) {
-    // The first column is the rowid. An ingest table or a rollup goes on with `_id` and a time or topic.
+    // The columns of an ingest table or a rollup begin with the rowid, `_id`, and a time or topic.
     const isIngested = columns[1] === "_id" && Object.hasOwn(TABLE_RULES, columns[2]);
     this.isBrokers = isOwn || isIngested;
     const rules = new Map(Object.entries(isOwn ? RULES : TABLE_RULES));
