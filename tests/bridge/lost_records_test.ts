@@ -1,7 +1,14 @@
 /** What a gateway and a centre note of each other, and what they do when one of them loses data. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
-import { MINUTE, rulesOf, SECOND, type Sent, Server } from "../support/server.ts";
+import {
+  MINUTE,
+  rulesOf,
+  SECOND,
+  type Sent,
+  Server,
+  type ServerOptions,
+} from "../support/server.ts";
 import { until } from "../support/wait.ts";
 
 const CHANNELS = "log: {type: append}\nstate: {type: latest}";
@@ -12,8 +19,8 @@ const SENT_NOTE =
 const numbers = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, n) => `${from + n}`);
 
-async function pair(...topics: object[]) {
-  const centre = await Server.start({ channels: CHANNELS });
+async function pair(topics: object[], ofCentre: ServerOptions = {}) {
+  const centre = await Server.start({ channels: CHANNELS, ...ofCentre });
   const up = { peer: `tcp://127.0.0.1:${centre.port}`, client_id: "gateway", topics };
   const gateway = await Server.start({
     channels: CHANNELS,
@@ -57,7 +64,7 @@ async function pair(...topics: object[]) {
 }
 
 Deno.test("the note of what a gateway has sent", async (context) => {
-  await using sites = await pair({ ...OUT, resend_lost: true });
+  await using sites = await pair([{ ...OUT, resend_lost: true }]);
   const { gateway } = sites;
   const rule = rulesOf(context);
   const restartedAfter = async (...statements: string[]) => {
@@ -119,18 +126,22 @@ Deno.test("the note of what a gateway has sent", async (context) => {
   });
 });
 
-Deno.test("with resend_lost, a restored centre gets exactly what it lacks", async () => {
-  await using sites = await pair({ ...OUT, resend_lost: true });
+Deno.test("with resend_lost, a restored database gets exactly what it lacks, and the centre's other one nothing", async () => {
+  await using sites = await pair([{ ...OUT, resend_lost: true }], {
+    otherProviders: ({ directory }) => `rows: {type: sqlite, file_path: ${directory}/rows.db}`,
+    ingest: 'storage: rows\nroutes: [{filter: "log/#", table: t}]',
+  });
   await sites.send(1, 10);
   sites.backUp();
   await sites.send(11, 30);
   await sites.whileStopped(sites.restore);
   assert.equal((await sites.caughtUp()).sent, 20);
   assert.deepEqual(sites.atCentre(), numbers(1, 30));
+  assert.equal((await sites.centre.answer("ingest/t")).returned, 30);
 });
 
 Deno.test("without resend_lost, a problem names the seek, which sends only the lost records", async () => {
-  await using sites = await pair(OUT);
+  await using sites = await pair([OUT]);
   const { gateway } = sites;
   await sites.send(1, 10);
   sites.backUp();
@@ -147,10 +158,10 @@ Deno.test("without resend_lost, a problem names the seek, which sends only the l
 });
 
 Deno.test("an empty centre gets all records and values again, and wipes no value", async () => {
-  await using sites = await pair({ ...OUT, resend_lost: true }, {
+  await using sites = await pair([{ ...OUT, resend_lost: true }, {
     direction: "both",
     filter: "state/#",
-  });
+  }]);
   const { gateway, centre } = sites;
   const VALUES =
     "SELECT CAST(payload AS TEXT) FROM latest_values WHERE channel = 'state' ORDER BY 1";

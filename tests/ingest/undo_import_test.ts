@@ -102,3 +102,39 @@ Deno.test("N40 an undo takes only what its conditions select, and never a live r
   await site.answer(UNDO_ALL, "DELETE");
   assert.deepEqual(await site.sums(), { "10-04": 100 });
 });
+
+Deno.test("N40 a file can be imported again only when an undo has taken all its rows", async () => {
+  await using site = plant();
+  const file = () => site.imports(1, "12-20", "12-21", "12-22");
+  const afterUndo = async (path: string) => {
+    await site.start();
+    await site.answer(path, "DELETE");
+    await site.stop();
+    await file();
+    return site.sql("SELECT _id FROM t ORDER BY 1");
+  };
+  await file();
+  assert.deepEqual(await afterUndo(`${UNDO_ALL}&topic=plant/oven`), [1, 2, 3]);
+  assert.deepEqual(await afterUndo(`${UNDO_ALL}&device=oven`), [1, 2, 3]);
+  assert.deepEqual(await afterUndo("ingest/t/1-1?_message_id=import"), [2, 3]);
+  assert.deepEqual(await afterUndo("ingest/t/3-3?_message_id=import"), [2]);
+  assert.deepEqual(await afterUndo("ingest/t/1-3?_message_id=import"), [4, 5, 6]);
+});
+
+Deno.test("N40 buckets whose rows expired without a note are kept and listed, from the oldest import on", async () => {
+  await using site = plant();
+  await site.start();
+  await site.publish(["plant/kiln", { ts: "2025-09-01T12:00:00Z", value: 100 }]);
+  await site.rolledUp("t");
+  await site.stop();
+  await site.imports(10, "10-01");
+  await site.startUntilRows(1);
+  await site.stop();
+  // An older broker wrote none of these notes.
+  site.sql("DELETE FROM latest_values WHERE topic GLOB '*/expir*'");
+  await site.start();
+
+  const { kept } = await site.answer(UNDO_ALL, "DELETE");
+  assert.deepEqual(kept.map(({ from }) => from.slice(5, 10)), ["10-01"]);
+  assert.deepEqual(await site.sums(), { "09-01": 100, "10-01": 10 });
+});

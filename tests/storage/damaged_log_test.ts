@@ -130,6 +130,23 @@ Deno.test("a file that was damaged and now passes its check is used as it is, un
   }
 });
 
+Deno.test("a sound file is used although too many salvages were tried, and a damaged one says why it stays", () =>
+  inDirectory(async (directory) => {
+    const path = killed(directory);
+    const history = { failure: "", attempts: 3, salvages: 3, ranMs: 0, reports: [] };
+    Deno.writeTextFileSync(
+      `${path}.salvage.json`,
+      JSON.stringify({ ...history, damaged: Deno.statSync(path).ino }),
+    );
+    const log = new RecordingLog();
+    const damaged = await started(path, { log, isSound: () => Promise.resolve(false) });
+    damaged.timers.passAtOnce(HOUR);
+    assert.match(damaged.says(), /is not salvaged: it was tried too often/);
+    assert.deepEqual(log.lines.map(({ msg }) => msg), ["a damaged database is not salvaged"]);
+
+    assert.equal((await started(path, { isSound: () => Promise.resolve(true) })).says(), "");
+  }));
+
 Deno.test("S340 a log is another database's beside a missing file or a backup, and its own beside an emptied one", () =>
   inDirectory((directory) => {
     const path = killed(directory);

@@ -88,3 +88,28 @@ Deno.test("a dry run stores nothing, and says what retention would delete at the
   assert.match(said, /Retention deletes 2 of these records at once.* for retention_period \(1d\)/);
   assert.equal(payloads(await site.exports("log")), "1");
 });
+
+Deno.test("a dry run counts old records that newer ones protect, and those that a size pushes out", async () => {
+  using site = siteOn("memory", "log: {type: append, retention_period: 1d}");
+  const old = (n: number) => record(n, { time: NOW - 48 * HOUR });
+  await site.imports("log", records(1));
+  assert.match(
+    await site.imports("log", jsonLines([old(2), old(3), record(4)]), "--dry-run"),
+    /deletes none of them at once[^]*\b2 that are older than retention_period \(1d\) stay/,
+  );
+
+  site.configure("log: {type: append, retention_bytes: 250KiB}");
+  const large = [2, 3, 4, 5, 6].map((n) => record(n, { payload: "x".repeat(100_000) }));
+  assert.match(
+    await site.imports("log", jsonLines(large), "--dry-run"),
+    /deletes 3 of these records at once, and 1 of the channel's earlier records, for retention_bytes/,
+  );
+});
+
+Deno.test("S400 S401 a queue exports its jobs, and a repeated import into a database adds none", async () => {
+  using site = siteOn("sqlite", "log: {type: queue}");
+  await site.imports("log", records(1, 2));
+  await site.imports("log", records(1, 2, 3));
+  assert.equal(payloads(await site.exports("log")), "1 2 3");
+  assert.equal(payloads(await site.exports("log", "--from", timeOf(2), "--filter", "log/1")), "3");
+});

@@ -154,8 +154,67 @@ Deno.test("S344 a record, a value or a job with a flipped bit is removed and lis
   assert.deepEqual(file.after("SELECT 1 FROM latest_values WHERE topic = 'state/2'"), []);
 });
 
-Deno.test("S311 without its counters, each channel goes on behind its last entry", async () => {
+Deno.test("a row without a checksum is judged by its form", async () => {
+  const set = (offset: number, cells: string) =>
+    `UPDATE records SET checksum = NULL, ${cells} WHERE channel = 'log' AND offset = ${offset};`;
+  using file = copy(
+    set(1, `headers = '[["a","b"]]', qos = 2, retain = 1`) + set(2, `headers = '[["a"]]'`) +
+      set(3, "qos = 3") + set(4, "retain = 2") + set(5, "props = '{'") +
+      set(6, "topic = topic || char(0)") + set(7, "topic = CAST(x'6cff' AS TEXT)") +
+      set(8, "topic = 'log/' || char(65533)"),
+  );
+  assert.deepEqual(await file.losses(), ["channel log: lost 6 records, offsets 2-7"]);
+});
+
+Deno.test("a user's table may hold anything, and keeps its bytes", async () => {
+  using file = copy(`CREATE TABLE mine (qos, topic); CREATE INDEX by_qos ON mine (qos);
+    INSERT INTO mine VALUES (9, CAST(x'e400e4' AS TEXT)), (9007199254740993, NULL)`);
+  assert.deepEqual(await file.losses(), ["no loss was found"]);
+  assert.deepEqual(file.after("SELECT quote(qos), hex(topic) FROM mine INDEXED BY by_qos"), [
+    "9 E400E4",
+    "9007199254740993 ",
+  ]);
+});
+
+Deno.test("a long row whose last page is zeroed is lost, and not changed", async () => {
+  using file = copy(`CREATE TABLE photos (id INTEGER PRIMARY KEY, photo BLOB);
+    CREATE INDEX by_id ON photos (id);
+    INSERT INTO photos SELECT value, CAST(printf('%.9000c', 'x') AS BLOB) FROM json_each('[1,2,3]')`);
+  const [last] = file.before(
+    "SELECT pgoffset, pgsize FROM dbstat WHERE name = 'photos' AND pagetype = 'overflow' ORDER BY path DESC",
+  );
+  const [at, length] = last.split(" ").map(Number);
+  file.zero({ at, length });
+  assert.deepEqual(await file.losses(), ["table photos: lost 1 row"]);
+  assert.deepEqual(file.after("SELECT id FROM photos"), ["1", "2"]);
+});
+
+Deno.test("a garbled definition of one of the broker's tables costs no row", async () => {
   using file = copy();
+  const records = file.before(LOG);
+  file.garble("group_copy INTEGER");
+  assert.deepEqual((await file.report()).lostRecords, []);
+  assert.deepEqual(file.after(LOG), records);
+});
+
+Deno.test("counters that went back to an older version make no loss of what retention has deleted", async () => {
+  using file = copy(`${without("<= 25")}; UPDATE channels SET next = 11 WHERE name = 'log'`);
+  assert.deepEqual(await file.losses(), ["no loss was found"]);
+  assert.deepEqual(file.after(LOG_COUNTERS), [`26 ${RECORDS + 1}`]);
+
+  using current = copy(without("<= 25"));
+  assert.deepEqual(await current.losses(), ["channel log: lost 25 records, offsets 1-25"]);
+});
+
+Deno.test("S311 a queue that has lost its counters and its jobs is known by the index", async () => {
+  using file = copy();
+  file.zero(...pagesOf(file.path, "channels"), ...pagesOf(file.path, "queue_items"));
+  assert.ok((await file.losses()).includes("channel jobs: lost 5 records, offsets 1-5"));
+  assert.deepEqual(file.after("SELECT kind, next FROM channels WHERE name = 'jobs'"), ["queue 6"]);
+});
+
+Deno.test("S311 without its counters, each channel goes on behind its last entry", async () => {
+  using file = copy(without("<= 10"));
   file.zero(...pagesOf(file.path, "channels"));
   assert.match(
     `${await file.losses()}`,
@@ -163,7 +222,7 @@ Deno.test("S311 without its counters, each channel goes on behind its last entry
   );
   assert.deepEqual(file.after(COUNTERS), [
     "jobs queue 1 6",
-    `log append 1 ${RECORDS + 1}`,
+    `log append 11 ${RECORDS + 1}`,
     "state latest 1 6",
   ]);
 });
