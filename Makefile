@@ -29,8 +29,8 @@ INTEROP_TESTS += $(filter-out $(INTEROP_TESTS),$(filter tests/interop/%,$(ALL_TE
 BUILT_TESTS := $(filter tests/packaging/built/%,$(ALL_TESTS))
 OWN_TESTS := $(filter-out $(INTEROP_TESTS) $(BUILT_TESTS),$(ALL_TESTS))
 LONG_TESTS := $(filter $(shell grep '^[%t]' tests/long_tests.txt),$(OWN_TESTS))
-# The tests of protocols wait longest, so they come first.
-QUICK_TESTS := $(filter-out $(LONG_TESTS),$(filter tests/amqp/% tests/wire/%,$(OWN_TESTS)))
+# The tests of storage and of the protocols wait longest, so they come first.
+QUICK_TESTS := $(filter-out $(LONG_TESTS),$(filter tests/amqp/% tests/storage/% tests/wire/%,$(OWN_TESTS)))
 QUICK_TESTS += $(filter-out $(LONG_TESTS) $(QUICK_TESTS),$(OWN_TESTS))
 TESTS := $(QUICK_TESTS)
 # CI and `test-release` divide these files between them.

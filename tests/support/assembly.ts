@@ -1,4 +1,4 @@
-/** Assembles a broker in the test's process, as `src/server/start.ts` does. No other test file does so. */
+/** Assembles a broker in the test's process, as `src/server/start.ts` does. */
 import type { AccessControl } from "../../src/auth/acl/access.ts";
 import { Broker } from "../../src/broker/broker.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
