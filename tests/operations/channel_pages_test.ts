@@ -71,6 +71,15 @@ Deno.test("the records of a channel", async (context) => {
       },
     );
 
+    await rule(`older goes on right below the last row of a jump (${channel})`, async () => {
+      for (const limit of [1, 3, 5, 10]) {
+        const { rows, older } = await page(`at=10&limit=${limit}`);
+        const rest = await page(`before=${older}`);
+        const all = offsetsOf([...rows, ...rest.rows]);
+        assert.deepEqual(all, falling(all[0], 1), `limit ${limit}`);
+      }
+    });
+
     await rule(`an offset gives one record, or 404 (${channel})`, async () => {
       const { rows } = await page("offset=5");
       assert.deepEqual(rows.map(({ payload, publisher }) => [payload, publisher]), [[
@@ -137,4 +146,24 @@ Deno.test("the records of a channel", async (context) => {
       assert.equal((await ask(http, "/v1/channels/log/records?from=5-12345678")).status, 409);
     },
   );
+});
+
+Deno.test("a seek moves only the named group, and only in a channel that it reads", async () => {
+  await using server = await Server.start({ channels: "a: {type: append}\nb: {type: append}" });
+  const session = { clientId: "worker", cleanStart: false, properties: { sessionExpiry: 3_600 } };
+  const worker = await WireClient.connected(server.port, session);
+  await subscribed(worker, "$share/billing/a/#");
+  await subscribed(worker, "$share/audit/a/#");
+  await left(worker);
+  await server.publish(...falling(5, 1).flatMap((n) => [["a/x", n], ["b/x", n]] as const));
+  const seek = (channel: string, group: string, to: number) =>
+    server.act("seek-reader", { channel, reader: `group:${group}`, to });
+  const positionOf = async (name: string) =>
+    (await server.answer(`consumers/seek?channel=a&reader=group:${name}/a/%23&to=0`)).position;
+
+  assert.equal(await seek("a", "billing/a/#", 2), 200);
+  assert.equal(await seek("a", "audit/a/#", 4), 200);
+  assert.equal(await seek("a", "nobody/a/#", 5), 404);
+  assert.equal(await seek("b", "billing/a/#", 5), 404);
+  assert.deepEqual([await positionOf("billing"), await positionOf("audit")], [2, 4]);
 });
