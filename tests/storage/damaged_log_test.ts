@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { Recovery, type RecoveryOptions } from "../../src/storage/recovery/recovery.ts";
 import { commitSwap, prepareSwap, settleSwap } from "../../src/storage/recovery/swap.ts";
-import { warnOfDamagedLog } from "../../src/storage/salvage/damaged_file.ts";
-import { hasForeignLog } from "../../src/storage/sqlite/foreign_log.ts";
+import { DamagedFile, warnOfDamagedLog } from "../../src/storage/salvage/damaged_file.ts";
+import { foldAdoptedLog, hasForeignLog } from "../../src/storage/sqlite/foreign_log.ts";
 import { isEmptied } from "../../src/storage/sqlite/log_file.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { openDatabase } from "../support/database.ts";
+import { Server } from "../support/server.ts";
 import { inDirectory } from "./migrate/support.ts";
 
 const [HEADER, FRAME] = [32, 24 + 512];
@@ -160,6 +161,50 @@ Deno.test("S340 a log is another database's beside a missing file or a backup, a
     Deno.copyFileSync(`${directory}/backup.db`, path);
     assert.equal(hasForeignLog(path), true);
   }));
+
+Deno.test("a log that holds a first page with a backup's header is adopted, however old it looks", () =>
+  inDirectory((directory) => {
+    const [live, path] = [`${directory}/live.db`, `${directory}/b.db`];
+    const other = killed(directory);
+    {
+      using backup = openDatabase(live);
+      backup.exec("PRAGMA synchronous=OFF; PRAGMA page_size=512; CREATE TABLE t (x)");
+    }
+    // Releases up to 0.4.0 went on with a log that they found. A growing file changes its first page.
+    Deno.writeFileSync(`${live}-wal`, Deno.readFileSync(`${other}-wal`).subarray(0, HEADER));
+    using release = openDatabase(live);
+    release.exec("PRAGMA synchronous=OFF; INSERT INTO t VALUES (zeroblob(2000))");
+    const isForeign = (log: string) => {
+      Deno.copyFileSync(live, path);
+      Deno.copyFileSync(log, `${path}-wal`);
+      Deno.utimeSync(`${path}-wal`, 1, 1);
+      return hasForeignLog(path);
+    };
+    assert.equal(isForeign(`${other}-wal`), true);
+    assert.equal(isForeign(`${live}-wal`), false);
+
+    foldAdoptedLog(path);
+    assert.ok(!existsSync(`${path}-wal`));
+    using database = openDatabase(path);
+    assert.equal(database.prepare("SELECT length(x) AS n FROM t").get()?.n, 2000);
+  }));
+
+Deno.test(
+  "Z5 the copy that root's salvage reads has the owner of its folder, in case a kill leaves it",
+  { ignore: Deno.uid() !== 0 },
+  async () => {
+    await using server = await Server.start();
+    await server.stop();
+    const { directory, database } = server.place;
+    Deno.chownSync(directory, 65_534, 65_533);
+    // A file that ends within a page is copied, not linked.
+    Deno.truncateSync(database, Deno.statSync(database).size - 1);
+    using file = new DamagedFile(database, `${directory}/copy`);
+    file.open();
+    const { uid, gid } = Deno.statSync(file.path);
+    assert.deepEqual([uid, gid], [65_534, 65_533]);
+  },
+);
 
 Deno.test("S291 a swap is discarded until the old file has moved, and finished after that", () =>
   inDirectory((directory) => {
