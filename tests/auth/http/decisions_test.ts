@@ -1,11 +1,11 @@
 /** What the answers of a login back end decide, and for how long, as login-back-ends.md says. */
 import assert from "node:assert/strict";
-import { SECOND, Server } from "../../support/server.ts";
+import { SECOND, Server, type ServerOptions } from "../../support/server.ts";
 import { WireClient } from "../../support/wire.ts";
 
 const [ADMITTED, UNAVAILABLE, DENIED, FAILED] = [0, 0x88, 0x87, 0x83];
 
-async function withBackEnd() {
+async function withBackEnd(options: ServerOptions = {}) {
   const backEnd = { users: new Set(["anna", "ben"]), isDown: false };
   const http = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
     const { username, password, topic } = await request.json();
@@ -18,6 +18,7 @@ async function withBackEnd() {
   });
   const url = `http://127.0.0.1:${http.addr.port}`;
   const server = await Server.start({
+    ...options,
     channels: "anna: {type: append}\nben: {type: append}",
     broker:
       `auth: {http: {dialect: go-auth, url: "${url}/user", acl_url: "${url}/acl", response: json}}`,
@@ -70,4 +71,18 @@ Deno.test("acl_url decides each publish, and while the back end fails only a rem
   assert.deepEqual([await publish("anna/a"), await publish("anna/b")], [0, FAILED]);
   assert.deepEqual([await login("anna"), await login("ben")], [ADMITTED, UNAVAILABLE]);
   assert.deepEqual([server.payloads("anna"), server.payloads("ben")], [["anna/a", "anna/a"], []]);
+});
+
+Deno.test("N93 acl_url decides each subscription, except one to Sparkplug certificates", async () => {
+  await using site = await withBackEnd({ mqtt: "sparkplug: {certificates: true}" });
+  using anna = await WireClient.connected(site.server.port, {
+    clientId: "anna",
+    userName: "anna",
+    password: "right",
+  });
+  const answers = { "anna/#": 1, "ben/#": DENIED, "$sparkplug/certificates/#": 1 };
+  for (const [filter, code] of Object.entries(answers)) {
+    await anna.subscribe({ subscriptions: [{ filter, qos: 1 }] });
+    await anna.expectSuback(1, [code]);
+  }
 });

@@ -144,6 +144,27 @@ Deno.test("05 17.60 only zeros that are in doubt make a query read the days arou
   assert.ok(await daysRead(nightly) < 4.2);
 });
 
+Deno.test("05 17.60 a doubt that remains ends the search at two weeks or 10,000 readings on each side", async () => {
+  /** Returns how many readings beyond the queried day are read, on average for one side. */
+  const readOnASide = async (perDay: number) => {
+    const readings = Array.from(
+      { length: 41 * perDay },
+      (_, n): [number, number] => [START + n * DAY / perDay, 1_000 + n],
+    );
+    // No other day has a fall that could show whether this leap before a zero is wild.
+    const noon = 20.5 * perDay;
+    readings[noon][1] = 655_350;
+    readings[noon + 1][1] = 0;
+    const history = { readings, days: Array(41).fill(0) };
+    return ((await ask(history, "increase", oneDay(20))).read - perDay) / 2;
+  };
+  const days = await readOnASide(24) / 24;
+  assert.ok(days > 13 && days <= 14, `${days} days`);
+  // The search reads whole spans, so its last one takes it beyond the limit.
+  const readings = await readOnASide(2_400);
+  assert.ok(readings >= 10_000 && readings < 12_000, `${readings} readings`);
+});
+
 Deno.test("05 17.60 a wild value at the restart of a seldom read counter costs no day", async () => {
   const cases = [
     [[0, 2.036, 2.043, 655_350], [0, 2.019, 2.026, 2.033]],
