@@ -1,6 +1,11 @@
 /** What a gateway and a centre note of each other, and what they do when one of them loses data. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
+import { ProgressStore } from "../../src/broker/peers/progress_store.ts";
+import { emptyNote } from "../../src/broker/peers/received_progress.ts";
+import { storeRows } from "../../src/storage/notes.ts";
+import { LAST_SALVAGE, LAST_SALVAGE_TOPIC } from "../../src/storage/notes/bridge_kinds.ts";
+import { NoteStore } from "../../src/storage/notes/store.ts";
 import {
   MINUTE,
   rulesOf,
@@ -15,6 +20,7 @@ const CHANNELS = "log: {type: append}\nstate: {type: latest}";
 const OUT = { direction: "out", filter: "log/#", topic: "log/$#" };
 const SENT_NOTE =
   "FROM latest_values WHERE channel = '$saguin/bridges' AND topic GLOB '*/log/sent'";
+const RECEIVED_NOTE = "FROM latest_values WHERE channel = '$bridge/progress'";
 
 const numbers = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, n) => `${from + n}`);
@@ -178,4 +184,92 @@ Deno.test("an empty centre gets all records and values again, and wipes no value
   await sites.whileStopped(() => rmSync(centre.place.database));
   await bothHaveAll();
   assert.deepEqual(sites.atCentre(), numbers(1, 5));
+});
+
+Deno.test("D18.53 a centre's note without a witness, as of version 0.4.0, proves nothing", async () => {
+  await using sites = await pair([{ ...OUT, resend_lost: true }]);
+  const { gateway, centre } = sites;
+  await sites.send(1, 5);
+  await sites.whileStopped(() => {
+    gateway.sql("DELETE FROM positions");
+    gateway.sql(`DELETE ${SENT_NOTE}`);
+    centre.sql(
+      "UPDATE latest_values SET checksum = NULL, " +
+        "payload = CAST(json_remove(CAST(payload AS TEXT), '$.witness') AS BLOB) " +
+        `WHERE rowid IN (SELECT rowid ${RECEIVED_NOTE})`,
+    );
+  });
+  await sites.send(6, 7);
+  assert.equal((await sites.caughtUp()).sent, 7);
+  assert.deepEqual([...new Set(sites.atCentre())], numbers(1, 7));
+
+  // From here on the bridge notices a loss again.
+  sites.backUp();
+  await sites.send(8, 9);
+  await sites.whileStopped(sites.restore);
+  await sites.caughtUp();
+  assert.deepEqual([...new Set(sites.atCentre())], numbers(1, 9));
+});
+
+Deno.test("D18.55 the problem of a salvaged centre ends when it is restored from a backup", async () => {
+  await using sites = await pair([{ ...OUT, resend_lost: true }]);
+  const { gateway, centre } = sites;
+  const isShown = async () =>
+    /has lost records in a salvage/.test(`${await gateway.problems("bridge")}`);
+  await sites.send(1, 5);
+  sites.backUp();
+  await sites.send(6, 10);
+  await new NoteStore(centre.broker.providers.get("store")!, LAST_SALVAGE)
+    .write(LAST_SALVAGE_TOPIC, { id: "first", lostRecords: true });
+  await sites.whileStopped(() => {});
+  assert.equal((await sites.caughtUp()).sent, 0);
+  assert.ok(await isShown());
+
+  await sites.whileStopped(sites.restore);
+  await sites.caughtUp();
+  assert.deepEqual(sites.atCentre(), numbers(1, 10));
+  assert.ok(!await isShown());
+});
+
+Deno.test("D18.33 a record that the centre has stored ahead of its note is refilled too", async () => {
+  await using sites = await pair([{ ...OUT, resend_lost: true }]);
+  const { gateway, centre } = sites;
+  await sites.send(1, 3);
+  sites.backUp();
+  const [atBackup] = centre.sql(`SELECT CAST(payload AS TEXT) ->> 'version' ${RECEIVED_NOTE}`);
+
+  // The two records wait for the centre, and so arrive together. Its database refuses the second.
+  await centre.stop();
+  centre.sql(
+    "CREATE TRIGGER refusal BEFORE INSERT ON records WHEN CAST(NEW.payload AS TEXT) = '5' " +
+      "BEGIN SELECT RAISE(ABORT, 'refused'); END",
+  );
+  await gateway.publish(["log/1", "4"], ["log/2", "5"]);
+  await gateway.stop();
+  await centre.start();
+  await gateway.start();
+  await until("the gateway to hear of a newer note than the backup's", async () => {
+    await gateway.time.pass(200);
+    const [heard] = gateway.sql(`SELECT CAST(payload AS TEXT) ->> '$.versions[0][1]' ${SENT_NOTE}`);
+    return Number(heard) > Number(atBackup);
+  });
+  assert.deepEqual(sites.atCentre(), numbers(1, 4));
+
+  await sites.whileStopped(sites.restore);
+  await sites.caughtUp();
+  assert.deepEqual(sites.atCentre(), numbers(1, 5));
+});
+
+Deno.test("a centre keeps the notes that a sender asks for, and its 256 newest unused ones", async () => {
+  await using centre = await Server.start();
+  const store = new ProgressStore(centre.broker.providers.get("store")!);
+  const notes = await store.open();
+  const topics = ["south/1", ...numbers(1, 260).map((id) => `north/${id}`)];
+  await storeRows(store.provider, topics.map((topic) => notes.row(topic, emptyNote("store"))));
+
+  await store.notesOf("north", ["1"]);
+  assert.deepEqual(
+    centre.sql(`SELECT topic ${RECEIVED_NOTE} ORDER BY offset`),
+    ["south/1", "north/1", ...numbers(5, 260).map((id) => `north/${id}`)],
+  );
 });

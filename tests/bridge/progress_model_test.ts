@@ -371,6 +371,22 @@ Deno.test("D18.53 without a position, a centre that has lost a whole stream gets
   eachOnce(fleet);
 });
 
+Deno.test("D18.53 a refused record is sent although a kill loses its held topic, and then the position is lost", () => {
+  const fleet = new Fleet({ databases: 1, resendsLost: false });
+  const { gateway, centre } = fleet;
+  sendEach(fleet, "other");
+  const before = structuredClone(gateway.disk);
+  centre.refused.add("b");
+  sendEach(fleet, "b");
+  // Of the last save, only the stream's note has reached the disk.
+  Object.assign(gateway.disk, { position: before.position, held: {}, heldTo: before.heldTo });
+  gateway.start();
+  FAULTS.killCentre(fleet);
+  LOST_POSITIONS.losePosition(fleet);
+  fleet.recover();
+  assert.deepEqual(centre.disks[0].ids, ["id1"]);
+});
+
 Deno.test("D18.32 a kill within a seek forward makes the skipped records no loss", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   sendEach(fleet, "a", "a");
