@@ -31,6 +31,7 @@ const SOURCES = [
   "analysis.c",
   "cache.c",
   "cgroup.c",
+  "crc32.c",
   "inflate.c",
   "launcher.c",
   "package.c",

@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import { deflateRawSync, gzipSync } from "node:zlib";
+import { crc32, deflateRawSync, gzipSync } from "node:zlib";
 import { ENTRY, type Program } from "./program.ts";
 import { tar, type TarEntry } from "./tar.ts";
 
@@ -101,6 +101,7 @@ export function singleFile(
       u64(packed.length),
       u64(bytes.length),
       sha256(bytes),
+      u32(crc32(bytes)),
     );
     pieces.push(packed);
     offset += packed.length;

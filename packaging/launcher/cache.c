@@ -1,4 +1,5 @@
 #include "cache.h"
+#include "crc32.h"
 #include "inflate.h"
 #include "sha256.h"
 
@@ -61,20 +62,18 @@ static bool same_digest(const uint8_t *a, const uint8_t *b) {
   return true;
 }
 
-static bool hash_matches(const char *path, const uint8_t *sha256) {
+/* Every start tests the program for damage. With SHA-256, that took a twelfth of the start. */
+static bool crc_matches(const char *path, uint32_t expected) {
   static uint8_t piece[READ_PIECE];
   const long file = sys_open(path, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
   if (file < 0) return false;
-  struct sha256 hash;
-  sha256_begin(&hash);
+  uint32_t crc = 0;
   long got;
   while ((got = sys_read(file, piece, sizeof piece)) > 0 || got == INTERRUPTED) {
-    if (got > 0) sha256_add(&hash, piece, (size_t)got);
+    if (got > 0) crc = crc32_add(crc, piece, (size_t)got);
   }
   sys_close(file);
-  uint8_t digest[DIGEST];
-  sha256_end(&hash, digest);
-  return got == 0 && same_digest(digest, sha256);
+  return got == 0 && crc == expected;
 }
 
 static bool directory_holds(const struct package *package, const char *base, uint32_t first) {
@@ -91,7 +90,7 @@ static bool directory_holds(const struct package *package, const char *base, uin
     if (path.cut || sys_stat_link(path.bytes, &found) < 0) return false;
     if ((found.st_mode & KIND) != REGULAR || (uint64_t)found.st_size != file->bytes) return false;
     if (!ours(&found) || (found.st_mode & WRITABLE_BY_OTHERS) != 0) return false;
-    if (!file->executable && !hash_matches(path.bytes, file->sha256)) return false;
+    if (!file->executable && !crc_matches(path.bytes, file->crc)) return false;
   }
   return true;
 }

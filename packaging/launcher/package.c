@@ -65,6 +65,7 @@ static bool read_index(struct package *package, struct reader *from) {
     file->packed = number(from, 8);
     file->bytes = number(from, 8);
     file->sha256 = take(from, DIGEST);
+    file->crc = (uint32_t)number(from, 4);
   }
   package->arguments = (uint32_t)number(from, 4);
   if (package->arguments > MOST_ARGUMENTS) return false;

@@ -4,7 +4,8 @@
  *     launcher | packed files | index | footer
  *
  * footer: "SAGUPACK", u64 offset of the index, u32 its length, SHA-256 of it. All little-endian.
- * index:  u32 files, each: path, u8 executable, u64 offset, u64 packed bytes, u64 bytes, SHA-256
+ * index:  u32 files, each: path, u8 executable, u64 offset, u64 packed bytes, u64 bytes, SHA-256,
+ *         u32 CRC-32
  *         u32 arguments, each a text. A text is u16 length and its bytes with a NUL at the end.
  *
  * A path is `<directory>/<name>`, its directory named after the hashes of what is in it, so that a
@@ -23,6 +24,7 @@ struct packed_file {
   bool executable;
   uint64_t offset, packed, bytes;
   const uint8_t *sha256;
+  uint32_t crc;
 };
 
 struct package {

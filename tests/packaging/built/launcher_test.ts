@@ -169,11 +169,13 @@ for (const launcher of LAUNCHERS) {
     }
     assert.equal(Deno.readTextFileSync(`${cache}/${runtimeName}/saguin`), RUNTIME);
 
-    const before = Deno.statSync(`${cache}/${runtimeName}/saguin`);
+    const identities = () =>
+      [`${runtimeName}/saguin`, `${programName}/main.js`]
+        .map((path) => Deno.statSync(`${cache}/${path}`)).map(({ ino, mtime }) => [ino, mtime]);
+    const before = identities();
     const second = await file.start({ env });
     assert.equal(second.code, 7);
-    const after = Deno.statSync(`${cache}/${runtimeName}/saguin`);
-    assert.deepEqual([after.ino, after.mtime], [before.ino, before.mtime]);
+    assert.deepEqual(identities(), before);
     assert.equal(unpackedIn(cache).length, 2);
   });
 
@@ -374,7 +376,7 @@ Deno.test("C launcher: what has changed on disk is unpacked again", async () => 
   await file.start({ env });
   const [programName, runtimeName] = unpackedIn(cache);
   const entry = `${cache}/${programName}/main.js`;
-  // Of the same length: only its hash tells.
+  // Of the same length: only its CRC tells.
   Deno.writeTextFileSync(entry, FILES["main.js"].replace("begins", "ends  "));
   assert.equal((await file.start({ env })).code, 7);
   assert.equal(Deno.readTextFileSync(entry), FILES["main.js"]);
