@@ -9,7 +9,7 @@ const PREFIX = "SAGUIN_";
 const OWN_NAMES = [...SHORT_NAMES, "SAGUIN_CONFIG"];
 
 /** The variables of the launchers and of the project's tests that resemble a setting. */
-const OF_TOOLS = /^SAGUIN_(BIN|CACHE|CGROUP_BYTES|FILE|PORTS)$/;
+const OF_TOOLS = /^SAGUIN_(BIN|CACHE|CGROUP_BYTES|FILE|OPEN_FILES|PORTS)$/;
 
 /** The variables that Kubernetes derives from a Service whose name begins with `saguin`. */
 const OF_KUBERNETES = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?$/;
