@@ -100,7 +100,7 @@ export async function bundle(
   const read = (name: string) => [name, Deno.readTextFileSync(`${directory}/${name}`)] as const;
   for (const [name, code] of withoutRepeatedImports(new Map(files.map(read)))) {
     // `deno compile` embeds only the modules whose names it can see.
-    const written = kind === "compiled" ? code : withComputedImports(code);
+    const written = kind === "compiled" ? code : withLateRequire(withComputedImports(code));
     Deno.writeTextFileSync(`${directory}/${name}`, written);
   }
   return { directory, files };
@@ -116,6 +116,18 @@ export function withComputedImports(code: string): string {
     /\bimport\(("\.\/(\w+)-[A-Z0-9]{8}\.js")\)/g,
     (call, literal: string, name: string) =>
       names.includes(name) ? `import(String(${literal}))` : call,
+  );
+}
+
+/** How the bundler makes `require` for CommonJS packages, in a chunk that every thread loads. */
+const REQUIRE =
+  /import\{createRequire as (\w+)\} from "node:module";var (\w+)=\1\(import\.meta\.url\);/;
+
+/** Loads `node:module` at the first `require`. Storage threads make none, and so start sooner. */
+export function withLateRequire(code: string): string {
+  return code.replace(
+    REQUIRE,
+    'var $2=name=>process.getBuiltinModule("node:module").createRequire(import.meta.url)(name);',
   );
 }
 

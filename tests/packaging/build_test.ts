@@ -5,7 +5,12 @@ import { writeChecksums } from "../../packaging/checksums.ts";
 import { output } from "../../packaging/command.ts";
 import { debianFileName } from "../../packaging/debian_version.ts";
 import { cratesNamedIn } from "../../packaging/notices.ts";
-import { noticesModule, stamped, withComputedImports } from "../../packaging/program.ts";
+import {
+  noticesModule,
+  stamped,
+  withComputedImports,
+  withLateRequire,
+} from "../../packaging/program.ts";
 import { withoutRepeatedImports } from "../../packaging/repeated_imports.ts";
 import { executableOf } from "../../packaging/runtimes.ts";
 import { tar } from "../../packaging/tar.ts";
@@ -183,6 +188,17 @@ Deno.test("a bundle reads the features of a start on demand, and those of a relo
     withComputedImports('import("./http-43XVJ6TW.js");import("./bridges-O5FZ46UA.js")'),
     'import(String("./http-43XVJ6TW.js"));import("./bridges-O5FZ46UA.js")',
   );
+});
+
+Deno.test("a bundle imports nothing for `require`, which still works", async () => {
+  await withDirectory(async (directory) => {
+    const bundled = 'import{createRequire as make} from "node:module";var m=make(import.meta.url);';
+    const code = withLateRequire(`${bundled}export{m as a};`);
+    assert.doesNotMatch(code, /\bimport\{/);
+    Deno.writeTextFileSync(`${directory}/chunk.js`, code);
+    const { a: require } = await import(`file://${directory}/chunk.js`);
+    assert.equal(require("path").basename("/a/b"), "b");
+  });
 });
 
 Deno.test("a bundle loses only the imports that change neither its names nor its order", () => {

@@ -3,7 +3,6 @@
  * process within its memory limit.
  */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { endsWithin } from "../async/waiting.ts";
 
 const WORKER_BUFFER_BYTES = 16 * 1024 * 1024;
@@ -14,15 +13,19 @@ const THREAD_WAIT_MS = 1_000;
 /** One function for each lasting worker thread, which resolves when it has collected. */
 export const threadCollectors = new Set<() => Promise<unknown>>();
 
-let collect: (() => void) | undefined;
+/** The function is global because packaging/run_flags has `--expose-gc`. */
+let collect = (globalThis as { gc?: () => void }).gc;
 
 export function collectGarbage(): void {
-  if (collect === undefined) {
-    // V8 adds the function `gc` only to contexts that are created after the flag is set.
-    setFlagsFromString("--expose-gc");
-    collect = runInNewContext("gc") as () => void;
-  }
+  collect ??= collectorWithoutTheFlag();
   collect();
+}
+
+/** An import of `node:vm` would delay the start of every thread, so it is loaded only here. */
+function collectorWithoutTheFlag(): () => void {
+  // V8 adds the function `gc` only to contexts that are created after the flag is set.
+  setFlagsFromString("--expose-gc");
+  return globalThis.process.getBuiltinModule("node:vm").runInNewContext("gc");
 }
 
 export async function collectOnThreads(): Promise<void> {
