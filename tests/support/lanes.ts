@@ -6,6 +6,8 @@ import { HIGHEST, LOWEST } from "./ports.ts";
 
 const LANES = Number(Deno.env.get("SAGUIN_LANES") ?? "6");
 const VERBOSE = Deno.env.get("SAGUIN_VERBOSE") === "1";
+/** Only a campaign takes longer, so a file that hangs is named in the output of a run that never ends. */
+const LONG_MS = 15 * 60_000;
 
 export interface TestFile {
   /** How the summary names the file. */
@@ -32,12 +34,16 @@ async function runFile({ name, args, cwd }: TestFile, ports: string): Promise<Fi
   // The output goes to a file: a server that a failed test left behind would keep a pipe open.
   const path = Deno.makeTempFileSync({ prefix: "saguin-test-" });
   const from = performance.now();
+  const reminder = setInterval(
+    () => console.log(`STILL RUNNING after ${secondsSince(from)} s: ${name}`),
+    LONG_MS,
+  );
   const { success, stdout } = await new Deno.Command("sh", {
     args: ["-c", '"$@" >"$0" 2>&1; code=$?; times; exit $code', path, Deno.execPath(), ...args],
     cwd,
     env: { SAGUIN_PORTS: ports, NO_COLOR: "1" },
     stdin: "null",
-  }).output();
+  }).output().finally(() => clearInterval(reminder));
   const busy = processorSeconds(new TextDecoder().decode(stdout));
   const output = Deno.readTextFileSync(path);
   Deno.removeSync(path);
