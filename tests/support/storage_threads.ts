@@ -4,6 +4,9 @@
  */
 const ENTRY = new URL("./storage_thread_entry.ts", import.meta.url);
 
+/** `deno test` ends when its tests have. Any other script would wait for an idle thread for ever. */
+const IN_A_TEST = Deno.mainModule.endsWith("_test.ts");
+
 /** A thread's name gives its role, and cannot change. */
 const idleByName = new Map<string, Worker[]>();
 
@@ -32,7 +35,7 @@ class BorrowedThread {
   }
 
   terminate(): void {
-    if (this.#state !== "closed") return this.thread.terminate();
+    if (this.#state !== "closed" || !IN_A_TEST) return this.thread.terminate();
     this.#state = "serving";
     this.thread.postMessage("begin again");
     idleByName.getOrInsert(this.name, []).push(this.thread);

@@ -36,5 +36,3 @@ const answer = await store.readFrom(1, 10_000, 1e8);
 const read = answer.belowFloor ? -1 : answer.records.length;
 await stop();
 console.log(JSON.stringify({ whileFull, after: after?.message ?? "stored", stored, read }));
-// A storage thread that waits for the next provider would keep this process alive.
-Deno.exit(0);
