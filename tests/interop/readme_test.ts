@@ -24,6 +24,7 @@ class Terminal implements AsyncDisposable {
     this.#shell = new Deno.Command("bash", {
       cwd: directory,
       env: { ...ports, XDG_CONFIG_HOME: directory },
+      detached: true,
       stdin: "piped",
       stdout: "null",
       stderr: "null",
@@ -55,9 +56,10 @@ class Terminal implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#send("kill -9 $(jobs -p); wait");
-    await this.#keyboard.close();
+    // The shell may be waiting for a subscriber that never gets its messages, so end its whole group.
+    Deno.kill(-this.#shell.pid, "SIGKILL");
     await this.#shell.status;
+    await this.#keyboard.close();
     Deno.removeSync(this.#place.directory, { recursive: true });
   }
 }
