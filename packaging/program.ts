@@ -123,12 +123,19 @@ export function withComputedImports(code: string): string {
 const REQUIRE =
   /import\{createRequire as (\w+)\} from "node:module";var (\w+)=\1\(import\.meta\.url\);/;
 
-/** Loads `node:module` at the first `require`. Storage threads make none, and so start sooner. */
+/**
+ * Loads `node:module` at the first `require`. Storage threads make none, and so start sooner.
+ * @throws Error if the bundler imports that module in another way
+ */
 export function withLateRequire(code: string): string {
-  return code.replace(
+  const late = code.replace(
     REQUIRE,
     'var $2=name=>process.getBuiltinModule("node:module").createRequire(import.meta.url)(name);',
   );
+  if (/from ?"node:module"/.test(late)) {
+    throw new Error("the bundle imports node:module in a new way");
+  }
+  return late;
 }
 
 /**

@@ -198,6 +198,7 @@ Deno.test("a bundle imports nothing for `require`, which still works", async () 
     Deno.writeTextFileSync(`${directory}/chunk.js`, code);
     const { a: require } = await import(`file://${directory}/chunk.js`);
     assert.equal(require("path").basename("/a/b"), "b");
+    assert.throws(() => withLateRequire('import make from"node:module";'), /in a new way/);
   });
 });
 
