@@ -7,6 +7,9 @@ import { linkExecutable } from "../support/shell_broker.ts";
 import { until } from "../support/wait.ts";
 import { matches, readTour, type Step } from "./tour.ts";
 
+/** Ctrl-C does not reach the shell's own process group, but it closes the shell's input. */
+const END_JOBS_AT_EXIT = "trap 'kill -9 0' EXIT";
+
 /** One bash, so that `$!` means what it does for a reader. */
 class Terminal implements AsyncDisposable {
   readonly #place = temporaryPlace();
@@ -46,7 +49,7 @@ class Terminal implements AsyncDisposable {
     for (const name of [screen, status]) {
       Deno.writeTextFileSync(`${this.#place.directory}/${name}`, "");
     }
-    await this.#send(`{ ${command}\n} >${screen} 2>&1; echo $? >${status}`);
+    await this.#send(`${END_JOBS_AT_EXIT}; { ${command}\n} >${screen} 2>&1; echo $? >${status}`);
     const code = await until(`the end of ${command}`, () => this.#read(status).trim() || false);
     assert.equal(code, "0", `${command}\n${this.#read(screen)}`);
     // The shell reports a killed job at a moment of its own choice.
