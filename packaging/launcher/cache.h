@@ -6,8 +6,8 @@
 
 /*
  * Whether everything of the package lies in `base`, unpacked by this user or by root, and nobody else
- * could have changed it. Sizes are compared for every file; hashes for all but executables, whose hash
- * was compared when they were unpacked: that of a runtime takes longer than its start.
+ * could have changed it. Sizes are compared for every file, and CRCs for all but the runtime, which is
+ * too large to read at each start.
  */
 bool cache_holds(const struct package *package, const char *base);
 

@@ -1,7 +1,8 @@
 /**
- * Lets a thread start although the working directory is deleted at that very moment, too late for
- * `followStartFolder`. The first Node.js module of a thread calls `Deno.cwd` only to fill in
- * `process.argv`, and an error there ends the thread. Import this before any other module.
+ * Lets a thread go on although the working directory has just been deleted, too late for
+ * `followStartFolder`. A thread's first use of `process`, which may come long after its start, calls
+ * `Deno.cwd` only to fill in `process.argv`, and an error there ends the thread. Import this before
+ * any other module.
  */
 const { cwd } = Deno;
 
