@@ -108,6 +108,23 @@ Deno.test("05 17.20 05 17.22 the holder of the printed link reads a topic and ac
     assert.equal(rebound.status, 403);
   });
 
+  await t.step("the last message comes with its own count, also while more arrive", async () => {
+    let isPublishing = true;
+    const publishing = (async () => {
+      for (let n = 1; isPublishing; n++) await published(device, "radio", `${n}`, { retain: true });
+    })();
+    try {
+      for (let count = 0; count < 300;) {
+        const { message, messages } = await start.read("messages/last?topic=radio");
+        if (messages > 0) assert.equal(message.payload, `${messages}`);
+        count = messages;
+      }
+    } finally {
+      isPublishing = false;
+      await publishing;
+    }
+  });
+
   await t.step("only the banner has the token, and the log has no payload", async () => {
     await start.broker.line(/an operator acted.*user=link:start.*commands\/stop/);
     const lines = start.broker.lines;

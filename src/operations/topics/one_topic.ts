@@ -193,6 +193,9 @@ export class TopicRequest {
   async #message(): Promise<HttpResponse> {
     const began = this.broker.context.clock.monotonic();
     const channel = this.#channel;
+    // The page plots a message when the count changes. A count taken after the reads from storage
+    // could include a newer message than `last`, which the page would then never plot.
+    const messages = this.seen.topics.get(this.#topic)?.messages ?? 0;
     const last = await this.#orFromTable(await this.#last());
     const { kind } = this.broker.routes.route(this.#topic);
     const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
@@ -205,7 +208,7 @@ export class TopicRequest {
       tables: channel?.kind === "queue" ? [] : this.#tables(),
       publishable: kind !== "refused" && kind !== "control",
       has_retained: hasValue,
-      messages: this.seen.topics.get(this.#topic)?.messages ?? 0,
+      messages,
       message,
       numbers: [...numbers],
       states: [...statesIn(whole)],
