@@ -99,7 +99,7 @@ export async function bundle(
   if (!files.includes(ENTRY)) throw new Error(`the bundle has no ${ENTRY}: ${files.join(", ")}`);
   const read = (name: string) => [name, Deno.readTextFileSync(`${directory}/${name}`)] as const;
   for (const [name, code] of withoutRepeatedImports(new Map(files.map(read)))) {
-    // `deno compile` embeds only the modules whose names it can see.
+    // `deno compile` embeds only the modules whose names it can see, so its bundle stays as it is.
     const written = kind === "compiled" ? code : withLateRequire(withComputedImports(code));
     Deno.writeTextFileSync(`${directory}/${name}`, written);
   }
@@ -123,14 +123,18 @@ export function withComputedImports(code: string): string {
 const REQUIRE =
   /import\{createRequire as (\w+)\} from "node:module";var (\w+)=\1\(import\.meta\.url\);/;
 
+/** The body of the new `require`. The YAML parser asks for the first two modules at every start. */
+const LATE_REQUIRE = 'name==="node:process"?process:name==="node:buffer"?nodeBuffer:' +
+  'process.getBuiltinModule("node:module").createRequire(import.meta.url)(name)';
+
 /**
- * Loads `node:module` at the first `require`. Storage threads make none, and so start sooner.
+ * Makes `require` load `node:module` only when it needs it, which saves each thread about 10 ms.
  * @throws Error if the bundler imports that module in another way
  */
 export function withLateRequire(code: string): string {
   const late = code.replace(
     REQUIRE,
-    'var $2=name=>process.getBuiltinModule("node:module").createRequire(import.meta.url)(name);',
+    `import nodeBuffer from"node:buffer";var $2=name=>${LATE_REQUIRE};`,
   );
   if (/from ?"node:module"/.test(late)) {
     throw new Error("the bundle imports node:module in a new way");

@@ -1,5 +1,6 @@
 /** The parts of a build that need neither a compiler nor the network. */
 import assert from "node:assert/strict";
+import { createRequire } from "node:module";
 import { documents, filesBeside } from "../../packaging/beside.ts";
 import { writeChecksums } from "../../packaging/checksums.ts";
 import { output } from "../../packaging/command.ts";
@@ -190,14 +191,17 @@ Deno.test("a bundle reads the features of a start on demand, and those of a relo
   );
 });
 
-Deno.test("a bundle imports nothing for `require`, which still works", async () => {
+Deno.test("a bundle does not import node:module for `require`, which still works", async () => {
   await withDirectory(async (directory) => {
     const bundled = 'import{createRequire as make} from "node:module";var m=make(import.meta.url);';
     const code = withLateRequire(`${bundled}export{m as a};`);
-    assert.doesNotMatch(code, /\bimport\{/);
+    assert.doesNotMatch(code, /from ?"node:module"/);
     Deno.writeTextFileSync(`${directory}/chunk.js`, code);
     const { a: require } = await import(`file://${directory}/chunk.js`);
     assert.equal(require("path").basename("/a/b"), "b");
+    for (const name of ["node:process", "node:buffer"]) {
+      assert.equal(require(name), createRequire(import.meta.url)(name), name);
+    }
     assert.throws(() => withLateRequire('import make from"node:module";'), /in a new way/);
   });
 });
