@@ -8,7 +8,7 @@ import { namesKey, namesSection } from "./variables.ts";
 const PREFIX = "SAGUIN_";
 const OWN_NAMES = [...SHORT_NAMES, "SAGUIN_CONFIG"];
 
-/** The variables of the launchers and of the project's tests that resemble a setting. */
+/** The variables of the launchers and of the project's tests, which need no search for a similar key. */
 const OF_TOOLS = /^SAGUIN_(BIN|CACHE|CGROUP_BYTES|FILE|OPEN_FILES|PORTS)$/;
 
 /** The variables that Kubernetes derives from a Service whose name begins with `saguin`. */
