@@ -159,12 +159,16 @@ export class AmqpListener {
     this.#handshakes?.cut();
   }
 
-  /** Sends connection.close to every client, and cuts those that remain after `deadlineMs`. */
+  /**
+   * Sends connection.close to every client, and cuts those that remain after `deadlineMs`. Requests
+   * that have arrived may still write after that, so it also waits for them.
+   */
   async drain(deadlineMs: number): Promise<void> {
     await this.socket.ended();
     const connections = [...this.#connections];
     for (const connection of connections) connection.stop();
+    const ends = connections.flatMap(({ channels, closed }) => [channels.finished(), closed]);
     await drain(this.#connections, deadlineMs);
-    await Promise.all(connections.map(({ closed }) => closed));
+    await Promise.all(ends);
   }
 }
