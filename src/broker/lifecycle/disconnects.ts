@@ -229,25 +229,46 @@ export class Disconnects {
 
   // ------------------------------------------------------------------------------------------ stop
 
+  get stopping(): boolean {
+    return this.#stopping;
+  }
+
   /**
    * Disconnects every client at shutdown, and writes the clients' persistent sessions to storage.
-   * Non-persistent sessions are cleaned up at the next start of the broker.
+   * Non-persistent sessions are cleaned up at the next start of the broker. A CONNECT that is being
+   * served is finished first, however long storage takes, and its client is then disconnected too.
    */
   async stop(): Promise<void> {
+    const { registry } = this;
     this.#stopping = true;
     this.deps.wills.retries.stop();
-    const writes = [...this.#unwritten].filter(({ ended }) => !ended);
+    const late = registry.locked().map(async (clientId) => {
+      const release = await registry.acquire(clientId);
+      release();
+      const session = registry.get(clientId);
+      if (session !== undefined) await this.#dismiss(session);
+    });
+    const unwritten = [...this.#unwritten].filter(({ ended }) => !ended);
     this.#unwritten.clear();
-    for (const session of [...this.registry.values()]) {
-      const { link } = session;
-      if (link === undefined) continue;
-      this.detach(session);
-      link.end({ code: Reason.ServerShuttingDown, reason: "the broker is stopping" });
-      if (!session.durable) continue;
-      session.lifetime.awaySince = this.context.clock.wall();
-      writes.push(session);
-    }
-    await Promise.all(writes.map((session) => this.storeDisconnect(session)));
+    await Promise.all([
+      ...unwritten.map((session) => this.storeDisconnect(session)),
+      ...[...registry.values()].filter(({ link }) => link).map((each) => this.#dismiss(each)),
+      ...late,
+    ]);
     await this.teardown.pendingCleanup.stop();
+  }
+
+  /** Ends the connection of `session`, if it has one, without publishing its Will. */
+  async #dismiss(session: Session): Promise<void> {
+    const { link } = session;
+    if (link === undefined) return;
+    this.detach(session);
+    link.end({ code: Reason.ServerShuttingDown, reason: "the broker is stopping" });
+    if (session.durable) {
+      session.lifetime.awaySince = this.context.clock.wall();
+      await this.storeDisconnect(session);
+    }
+    // The session that this one replaced may still be being deleted.
+    await session.lifetime.ready;
   }
 }

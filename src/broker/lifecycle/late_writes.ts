@@ -1,7 +1,7 @@
 /**
  * Retries, every second, the writes to the session store that failed for a new connection.
  */
-import { retryDelay, retryLater } from "../../platform/async/retry.ts";
+import { retryLater } from "../../platform/async/retry.ts";
 import { type SessionStore, StorageFailure } from "../../storage/contract.ts";
 import { sessionRecord } from "../session/session_record.ts";
 import type { Context } from "../context.ts";
@@ -10,6 +10,10 @@ import type { Session } from "../session/session.ts";
 import type { SessionRegistry } from "./registry.ts";
 
 export class LateWrites {
+  #stopping = false;
+  /** Each function ends the wait of an undo for its next attempt. */
+  readonly #waits = new Set<() => void>();
+
   constructor(
     private readonly context: Context,
     private readonly store: SessionStore,
@@ -39,7 +43,10 @@ export class LateWrites {
     retryLater(this.context.timers, () => void this.storeConnected(session, link));
   }
 
-  /** Resolves when `write`, which undoes a CONNECT whose CONNACK was not sent, has succeeded. */
+  /**
+   * Resolves when `write`, which undoes a CONNECT whose CONNACK was not sent, has succeeded, or has
+   * failed during a stop.
+   */
   async undoConnect(client: string, write: () => Promise<void>): Promise<void> {
     for (let failed = false;; failed = true) {
       try {
@@ -52,8 +59,20 @@ export class LateWrites {
             { client, error: error.message },
           );
         }
-        await retryDelay(this.context.timers);
+        if (this.#stopping) return;
+        const { promise, resolve } = Promise.withResolvers<void>();
+        const timer = retryLater(this.context.timers, resolve);
+        this.#waits.add(resolve);
+        await promise;
+        this.#waits.delete(resolve);
+        timer.cancel();
       }
     }
+  }
+
+  /** Gives each undo its last attempt at once, because the stop waits for the lock that it holds. */
+  stop(): void {
+    this.#stopping = true;
+    for (const end of this.#waits) end();
   }
 }

@@ -66,6 +66,11 @@ export class SessionRegistry {
     return this.#locks.acquire(clientId);
   }
 
+  /** The client ids whose lock is held now, such as by a CONNECT that has no session yet. */
+  locked(): string[] {
+    return this.#locks.held();
+  }
+
   async inTurn<T>(clientId: string, work: () => Promise<T>): Promise<T> {
     const release = await this.#locks.acquire(clientId);
     try {

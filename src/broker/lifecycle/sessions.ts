@@ -122,6 +122,7 @@ export class Sessions {
 
   /** Disconnects every client, and stores what the next start needs. */
   async stop(): Promise<void> {
+    this.#lateWrites.stop();
     await this.disconnects.stop();
     await this.unstored.stop();
   }
@@ -228,6 +229,7 @@ export class Sessions {
     expiry: number,
     settle: Settle,
   ): Promise<SessionClaim | Refusal> {
+    if (this.disconnects.stopping) return STOPPING;
     const { clientId } = request;
     let held = this.registry.get(clientId);
     if (held !== undefined && this.disconnects.hasExpired(held)) {
@@ -620,6 +622,9 @@ function hasRecord({ lifetime }: Session): boolean {
 }
 
 type Settle = (owned: Owned | undefined) => void;
+
+/** A CONNACK cannot carry 0x8B (Server shutting down). */
+const STOPPING: Refusal = { code: Reason.ServerUnavailable, reason: "the broker is stopping" };
 
 const CLEANUP_PENDING: Refusal = {
   code: Reason.ImplementationSpecificError,

@@ -21,6 +21,11 @@ export class KeyedLocks {
     return new Promise((acquired) => waiters.push(() => acquired(release)));
   }
 
+  /** The keys whose locks are held now. */
+  held(): string[] {
+    return [...this.#locks.keys()];
+  }
+
   #passOn(key: string): void {
     const next = this.#locks.get(key)?.shift();
     if (next === undefined) this.#locks.delete(key);
