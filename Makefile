@@ -163,7 +163,7 @@ small-debian: $(DOWNLOADS) .packaging/debian.tar
 	packaging/debian/root.sh $@
 
 test-packages: small-debian
-	SAGUIN_PORTS=20000-21000 $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
+	SAGUIN_PORTS=20000-21000 SAGUIN_BIN=$(BUILT)-$(HOST)/saguin $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
 
 test-alone: small-debian
 	rm -rf run/debian && mkdir -p run/debian run/tests

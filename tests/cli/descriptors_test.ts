@@ -1,15 +1,21 @@
 import assert from "node:assert/strict";
 import { descriptorRemedy } from "../../src/server/descriptors.ts";
 import { BrokerProcess, configurationText, executable } from "../support/broker_process.ts";
+import { buildKind, passingLimits } from "../support/build_kind.ts";
 import { published } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
+
+/** Returns the command that starts the executable after a shell has run `script`. */
+function after(script: string): string[] {
+  return ["sh", "-c", `${script} exec "$@"`, "sh", ...passingLimits(), executable()];
+}
 
 for (const [connections, warned] of [[1_000, true], [100, false]]) {
   Deno.test(`F10 512 descriptors for ${connections} connections: ${warned ? "a" : "no"} warning`, async () => {
     await using broker = await BrokerProcess.start(
       (place) => configurationText(place, { limits: `max_connections: ${connections}` }),
       undefined,
-      () => ["sh", "-c", 'ulimit -n 512; SAGUIN_OPEN_FILES=99999 exec "$@"', "sh", executable()],
+      () => after("ulimit -n 512; SAGUIN_OPEN_FILES=99999"),
     );
     assert.equal((await broker.stop()).code, 0);
     const warning = /WARN.*too few file descriptors.* room_for=[23]\d\d/;
@@ -18,11 +24,21 @@ for (const [connections, warned] of [[1_000, true], [100, false]]) {
   });
 }
 
+Deno.test("F10 an executable that is started alone finds its limit, and names the remedy for its kind", async () => {
+  await using broker = await BrokerProcess.start(
+    (place) => configurationText(place, { limits: "max_connections: 1000" }),
+    undefined,
+    () => ["sh", "-c", 'ulimit -n 512; unset SAGUIN_OPEN_FILES; exec "$@"', "sh", executable()],
+  );
+  const warning = await broker.line(/WARN.*too few file descriptors.* room_for=[23]\d\d/);
+  assert.match(warning, buildKind() === "compiled" ? /ulimit -Sn 1160/ : /Raise the hard limit/);
+});
+
 Deno.test("a start tries no files if the launcher's limit is high enough", async () => {
   await using broker = await BrokerProcess.start(
     (place) => configurationText(place, { limits: "max_connections: 3000" }),
     undefined,
-    () => ["sh", "-c", 'ulimit -n 4096; exec "$@"', "sh", executable()],
+    () => after("ulimit -n 4096;"),
   );
   using client = await WireClient.connected(broker.port);
   for (let i = 0; i < 200; i++) await published(client, "hall", "20.5");

@@ -19,6 +19,8 @@ type ChangeOfTheTest =
   /** The test lists all metrics or all fields, and would fail at a new one. */
   | "a test that forbids additions"
   | "a test that depends on the machine"
+  /** Only `compiled_kind.ts` gives this reason, and only for a compiled executable. */
+  | "a test of another kind of executable"
   | "fewer rounds";
 
 /** A text that has to be in the released file, and the text that replaces each occurrence. */

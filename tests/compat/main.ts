@@ -9,6 +9,7 @@
 import { resolve } from "node:path";
 import { executable } from "../support/broker_process.ts";
 import { runSideBySide, type TestFile } from "../support/lanes.ts";
+import { forBuildKind } from "./compiled_kind.ts";
 import {
   blackBoxFiles,
   changedSince,
@@ -61,7 +62,7 @@ function testFiles(release: Release): TestFile[] {
 Deno.env.set("SAGUIN_BIN", resolve(executable()));
 // A released test cannot be tuned any more, so it may wait longer for a busy machine.
 Deno.env.set("SAGUIN_PATIENCE", Deno.env.get("SAGUIN_PATIENCE") ?? "3");
-const files = RELEASES.slice(TEXTS.length === 0 ? -1 : 0).flatMap(testFiles);
+const files = RELEASES.slice(TEXTS.length === 0 ? -1 : 0).map(forBuildKind).flatMap(testFiles);
 if (files.length === 0) throw new Error(`no released test matches ${TEXTS.join(" or ")}`);
 files.sort((a, b) => Number(SLOW.test(b.name)) - Number(SLOW.test(a.name)));
 Deno.exit(await runSideBySide(files) ? 0 : 1);

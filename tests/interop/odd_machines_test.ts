@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { dirname } from "node:path";
 import { BrokerProcess, configurationText, executable } from "../support/broker_process.ts";
+import { passingLimits } from "../support/build_kind.ts";
 import { ask } from "../support/http.ts";
 import { Metrics } from "../support/metrics.ts";
 import { freePort } from "../support/ports.ts";
@@ -38,7 +39,7 @@ for (const [name, [own, files]] of Object.entries(LAYOUTS)) {
         }
         const script = `mount --bind ${directory}/groups /sys/fs/cgroup &&
           mount --bind ${write({ directory }, "own", own)} /proc/$$/cgroup && exec "$0" "$@"`;
-        return [...UNSHARE, "sh", "-c", script, executable()];
+        return [...UNSHARE, "sh", "-c", script, ...passingLimits(), executable()];
       },
     );
     const { body } = await ask({ hostname: "127.0.0.1", port }, "/metrics");

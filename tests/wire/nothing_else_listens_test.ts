@@ -1,7 +1,8 @@
 /** A broker opens the listeners of its configuration and no other, whatever is signalled to it. */
 import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
-import { BrokerProcess, configurationText, runToEnd } from "../support/broker_process.ts";
+import { BrokerProcess, configurationText } from "../support/broker_process.ts";
+import { buildKind, isStandIn } from "../support/build_kind.ts";
 import { listening } from "../support/listening.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -57,10 +58,10 @@ Deno.test("only the configured listeners listen, after every signal too", async 
     return now - shut >= WATCHED_MS;
   });
 
-  // A compiled executable has no debugger to open; every other says that it closed one.
-  const compiled = (await runToEnd(["--version"])).stdout.includes(", compiled, ");
+  // A compiled executable has no debugger to open; every other, and its stand-in, says that it closed one.
+  const hasDebugger = buildKind() !== "compiled" || isStandIn();
   const said = (words: string) => broker.lines.some((line) => line.includes(words));
-  assert.equal(said("closed the debugger port"), !compiled);
+  assert.equal(said("closed the debugger port"), hasDebugger);
 
   using client = await WireClient.connected(broker.port, { clientId: "after" });
   await client.publish({ topic: "log/x", payload: "still serving", qos: 1, packetId: 1 });

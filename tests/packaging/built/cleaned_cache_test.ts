@@ -1,19 +1,15 @@
 import assert from "node:assert/strict";
-import { hostTarget } from "../../../packaging/targets.ts";
-import { VERSION } from "../../../src/version.ts";
-import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
+import { BrokerProcess, configurationText, executable } from "../../support/broker_process.ts";
 import { published } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import { within } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
-const BUILT = `../../../dist/saguin-${VERSION}-${hostTarget()!.name}/saguin`;
-
 Deno.test("M37 a running broker starts threads and loads features after its cache was cleaned", async () => {
   const text = (place) => configurationText(place, { channels: "events: {type: append}" });
   await using broker = await BrokerProcess.start(text, undefined, (directory) => {
     Deno.mkdirSync(`${directory}/cache`, { mode: 0o700 });
-    return ["env", `SAGUIN_CACHE=${directory}/cache`, new URL(BUILT, import.meta.url).pathname];
+    return ["env", `SAGUIN_CACHE=${directory}/cache`, executable()];
   });
   Deno.removeSync(`${broker.directory}/cache`, { recursive: true });
   using client = await WireClient.connected(broker.port);

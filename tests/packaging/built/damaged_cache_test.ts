@@ -1,11 +1,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { DatabaseSync } from "node:sqlite";
-import { hostTarget } from "../../../packaging/targets.ts";
-import { VERSION } from "../../../src/version.ts";
-import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
-
-const BUILT = `../../../dist/saguin-${VERSION}-${hostTarget()!.name}/saguin`;
+import { BrokerProcess, configurationText, executable } from "../../support/broker_process.ts";
+import { buildKind } from "../../support/build_kind.ts";
 
 /** Changes every `from` in a database's file, after the rows of its log were moved there. */
 function garble(path: string, from: string, to: string): void {
@@ -17,11 +14,14 @@ function garble(path: string, from: string, to: string): void {
   Deno.writeFileSync(path, Buffer.from(text.replaceAll(from, to), "latin1"));
 }
 
-Deno.test("the portable file runs its own program although the runtime's caches are damaged", async (t) => {
+Deno.test("the portable file runs its own program although the runtime's caches are damaged", {
+  // A compiled file keeps no caches, which compiled_test.ts shows.
+  ignore: buildKind() === "compiled",
+}, async (t) => {
   const cache = Deno.makeTempDirSync();
   using cleanUp = new DisposableStack();
   cleanUp.defer(() => Deno.removeSync(cache, { recursive: true }));
-  const command = ["env", `SAGUIN_CACHE=${cache}`, new URL(BUILT, import.meta.url).pathname];
+  const command = ["env", `SAGUIN_CACHE=${cache}`, executable()];
   const analysis = `${cache}/compiled/dep_analysis_cache_v2`;
   const runs = async () => {
     const text = (place) => configurationText(place, {});
