@@ -4,7 +4,8 @@
 #   make test     the logic of every folder; make test-long  kills, fuzzing, load and the executable
 #   make build    executables in dist/; make deb, make npm  packages
 #   make ci       what .ci/run calls: the STAGES below, each with its time
-#   make test-release   what CI leaves to a release: packages, benches and tests/release_tests.txt
+#   make test-release   what CI leaves to a release: packages, benches, tests/release_tests.txt, power
+#                       cuts, and the tests against the stand-in for a compiled file
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
 # nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes of
@@ -37,6 +38,9 @@ TESTS := $(QUICK_TESTS)
 WITH_EXECUTABLE := $(INTEROP_TESTS) $(LONG_TESTS) $(QUICK_TESTS)
 RELEASE_TESTS := $(filter $(shell grep '^t' tests/release_tests.txt),$(WITH_EXECUTABLE))
 CAMPAIGNS = $(shell grep -lE 'support/campaign\.ts|\bseeded."' $(OWN_TESTS) $(INTEROP_TESTS))
+# The files that ask for the kind of executable, and those about other work of a launcher.
+KIND_TESTS = $(shell grep -l 'support/build_kind\.ts' $(ALL_TESTS)) \
+	tests/packaging/built/cleaned_cache_test.ts tests/packaging/turns_test.ts
 BENCHES := $(wildcard bench/*.ts)
 TYPED = main.ts worker.ts $(shell find src packaging -name '*.ts')
 
@@ -55,10 +59,14 @@ comma := ,
 VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version.ts)
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
+# The executable that the tests of CI and of a release start.
+TESTED := $(BUILT)-$(HOST)/saguin
+STAND_IN := $(CURDIR)/.packaging/stand-in
 
 .PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
-	ci check-and-build test-release release-files built-and-benches clean dependencies
+	ci check-and-build test-release release-files built-and-benches stand-in test-kinds test-stand-in \
+	power-cuts clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -163,7 +171,7 @@ small-debian: $(DOWNLOADS) .packaging/debian.tar
 	packaging/debian/root.sh $@
 
 test-packages: small-debian
-	SAGUIN_PORTS=20000-21000 SAGUIN_BIN=$(BUILT)-$(HOST)/saguin $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
+	SAGUIN_PORTS=20000-21000 SAGUIN_BIN=$(TESTED) $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
 
 test-alone: small-debian
 	rm -rf run/debian && mkdir -p run/debian run/tests
@@ -181,7 +189,7 @@ test-arm64: small-debian
 
 # Starts the executable that `build` made for this machine, with no variable of the runtime set.
 smoke: dependencies
-	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin $(SMOKE)
+	SAGUIN_BIN=$(TESTED) $(SMOKE)
 
 # The walk through the first hour in a browser, with the executable that `build` made.
 first-hour: peers
@@ -190,9 +198,8 @@ first-hour: peers
 # The tests of CI in one run, with the executable that `build` made, which starts in half the time.
 # If there is none they run from source.
 # The variable is the service's, for a compiled executable; a portable one drops it and sets its own.
-EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 \
-	SAGUIN_BIN=$(BUILT)-$(HOST)/saguin SAGUIN_CACHE=$(CURDIR)/.packaging/cache
-IF_BUILT = $(if $(wildcard $(BUILT)-$(HOST)/saguin),$(EXECUTABLE))
+EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 SAGUIN_BIN=$(TESTED) SAGUIN_CACHE=$(CURDIR)/.packaging/cache
+IF_BUILT = $(if $(wildcard $(TESTED)),$(EXECUTABLE))
 test-executable: bin/saguin peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
@@ -203,6 +210,30 @@ release-files: bin/saguin peers
 compat-executable:
 	@$(MAKE) --no-print-directory compat ARGS=--changed $(IF_BUILT)
 
+# Cuts the power under an ext4 image, which takes root and loop devices. These tests run only in a
+# campaign, so this is the shortest one, with a fixed seed.
+power-cuts: bin/saguin peers
+	@SAGUIN_CAMPAIGN=2 SAGUIN_SEED=$${SAGUIN_SEED:-1} $(IF_BUILT) \
+	  $(SIDE_BY_SIDE) tests/interop/sqlite/power_cut_test.ts
+
+# What is tested in place of a compiled file where the base of `deno compile` cannot be had.
+stand-in: dependencies
+	rm -rf $(STAND_IN)
+	$(DENO) run --allow-all --cached-only packaging/stand_in.ts $(STAND_IN)
+
+# The smoke test and the tests that differ by kind, against the stand-in.
+test-kinds: TESTED := $(STAND_IN)/saguin
+test-kinds: bin/saguin stand-in
+	@$(EXECUTABLE) $(SIDE_BY_SIDE) tests/packaging/built/smoke_test.ts $(KIND_TESTS)
+
+# The tests of `release` that start the executable, against the stand-in. Of the earlier releases' tests
+# it runs the files that differ by kind. All of them: make test-stand-in RELEASED=tests/
+RELEASED = $(KIND_TESTS)
+test-stand-in: TESTED := $(STAND_IN)/saguin
+test-stand-in:
+	@$(MAKE) --no-print-directory ci STAGES='test-kinds test-executable release-files compat' \
+	  TESTED=$(TESTED) ARGS='$(RELEASED)' $(EXECUTABLE)
+
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
 release-check: dependencies
 	@mkdir -p .packaging
@@ -211,13 +242,13 @@ release-check: dependencies
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
 release: peers deb npm
-	$(MAKE) test-executable release-files $(EXECUTABLE)
+	$(MAKE) test-executable release-files power-cuts $(EXECUTABLE)
 	$(MAKE) compat ARGS=tests/ $(EXECUTABLE)
 	$(MAKE) built-and-benches
 	cd dist && sha256sum --check checksums.txt
 
 # A stage that fails does not stop the next ones.
-STAGES := check-and-build test-executable compat-executable smoke
+STAGES := check-and-build test-executable compat-executable smoke test-kinds
 ci:
 	@times=; failed=; for stage in $(STAGES); do \
 	  from=$$(date +%s); \
@@ -225,9 +256,10 @@ ci:
 	  times="$${times}stage $$stage took $$(($$(date +%s) - from)) s\n"; \
 	done; printf "$$times"; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
-# What CI leaves out, except for the older releases' tests.
+# What CI leaves out, except for most of the older releases' tests.
 test-release:
-	@$(MAKE) --no-print-directory ci STAGES='small-debian release-files built-and-benches'
+	@$(MAKE) --no-print-directory ci \
+	  STAGES='small-debian release-files power-cuts built-and-benches test-stand-in'
 
 # In these two stages each part mostly uses one core, so the parts run side by side. The tools
 # are installed first, because apt takes one caller at a time.

@@ -4,7 +4,7 @@
 #
 #     packaging/tools.sh linux-x86_64 ...   a C compiler for that target of packaging/targets.ts
 #     packaging/tools.sh deb                what makes a Debian package
-#     packaging/tools.sh test               an emulator with a C library, and what makes a small Debian
+#     packaging/tools.sh test               an emulator with a C library, and what makes a small Debian and an ext4 image
 set -eu
 
 missing=""
@@ -43,6 +43,7 @@ for what in "$@"; do
     need dpkg-deb dpkg
     need lintian lintian
     need unshare util-linux
+    need /sbin/mkfs.ext4 e2fsprogs
     need mmdebstrap mmdebstrap
     need /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring
     need systemd-analyze systemd

@@ -14,4 +14,4 @@ jobs:
     uses: ./.github/workflows/debian.yml
     with:
       command: make test-release
-      minutes: 90
+      minutes: 240
