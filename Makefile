@@ -66,7 +66,7 @@ STAND_IN := $(CURDIR)/.packaging/stand-in
 .PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
 	ci check-and-build test-release release-files built-and-benches stand-in test-kinds test-stand-in \
-	power-cuts clean dependencies
+	power-cuts tagged-release clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -235,10 +235,11 @@ test-stand-in:
 	  TESTED=$(TESTED) ARGS='$(RELEASED)' $(EXECUTABLE)
 
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
+# With KIND=portable these notes also say that the compiled files failed.
 release-check: dependencies
 	@mkdir -p .packaging
 	$(DENO) run --allow-read --allow-write=.packaging --cached-only packaging/release_check.ts \
-	  "$(TAG)" .packaging/notes.md
+	  "$(TAG)" .packaging/notes.md '$(KIND)'
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
 release: peers deb npm
@@ -246,6 +247,11 @@ release: peers deb npm
 	$(MAKE) compat ARGS=tests/ $(EXECUTABLE)
 	$(MAKE) built-and-benches
 	cd dist && sha256sum --check checksums.txt
+
+# What the workflow of a tag runs for each kind that it tries: make tagged-release TAG=v1.2.3 KIND=compiled
+tagged-release: release-check
+	$(MAKE) release TARGETS='$(TARGETS)'
+	cp .packaging/notes.md dist/
 
 # A stage that fails does not stop the next ones.
 STAGES := check-and-build test-executable compat-executable smoke test-kinds

@@ -39,3 +39,5 @@ jobs:
           name: downloads
           path: ${{ inputs.keep }}
           if-no-files-found: error
+          # A job that failed during its upload may have left one.
+          overwrite: true

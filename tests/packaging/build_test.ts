@@ -181,7 +181,6 @@ Deno.test("a release builds its files once, before any test, and checks their su
     "_test.ts",
     "sha256sum --check",
   ]);
-  assert.match(Deno.readTextFileSync(`${ROOT}.github/workflows/release.yml`), / make .* release\n/);
 });
 
 Deno.test("a bundle reads the features of a start on demand, and those of a reload in advance", () => {

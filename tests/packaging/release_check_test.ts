@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { disagreements, newestEntry, type Stated } from "../../packaging/release_check.ts";
+import {
+  disagreements,
+  newestEntry,
+  releaseNotes,
+  type Stated,
+} from "../../packaging/release_check.ts";
 
 const CHANGELOG = `# Changes
 
@@ -30,6 +35,14 @@ Deno.test("01 7 a release whose tag, constant, manifest and dated entry agree is
     says: "2026-11-30",
     text: "- Something new.",
   });
+});
+
+Deno.test("the notes of a release are its entry, after a warning if its files are portable", () => {
+  assert.equal(releaseNotes(CHANGELOG, "compiled"), "- Something new.\n");
+  assert.match(
+    releaseNotes(CHANGELOG, "portable"),
+    /^.* are portable ones, because the compiled ones failed .*\n\n- Something new\.\n$/,
+  );
 });
 
 Deno.test("01 7 a release is refused when one of them says another version", () => {
