@@ -122,7 +122,7 @@ export class Inbox {
 
   opened(connection: PeerConnection, sessionPresent: boolean): void {
     this.#connection = connection;
-    if (!sessionPresent) this.#redeliveries.clear();
+    this.#redeliveries.opened(sessionPresent);
   }
 
   /**
@@ -233,8 +233,7 @@ export class Inbox {
     const drop = (cause: keyof BridgeContext["unstored"], reason: string) =>
       void deps.notStored(cause, packet.topic, reason);
     let arrival = arrivalOf(packet, name)!;
-    const remembered = receiveMaximum + this.lag;
-    if (this.#redeliveries.repeats(packet, arrival.id, remembered)) return undefined;
+    if (this.#redeliveries.repeats(packet, receiveMaximum + this.lag)) return undefined;
     if (this.screening.isReplayed(packet)) return undefined;
     if (this.broker.peers.relays.returned(arrival.mark)) {
       if (!this.screening.mayRefill(packet)) return void deps.loopsSkipped++;
@@ -415,8 +414,10 @@ export class Inbox {
       this.#bytes -= packet.payload.length;
       this.screening.handled(packet);
       if (packet.qos === 0 || connection !== this.#connection) continue;
-      if (packet.qos === 1) connection.packets.puback(packet.packetId);
-      else connection.packets.pubrec(packet.packetId);
+      if (packet.qos === 1) {
+        connection.packets.puback(packet.packetId);
+        this.#redeliveries.acknowledged(packet.packetId);
+      } else connection.packets.pubrec(packet.packetId);
       this.#unflushed++;
     }
     if (!this.#full) {

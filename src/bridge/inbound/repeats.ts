@@ -2,36 +2,81 @@ import type { Clock } from "../../platform/time/clock.ts";
 import type { Message } from "../../storage/record.ts";
 import type { Incoming } from "../client/server_packets.ts";
 import { digest } from "../../broker/publishing/messages.ts";
+import { publishedHeaders } from "../../broker/session/delivery.ts";
 
-/** Detects duplicate messages from the peer. */
+interface SeenPacket {
+  /** A digest of the topic, the payload and the `saguin-id`. */
+  readonly content: string;
+  readonly hasId: boolean;
+  /** The number of the connection on which it came without the DUP flag, if it did. */
+  readonly firstTryOn: number | undefined;
+  acknowledged: boolean;
+}
+
+/**
+ * Detects the messages that the peer sends again under their packet identifiers. Equal content proves
+ * a repeat only until the peer may reuse the identifier, because a new command can read like the last.
+ */
 export class Redeliveries {
-  /** The content of recent messages by packet identifier, oldest first. */
-  readonly #seen = new Map<number, string>();
+  /** The recent QoS 1 messages by packet identifier, oldest first. */
+  readonly #seen = new Map<number, SeenPacket>();
+  /** The content of the QoS 2 messages that wait for their PUBREL. Only the identifiers bound them. */
+  readonly #unreleased = new Map<number, string>();
+  #connection = 0;
 
-  /**
-   * Returns true for a redelivery. Also adds the packet to the history, which is limited to `most`
-   * entries.
-   */
-  repeats(packet: Incoming, id: string | undefined, most: number): boolean {
-    if (packet.qos === 0) return false;
-    const content = `${digest(packet)} ${id}`;
-    const known = packet.dup && this.#seen.get(packet.packetId) === content;
-    this.#seen.delete(packet.packetId);
-    this.#seen.set(packet.packetId, content);
+  opened(sessionPresent: boolean): void {
+    this.#connection++;
+    if (sessionPresent) return;
+    this.#seen.clear();
+    this.#unreleased.clear();
+  }
+
+  /** Returns true for a redelivery. Also remembers the packet, among at most `most` at QoS 1. */
+  repeats(packet: Incoming, most: number): boolean {
+    const { qos, packetId, dup, topic, payload, properties } = packet;
+    if (qos === 0) return false;
+    const id = publishedHeaders(properties.userProperties).messageId;
+    const content = digest({ topic: `${topic}\0${id ?? ""}`, payload });
+    const before = qos === 2 ? this.#unreleased.get(packetId) : this.#resendable(packetId);
+    this.#seen.delete(packetId);
+    this.#unreleased.delete(packetId);
+    if (qos === 2) this.#unreleased.set(packetId, content);
+    else {
+      const firstTryOn = dup ? undefined : this.#connection;
+      this.#seen.set(packetId, {
+        content,
+        hasId: id !== undefined,
+        firstTryOn,
+        acknowledged: false,
+      });
+    }
     for (const oldest of this.#seen.keys()) {
       if (this.#seen.size <= most) break;
       this.#seen.delete(oldest);
     }
-    return known;
+    return dup && before === content;
+  }
+
+  /**
+   * Returns the content that makes a QoS 1 resend a repeat. After its PUBACK, an identifier stands for a
+   * new message, even with the DUP flag (MQTT-4.3.2-5). Two facts still prove a repeat: a `saguin-id`, and
+   * a first try on this connection, which would have brought the first try of a new message too.
+   */
+  #resendable(packetId: number): string | undefined {
+    const seen = this.#seen.get(packetId);
+    if (seen === undefined) return undefined;
+    const isProof = !seen.acknowledged || seen.hasId || seen.firstTryOn === this.#connection;
+    return isProof ? seen.content : undefined;
+  }
+
+  acknowledged(packetId: number): void {
+    const seen = this.#seen.get(packetId);
+    if (seen !== undefined) seen.acknowledged = true;
   }
 
   /** After its PUBREL, the peer may reuse the identifier for a new message. */
   released(packetId: number): void {
-    this.#seen.delete(packetId);
-  }
-
-  clear(): void {
-    this.#seen.clear();
+    this.#unreleased.delete(packetId);
   }
 }
 
