@@ -159,20 +159,14 @@ export class LogRows implements WindowSource {
     this.wakeIfRoom();
   }
 
-  /**
-   * Takes over a delivery that has reserved a row, now that its message is in the log. Returns true if a
-   * crash before its row is written would change nothing: it would get the identifier of its offset, and
-   * the DUP flag of a session whose connection was cut.
-   */
-  adopt(entry: WindowEntry, offset: Offset): boolean {
+  /** Takes over a delivery that has reserved a row, now that its message is in the log. */
+  adopt(entry: WindowEntry, offset: Offset): void {
     entry.source = this;
     entry.offset = offset;
     this.#reserved--;
     this.#unwritten++;
     this.#out.set(entry.packetId, { entry, group: undefined });
     this.writer.put(row(entry, undefined, "sent"));
-    const { packetId, dup } = entry;
-    return packetId === packetIdOf(offset) && !this.#staleRows?.has(packetId) && !dup;
   }
 
   /** Tracks a delivery that was loaded at startup, and is already in the session's window. */

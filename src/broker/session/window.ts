@@ -1,3 +1,4 @@
+import { type Clock, toMilliseconds } from "../../platform/time/clock.ts";
 import type { InFlight } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
@@ -78,6 +79,9 @@ export interface WindowEntry {
 export const ENTRY_BYTES = 600;
 
 export const LARGEST_PACKET_ID = 65_535;
+const HALF_OF_IDS = 32_768;
+/** So many identifiers before and after that of the broadcast log's end are left to stored messages. */
+const IDS_NEAR_LOG_END = 8_192;
 
 /**
  * Computes a packet identifier from the offset of a stored message. The same offset always gives
@@ -155,6 +159,7 @@ export class Window {
   #withheld = 0;
   #withheldBytes = 0;
   #lastId = 0;
+  #lastDirectId = 0;
   #order = 0;
   #inFlight = 0;
   #receiveMaximum = LARGEST_PACKET_ID;
@@ -195,15 +200,35 @@ export class Window {
 
   /** The caller must first check that the in-flight window is not full. */
   nextId(): number {
+    return this.#lastId = this.#freeIdAfter(this.#lastId);
+  }
+
+  /**
+   * Like `nextId`, for a message that is sent before it has an offset. Some receivers take a resend for
+   * a repeat if they have recently had its identifier with the same content, as the bridges of 0.5.0
+   * do. So these identifiers go in turn, and keep away from those that the offsets near `logEnd` give.
+   *
+   * Nothing is stored about them. The clock chooses the first, so that a restart begins elsewhere.
+   */
+  nextDirectId(logEnd: Offset, clock: Clock): number {
+    let last = this.#lastDirectId ||
+      packetIdOf(logEnd + HALF_OF_IDS / 2 + toMilliseconds(clock.wall()) % HALF_OF_IDS);
+    const distance = Math.abs(last - packetIdOf(logEnd));
+    if (Math.min(distance, LARGEST_PACKET_ID - distance) < IDS_NEAR_LOG_END) {
+      last = packetIdOf(logEnd + HALF_OF_IDS);
+    }
+    return this.#lastDirectId = this.#freeIdAfter(last);
+  }
+
+  #freeIdAfter(last: number): number {
     if (2 * this.#size >= this.#places.length && this.#places.length <= LARGEST_PACKET_ID) {
       this.#grow();
     }
     const mask = this.#places.length - 1;
-    let id = this.#lastId;
+    let id = last;
     do {
       id = id === LARGEST_PACKET_ID ? 1 : id + 1;
     } while (this.#places[id & mask] !== undefined);
-    this.#lastId = id;
     return id;
   }
 

@@ -1,6 +1,13 @@
 import assert from "node:assert/strict";
+import * as fc from "fast-check";
 import type { Delivery } from "../../../src/broker/session/link.ts";
-import { Window, type WindowEntry, type WindowSource } from "../../../src/broker/session/window.ts";
+import {
+  packetIdOf,
+  Window,
+  type WindowEntry,
+  type WindowSource,
+} from "../../../src/broker/session/window.ts";
+import { fromMilliseconds } from "../../../src/platform/time/clock.ts";
 import { seeded } from "../../support/random.ts";
 
 const SOURCE = {} as WindowSource;
@@ -74,4 +81,30 @@ Deno.test("MQTT-3.3.1-1 what was on a wire goes with DUP on the next, what was n
   window.add(stored);
   window.detach();
   assert.deepEqual([sent.dup, sent.inFlight, stored.dup], [true, false, false]);
+});
+
+Deno.test("D8.40 direct and stored deliveries share no recent identifier, wherever log and clock stand", async () => {
+  const moments = fc.noBias(fc.integer({ min: 0, max: 2 ** 42 }));
+  const property = fc.property(
+    moments,
+    moments,
+    fc.noBias(fc.nat(3)),
+    (firstOffset, ms, stored) => {
+      const window = new Window(Infinity);
+      const clock = { monotonic: () => 0, wall: () => fromMilliseconds(ms) };
+      const lastUse = new Float64Array(65_536).fill(-Infinity);
+      let [deliveries, logEnd, soonest] = [0, firstOffset, Infinity];
+      const use = (id: number) => {
+        soonest = Math.min(soonest, ++deliveries - lastUse[id]);
+        lastUse[id] = deliveries;
+      };
+      // Each round has two direct deliveries, so either kind of identifier may overtake the other.
+      for (let round = 0; round < 70_000; round++) {
+        for (let i = 0; i < 2; i++) use(window.nextDirectId(logEnd, clock));
+        for (let i = 0; i < stored; i++) use(packetIdOf(logEnd++));
+      }
+      assert.ok(soonest > 8_000, `an identifier returned after ${soonest} deliveries`);
+    },
+  );
+  await fc.assert(property, { seed: seeded("direct identifiers").seed, numRuns: 12 });
 });

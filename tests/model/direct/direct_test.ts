@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
+import { Window } from "../../../src/broker/session/window.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { seeded } from "../../support/random.ts";
 import { run } from "./run.ts";
@@ -64,7 +65,26 @@ const CASES: Record<string, Scenario> = {
   },
 };
 
-for (const [name, scenario] of Object.entries(CASES)) Deno.test(name, () => run(scenario, true));
+/**
+ * The log reaches the identifier of a direct delivery only after thousands of messages. The cases leave
+ * those out, and give each direct delivery the identifier of one of the next offsets.
+ */
+async function runWithNearIds(scenario: Scenario): Promise<void> {
+  const { nextDirectId } = Window.prototype;
+  Window.prototype.nextDirectId = function (logEnd) {
+    const unstored = this.entries().filter(({ offset }) => offset === 0);
+    return this.idOf(logEnd + unstored.length) ?? this.nextId();
+  };
+  try {
+    await run(scenario, true);
+  } finally {
+    Window.prototype.nextDirectId = nextDirectId;
+  }
+}
+
+for (const [name, scenario] of Object.entries(CASES)) {
+  Deno.test(name, () => runWithNearIds(scenario));
+}
 
 Deno.test("I18 order, packet identifiers and PUBACKs hold at each switch between the two ways", async () => {
   const counts = new Map<Switch, number>();

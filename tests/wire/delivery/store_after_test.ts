@@ -105,10 +105,33 @@ Deno.test("D8.25 a publisher is answered after the last subscriber, and nothing 
   assert.equal(day.house.broker.publisher.direct.waiting.bytes, 0);
 });
 
+Deno.test("D8.40 no packet identifier returns soon: on either way, after a reconnect or after a kill", async () => {
+  await using day = await Day.open();
+  const ids: number[] = [];
+  const commands = async (hub: WireClient, device: WireClient, retain = false) => {
+    for (let i = 0; i < 5; i++) {
+      await device.publish({ topic: "t/x", payload: "OPEN", qos: 1, packetId: 1, retain });
+      ids.push((await taken(hub, "t/x", "OPEN")).packetId);
+      await device.expectPuback(1);
+    }
+  };
+  await commands(day.hub, day.device);
+  await commands(day.hub, day.device, true);
+  await pinged(day.hub);
+  await commands(await day.resumed("hub"), day.device);
+  assert.deepEqual(day.ways, { direct: 10 });
+
+  await using killed = await day.house.killed();
+  await killed.time.pass(1_000);
+  using device = await killed.client({ clientId: "device" });
+  await commands(await day.resumed("hub", {}, killed), device);
+  assert.equal(killed.counters.storeAfter.get("direct"), 5);
+  assert.deepEqual(ids, [...new Set(ids)]);
+});
+
 Deno.test("D8.26 a late write keeps the packet identifier, and the position of who has acknowledged", async () => {
   await using day = await Day.open();
   const slow = await day.subscriber("slow");
-  // The earlier message is never stored, so the later one does not get the offset that it expected.
   const [earlier, id] = [await day.send("earlier"), await day.send("late")];
   const first = await slow.expectPublish("t/x", "earlier");
   const { packetId } = await slow.expectPublish("t/x", "late");
@@ -142,8 +165,11 @@ Deno.test("a late write shares one commit with the publish that causes it, after
   const id = await day.send("waiting");
   const record = { topic: "log/x", payload: "record", qos: 1 };
   await day.device.publish({ ...record, packetId: 8 });
-  await day.hub.expectPublish("t/x", "waiting");
+  const { packetId } = await day.hub.expectPublish("t/x", "waiting");
   await pinged(day.device);
+  // A delivery that is still open after that commit would need a second one, for its row.
+  await day.hub.puback(packetId);
+  await pinged(day.hub);
   await day.device.publish({ ...record, packetId: 9 });
   for (const each of [id, 8, 9]) await day.device.expectPuback(each);
   assert.deepEqual([day.commits - commits, day.ways], [1, { stored_late: 1 }]);

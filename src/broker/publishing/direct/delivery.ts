@@ -23,7 +23,7 @@ export interface DeliveryWaiter {
 export class DirectDelivery implements Tracker, Recipient {
   /** Set while the message is in flight. */
   #entry: WindowEntry | undefined;
-  /** True if the message is stored, and a restart could not resend it as it was sent without its row. */
+  /** True if the message was stored while in flight, so that only a row can keep its identifier. */
   needsRow = false;
 
   constructor(
@@ -49,9 +49,9 @@ export class DirectDelivery implements Tracker, Recipient {
     this.rows.log.reserveRow();
   }
 
-  /** `offset` is the one that the message gets if all that wait now are stored. */
+  /** The message has no offset yet, so `offset` is the end of the log. */
   put({ outbox }: Session, { offset, bytes }: Outgoing, delivery: Delivery) {
-    const packetId = outbox.window.idOf(offset) ?? outbox.window.nextId();
+    const packetId = outbox.window.nextDirectId(offset, this.reader.context.clock);
     const entry = newEntry(this, 0, delivery, bytes + LOG_ENTRY_BYTES, packetId);
     return outbox.send(entry) ? entry : undefined;
   }
@@ -81,8 +81,9 @@ export class DirectDelivery implements Tracker, Recipient {
   }
 
   owe(owed: Owed): void {
-    if (this.#entry === undefined) this.reader.pass(owed);
-    else this.needsRow = !this.rows.log.adopt(this.#entry, owed.offset);
+    if (this.#entry === undefined) return this.reader.pass(owed);
+    this.rows.log.adopt(this.#entry, owed.offset);
+    this.needsRow = true;
   }
 
   lost(): void {

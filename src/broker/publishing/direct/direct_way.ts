@@ -121,7 +121,7 @@ export class DirectWay {
     if (this.waiting.bytes + bytes > MOST_WAITING_BYTES) return undefined;
     const now = this.context.clock.monotonic();
     const message = ownedMessage(accepted.message);
-    const outgoing = new Outgoing(message, this.waiting.nextOffset, size);
+    const outgoing = new Outgoing(message, this.publisher.destinations.broadcastLog.end, size);
     outgoing.atOnce = true;
     const publication = new DirectPublication(this.waiting, message, callback, token, now, bytes);
     for (const reader of recipients) {

@@ -1,7 +1,6 @@
 import { TurnoverMap } from "../../../platform/collections/turnover_map.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
 import type { Provider, StorageFailure } from "../../../storage/contract.ts";
-import type { Offset } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { Pipeline } from "../pipeline.ts";
 import type { DirectDelivery } from "./delivery.ts";
@@ -26,11 +25,6 @@ export class WaitingPublications implements WaitingList {
     private readonly publisher: Pipeline,
     private readonly home: Provider,
   ) {}
-
-  /** The offset of the next publication in the log, if it is stored with all that wait now. */
-  get nextOffset(): Offset {
-    return this.publisher.destinations.broadcastLog.end + this.#waiting.size;
-  }
 
   add(publication: DirectPublication, waitMs: number): void {
     const { message: { clientId }, callback, sentAt } = publication;
