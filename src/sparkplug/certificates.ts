@@ -144,7 +144,7 @@ function redirect(
     pace: undefined,
     markIn: callback.markIn?.bind(callback),
     taken: callback.taken?.bind(callback),
-    unlogged: callback.unlogged?.bind(callback),
+    reachedNobody: callback.reachedNobody?.bind(callback),
     partlyStored: callback.partlyStored?.bind(callback),
     answered: (_token, refusal) => answered(refusal),
   } satisfies Record<keyof PublishCallback, unknown> & PublishCallback;

@@ -139,7 +139,7 @@ export class Publishes implements AmqpPublisher {
 
   /** Without confirms, only an exception can say that a message which was to be stored is lost. */
   #exceptionOf(publication: Publication, refusal: AmqpRefusal | undefined) {
-    const { full, notes, lostToSession } = publication;
+    const { full, notes, lostAtBound } = publication;
     const outcome = publication.outcome!;
     if (refusal === NO_AMQP_MEMORY || outcome instanceof StorageFailure) return refusal;
     if (outcome !== "stored") {
@@ -148,7 +148,7 @@ export class Publishes implements AmqpPublisher {
       // A full channel is like a full queue, and is no reason to block other publishers.
       return failure instanceof ChannelFull ? refusal : failure && this.#failure(failure);
     }
-    if (lostToSession) return this.#failure(NO_ROOM_FOR_SESSIONS);
+    if (lostAtBound) return this.#failure(NO_ROOM_FOR_SESSIONS);
     const wasToBeKept = full !== undefined && full.bound !== "x-max-length" &&
       full.queue.stores(notes.persistent);
     return wasToBeKept ? refusal : undefined;

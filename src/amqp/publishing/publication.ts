@@ -65,8 +65,11 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   user = "";
   /** Only suspended bindings match the message, so the publish is refused. */
   onlySuspended = false;
-  /** An MQTT session or group lost the message at `max_bytes`, though the publish may succeed. */
-  lostToSession = false;
+  /**
+   * The message reached nobody, because the provider of AMQP keeps the MQTT sessions too and is at
+   * its `max_bytes`. The publish succeeds all the same.
+   */
+  lostAtBound = false;
   /** Set if the ACL blocked the message from all its destinations. */
   denied: AmqpRefusal | undefined;
   /** The name of a destination queue that is among the largest users of memory, if any. */
@@ -232,8 +235,9 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
     this.#written = written;
   }
 
-  unlogged(): void {
-    this.lostToSession = true;
+  reachedNobody(full: Provider): void {
+    // Among several topics, another may have reached somebody.
+    this.lostAtBound = full === this.provider && !this.entered && !this.notes.furtherKeys;
   }
 
   answered(_token: number, refusal: MqttRefusal | undefined): void {

@@ -76,10 +76,11 @@ export interface PublishCallback {
    */
   readonly taken?: (message: BorrowedMessage, offset: Offset) => void;
   /**
-   * Called before `answered` if a persistent session or a shared subscription loses the message,
-   * because `max_bytes` leaves no room for it. That alone does not refuse the publish.
+   * Tells an AMQP publisher, before `answered`, that the message was only for persistent sessions
+   * and shared subscriptions, and that all have lost it at the `max_bytes` of the provider `full`.
+   * That alone does not refuse the publish.
    */
-  unlogged?(): void;
+  reachedNobody?(full: Provider): void;
   /** Called before a refusal if another provider has stored its part, which a retry would repeat. */
   partlyStored?(): void;
   /**

@@ -240,8 +240,13 @@ abstract class GeneralPublication implements Backpressure {
 
   /** Called when `max_bytes` leaves no space for `logRow`. */
   #noRoomInLog(): void {
-    this.fromMemory = this.publisher.destinations.broadcastLog.noRoom(this.recipients);
-    if (this.fromMemory.length < this.recipients.length) this.callback.unlogged?.();
+    const { publisher, accepted: { subscribers, groups, copies }, recipients } = this;
+    const { broadcastLog } = publisher.destinations;
+    this.fromMemory = broadcastLog.noRoom(recipients);
+    const others = subscribers.length + groups.length - recipients.length + this.fromMemory.length;
+    // An AMQP publisher is itself the first of the copies.
+    if (this.required !== undefined || others > 0 || copies.length > 1) return;
+    this.callback.reachedNobody?.(publisher.homeOf(broadcastLog.store));
   }
 
   #retry(part: ProviderRows, write: ValueWrite | undefined, verdict: ValueWriteResult): void {

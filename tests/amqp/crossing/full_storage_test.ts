@@ -1,8 +1,10 @@
 /** What a publisher without confirms learns when storage does not take a message for MQTT. */
 import assert from "node:assert/strict";
-import { subscribed, taken } from "../../support/clients.ts";
+import { BROADCAST_LOG, StorageFailure } from "../../../src/storage/contract.ts";
+import { durable, left, subscribed, taken } from "../../support/clients.ts";
 import * as amqp from "../support/amqp_bytes.ts";
-import { AmqpHouse } from "../support/house.ts";
+import { AmqpHouse, type AmqpHouseOptions } from "../support/house.ts";
+import { TX_COMMIT, TX_SELECT } from "../support/shortcuts.ts";
 
 const CHANNELS = "events: {type: append}\nsmall: {type: append, max_bytes: 1KiB}";
 const PERSISTENT = { properties: amqp.PERSISTENT };
@@ -33,3 +35,73 @@ for (const [kind, code] of [["disk", 506], ["failed", 541]] as const) {
     await client.expectClose(code);
   });
 }
+
+const SESSIONS_APART = {
+  otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
+  broker: "session: {storage: ram}",
+};
+
+/** Makes the provider of sessions refuse their copies, as it does at `max_bytes`. */
+async function withFullSessions(options: AmqpHouseOptions): Promise<AmqpHouse> {
+  const house = await AmqpHouse.open(options);
+  const { client } = await durable(house.house, "dashboard");
+  await subscribed(client, "orders/#");
+  await left(client);
+  await house.house.away("dashboard");
+  const provider = house.house.providers.get(house.house.configuration.session.storage)!;
+  const { submit } = provider;
+  const log = provider.append(BROADCAST_LOG);
+  provider.submit = (entry) =>
+    entry.rows.some((row) => row.kind === "append" && row.store === log)
+      ? queueMicrotask(() => entry.settled(new StorageFailure("full", "no room")))
+      : submit(entry);
+  return house;
+}
+
+for (const [where, options] of Object.entries({ apart: SESSIONS_APART, "with AMQP": {} })) {
+  Deno.test(`T20 a session's dropped copy stops no producer of a queue (stored ${where})`, async () => {
+    await using house = await withFullSessions(options);
+    using client = await house.client();
+    await client.declare("orders", { durable: true });
+    await client.call(amqp.queueBind(1, "orders", "amq.topic", "orders.#"), "bind-ok");
+    const order = (channel: number, body: string, mandatory = false) =>
+      amqp.publish(channel, "amq.topic", "orders.new", body, { ...PERSISTENT, mandatory });
+    await client.send(order(1, "plain"), order(1, "mandatory", true));
+    await client.call(TX_SELECT, "tx.select-ok");
+    await client.send(order(1, "transaction"));
+    await client.call(TX_COMMIT, "commit-ok");
+    await client.openChannel(2);
+    await client.call(amqp.confirmSelect(2), "select-ok");
+    await client.call(order(2, "confirmed"), "ack");
+
+    const bodies = ["plain", "mandatory", "transaction", "confirmed"];
+    assert.deepEqual(await client.drain("orders", 2), bodies);
+    assert.equal(house.amqp.host.alarm.reason, undefined);
+    assert.equal(house.house.counters.sessionDeliveriesDropped.get("storage_full"), bodies.length);
+    assert.ok(house.house.log.lines.some(({ msg }) => msg.startsWith("the session store is full")));
+  });
+}
+
+const ORDER = amqp.publish(1, "amq.topic", "orders.new", "order", PERSISTENT);
+
+Deno.test("T20 full sessions on another provider stop no producer, though nobody else reads", async () => {
+  await using house = await withFullSessions(SESSIONS_APART);
+  using client = await house.client();
+  await client.send(ORDER);
+  await client.call(amqp.qos(1, 0), "qos-ok");
+  assert.equal(house.amqp.host.alarm.reason, undefined);
+});
+
+Deno.test("T20 where AMQP's own provider is full, only a message that reaches nobody stops its producer", async () => {
+  await using house = await withFullSessions({});
+  using client = await house.client();
+  const panel = await house.house.client({ clientId: "panel" });
+  await subscribed(panel, "orders/#", 0);
+  await client.send(ORDER);
+  await taken(panel, "orders/new", "order");
+  await client.call(amqp.qos(1, 0), "qos-ok");
+  await left(panel);
+  await house.house.away("panel");
+  await client.call(ORDER, "blocked");
+  await client.expectClose(506);
+});
