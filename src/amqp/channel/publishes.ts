@@ -1,5 +1,5 @@
 import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
-import { ChannelFull, StorageFailure } from "../../storage/contract.ts";
+import { ChannelFull, isAtBound, StorageFailure } from "../../storage/contract.ts";
 import { CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { Publication, PublishOutcome } from "../publishing/publication.ts";
 import type { AmqpPublisher } from "../publishing/publishing.ts";
@@ -247,13 +247,15 @@ const NO_ROOM_FOR_SESSIONS = new StorageFailure(
 
 /**
  * Returns the failure of storage by which a message for MQTT was lost. A transient message goes on
- * to subscribers and alerts while storage is away, so its publisher is not stopped then.
+ * to subscribers and alerts while storage is away, so its publisher is not stopped then. At
+ * `max_bytes` it is stopped, whether or not subscribers got the message.
  */
 function lossInCrossing(
   { failure, passedOn }: Refusal,
   { notes, message }: Publication,
 ): StorageFailure | undefined {
-  if (failure === undefined || passedOn) return undefined;
+  if (failure === undefined || isAtBound(failure)) return failure;
+  if (passedOn) return undefined;
   const isTransient = !notes.persistent && message.exchange === CROSSING_EXCHANGE;
   return isTransient && failure.kind !== "full" ? undefined : failure;
 }

@@ -1,6 +1,5 @@
 /** The publications that may need more than one write. `one_row.ts` has the commoner ones. */
 import {
-  DiskFull,
   isAtBound,
   isOutage,
   type LatestStore,
@@ -442,9 +441,10 @@ export class BroadcastPublication extends GeneralPublication {
   }
 
   protected passesOn(failure: StorageFailure): boolean {
-    if (this.message.qos > 0 || this.callback.retrying || !isOutage(failure)) return false;
+    if (this.message.qos > 0 || this.callback.retrying) return false;
+    if (failure.kind === "full") return true;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
-    return failure instanceof DiskFull ||
+    return isOutage(failure) &&
       this.accepted.copies.every(({ rows, unstored }) =>
         rows.length === 0 || unstored !== undefined
       );

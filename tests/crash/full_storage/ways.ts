@@ -87,6 +87,9 @@ function* ways(): Iterable<Way> {
       yield [`HTTP at QoS ${qos} to ${to}`, atQos1, steps.httpPublish(qos, topic)];
     }
   }
+  for (const topic of ["meter/live", "status/live"]) {
+    yield [`a QoS 0 reading on ${topic}`, "nothing promised", steps.liveReading(topic)];
+  }
   yield ["an inbound bridge", "kept", steps.inboundBridge];
   yield ["a new durable AMQP queue", "told", steps.amqpQueue];
 

@@ -1,0 +1,91 @@
+/** QoS 0 readings of every kind of publisher, while a history has filled the provider's `max_bytes`. */
+import assert from "node:assert/strict";
+import * as amqp from "../../amqp/support/amqp_bytes.ts";
+import { AmqpClient } from "../../amqp/support/client.ts";
+import { ScriptedPeer } from "../../bridge/peers.ts";
+import { rule, to } from "../../bridge/sites.ts";
+import { askAt } from "../../http/gateway.ts";
+import { published, subscribed, taken } from "../../support/clients.ts";
+import { freePort } from "../../support/ports.ts";
+import { Server } from "../../support/server.ts";
+import { until } from "../../support/wait.ts";
+import { WireClient } from "../../support/wire.ts";
+
+/** A reading fits into no gap that the history has left. */
+const reading = (name: string) => JSON.stringify({ name, trace: "x".repeat(20_000) });
+
+const STORAGES = [["sqlite", "0s"], ["sqlite", "1m"], ["memory", "0s"]] as const;
+
+for (const [provider, interval] of STORAGES) {
+  const name = interval === "0s" ? provider : `${provider}, with qos0_commit_interval`;
+  Deno.test(`D8.21 at max_bytes, QoS 0 on ordinary topics reaches subscribers (${name})`, async () => {
+    using peer = new ScriptedPeer();
+    const [httpPort, amqpPort] = [freePort(), freePort()];
+    const waits = interval === "0s" ? "" : `qos0_commit_interval: ${interval}`;
+    const hasTables = provider === "sqlite";
+    await using server = await Server.start({
+      provider,
+      providerKeys: "max_bytes: 1MiB",
+      otherProviders: ({ directory }) => `queues: {type: sqlite, file_path: ${directory}/q.db}`,
+      limits: "max_message_size: 64KiB",
+      broker: [
+        `http: {listen: {tcp: {address: "127.0.0.1:${httpPort}"}}}`,
+        `amqp: {storage: queues, listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`,
+        `retained: {${waits}}`,
+      ].join("\n"),
+      channels: "history: {type: append}",
+      ingest: hasTables
+        ? `include_amqp: true\nroutes: [{filter: plant/#, table: plant, ${waits}}]`
+        : undefined,
+      more: `bridges: ${JSON.stringify({ up: to(peer, [rule("in", "#")]) })}\n`,
+    });
+    await until("the bridge", () => peer.all("subscribe").length > 0);
+    using sensor = await WireClient.connected(server.port);
+    for (const bytes of [60_000, 4_000]) {
+      for (let code = 0; code !== 0x97;) {
+        await sensor.publish({ topic: "history", payload: "x".repeat(bytes), qos: 1, packetId: 1 });
+        code = (await sensor.expect("puback")).reasonCode;
+      }
+    }
+    using panel = await WireClient.connected(server.port);
+    using member = await WireClient.connected(server.port);
+    for (const filter of ["plant/#", "status/#"]) {
+      await subscribed(panel, filter, 1);
+      await subscribed(member, `$share/g/${filter}`, 1);
+    }
+    using producer = await AmqpClient.connected(amqpPort);
+    await producer.call(amqp.confirmSelect(1), "select-ok");
+
+    const publishers: Record<string, (topic: string, body: string, retain: boolean) => unknown> = {
+      mqtt: (topic, body, retain) => published(sensor, topic, body, { qos: 0, retain }),
+      http: (topic, body, retain) =>
+        askAt(httpPort, "POST", `/v1/topics/${topic}?qos=0&retain=${retain}`, { body }),
+      bridge: (topic, body, retain) => peer.deliver(0, topic, body, { qos: 0, retain }),
+      amqp: (topic, body) =>
+        producer.call(amqp.publish(1, "amq.topic", topic.replace("/", "."), body), "nack"),
+    };
+    const topics: [string, boolean][] = [["status/oven", true]];
+    if (hasTables) topics.push(["plant/oven", false], ["plant/oven", true]);
+    // The second round comes after the commit of what waited has failed.
+    for (const round of [1, 2]) {
+      for (const [topic, retain] of topics) {
+        for (const [who, publish] of Object.entries(publishers)) {
+          if (who === "amqp" && retain) continue;
+          const body = reading(`${who} ${round}`);
+          await publish(topic, body, retain);
+          for (const client of [panel, member]) await taken(client, topic, body);
+        }
+      }
+      await server.broker.commitWaiting();
+    }
+
+    // What is promised is still refused, and reaches nobody.
+    for (const [topic, retain] of topics) {
+      await sensor.publish({ topic, payload: reading("refused"), qos: 1, packetId: 1, retain });
+      await sensor.expectPuback(1, 0x97);
+    }
+    await published(sensor, "status/last", "last", { qos: 0 });
+    for (const client of [panel, member]) await taken(client, "status/last", "last");
+    assert.equal(server.broker.retained.size(), 0);
+  });
+}
