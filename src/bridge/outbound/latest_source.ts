@@ -98,7 +98,7 @@ export class LatestSource implements BridgeSource {
     const scan = this.channel.store.scan(this.rule.filter, from, true);
     for (let page; (page = await scan.next(SCAN_PAGE)).length > 0;) {
       for (const { offset, message, message: { topic, timestamp } } of page) {
-        if (this.rule.takes(message)) {
+        if (this.channel.holds(topic) && this.rule.takes(message)) {
           found.push([topic, { offset, timestamp, message: undefined }]);
         }
       }

@@ -47,7 +47,8 @@ export async function channelRecords(
     filters: filter === undefined ? undefined : [filter],
     // A dead letter that was retried or deleted may still be in the log.
     shows: ({ offset, message }: StoredRecord) =>
-      reads(message.topic) && queue?.unresolved.count(offset, offset + 1) !== 0,
+      reads(message.topic) && (channel.kind !== "latest" || channel.holds(message.topic)) &&
+      queue?.unresolved.count(offset, offset + 1) !== 0,
     rowOf: (record: StoredRecord) => rowOf(record, record.offset === offset, clock),
   };
   const reservation = memory.reserve("topic_answers", WORK_BYTES, "broker", "page");

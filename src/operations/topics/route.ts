@@ -215,16 +215,14 @@ async function* storedMessages(
   { publisher, routes }: OperationsCore,
 ): AsyncIterable<readonly StoredRecord[]> {
   const channels = [...routes.placements()].filter(({ deadLetter }) => !deadLetter);
-  for (
-    const store of [
-      publisher.destinations.retained,
-      ...channels.map(({ channel }) => channel.store),
-    ]
-  ) {
+  for (const channel of [undefined, ...channels.map(({ channel }) => channel)]) {
+    const store = channel?.store ?? publisher.destinations.retained;
     if (store.kind === "latest") {
       if (store.size() === 0) continue;
       const scan = store.scan("#", 0, false);
-      for (let values; (values = await scan.next(BATCH)).length > 0;) yield values;
+      for (let values; (values = await scan.next(BATCH)).length > 0;) {
+        yield values.filter(({ message }) => routes.holder(message.topic) === channel);
+      }
     } else if (store.kind === "append") {
       for (let end = store.next(), from = Math.max(store.floor(), end - BATCH); from < end;) {
         const read = await store.readFrom(from, end - from, BATCH_BYTES);

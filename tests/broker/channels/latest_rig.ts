@@ -36,6 +36,7 @@ export class LatestRig extends Rig {
       rig.provider,
       { retentionPeriodMs: undefined, deletionRetentionPeriodMs: undefined, ...policy },
       rig.context,
+      () => true,
     );
     return rig;
   }

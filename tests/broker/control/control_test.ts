@@ -55,7 +55,14 @@ class ControlRig extends Rig {
     this.events = append("events");
     const deadLetters = append("work__dlq");
     const keep = { retentionPeriodMs: 60_000, deletionRetentionPeriodMs: undefined };
-    this.state = new LatestChannel("state", provider.latest("state"), provider, keep, context);
+    this.state = new LatestChannel(
+      "state",
+      provider.latest("state"),
+      provider,
+      keep,
+      context,
+      () => true,
+    );
     const policy = {
       visibilityTimeoutMs: 30_000,
       jobExpiresAfterMs: undefined,

@@ -65,13 +65,18 @@ export class LatestChannel {
   readonly #filters = new SubscriptionTree<LatestView, LatestView>();
   readonly #viewers = new Map<string, readonly LatestView[]>();
 
-  /** `provider` must already be open. */
+  /**
+   * `provider` must already be open.
+   * @param holds tells whether a topic still belongs to the channel. After a change of filters, the
+   *   store may keep values of other topics. Nothing updates those, so no reader may get them.
+   */
   constructor(
     readonly name: string,
     readonly store: LatestStore,
     readonly provider: Provider,
     public policy: LatestPolicy,
     private readonly context: Context,
+    readonly holds: (topic: string) => boolean,
   ) {
     this.arrivals = new CommitOrder(store.next());
   }

@@ -40,6 +40,7 @@ interface ViewedChannel {
   readonly store: LatestStore;
   readonly arrivals: CommitOrder;
   superseded: number;
+  holds(topic: string): boolean;
   isPast(message: Message): boolean;
   view(session: Session): LatestView | undefined;
 }
@@ -345,7 +346,7 @@ export class LatestView implements DeliverySource, MessageSource {
       (this.sentBeforeStart?.has(offset) === true &&
         this.session.mayRead(topic, this.channel.name)));
     const newerSent = scan.kind === "changes" && this.#unstored?.has(topic) === true;
-    if (!newerWaits && !newerSent && !sent) {
+    if (!newerWaits && !newerSent && !sent && this.channel.holds(topic)) {
       const outcome = this.#offerOlder(record, offset, scan.kind !== "changes");
       if (outcome === "blocked") return false;
       this.#waiting.delete(topic);
