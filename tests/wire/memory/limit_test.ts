@@ -11,11 +11,13 @@ import { basic } from "../../support/http.ts";
 import { Metrics } from "../../support/metrics.ts";
 import { freePort } from "../../support/ports.ts";
 import { seeded } from "../../support/random.ts";
-import { sleep, until } from "../../support/wait.ts";
+import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { answerOf, confirming, LOADS, message, MIB, peakMib, type Target } from "./loads.ts";
 
 const LIMIT_MIB = 256;
+/** A cleanup that is under way may still end a state that has lasted less than this. */
+const SETTLED_MS = 2_000;
 const DURABLE = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 async function startSite() {
@@ -138,10 +140,13 @@ Deno.test("L8, L9 a queue is named, blocked and recovers; a lower limit opens al
     await Promise.race([careless.expect("blocked"), sending]);
 
     await broker.line(/near its memory limit.*holders="amqp_messages=.*owners="queue camera=/);
-    await until(
-      "the state to be slowing",
-      async () => (await site.json("memory")).state === "slowing",
-    );
+    let since = performance.now();
+    const staysSlowing = async () => {
+      const now = performance.now();
+      if ((await site.json("memory")).state !== "slowing") since = performance.now();
+      return now - since > SETTLED_MS;
+    };
+    await until("the state to stay slowing", staysSlowing, patient(60_000), 50);
     const { limit_bytes: limit, owners } = await site.json("memory");
     assert.deepEqual([limit, owners[0].name], [LIMIT_MIB * MIB, "camera"]);
     assert.equal((await site.json("memory/owners")).rows[0].name, "camera");
