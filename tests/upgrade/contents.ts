@@ -31,6 +31,7 @@ export const RELEASES = [
   { commit: "3d60cf96", schema: 22, folder: "schema-22-3d60cf96" },
   { commit: "169433f4", schema: 22, folder: "schema-22-169433f4" },
   { commit: "0ae012c6", schema: 22, folder: "schema-22-0ae012c6" },
+  { commit: "391b364c", schema: 22, folder: "schema-22-391b364c" },
 ] as const;
 
 export interface ContentsOptions {

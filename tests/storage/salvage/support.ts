@@ -3,12 +3,14 @@ import { gunzipSync } from "node:zlib";
 import { salvage } from "../../../src/storage/salvage/salvage.ts";
 import { type Place, temporaryPlace } from "../../support/broker_process.ts";
 import { openDatabase } from "../../support/database.ts";
-import { RELEASES } from "../../upgrade/contents.ts";
 
 export type Site = Place & Disposable & { readonly damaged: string };
 
+/** The tests insert and change rows with SQL, which the checksums of a later release would notice. */
+const WITHOUT_CHECKSUMS = "schema-22-0ae012c6";
+
 /** What a release has stored is at `damaged`, and nothing is at `database` yet. */
-export function stored(kind = "stopped", release: string = RELEASES.at(-1)!.folder): Site {
+export function stored(kind = "stopped", release: string = WITHOUT_CHECKSUMS): Site {
   const place = temporaryPlace();
   const from = new URL(`../../../fixtures/stored/${release}/${kind}/`, import.meta.url).pathname;
   Deno.mkdirSync(`${place.directory}/old`);
