@@ -49,6 +49,8 @@ export interface BrokerFinding {
   readonly subject: string;
   /** What is wrong. Undefined if it is not yet known whether anything is. */
   readonly text?: string;
+  /** Replaces `text` in the alert, and may name topics and client ids. */
+  readonly namingText?: string;
   /** True for an event, which needs no minute to prove that it lasts. */
   readonly atOnce?: boolean;
 }
@@ -72,6 +74,8 @@ export class Alerts {
   #stored: DeviceNote[] | undefined;
   #checkpointAt: number;
   #hasTimeNote: boolean;
+  /** The last text without topics and client ids, by the topic of each of the broker's own alerts. */
+  readonly #unnamed = new Map<string, string>();
   #retentionMs = Infinity;
   #tick: Timer | undefined;
   #sweep: Timer | undefined;
@@ -144,7 +148,7 @@ export class Alerts {
    * Puts the rules in force. Resolves when they have read the stored rows, or after a while.
    * @param routedSince the monotonic time before which no device's silence counts
    */
-  configure({ alerts, retained, brokerId }: Configuration, routedSince: number): Promise<void> {
+  configure({ alerts, retained }: Configuration, routedSince: number): Promise<void> {
     const { journal, tables } = this;
     this.time.routedSince(routedSince);
     tables.configure(alerts?.rules ?? []);
@@ -153,7 +157,7 @@ export class Alerts {
       this.#own = undefined;
     } else {
       const sentence = ({ value }: WatchedDevice, firing: boolean) =>
-        `${brokerId} ${firing ? "reports" : "no longer reports"}: ${value}`;
+        ownSentence(this.#deps.brokerId, `${value}`, firing);
       const { repeatIntervalMs } = alerts;
       const terms = { subjects: [""], forMs: PROBLEM_MS, repeatIntervalMs, sentence };
       this.#own ??= new RuleWatch(BROKER_RULE, terms, this.#deps);
@@ -231,9 +235,12 @@ export class Alerts {
     watch.paused = false;
     const texts = new Map<string, string | undefined>();
     const events = new Set<string>();
-    for (const { kind, subject, text, atOnce } of findings) {
+    const firing = new Set(watch.firing().map(({ topic }) => topic));
+    for (const topic of this.#unnamed.keys()) if (!firing.has(topic)) this.#unnamed.delete(topic);
+    for (const { kind, subject, text, namingText, atOnce } of findings) {
       const topic = `${kind}/${topicLevelOf(subject, true)}`;
-      texts.set(topic, texts.get(topic) ?? text);
+      if (text && texts.get(topic) === undefined) this.#unnamed.set(topic, text);
+      texts.set(topic, texts.get(topic) ?? namingText ?? text);
       if (atOnce) events.add(topic);
     }
     for (const device of watch.devices.values()) {
@@ -248,13 +255,24 @@ export class Alerts {
     this.journal.flush();
   }
 
-  firing(): FiringAlert[] {
+  /** @param namesClients false if the broker's own alerts must name no topic and no client id */
+  firing(namesClients = true): FiringAlert[] {
     const ofTables = [...this.tables.all].flatMap(({ rule: { table, value, by }, watch }) =>
       watch.firing().map((alert) => (
         { ...alert, table, value_column: value?.name, by_column: by?.name }
       ))
     );
-    return [...this.#own?.firing() ?? [], ...ofTables];
+    const own = this.#own?.firing() ?? [];
+    return [...namesClients ? own : own.map((alert) => this.#withoutNames(alert)), ...ofTables];
+  }
+
+  /** An alert from before a restart has only its naming text, until its problem is found again. */
+  #withoutNames(alert: AlertMessage): AlertMessage {
+    const { rule, topic } = alert;
+    if (topic === "") return alert;
+    const value = this.#unnamed.get(topic) ?? `the problem ${topic}`;
+    const text = `Alert ${rule}: ${ownSentence(this.#deps.brokerId, value, true)}.`;
+    return { ...alert, value, text };
   }
 
   #sweepIn(delayMs: number): void {
@@ -340,4 +358,8 @@ export class Alerts {
   async #withTimeout(work: Promise<void>): Promise<void> {
     await endsWithin(work, TIMEOUT_MS, this.core.context.timers);
   }
+}
+
+function ownSentence(brokerId: string, problem: string, firing: boolean): string {
+  return `${brokerId} ${firing ? "reports" : "no longer reports"}: ${problem}`;
 }

@@ -3,7 +3,7 @@ import { some } from "../platform/text/some.ts";
 import { jsonIn } from "../storage/notes/kind.ts";
 import { ALERTS } from "../topics/filter.ts";
 import type { BridgeBase } from "./base.ts";
-import { report } from "./report.ts";
+import { report, withoutNames } from "./report.ts";
 
 /** When a stall begins to count towards an alert, and when the page shows it. */
 const STALL_MS = { counted: 2_000, shown: 30_000 };
@@ -12,8 +12,14 @@ const STALL_MS = { counted: 2_000, shown: 30_000 };
 const RECOVERY_SECONDS = 120;
 
 export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
-  const { name, state, connected, reason, advice, lag_records: lag, ...more } = report(bridge);
+  const whole = report(bridge);
+  const { name, state, connected, reason, advice, lag_records: lag, ...more } = whole;
   const says = (text: string) => `Bridge ${name} ${text}`;
+  const withReason = (problem: Problem): Problem => ({
+    ...problem,
+    text: `${problem.text}: ${withoutNames(whole).reason}`,
+    namingText: `${problem.text}: ${reason}`,
+  });
   for (const stream of bridge.rules.flatMap(({ streams }) => streams)) yield* stream.problems();
   if (advice) yield warning("bridge", name, says(`is slow: ${advice}`));
   if (bridge.isFallingBehind) {
@@ -28,12 +34,12 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
   }
   if (connected && more.parked_topics > 0) {
     const topics = some(more.parked_topics, "topic");
-    yield critical("bridge", name, says(`has parked ${topics}: ${reason}`));
+    yield withReason(critical("bridge", name, says(`has parked ${topics}`)));
   } else if (lag === 1 && bridge.isRateLimited && owesRecovery(bridge)) {
     // An alert for this would cause the next such message, and use up a receiver's daily limit.
-    if (reason) yield warning("bridge", name, says(`waits to report a recovery: ${reason}`));
+    if (reason) yield withReason(warning("bridge", name, says("waits to report a recovery")));
   } else if (reason) {
-    yield critical("bridge", name, says(`is ${connected ? "held" : state}: ${reason}`));
+    yield withReason(critical("bridge", name, says(`is ${connected ? "held" : state}`)));
   } else if (!connected) {
     yield doubt("bridge", name, says("is down: it is still connecting"));
   } else if (bridge.stall.ms >= STALL_MS.counted) {

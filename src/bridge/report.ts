@@ -5,6 +5,11 @@ import { Bridge } from "./bridge.ts";
 
 const PARKED_SHOWN = 20;
 
+/** Finds a peer's reason string, or the start of a webhook's answer. Either may repeat a topic. */
+const PEERS_WORDS = /(?<=\(0x[\da-f]+\)): .*| \(it said: .*/s;
+
+const WITHHELD = "the log says why";
+
 export type BridgeReport = ReturnType<typeof report>;
 
 export function report(bridge: BridgeBase) {
@@ -46,6 +51,18 @@ export function report(bridge: BridgeBase) {
     ...parking.suspect?.parked === false && { suspected_topic: parking.suspect.topic },
     advice: mqtt?.outbox.advice.text ?? null,
     rules,
+  };
+}
+
+/** Returns the report for an operator who may not see topics and client ids. */
+export function withoutNames({ suspected_topic: _, ...whole }: BridgeReport): BridgeReport {
+  const { state, reason, last_drop: lastDrop, rules } = whole;
+  return {
+    ...whole,
+    reason: reason && (state === "down" ? reason.replace(PEERS_WORDS, "") : WITHHELD),
+    last_drop: lastDrop && `a message was dropped, and ${WITHHELD}`,
+    parked: [],
+    rules: rules.map((rule) => ({ ...rule, reason: rule.reason && WITHHELD })),
   };
 }
 

@@ -80,6 +80,16 @@ const OPEN_TO_NAMED = "/metrics";
  */
 const OPEN_TO_OPERATORS = ["/", "/v1/operations/me", "/v1/operations/alerts"];
 
+/** Problems name topics and client ids to those who may read the refusals, which name them too. */
+export function seesClients(caller: Caller | undefined): boolean {
+  return scopesAllow(caller?.scopes, "/v1/operations/refused");
+}
+
+/** The overview shows the topics that a bridge holds back to those who could read them elsewhere. */
+export function seesBridgeTopics(caller: Caller | undefined): boolean {
+  return seesClients(caller) || scopesAllow(caller?.scopes, "/v1/operations/bridges");
+}
+
 /**
  * This check is skipped for `/health`.
  * @param operators the listener's current password file, or undefined if it has none

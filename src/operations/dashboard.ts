@@ -33,8 +33,8 @@ export interface DashboardDependencies {
   readonly environmentReads?: boolean;
   /** Undefined if AMQP is not configured. */
   readonly amqp?: AmqpView;
-  /** Undefined if no bridge is configured. */
-  readonly bridges?: () => readonly BridgeRow[] | undefined;
+  /** Undefined if no bridge is configured. With `false`, the rows name no topic of a message. */
+  readonly bridges?: (namesClients?: boolean) => readonly BridgeRow[] | undefined;
   /** Returns undefined if there is no such bridge. */
   readonly seekable?: (bridge: string) => SeekableBridge | undefined;
   /** Returns undefined if there is no such bridge. */

@@ -85,10 +85,11 @@ export class ProblemList {
     if (failed === undefined || failed.count === 0) return;
     if (!this.#roseLately(`checksums ${name}`, failed.reads, now)) return;
     const more = failed.count - failed.newest.length;
-    const places = failed.newest.join(", ") + (more > 0 ? ` and ${more} more` : "");
-    const text = `Storage ${name} has lost messages that fail their checksum: ${places}. ` +
-      `Check its disk. ${SALVAGE_ADVICE}`;
-    yield { ...critical("storage", name, text), alert: { atOnce: true } };
+    const says = (places: readonly string[]) =>
+      `Storage ${name} has lost messages that fail their checksum: ${places.join(", ")}` +
+      `${more > 0 ? ` and ${more} more` : ""}. Check its disk. ${SALVAGE_ADVICE}`;
+    const problem = critical("storage", name, says(failed.newestUnnamed));
+    yield { ...problem, namingText: says(failed.newest), alert: { atOnce: true } };
   }
 
   *#ofPositions({ name, pulledBack = [] }: Provider, now: number): Iterable<Problem> {
@@ -96,10 +97,11 @@ export class ProblemList {
     if (count === 0 || !this.#roseLately(`positions ${name}`, count, now)) return;
     const { channel, reader, position, end } = pulledBack[count - 1];
     const others = count === 1 ? "" : `, and so were ${count - 1} more`;
-    const text =
-      `The position of ${reader} in ${channel} was pulled back from ${position} to the ` +
+    const says = (whose: string) =>
+      `The position of ${whose} in ${channel} was pulled back from ${position} to the ` +
       `end at ${end}${others}. Storage ${name} may have lost records, so check its disk`;
-    yield { ...warning("position_past_end", name, text), alert: { atOnce: true } };
+    const problem = warning("position_past_end", name, says("a reader"));
+    yield { ...problem, namingText: says(reader), alert: { atOnce: true } };
   }
 
   *#ofGarbled(provider: Provider, severity: Problem["severity"], now: number): Iterable<Problem> {

@@ -3,6 +3,7 @@ import type { UserSource } from "../auth/users/source.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
+import { seesBridgeTopics } from "./access.ts";
 import { Actions } from "./actions.ts";
 import { type ApiRoute, apiRoute } from "./api.ts";
 import { health } from "./health.ts";
@@ -66,15 +67,18 @@ export function routesOf(
     { dashboard, configuration, version, clock, startedAt, timers, turn, extensions },
     minScrapeIntervalMs,
   );
-  const overview = new Overview({
-    collector,
-    brokerId: configuration.brokerId,
-    version,
-    clock,
-    startedAt,
-    amqp: deps.amqp,
-    bridges: deps.bridges,
-  });
+  // An overview caches its answer, so operators with different permissions cannot share one.
+  const [overview, unnamedOverview] = [true, false].map((namesClients) =>
+    new Overview({
+      collector,
+      brokerId: configuration.brokerId,
+      version,
+      clock,
+      startedAt,
+      amqp: deps.amqp,
+      bridges: () => deps.bridges?.(namesClients),
+    })
+  );
   let page: Promise<HttpResponse> | undefined;
   const actions = new Actions(
     configuration.operations?.actions === true,
@@ -135,7 +139,10 @@ export function routesOf(
     ["/v1/operations/ingest/{name}", tables],
     ["/v1/operations/ingest/{name}/{kind}", tables],
     listing("memory", memoryAnswer),
-    listing("overview", () => overview.answer()),
+    listing(
+      "overview",
+      ({ caller }) => (seesBridgeTopics(caller) ? overview : unnamedOverview).answer(),
+    ),
     listing("position-lost", () => positionLost(counters.positionLosses)),
     listing("queues/{name}", (call) => {
       const name = named(call.names.name);

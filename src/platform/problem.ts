@@ -21,8 +21,9 @@ interface ProblemName {
 }
 
 interface ProblemBase extends ProblemName {
+  /** It must name no topic and no client id, and quote nobody who could have named one. */
   readonly text: string;
-  /** Replaces `text` in alerts, and for operators who may see topics and client ids. */
+  /** Replaces `text` in published alerts, and for operators who may see topics and client ids. */
   readonly namingText?: string;
   /** Makes a warning an alert too, and says where the alert's name differs from the problem's. */
   readonly alert?: Partial<ProblemName> & { readonly atOnce?: boolean };

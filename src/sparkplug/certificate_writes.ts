@@ -207,9 +207,12 @@ export class CertificateWrites {
     if (size === 0) return;
     const [[topic, { reason }]] = this.#missing;
     const others = size === 1 ? "" : ` Neither are ${size - 1} more.`;
-    const text = `The Sparkplug certificate ${topic} is not stored: ${reason}.${others} ` +
-      "Make room or raise the limit, and ask the node for a rebirth if this stays";
-    yield warning("sparkplug_certificates", "", text);
+    const says = (what: string) =>
+      `${what}.${others} Make room or raise the limit, and ask the node for a rebirth if this stays`;
+    yield {
+      ...warning("sparkplug_certificates", "", says("A Sparkplug certificate is not stored")),
+      namingText: says(`The Sparkplug certificate ${topic} is not stored: ${reason}`),
+    };
   }
 
   stop(): void {

@@ -588,6 +588,8 @@ export interface FailedChecksums {
   readonly reads: number;
   /** Says where the last few are stored. */
   readonly newest: readonly string[];
+  /** The same places without topics and client ids. */
+  readonly newestUnnamed: readonly string[];
 }
 
 export interface Provider {

@@ -1,6 +1,7 @@
 /** Runs SQLite's storage workers on the test's thread, since a new thread costs more than most tests. */
 import { setImmediate } from "node:timers";
 import { main, realDependencies } from "../../src/cli/main.ts";
+import { onFailedChecksum } from "../../src/storage/sqlite/checksums/rows.ts";
 import { onFirstDamage } from "../../src/storage/sqlite/damage.ts";
 import { EMPTY_FILE_BYTES } from "../../src/storage/sqlite/page_size.ts";
 import { isStorageWorker, roleOf } from "../../src/storage/sqlite/worker_name.ts";
@@ -24,8 +25,9 @@ export function spawn(name: string): Worker {
     postMessage(message: { ask: string }) {
       const request = structuredClone(message);
       setImmediate(() => {
-        // All databases share this thread's listener, so it belongs to the one that works.
+        // All databases share this thread's listeners, so they belong to the one that works.
         onFirstDamage((damage) => tell({ damage }));
+        onFailedChecksum((failedChecksum) => tell({ failedChecksum }));
         tell(request.ask === "collect" ? {} : part.handle(request as never));
       });
     },

@@ -185,9 +185,9 @@ export class Server implements AsyncDisposable {
   }
 
   /** @param path below `/v1/operations/` */
-  request(path: string, method = "GET") {
+  request(path: string, method = "GET", operator = "operator") {
     const where = { hostname: "127.0.0.1", port: this.#operations };
-    return ask(where, `/v1/operations/${path}`, basic("operator", "secret"), method);
+    return ask(where, `/v1/operations/${path}`, basic(operator, "secret"), method);
   }
 
   /** Returns the JSON of an answer that must have the status 200. */

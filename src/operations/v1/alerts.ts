@@ -1,7 +1,7 @@
 /** Lists the firing alerts that an operator may see. */
 import type { Alerts, FiringAlert } from "../../alerts/alerts.ts";
 import { scopesAllow } from "../../auth/scopes.ts";
-import type { Caller } from "../access.ts";
+import { type Caller, seesClients } from "../access.ts";
 
 /**
  * An alert reveals a reading, so it needs the right to read its table. The broker's own alerts need
@@ -11,6 +11,6 @@ export function alertsFor(alerts: Alerts | undefined, caller: Caller | undefined
   const isSeen = ({ table }: FiringAlert) =>
     scopesAllow(caller?.scopes, `/v1/operations/${table ? `ingest/${table}` : "overview"}`);
   const rank = ({ table, topic }: FiringAlert) => table === undefined ? 0 : topic === "" ? 1 : 2;
-  return (alerts?.firing() ?? []).filter(isSeen)
+  return (alerts?.firing(seesClients(caller)) ?? []).filter(isSeen)
     .sort((a, b) => rank(a) - rank(b) || (a.since < b.since ? 1 : a.since > b.since ? -1 : 0));
 }

@@ -14,7 +14,7 @@ import {
   USERS,
 } from "../../auth/scopes.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import type { Caller } from "../access.ts";
+import { type Caller, seesBridgeTopics, seesClients } from "../access.ts";
 import type { Actions } from "../actions.ts";
 import { needsAttention } from "../attention.ts";
 import type { Dashboard } from "../dashboard.ts";
@@ -135,8 +135,6 @@ export function pageAnswers(
         now_ms: toMilliseconds(clock.wall()),
       }),
     "overview/status": async ({ caller }) => {
-      // The list of refusals names clients and topics too.
-      const namesClients = scopesAllow(caller?.scopes, "/v1/operations/refused");
       const began = clock.monotonic();
       const { takenAt, counters, gauges } = await dashboard.reading();
       const alerts = alertsFor(dashboard.deps.alerts?.(), caller);
@@ -144,7 +142,7 @@ export function pageAnswers(
         id: configuration.brokerId,
         version,
         uptime_ms: Math.round(takenAt - startedAt),
-        problems: await needsAttention(dashboard, namesClients),
+        problems: await needsAttention(dashboard, seesClients(caller)),
         ...alerts.length > 0 &&
           { alerts: alerts.slice(0, ALERTS_SHOWN), alerts_total: alerts.length },
         counters,
@@ -262,11 +260,12 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       figures: ["connected", "lag_records", "lag_seconds", "inflight"],
       order: ["-lag_records", "group"],
     }),
-    "overview/bridges": of(() => bridges?.() ?? [], {
-      texts: ["name", "peer", "state", "reason"],
-      figures: ["lag_records", "lag_seconds", "sent", "received", "retries"],
-      order: ["name"],
-    }),
+    "overview/bridges": (call) =>
+      of(() => bridges?.(seesBridgeTopics(call.caller)) ?? [], {
+        texts: ["name", "peer", "state", "reason"],
+        figures: ["lag_records", "lag_seconds", "sent", "received", "retries"],
+        order: ["name"],
+      })(call),
     "overview/providers": of(() => dashboard.providers(), {
       texts: ["provider", "type"],
       figures: ["bytes", "disk_free", "commits", "waiting", "unflushed_seconds", "errors"],

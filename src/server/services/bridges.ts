@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { BridgeBase } from "../../bridge/base.ts";
 import { Bridge } from "../../bridge/bridge.ts";
 import { type ParkedView, parkedView } from "../../bridge/outbound/parked_view.ts";
-import { type BridgeReport, mqttBridge, report } from "../../bridge/report.ts";
+import { type BridgeReport, mqttBridge, report, withoutNames } from "../../bridge/report.ts";
 import { ChannelSource } from "../../bridge/outbound/channel_source.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
@@ -257,8 +257,9 @@ export class BridgeService {
     }
   }
 
-  reports(): BridgeReport[] {
-    return this.#bridges.map(report);
+  reports(namesClients = true): BridgeReport[] {
+    const reports = this.#bridges.map(report);
+    return namesClients ? reports : reports.map(withoutNames);
   }
 
   /** Returns undefined if there is no such bridge. */

@@ -224,7 +224,7 @@ export class Services {
       problems: this.#problems,
       parked: (name: string) => features.bridges?.parked(name),
       seekable: (name: string) => features.bridges?.seekable(name),
-      bridges: () => features.bridges?.reports(),
+      bridges: (namesClients?: boolean) => features.bridges?.reports(namesClients),
       ingest: () => features.ingest?.tables,
       alerts: () => this.#alerts.service?.alerts,
       amqp: amqp?.view,

@@ -151,18 +151,25 @@ export class Recovery {
     // A broker that stands by does not have the lock yet.
     if (this.#remembered === undefined) return;
     const { provider, holdsUsers } = this.options;
-    const texts = this.#history.reports.map((report) => sentencesOf(provider, report));
-    const parts = texts.length > 0 ? [texts.join(". Earlier: ")] : [];
+    const { reports } = this.#history;
+    const parts: string[] = [];
     if (this.#history.sinceLostCommitsMs !== undefined && !this.options.keeps) {
       parts.push(`Storage ${provider} lost the last commits of a damaged -wal; cannot tell which`);
       if (holdsUsers) parts.push("Check the run-time users, since a deleted one could be back");
     }
-    if (parts.length > 0) {
-      yield { ...warning("salvage", provider, parts.join(". ")), alert: { atOnce: true } };
+    const says = (of: readonly LossReport[]) =>
+      [of.map((report) => sentencesOf(provider, report)).join(". Earlier: "), ...parts]
+        .filter(Boolean).join(". ");
+    if (reports.length + parts.length > 0) {
+      const problem = warning("salvage", provider, says(reports.map(withOnlyCounts)));
+      yield { ...problem, namingText: says(reports), alert: { atOnce: true } };
     }
     if (this.#obstacle !== undefined) {
-      const text = `Storage ${provider} is damaged and is not salvaged: ${this.#obstacle}`;
-      yield { ...warning("not_salvaged", provider, text), alert: {} };
+      const namingText = `Storage ${provider} is damaged and is not salvaged: ${this.#obstacle}`;
+      // The error of a failed salvage may quote a row.
+      const { failure } = this.#history;
+      const text = failure ? namingText.replace(failure, "the log says why") : namingText;
+      yield { ...warning("not_salvaged", provider, text), namingText, alert: {} };
     }
   }
 
@@ -275,6 +282,15 @@ export class Recovery {
       log.warn("cannot write the history of salvages", { provider, error: errorText(error) });
     }
   }
+}
+
+/** A report begins with the counts of lost records and rows. What follows may name clients. */
+const COUNTS =
+  /^(?:(?:^|; )(?:(?:channel|table) \S+: lost (?:at least )?\d|no loss was found)[^;]*)+/;
+
+function withOnlyCounts(report: LossReport): LossReport {
+  if (report.isOfLog) return report;
+  return { ...report, lost: COUNTS.exec(report.lost)?.[0] ?? "its lost.txt says what was lost" };
 }
 
 function sentencesOf(provider: string, { kept, lost, isOfLog }: LossReport): string {

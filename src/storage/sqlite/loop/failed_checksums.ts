@@ -6,6 +6,9 @@ const MOST_REMEMBERED = 10_000;
 const MOST_LOGGED = 100;
 const MOST_NAMED = 3;
 
+/** A message in a log or a queue is found by its number, and any other by a topic or a client id. */
+const NUMBERED = /^(offset|position) \d+ of /;
+
 /** Counts and logs the messages of one database that have failed their checksum since the start. */
 export class ChecksumFailures implements FailedChecksums {
   count = 0;
@@ -14,6 +17,10 @@ export class ChecksumFailures implements FailedChecksums {
   readonly #known = new Set<string>();
 
   constructor(private readonly provider: string, private readonly log: Log) {}
+
+  get newestUnnamed(): readonly string[] {
+    return this.newest.map((place) => NUMBERED.test(place) ? place : "one that the log names");
+  }
 
   add(message: string): void {
     this.reads++;
