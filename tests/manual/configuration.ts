@@ -1,4 +1,5 @@
 /** A YAML example of the manual as a whole configuration that lives in a test's directory. */
+import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { parse, stringify } from "yaml";
 import { Certified } from "../support/certificates.ts";
@@ -59,4 +60,28 @@ export function furnished(text: string, directory: string): string {
     return path;
   };
   return stringify(move(parse(text), ""), { lineWidth: 0 });
+}
+
+const WITH_ACL = "broker: {mqtt: {password_file: /users, acl_file: /acl.yaml}}";
+
+/**
+ * Asserts that a part of a configuration, or an ACL file, passes `--check-config`.
+ * @param before the configuration whose channels an ACL file speaks of
+ */
+export async function checkConfiguration(
+  text: string,
+  before: string,
+  run: (args: string[]) => Promise<{ code: number; stdout: string; stderr: string }>,
+): Promise<void> {
+  const directory = Deno.makeTempDirSync();
+  try {
+    const isAcl = /^roles:/m.test(text);
+    const whole = isAcl ? overQuickstart(before, WITH_ACL) : overQuickstart(text);
+    Deno.writeTextFileSync(`${directory}/saguin.yaml`, furnished(whole, directory));
+    if (isAcl) Deno.writeTextFileSync(`${directory}/acl.yaml`, text);
+    const { code, stdout, stderr } = await run(["--check-config", `${directory}/saguin.yaml`]);
+    assert.equal(code, 0, stdout + stderr);
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
 }

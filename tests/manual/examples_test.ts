@@ -2,27 +2,12 @@
 import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { FLAGS } from "../../src/cli/flags.ts";
-import { runToEnd, temporaryPlace } from "../support/broker_process.ts";
-import { furnished, overQuickstart } from "./configuration.ts";
-import { type Example, examples, pages, ROOT } from "./pages.ts";
+import { runToEnd } from "../support/broker_process.ts";
+import { checkConfiguration } from "./configuration.ts";
+import { leadOf, withParents } from "./merging.ts";
+import { type Example, examples, pages, ROOT, writtenYaml } from "./pages.ts";
 
-const WITH_ACL = "broker: {mqtt: {password_file: /users, acl_file: /acl.yaml}}";
-
-const isAcl = ({ text }: Example) => /^roles:/m.test(text);
-
-/** @param before the configuration whose channels an ACL file speaks of */
-async function checkYaml(example: Example, before: string): Promise<void> {
-  const { directory } = temporaryPlace();
-  try {
-    const whole = isAcl(example) ? overQuickstart(before, WITH_ACL) : overQuickstart(example.text);
-    Deno.writeTextFileSync(`${directory}/saguin.yaml`, furnished(whole, directory));
-    if (isAcl(example)) Deno.writeTextFileSync(`${directory}/acl.yaml`, example.text);
-    const { code, stdout, stderr } = await runToEnd(["--check-config", `${directory}/saguin.yaml`]);
-    assert.equal(code, 0, stdout + stderr);
-  } finally {
-    Deno.removeSync(directory, { recursive: true });
-  }
-}
+const checkYaml = (text: string, before: string) => checkConfiguration(text, before, runToEnd);
 
 /** The flags of `saguin` and the targets of `make` that commands in `code` name do exist. */
 function checkNames(code: string): void {
@@ -39,17 +24,20 @@ function checkNames(code: string): void {
 
 async function check(example: Example, before = "{}"): Promise<void> {
   const { page, language, text, testedBy } = example;
+  if (language === "yaml") {
+    await checkYaml(text[0] === " " ? withParents(text, leadOf(example)) : text, before);
+  }
+  for (const written of writtenYaml(example)) await checkYaml(written, before);
   if (testedBy !== undefined) {
     const test = Deno.readTextFileSync(ROOT + testedBy);
     assert.ok(test.includes(basename(page)), `${testedBy} does not read this page`);
-  } else if (language === "yaml") await checkYaml(example, before);
-  else if (language === "sh") {
+  } else if (language === "sh") {
     const parsed = await new Deno.Command("bash", { args: ["-n", "-c", text] }).output();
     assert.ok(parsed.success, "the shell cannot parse it");
     checkNames(text);
   } else {
     assert.ok(
-      ["console", "text", "json"].includes(language),
+      ["yaml", "console", "text", "json"].includes(language),
       "nothing tests it: write <!-- tested: FILE --> above it, or call it text if it is output",
     );
   }
@@ -74,6 +62,10 @@ Deno.test("an example that is wrong, or that nothing tests, is found", async () 
     assert.rejects(check(examples("new.md", `${opening}\n${text}\n\`\`\`\n`)[0]), why);
   await refused("```yaml", "channels: {a: {type: apend}}", /apend/);
   await refused("```yaml", "roles: {a: [{channel: gone, allow: [read]}]}\nusers: {b: [a]}", /gone/);
+  const wrong = "channels: {a: {type: apend}}";
+  await refused("<!-- tested: tests/manual/examples_test.ts -->\n```yaml", wrong, /apend/);
+  await refused("```console", `$ echo '${wrong}' > saguin.yaml`, /apend/);
+  await refused("```sh", `sudo tee /etc/saguin/saguin.yaml <<'END'\n${wrong}\nEND`, /apend/);
   await refused("```sh", "saguin --acl FILE --jsno", /no --jsno/);
   await refused("```sh", "make rnu", /no rnu/);
   await refused("```sh", "echo 'open", /cannot parse/);

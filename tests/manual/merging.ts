@@ -29,12 +29,23 @@ export interface Block {
   readonly optional: ReadonlySet<string>;
 }
 
+/** Returns the paragraph before a block, as one line. */
+export function leadOf({ page, line }: Example): string {
+  const lines = Deno.readTextFileSync(ROOT + page).split("\n");
+  return lines.slice(0, line - 1).join("\n").replace(/<!--.*-->\s*$/, "")
+    .trimEnd().split("\n\n").at(-1)!.replaceAll("\n", " ");
+}
+
+export function withParents(text: string, lead: string): string {
+  const parent = Object.entries(PARENTS).find(([words]) => text[0] === " " && lead.includes(words));
+  return (parent?.[1] ?? "") + text;
+}
+
 export function blockOf(
   { page, line, text }: Pick<Example, "page" | "line" | "text">,
   lead = "",
 ): Block {
-  const parent = Object.entries(PARENTS).find(([words]) => text[0] === " " && lead.includes(words));
-  const whole = (parent?.[1] ?? "") + text;
+  const whole = withParents(text, lead);
   const document = parseDocument(whole);
   const optional = new Set<string>();
   const stepOf = (node) => isScalar(node.key) ? node.key.value : isMap(node) && node.get("name");
@@ -52,11 +63,9 @@ export function blockOf(
 /** Returns the blocks for a starting file. An ACL file is no part of a configuration. */
 export function blocksFor(startingFile: string): Block[] {
   return pages().flatMap((page) => {
-    const lines = Deno.readTextFileSync(ROOT + page).split("\n");
     return examples(page).flatMap((example) => {
       if (example.language !== "yaml" || /^roles:/m.test(example.text)) return [];
-      const lead = lines.slice(0, example.line - 1).join("\n").replace(/<!--.*-->\s*$/, "")
-        .trimEnd().split("\n\n").at(-1)!.replaceAll("\n", " ");
+      const lead = leadOf(example);
       const isMeant = (ONLY_FOR.exec(lead)?.[1] ?? startingFile) === startingFile;
       return isMeant && !lead.includes(NOT_MERGED) ? [blockOf(example, lead)] : [];
     });

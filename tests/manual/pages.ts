@@ -24,6 +24,11 @@ export function pages(): string[] {
 const HEADING_OR_FENCE =
   /^#+ (.+)$|(?:<!-- tested: (\S+) -->\s*?\n)?^( *)```(\w*).*\n([^]*?)^\3```$/gm;
 
+/** Returns a page with empty lines in place of its fenced blocks. */
+export function proseOf(source: string): string {
+  return source.replace(HEADING_OR_FENCE, (all, title) => title ? all : all.replace(/.+/g, ""));
+}
+
 /** Every fenced block of a page, also those that are indented in a list. */
 export function examples(page: string, source = Deno.readTextFileSync(ROOT + page)): Example[] {
   const found: Example[] = [];
@@ -39,6 +44,18 @@ export function examples(page: string, source = Deno.readTextFileSync(ROOT + pag
     found.push({ page, line, heading, language, text, testedBy });
   }
   return found;
+}
+
+const ECHOED = /\b(?:echo|printf) '([^']*)' *(?:>>?|\| *(?:sudo )?tee(?: -a)?) *\S+\.ya?ml\b/g;
+const HERE_DOCUMENT = /^(?=.*\.ya?ml\b).*<<-? *['"]?(\w+).*\n([^]*?)^(?:> )?\1$/gm;
+
+/** Returns the YAML that the commands of a block write to files. */
+export function writtenYaml({ language, text }: Example): string[] {
+  if (language !== "sh" && language !== "console") return [];
+  return [
+    ...text.matchAll(ECHOED).map(([, yaml]) => yaml.replaceAll("\\n", "\n")),
+    ...text.matchAll(HERE_DOCUMENT).map(([, , yaml]) => yaml.replaceAll(/^> /gm, "")),
+  ];
 }
 
 /** The text of the first block of `language` below `heading`. @throws Error when there is none */
