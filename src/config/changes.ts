@@ -7,11 +7,15 @@ import type { Block, Settings } from "./settings.ts";
  */
 const RELOADED = new Set(["log_level", "same_origin", "allowed_origins", "allowed_hosts"]);
 
+export function waitingForRestart(inForce: Settings, now: Settings): string[] {
+  return changedKeys(inForce, now).filter((path) => !RELOADED.has(path.split(".").at(-1)!));
+}
+
 /**
  * Default values are compared too. An added or removed list item, such as a channel, counts as one
  * change. The paths are in schema order, with removed keys last.
  */
-export function waitingForRestart(started: Settings, now: Settings): string[] {
+export function changedKeys(started: Settings, now: Settings): string[] {
   const before = texts(started);
   const after = texts(now);
   const named: string[] = [];
@@ -21,8 +25,7 @@ export function waitingForRestart(started: Settings, now: Settings): string[] {
     const other = before.get(path);
     if ((text ?? other) === ITEM) whole = text === other ? undefined : `${path}.`;
     else if (whole !== undefined && path.startsWith(whole)) continue;
-    if (text === other || RELOADED.has(path.slice(path.lastIndexOf(".") + 1))) continue;
-    named.push(path);
+    if (text !== other) named.push(path);
   }
   return named;
 }

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { waitingForRestart } from "../../src/config/changes.ts";
+import { settingsInForce } from "../../src/config/in_force.ts";
+import { SCHEMA } from "../../src/config/table/schema.ts";
+import { documentWith, sample } from "./samples.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { broker, LEAST, load } from "./support.ts";
 
@@ -50,4 +53,29 @@ Deno.test("02b 17 keys that are new, changed or gone are named by their full pat
       "limits.max_keepalive",
     ],
   );
+});
+
+/** The keys that "Reloading" in operations.md lists. */
+const RELOADABLE = new RegExp(
+  "^(bridges|alerts)\\.|^channels\\..*retention_|^ingest\\.routes\\.(rollups\\.)?retention_period$|" +
+    "^ingest\\.routes\\.(filter|payload|each|valid_if|received_at|qos0_commit_interval)$|" +
+    "^broker\\.(log_level|presence|mqtt\\.sparkplug|session\\.store_after|auth\\.(jwt|http)\\.|" +
+    "storage\\.default_retention|retained\\.(qos0|retention))|(same_origin|allowed_origins)$",
+);
+
+Deno.test("no reloadable key waits for a restart, whether it is added, changed or removed", () => {
+  const room = { isOpen: () => true, hasAmqpQueue: () => false };
+  const others = ["false", "7s", "2GiB", "2", "other", "other/#"];
+  let pairs = 0;
+  for (const key of SCHEMA.filter(({ path }) => RELOADABLE.test(path))) {
+    if (["block", "named", "rows"].includes(key.kind.of)) continue;
+    const [first, ...rest] = [sample(key), undefined, ...others]
+      .map((text) => load(documentWith(key, text))).filter((each) => "settings" in each);
+    for (const [running, now] of rest.flatMap((other) => [[first, other], [other, first]])) {
+      const inForce = settingsInForce(running, now, room);
+      assert.deepEqual(waitingForRestart(inForce, now.settings), [], key.path);
+      pairs++;
+    }
+  }
+  assert.ok(pairs > 300, `${pairs}`);
 });

@@ -72,7 +72,7 @@ Object.assign(BESIDE, {
 });
 
 /** The sample of a kind that any check lets pass. */
-function sample(key: Key): string {
+export function sample(key: Key): string {
   const { kind } = key;
   if (key.path === "ingest.routes.rollups.table") return "figures";
   if (key.path === "ingest.routes.rollups.values") return "[number]";

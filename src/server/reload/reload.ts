@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { packetTrace } from "../../broker/diagnostics/trace.ts";
-import { waitingForRestart } from "../../config/changes.ts";
+import { changedKeys, waitingForRestart } from "../../config/changes.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { type ConfigurationPair, type ReloadRoom, settingsInForce } from "../../config/in_force.ts";
 import type { PreparedReload } from "../../config/prepared_reload.ts";
@@ -17,6 +17,9 @@ import { renewCertificates } from "../services/certificates.ts";
 
 /** A warning lists at most this many of the changed keys that need a restart. */
 const MOST_KEYS = 5;
+
+/** The keys of channels, routes, storage and addresses, some of which a reload applies. */
+const SEEMS_TO_NEED_A_RESTART = /^(channels|ingest|broker\.storage)\.|(peer|proxy|url)$/;
 
 /**
  * Prepares a configuration reload for one component: reads its new settings without applying them.
@@ -85,9 +88,7 @@ export async function reload(
   running.inForce = { settings, configuration: next };
   for (const change of changes) change.apply();
   await Promise.all(changes.map((change) => change.enforce?.(log)));
-  log.info("reloaded; addresses, channels, routes, limits and storage change with a restart only", {
-    file,
-  });
+  logReloaded(log, file, changedKeys(before.settings, settings));
   const waiting = waitingForRestart(settings, loading.settings);
   if (waiting.length > 0) {
     log.warn("what the file says otherwise than at the start waits for a restart", {
@@ -99,6 +100,23 @@ export async function reload(
   logRetention(log, settings, before.settings);
   for (const change of changes) change.report(log);
   return true;
+}
+
+/** Operators search for the first message, so it stays wherever it is not wrong about this reload. */
+function logReloaded(log: Log, file: string, applied: readonly string[]): void {
+  if (!applied.some((key) => SEEMS_TO_NEED_A_RESTART.test(key))) {
+    log.info(
+      "reloaded; addresses, channels, routes, limits and storage change with a restart only",
+      {
+        file,
+      },
+    );
+    return;
+  }
+  log.info(
+    "reloaded; listeners' addresses, a channel's filter, a removed table's routes, broker.limits and storage providers change with a restart only",
+    { file },
+  );
 }
 
 export function logRetention(log: Log, settings: Settings, before?: Settings): void {
