@@ -126,7 +126,8 @@ export class Alerts {
     );
     journal.mayBeReplaced = () =>
       databases.some(({ lost, unconfirmed }) => lost || configuration.standby && unconfirmed);
-    const alerts = new Alerts(core, journal, provider, ingest, notes, configuration.brokerId);
+    const brokerId = configuration.secrets.hide(configuration.brokerId);
+    const alerts = new Alerts(core, journal, provider, ingest, notes, brokerId);
     memory.add({
       name: ALERTS_HOLDER,
       measure: (report) => {

@@ -13,6 +13,7 @@ import {
 import { readAcl } from "../auth/acl/file/read.ts";
 import type { PublishRates } from "../auth/publish_rates.ts";
 import { Findings } from "../config/yaml/finding.ts";
+import { hidingOutput } from "../platform/text/secret_values.ts";
 import { loadConfiguration } from "../config/load.ts";
 import { writeSize } from "../config/values/units.ts";
 import { type LoadOptions, reason } from "../config/walk.ts";
@@ -40,12 +41,13 @@ interface AclStreams {
 const DONE = 0;
 const REFUSED = 1;
 
-export async function aclCommand(command: AclCommand, on: AclStreams): Promise<number> {
-  const loading = loadConfiguration(command.file, on.options);
+export async function aclCommand(command: AclCommand, given: AclStreams): Promise<number> {
+  const loading = loadConfiguration(command.file, given.options);
   if ("findings" in loading) {
-    on.stderr(loading.findings);
+    given.stderr(loading.findings);
     return REFUSED;
   }
+  const on = hidingOutput(given, loading.settings.secrets);
   const { configuration } = loading;
   const { aclFile } = configuration.mqtt;
   if (aclFile === undefined) {

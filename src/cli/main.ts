@@ -18,6 +18,7 @@ import { DEFAULT_LOAD_OPTIONS, type LoadOptions } from "../config/walk.ts";
 import { certificateWarnings } from "../listeners/tls/files.ts";
 import { systemClock } from "../platform/time/clock.ts";
 import { readNamedFile } from "../platform/files.ts";
+import { hidingOutput } from "../platform/text/secret_values.ts";
 import { lineWriter, LogfmtLog } from "../platform/log/log.ts";
 import type { StandardStreams } from "../platform/log/standard_streams.ts";
 import { StorageFailure } from "../storage/contract.ts";
@@ -216,13 +217,18 @@ async function load(file: string, on: Dependencies): Promise<Loaded | Pick<Loade
   return { ...loading, ...await readReferencedFiles(loading, on.options.readFile) };
 }
 
+function hiding(loaded: Loaded | Pick<Loaded, "findings">, on: Dependencies): Dependencies {
+  return "settings" in loaded ? hidingOutput(on, loaded.settings.secrets) : on;
+}
+
 /** With `output`, the configuration goes to standard output and the summary to standard error. */
 async function checkConfig(
   file: string,
   { output, strict }: { readonly output: boolean; readonly strict?: boolean },
-  on: Dependencies,
+  given: Dependencies,
 ): Promise<number> {
-  const loaded = await load(file, on);
+  const loaded = await load(file, given);
+  const on = hiding(loaded, given);
   if (!("configuration" in loaded)) {
     on.stderr(loaded.findings);
     return REFUSED;
@@ -251,7 +257,7 @@ async function checkConfig(
   } else on.stderr(findings);
   if (output) {
     on.stderr(summary);
-    on.stdout(writeOut(settings));
+    given.stdout(writeOut(settings));
   } else on.stdout(summary);
   return good && !fails ? DONE : REFUSED;
 }
@@ -344,8 +350,13 @@ async function withoutBlocking(
 }
 
 /** A startup error is reported twice: in full on standard error, and as one line in the log. */
-async function run(file: string, readyFile: string | undefined, on: Dependencies): Promise<number> {
-  const loaded = await load(file, on);
+async function run(
+  file: string,
+  readyFile: string | undefined,
+  given: Dependencies,
+): Promise<number> {
+  const loaded = await load(file, given);
+  const on = hiding(loaded, given);
   let error = loaded.findings.trim().replace(/\n */g, " ");
   if ("configuration" in loaded && loaded.findings === "") {
     if (loaded.harmless !== undefined) on.stderr(`warning: starting though the ${loaded.harmless}`);
@@ -375,8 +386,8 @@ async function run(file: string, readyFile: string | undefined, on: Dependencies
       }
     }
   } else on.stderr(loaded.findings);
-  const id = "configuration" in loaded ? loaded.configuration.brokerId : "";
-  const log = new LogfmtLog(id, "error", systemClock, on.stdout);
+  const { brokerId = "", secrets } = "configuration" in loaded ? loaded.configuration : {};
+  const log = new LogfmtLog(brokerId, "error", systemClock, on.stdout, secrets);
   log.error("the broker does not start", {
     file: hidePasswords(file),
     error: hidePasswords(error),

@@ -1,6 +1,7 @@
 /** Implements `--route`, which shows where the configuration sends a topic. */
 import { BridgeRoutes, type Crossing } from "../bridge/describe.ts";
 import type { ChannelConfiguration, Configuration } from "../config/configuration.ts";
+import { hidingOutput } from "../platform/text/secret_values.ts";
 import { loadConfiguration } from "../config/load.ts";
 import type { LoadOptions } from "../config/walk.ts";
 import { filterFault, isAlert, isPresence, isSystem } from "../topics/filter.ts";
@@ -107,12 +108,13 @@ class RouteTable {
   }
 }
 
-export async function routeCommand(command: RouteCommand, on: RouteStreams): Promise<number> {
-  const loading = loadConfiguration(command.file, on.options);
+export async function routeCommand(command: RouteCommand, given: RouteStreams): Promise<number> {
+  const loading = loadConfiguration(command.file, given.options);
   if ("findings" in loading) {
-    on.stderr(loading.findings);
+    given.stderr(loading.findings);
     return REFUSED;
   }
+  const on = hidingOutput(given, loading.settings.secrets);
   const table = new RouteTable(loading.configuration);
   if (command.subject === undefined) return await answerLines(table, command.json, on);
   const fault = subjectFault(command.subject, table);

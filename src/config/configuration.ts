@@ -14,6 +14,7 @@ import type { Fields } from "./resolve/fields.ts";
 import type { Place } from "./yaml/finding.ts";
 import type { AlertsConfiguration } from "./resolve/alerts.ts";
 import type { BridgeConfiguration } from "./resolve/bridges.ts";
+import type { SecretValues } from "../platform/text/secret_values.ts";
 import type { NamedFiles } from "./named_files.ts";
 
 export type { Address, Place };
@@ -22,6 +23,8 @@ export interface Configuration extends Fields<"broker"> {
   /** As given on the command line. */
   readonly file: string;
   readonly files: NamedFiles;
+  /** Whatever shows a value of the configuration passes it through these. */
+  readonly secrets: SecretValues;
   readonly mqtt: MqttConfiguration;
   /** Absent if there is no login source beside password files. */
   readonly auth?: AuthConfiguration;

@@ -42,6 +42,7 @@ export function settingsInForce(
     running.settings,
   );
   next.overrides = running.settings.overrides;
+  next.secrets = running.settings.secrets;
   next.complete = running.settings.complete;
   next.emptyFile = now.settings.emptyFile;
   const broker = next.block("broker");

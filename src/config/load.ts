@@ -79,6 +79,7 @@ export function loadConfiguration(
   settings.shortBlocks = prepared.shortBlocks;
   settings.formerPlaces = prepared.formerPlaces;
   settings.emptyFile = root.form === "empty" && path !== NO_FILE;
+  const report = () => settings.secrets.hide(findings.report(path));
   checkLimits(settings, findings);
   checkStorage(settings, findings, options.emptyDatabaseBytes);
   checkChannels(settings, findings);
@@ -91,13 +92,13 @@ export function loadConfiguration(
   checkAlerts(settings, findings);
   if (findings.stopsAStart) {
     if (openFiles) new NamedFiles(settings).check(options.readFile, findings);
-    return { findings: findings.report(path) };
+    return { findings: report() };
   }
   const configuration = resolve(settings, path);
   checkPostgresqlNames(configuration, settings, findings);
   for (const listener of path === NO_FILE ? anonymousBeyondLoopback(configuration) : []) {
     findings.add(place, `${listener.path}.address`, NEEDS_LOGIN, listener.address.text);
   }
-  if (findings.stopsAStart) return { findings: findings.report(path) };
-  return { configuration, settings, harmless: findings.empty ? undefined : findings.report(path) };
+  if (findings.stopsAStart) return { findings: report() };
+  return { configuration, settings, harmless: findings.empty ? undefined : report() };
 }

@@ -2,6 +2,7 @@
  * Types for a parsed configuration file. They hold the value and the file position of each key,
  * including defaults. At this stage, the keys have not been checked against each other.
  */
+import { SecretValues } from "../platform/text/secret_values.ts";
 import type { Place } from "./yaml/finding.ts";
 import { NO_OVERRIDES } from "./defaults/overrides.ts";
 import type { FormerPlaces } from "./defaults/storage.ts";
@@ -109,6 +110,8 @@ export class Block {
 export class Settings extends Block {
   /** The flags and variables that were applied. A reload must apply them again. */
   overrides = NO_OVERRIDES;
+  /** A running broker keeps one of these, and each reload adds to it. */
+  secrets = new SecretValues();
   /**
    * True if the configuration file sets every key that early saguin versions required. For
    * compatibility, such a file keeps the old defaults.

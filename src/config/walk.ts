@@ -7,6 +7,7 @@ import { errorText } from "../platform/log/log.ts";
 import type { DocumentNode, ListNode, MapEntry, MapNode, ScalarNode } from "./yaml/document.ts";
 import { readDocument } from "./yaml/document.ts";
 import { HIDDEN, keyAlone } from "./values/pairs.ts";
+import { TELLING_LENGTH } from "../platform/text/secret_values.ts";
 import { holdsSecret, looksLikePath, onlyHost } from "./secrets.ts";
 import { at, type Findings, type Place } from "./yaml/finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./values/kinds.ts";
@@ -44,6 +45,9 @@ export const DEFAULT_LOAD_OPTIONS: LoadOptions = {
 const REFUSED: ReadonlyMap<string, string> = new Map(
   REFUSED_KEYS.map(({ path, says }) => [path, says]),
 );
+
+/** The kinds of value in which a secret can stand. `pairs` hide their values themselves. */
+const FREE_TEXTS: readonly string[] = ["text", "texts", "path", "address", "filter"];
 
 export function walk(root: MapNode, findings: Findings, options: LoadOptions): Settings {
   const settings = new Settings("", {
@@ -155,6 +159,7 @@ class Walker {
       return;
     }
     const written = key.kind.of === "path" ? pathOf(key.kind, node) : node.text;
+    this.#noteSecrets(key, node);
     const quoted = node.supplied ? key.kind.of === "mode" : node.quoted;
     // Messages print paths, so a password that is mistaken for the path of a file would be printed.
     const reading =
@@ -175,6 +180,22 @@ class Walker {
     // Later checks parse the text of other kinds again, such as the text of an address.
     const text = key.kind.of === "text" ? safe : written;
     this.#set(block, name, key, path, place, text, reading.value, true);
+  }
+
+  /**
+   * A password is left out, since nothing shows it. Hiding it would change the lines that have the
+   * same word for another reason, and so give it away. Queries need the name of a table.
+   */
+  #noteSecrets(key: Key, { text, template, secrets = new Map() }: ScalarNode): void {
+    if (!FREE_TEXTS.includes(key.kind.of) || key.path.endsWith(".table")) return;
+    const { shown = (whole: string) => whole } = key;
+    for (const [value, reference] of secrets) {
+      if (!shown(text).includes(value) || !shown(template ?? reference).includes(reference)) {
+        continue;
+      }
+      if (value.length >= TELLING_LENGTH) this.root.secrets.add(value, reference);
+      else if (template !== undefined) this.root.secrets.add(text, shown(template));
+    }
   }
 
   #set(
@@ -272,7 +293,14 @@ class Walker {
       const entries = short(item.text).map(([name, text]): MapEntry => ({
         key: name,
         place: item.place,
-        value: { form: "scalar", place: item.place, text, quoted: item.quoted, include: false },
+        value: {
+          form: "scalar",
+          place: item.place,
+          text,
+          quoted: item.quoted,
+          include: false,
+          secrets: item.secrets,
+        },
       }));
       this.fill(block, schema, entries);
       return block;
@@ -401,6 +429,9 @@ class Walker {
       block.refuse(name);
       this.#wrongForm(key, node, path);
     } else if (!block.refused(name)) {
+      for (const item of node.form === "list" ? node.items : [node]) {
+        if (item.form === "scalar") this.#noteSecrets(key, item);
+      }
       this.#set(block, name, key, path, node.place, texts.join(", "), texts, true);
     }
   }

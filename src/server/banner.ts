@@ -42,7 +42,9 @@ export function printBanner(
   const lines = [
     "",
     `saguin ${VERSION} is running. Ctrl-C stops it.`,
-    ...rows.map(([label, text]) => `  ${label.padEnd(width)}  ${visible(text)}`),
+    ...rows.map(([label, text]) =>
+      `  ${label.padEnd(width)}  ${visible(settings.secrets.hide(text))}`
+    ),
     ...advice(configuration),
     "",
   ];

@@ -19,11 +19,11 @@ export interface ProcessContext extends Context {
 }
 
 export function makeContext(configuration: Configuration, output: QueuedOutput): ProcessContext {
-  const { brokerId, logLevel } = configuration;
+  const { brokerId, logLevel, secrets } = configuration;
   const clock = systemClock;
   clock.watch();
   const write = lineWriter(output);
-  const lines = new LogfmtLog(brokerId, logLevel, clock, write);
+  const lines = new LogfmtLog(brokerId, logLevel, clock, write, secrets);
   const timers = new HeapTimers(
     clock,
     (error) =>
@@ -32,7 +32,7 @@ export function makeContext(configuration: Configuration, output: QueuedOutput):
       }),
   );
   const log: CoalescingLog = new CoalescingLog(lines, timers, clock);
-  const always = new LogfmtLog(brokerId, "info", clock, write);
+  const always = new LogfmtLog(brokerId, "info", clock, write, secrets);
   packetTrace.attach({ log, always, clock, timers });
   const outside = { clock, timers, log, ids: randomIds(), counters: new Counters() };
   return { ...coreContext(configuration, outside), timers, log, lines };

@@ -25,7 +25,13 @@ export async function withStorage(
   on: Dependencies,
   work: (provider: Provider) => Promise<void>,
 ): Promise<void> {
-  const log = new LogfmtLog(configuration.brokerId, "error", clock, on.stderr);
+  const log = new LogfmtLog(
+    configuration.brokerId,
+    "error",
+    clock,
+    on.stderr,
+    configuration.secrets,
+  );
   const failed = (error: unknown) => on.stderr(`saguin: ${visible(errorText(error))}\n`);
   const timers = new HeapTimers(clock, failed);
   const settings = configuration.storage.providers.get(storage)!;

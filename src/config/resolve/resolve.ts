@@ -44,6 +44,7 @@ export function resolve(settings: Settings, file: string): Configuration {
   return {
     file,
     files: new NamedFiles(settings),
+    secrets: settings.secrets,
     ...fieldsOf(broker, "broker"),
     mqtt: resolveMqtt(broker),
     ...auth && { auth },

@@ -36,6 +36,8 @@ export interface ScalarNode {
   readonly template?: string;
   /** True for a secret from a variable. Error messages then show `template` instead of `text`. */
   readonly secret?: boolean;
+  /** The references to secret variables, by the values that they gave. */
+  readonly secrets?: ReadonlyMap<string, string>;
 }
 
 export interface MapEntry {

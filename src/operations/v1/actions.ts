@@ -165,7 +165,7 @@ export function amqpQueueNamed({ amqp }: DashboardDependencies, name: string) {
 }
 
 function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
-  const { broker, amqp } = deps;
+  const { broker, amqp, configuration: { secrets } } = deps;
   return {
     "trace": once(["client", "topic", "seconds"], startTrace),
     "stop-trace": once(["client", "topic"], stopTrace),
@@ -177,7 +177,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     "dismiss-device": {
       keys: ["topic", "by"],
       async run(body, done) {
-        const device = { topic: textIn(body, "topic"), by: body.by?.toString() };
+        const device = { topic: secrets.reveal(textIn(body, "topic")), by: body.by?.toString() };
         const alerts = deps.alerts?.();
         if (!alerts?.tables.dismiss(device)) {
           throw new HttpError(404, "no alert rule watches such a device");
@@ -232,7 +232,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       keys: ["bridge", "filter", "channel", "to"],
       run(body, done) {
         const [filter, channel] = ["filter", "channel"].map((key) =>
-          key in body ? textIn(body, key) : undefined
+          key in body ? secrets.reveal(textIn(body, key)) : undefined
         );
         const to = positionIn(body);
         return seekBridge(deps, { bridge: textIn(body, "bridge"), filter, channel, to }, done);
@@ -241,7 +241,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     "retry-parked": {
       keys: ["bridge", "topic"],
       run(body, done) {
-        const topic = "topic" in body ? textIn(body, "topic") : undefined;
+        const topic = "topic" in body ? secrets.reveal(textIn(body, "topic")) : undefined;
         return Promise.resolve(done(retryParked(deps, textIn(body, "bridge"), topic)));
       },
     },
@@ -250,7 +250,8 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       async run(body, done) {
         const { all = false } = body;
         if (typeof all !== "boolean") throw new HttpError(400, "all is true or false");
-        done(await skipParked(deps, textIn(body, "bridge"), textIn(body, "topic"), all));
+        const topic = secrets.reveal(textIn(body, "topic"));
+        done(await skipParked(deps, textIn(body, "bridge"), topic, all));
       },
     },
   };

@@ -1,5 +1,6 @@
 import { type Clock, toMilliseconds } from "../time/clock.ts";
 import { LOG_HINTS } from "./hints.ts";
+import { SecretValues } from "../text/secret_values.ts";
 import { visible } from "../text/visible.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
@@ -36,6 +37,7 @@ export class LogfmtLog implements Log {
     level: LogLevel,
     private readonly clock: Clock,
     private readonly write: (line: string) => void,
+    private readonly secrets = new SecretValues(),
   ) {
     this.#rank = RANK[level];
   }
@@ -77,27 +79,26 @@ export class LogfmtLog implements Log {
 
   #text(level: LogLevel, msg: string, fields: LogFields | undefined): string {
     const time = new Date(toMilliseconds(this.clock.wall())).toISOString();
-    let line = `time=${time} level=${level.toUpperCase()} broker=${value(this.brokerId)} msg=${
-      quoted(msg)
-    }`;
+    const broker = this.#value(this.brokerId);
+    let line = `time=${time} level=${level.toUpperCase()} broker=${broker} msg=${quoted(msg)}`;
     if (fields !== undefined) {
       for (const key of Object.keys(fields)) {
         const field = fields[key];
-        if (field !== undefined) line += ` ${key}=${value(field)}`;
+        if (field !== undefined) line += ` ${key}=${this.#value(field)}`;
       }
     }
     const hint = LOG_HINTS.get(msg);
     return hint === undefined ? `${line}\n` : `${line} hint=${quoted(hint)}\n`;
   }
+
+  #value(field: string | number | bigint | boolean): string {
+    if (typeof field !== "string") return String(field);
+    const text = cut(this.secrets.hide(field));
+    return BARE.test(text) ? text : quoted(text);
+  }
 }
 
 const BARE = /^[A-Za-z0-9_.:/+\-@%$#]+$/;
-
-function value(field: string | number | bigint | boolean): string {
-  if (typeof field !== "string") return String(field);
-  const text = cut(field);
-  return BARE.test(text) ? text : quoted(text);
-}
 
 function cut(text: string): string {
   if (text.length * 3 <= LONGEST_VALUE_BYTES) return text;

@@ -51,7 +51,10 @@ export async function reload(
   let loading: Loading;
   try {
     loading = await withFiles((readFile) => loadConfiguration(file, { ...options, readFile }));
-    if ("settings" in loading) await awaitFiles(new NamedFiles(loading.settings).paths);
+    if ("settings" in loading) {
+      running.inForce.settings.secrets.addAll(loading.settings.secrets);
+      await awaitFiles(new NamedFiles(loading.settings).paths);
+    }
   } catch (error) {
     log.error("nothing was reloaded", { error: errorText(error) });
     return false;

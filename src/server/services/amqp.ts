@@ -133,7 +133,8 @@ export class AmqpService {
   }
 
   get api(): readonly ApiRoute[] {
-    return managementRoutes(this.#amqp!, this.all.brokerId, () => this.#loginsByFile);
+    const { brokerId, secrets } = this.all;
+    return managementRoutes(this.#amqp!, secrets.hide(brokerId), () => this.#loginsByFile);
   }
 
   serve(context: Context, admission: Admission): void {
