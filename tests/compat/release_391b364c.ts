@@ -11,5 +11,11 @@ export const RELEASE_391B364C: Release = {
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
+    {
+      file: "cli/start_folder_test.ts",
+      reason: "a step that uses the release's own source",
+      detail: "One test always runs from source, and the unpacked bin/saguin may be a built file.",
+      replace: [["../../bin/saguin", import.meta.resolve("../../bin/saguin")]],
+    },
   ],
 };
