@@ -24,6 +24,7 @@ import { AmqpPermissions, REPLY_PREFIX } from "./permissions.ts";
 import { DeadLetters } from "./publishing/dead_letters.ts";
 import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts";
 import type { Residence } from "./queues/residence.ts";
+import type { ObjectKind } from "./reply.ts";
 import type { Removals } from "./queues/removals.ts";
 import type { ConsumerSource } from "./queues/source.ts";
 import { EMPTY_TABLE, type FieldTable, textOf } from "./wire/table.ts";
@@ -170,6 +171,17 @@ export class VirtualHost implements QueueHost {
   /** @throws StorageFailure */
   save(change: AmqpChange): Promise<void> {
     return this.store.change(withPrefix(this.prefix, change));
+  }
+
+  flushed(): Promise<void> | undefined {
+    return this.store.flushed("changes");
+  }
+
+  /** Returns true if such an object exists, and ends with the broker. */
+  isTransient(kind: ObjectKind, name: string): boolean {
+    return kind === "queue"
+      ? this.queues.get(name)?.stored === false
+      : this.exchanges.get(name)?.durable === false;
   }
 
   get objectCount(): number {

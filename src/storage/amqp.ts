@@ -217,6 +217,8 @@ export interface AmqpStore {
    * @param awaited true if a client is waiting for this write, which gives it a higher priority
    */
   settle(settlement: AmqpSettlement, awaited: boolean): Promise<void>;
+  /** Waits until the completed calls of `change` or of `settle` are on the disk, as `Flushes` does. */
+  flushed(of: "changes" | "settlements"): Promise<void> | undefined;
   /**
    * Deletes up to `MESSAGES_PER_REMOVAL` messages of a deleted queue. Returns true if more may
    * remain.

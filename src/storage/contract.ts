@@ -2,7 +2,8 @@
  * The interface between the broker and its storage backends, called providers. It is implemented in
  * `memory/`, `sqlite/` and `postgresql/`, which all pass the same conformance tests.
  *
- * A completed write is as durable as the provider is configured to make it.
+ * A settled publish is as durable as the provider is configured to make it. So is any other completed
+ * write, unless the provider has `flushes`.
  *
  * Each store caches its next offset, floor, size and record count in memory, so reading them never
  * waits or fails. They are loaded when the provider opens, and are updated only after a commit.
@@ -14,6 +15,7 @@ import type { GarbledStates } from "./garbled_state.ts";
 import type { IngestRow, IngestStore, IngestTable } from "./ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
 import type { NoteMark } from "./contract/commit_note.ts";
+import type { Flushes } from "./contract/flushes.ts";
 import type { Priority } from "./contract/priority.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "./record.ts";
 import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
@@ -23,7 +25,7 @@ import type { Log } from "../platform/log/log.ts";
 export type * from "./contract/commit_note.ts";
 export type * from "./contract/sessions.ts";
 export type * from "./contract/transfer.ts";
-export type { Priority };
+export type { Flushes, Priority };
 
 /**
  * Why a read or write failed. MQTT clients get reason code `0x97` (Quota exceeded) for `full` and
@@ -704,6 +706,7 @@ export interface Provider {
    * @throws StorageFailure
    */
   flush?(): Promise<void>;
+  readonly flushes?: Flushes | undefined;
   /**
    * False while too many publishes wait to be written. The broker then stops reading from the
    * connections that publish to this provider.

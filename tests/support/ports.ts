@@ -24,6 +24,11 @@ export function freePort(): number {
   throw new Error(`no free port between ${LOWEST} and ${HIGHEST}`);
 }
 
+/** Lets a file that starts hundreds of brokers use the ports of those that have stopped again. */
+export function returnPorts(...ports: number[]): void {
+  for (const port of ports) given.delete(port);
+}
+
 function range(text: string): [number, number] {
   const ports = /^(\d+)-(\d+)$/.exec(text);
   if (ports === null) throw new Error(`SAGUIN_PORTS is "${text}"; write it as 20000-32000`);

@@ -28,6 +28,7 @@ import { reload } from "../../src/server/reload/reload.ts";
 import { Services } from "../../src/server/services/services.ts";
 import { Signals } from "../../src/server/signals.ts";
 import { findFormerChannels } from "../../src/server/warnings/former_channels.ts";
+import type { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { type BrokerOptions, configurationText, temporaryPlace } from "./broker_process.ts";
@@ -44,6 +45,8 @@ export const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000
 export interface ServerOptions extends BrokerOptions {
   /** Further top-level keys of the configuration. */
   readonly more?: string;
+  /** Takes the place of the class of SQLite providers. */
+  readonly sqlite?: typeof SqliteProvider;
 }
 
 /** A payload that is neither text nor bytes is sent as JSON. */
@@ -54,7 +57,7 @@ export class Server implements AsyncDisposable {
   readonly log = new RecordingLog();
   readonly place = temporaryPlace();
   readonly file = `${this.place.directory}/saguin.yaml`;
-  readonly #operations = freePort();
+  readonly operationsPort = freePort();
   broker!: Broker;
   #running: { stop(): Promise<void>; reload(): Promise<boolean> } | undefined;
 
@@ -86,14 +89,14 @@ export class Server implements AsyncDisposable {
     const text = configurationText(this.place, {
       ...options,
       broker: `operations: {actions: true, password_file: ${this.place.directory}/operators, ` +
-        `listen: {tcp: {address: 127.0.0.1:${this.#operations}}}}\n${options.broker ?? ""}`,
+        `listen: {tcp: {address: 127.0.0.1:${this.operationsPort}}}}\n${options.broker ?? ""}`,
     });
     Deno.writeTextFileSync(this.file, text + (options.more ?? ""));
   }
 
   /** Follows `startBroker`, without what belongs to a process. */
   async start(): Promise<void> {
-    const { time, log } = this;
+    const { time, log, options: { sqlite } } = this;
     const readFile = Deno.readFileSync;
     const inForce = loadConfiguration(this.file, { ...DEFAULT_LOAD_OPTIONS, readFile });
     if ("findings" in inForce) throw new Error(inForce.findings);
@@ -118,7 +121,7 @@ export class Server implements AsyncDisposable {
       log,
       revision: "0".repeat(40),
       spawn,
-      types: await loadProviderTypes(configuration),
+      types: { ...await loadProviderTypes(configuration), ...sqlite && { sqlite } },
       recoveries: services.recoveries,
       onFatal: assert.ifError,
     });
@@ -186,7 +189,7 @@ export class Server implements AsyncDisposable {
 
   /** @param path below `/v1/operations/` */
   request(path: string, method = "GET", operator = "operator") {
-    const where = { hostname: "127.0.0.1", port: this.#operations };
+    const where = { hostname: "127.0.0.1", port: this.operationsPort };
     return ask(where, `/v1/operations/${path}`, basic(operator, "secret"), method);
   }
 
@@ -198,9 +201,14 @@ export class Server implements AsyncDisposable {
   }
 
   /** Runs an action, and returns the status of its answer. */
-  async act(name: string, body: object): Promise<number> {
-    const answer = await fetch(`http://127.0.0.1:${this.#operations}/v1/actions/${name}`, {
-      method: "POST",
+  act(name: string, body: object): Promise<number> {
+    return this.status("POST", `/v1/actions/${name}`, body);
+  }
+
+  /** Sends JSON to any path of the operations listener, and returns the status of the answer. */
+  async status(method: string, path: string, body: object = {}): Promise<number> {
+    const answer = await fetch(`http://127.0.0.1:${this.operationsPort}${path}`, {
+      method,
       headers: { "content-type": "application/json", ...basic("operator", "secret") },
       body: JSON.stringify(body),
     });

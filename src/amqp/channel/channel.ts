@@ -26,6 +26,8 @@ import { ChannelSteps } from "./steps.ts";
 import type { RoundRobin } from "./round_robin.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { AMQP_UNFINISHED, NO_AMQP_MEMORY } from "../memory_use.ts";
+import { StorageFailure } from "../../storage/contract.ts";
+import { Unflushed } from "./unflushed.ts";
 import { userOf } from "../owner.ts";
 
 /**
@@ -56,6 +58,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
    */
   #settled = 0;
   readonly deliveries: Deliveries;
+  readonly unflushed = new Unflushed();
   readonly #content: IncomingContent;
   readonly #steps: ChannelSteps;
   readonly #methods: ChannelMethods;
@@ -268,7 +271,13 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#state = "leaving";
     this.#accepting = false;
     this.end();
-    await this.link.host.everythingSettled();
+    try {
+      await this.link.host.everythingSettled();
+      await this.unflushed.flushed();
+    } catch (error) {
+      if (!(error instanceof StorageFailure)) throw error;
+      return this.link.raise(refuse(Reply.InternalError, error.message), "channel.close");
+    }
     if (!this.link.open) return;
     this.flushConfirms();
     this.write("channel.close-ok", {});

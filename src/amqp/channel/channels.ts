@@ -61,6 +61,11 @@ export class AmqpChannels {
     await Promise.all([...this.#open.values()].map((channel) => channel.finished()));
   }
 
+  /** Rejects with a StorageFailure. */
+  async flushed(): Promise<void> {
+    await Promise.all([...this.#open.values()].map(({ unflushed }) => unflushed.flushed()));
+  }
+
   flushConfirms(): void {
     for (const channel of this.#open.values()) channel.flushConfirms();
   }

@@ -10,6 +10,7 @@ import { admitsAmqpReceiver, NO_AMQP_MEMORY } from "../memory_use.ts";
 import { ConsumerTimeout, type TimedChannel, type TimedDelivery } from "./consumer_timeout.ts";
 import type { JobOrder } from "../../broker/channels/queue/held_jobs.ts";
 import type { RotatingConsumer, RoundRobin } from "./round_robin.ts";
+import type { Unflushed } from "./unflushed.ts";
 
 /** For all channels of a connection together. It is far above the size of any real worker pool. */
 const MOST_CONSUMERS = 10_000;
@@ -21,6 +22,7 @@ export interface DeliveryLink extends TimedChannel {
   readonly user: string;
   readonly name: string;
   readonly congested: boolean;
+  readonly unflushed: Unflushed;
   deliver(
     consumerTag: string,
     deliveryTag: number,
@@ -317,7 +319,8 @@ export class Deliveries {
     if (consumer.active) consumer.source.wake();
   }
 
-  settle(tags: readonly number[], verdict: Settlement): void {
+  /** @param dropped true if a transaction's publishes were stored with its `drops` */
+  settle(tags: readonly number[], verdict: Settlement, dropped = false): void {
     const wasFull = !this.consumersHaveRoom;
     let back: QueueItem[] | undefined;
     for (const tag of tags) {
@@ -327,6 +330,9 @@ export class Deliveries {
       if (verdict === "ack") item.source.acknowledged(item);
       else if (verdict === "discard") item.source.discarded(item);
       else (back ??= []).push(item);
+      const isGone = dropped && item.lease === undefined;
+      const leaves = verdict === "discard" || verdict === "ack" && !isGone;
+      if (leaves && item.durable) this.link.unflushed.add(item.source);
     }
     if (wasFull) this.wakeAll();
     if (back === undefined) return;

@@ -6,6 +6,7 @@ import type { Arguments, MethodName } from "../wire/methods.ts";
 import type { PartialBytes } from "./content.ts";
 import type { TimeoutLink } from "./consumer_timeout.ts";
 import type { RoundRobin } from "./round_robin.ts";
+import type { Unflushed } from "./unflushed.ts";
 import type { Deliveries } from "./deliveries.ts";
 import type { MemoryPace } from "../connection/memory_pace.ts";
 
@@ -46,6 +47,7 @@ export interface OpenChannel {
   readonly number: number;
   readonly link: ChannelLink;
   readonly deliveries: Deliveries;
+  readonly unflushed: Unflushed;
   /** True while messages may still be delivered on the channel. */
   readonly canDeliver: boolean;
   /** True after a publish or method was refused. Later work on the channel is not started. */

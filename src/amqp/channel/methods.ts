@@ -3,7 +3,15 @@ import { invalidArg } from "../declaring/common.ts";
 import { declareExchange, deleteExchange } from "../declaring/exchanges.ts";
 import { declareQueue, deleteQueue, purgeQueue, sourceFor } from "../declaring/queues.ts";
 import type { ConsumerSource, QueueItem } from "../queues/source.ts";
-import { type AmqpRefusal, isRefusal, placeOf, refuse, Reply } from "../reply.ts";
+import {
+  type AmqpRefusal,
+  isRefusal,
+  type ObjectKind,
+  placeOf,
+  refuse,
+  Reply,
+  storageRefusal,
+} from "../reply.ts";
 import type { Method, MethodName, MethodOf } from "../wire/methods.ts";
 import { DIRECT_REPLY } from "../wire/properties.ts";
 import { integerOf } from "../wire/table.ts";
@@ -12,6 +20,11 @@ import type { OpenChannel } from "./link.ts";
 import type { Publishes } from "./publishes.ts";
 
 const GENERATED_TAG_BYTES = 16;
+
+interface RepliedMethod {
+  readonly method: MethodName;
+  readonly noWait?: boolean;
+}
 
 type Plain =
   | `exchange.${"declare" | "delete"}`
@@ -64,14 +77,17 @@ export class ChannelMethods {
       case "channel.open":
         return this.#fail(method, refuse(Reply.ChannelError, "the channel is open already"));
       case "exchange.declare":
-        return this.#ok(method, declareExchange(link.host, method, link));
-      case "exchange.delete":
-        return this.#ok(method, deleteExchange(link.host, method, link));
+      case "exchange.delete": {
+        const outcome = method.method === "exchange.declare"
+          ? declareExchange(link.host, method, link)
+          : deleteExchange(link.host, method, link);
+        return this.#ok(method, this.#about(outcome, ["exchange", method.exchange]));
+      }
       case "queue.bind":
       case "queue.unbind": {
         const request = this.#bindRequest(method);
         const change = method.method === "queue.bind" ? bind : unbind;
-        return this.#ok(method, isRefusal(request) ? request : change(link.host, request, link));
+        return this.#ok(method, isRefusal(request) ? request : this.#binding(change, request));
       }
       case "queue.declare":
         return this.#declareQueue(method);
@@ -79,9 +95,9 @@ export class ChannelMethods {
       case "queue.delete":
         return this.#counted(method);
       case "exchange.bind":
-        return this.#ok(method, bind(link.host, { ...method, kind: "exchange" }, link));
+        return this.#ok(method, this.#binding(bind, { ...method, kind: "exchange" }));
       case "exchange.unbind":
-        return this.#ok(method, unbind(link.host, { ...method, kind: "exchange" }, link));
+        return this.#ok(method, this.#binding(unbind, { ...method, kind: "exchange" }));
       case "tx.select":
         return this.#ok(method, this.publishes.selectTransactions());
       case "tx.commit":
@@ -108,8 +124,22 @@ export class ChannelMethods {
     });
   }
 
-  /** Replies once the client's earlier acknowledgements are stored. */
-  #reply(method: { method: MethodName }, write: () => void | Promise<void>): void | Promise<void> {
+  /** Replies once what the channel has changed is stored, and flushed if the provider promises that. */
+  #reply(method: RepliedMethod, write: () => void | Promise<void>): void | Promise<void> {
+    return this.#afterCommit(method, method.noWait ? write : () => this.#afterFlush(method, write));
+  }
+
+  #afterFlush(method: RepliedMethod, write: () => void | Promise<void>): void | Promise<void> {
+    const flushed = this.channel.unflushed.flushed();
+    if (flushed === undefined) return write();
+    return flushed.then(
+      () => this.#write(write),
+      (error) => this.#fail(method, storageRefusal(error)),
+    );
+  }
+
+  /** Calls `write` once the client's earlier acknowledgements are stored. */
+  #afterCommit(method: RepliedMethod, write: () => void | Promise<void>): void | Promise<void> {
     const settled = this.channel.settledStored;
     if (settled === undefined) return this.#write(write);
     return settled.then(() => this.#write(write), (error) =>
@@ -124,7 +154,7 @@ export class ChannelMethods {
   }
 
   async #answer<T>(
-    method: { method: MethodName },
+    method: RepliedMethod,
     outcome: Promise<T | AmqpRefusal>,
     write: (result: T) => void,
   ): Promise<void> {
@@ -242,7 +272,8 @@ export class ChannelMethods {
     // A client that does not read its replies gets backpressure, as its consumers would.
     const room = outbound.untilRoom();
     if (room !== undefined) return room.then(() => this.#get(method));
-    return this.#reply(method, () => this.#take(method));
+    // A message promises nothing, and a flush for each would set the pace of a client that polls.
+    return this.#afterCommit(method, () => this.#take(method));
   }
 
   #take(method: MethodOf<"basic.get">): void | Promise<void> {
@@ -255,10 +286,16 @@ export class ChannelMethods {
     return this.#got(method, source, item);
   }
 
-  #got(method: MethodOf<"basic.get">, source: ConsumerSource, item: QueueItem | undefined): void {
+  #got(
+    method: MethodOf<"basic.get">,
+    source: ConsumerSource,
+    item: QueueItem | undefined,
+  ): void | Promise<void> {
     const { channel } = this;
     if (!channel.canDeliver) return item && source.requeue([item]);
-    if (item === undefined) return channel.write("basic.get-empty", {});
+    if (item === undefined) {
+      return this.#afterFlush(method, () => channel.write("basic.get-empty", {}));
+    }
     channel.deliveries.got(item, method.noAck, (tag) => {
       const { outbound } = channel.link;
       outbound.frames.getOk(
@@ -298,6 +335,23 @@ export class ChannelMethods {
 
   // ---------------------------------------------------------------------------------------- declaring
 
+  /**
+   * Lets the next reply wait for the durable objects, unless the method was about a transient one. That
+   * holds also if it changed nothing, since another channel may just have made the same change.
+   */
+  async #about<T>(outcome: Promise<T>, ...objects: [ObjectKind, string][]): Promise<T> {
+    const result = await outcome;
+    const { unflushed, link: { host } } = this.channel;
+    if (!objects.some((object) => host.isTransient(...object))) unflushed.add(host);
+    return result;
+  }
+
+  #binding(change: typeof bind, request: BindRequest): Promise<AmqpRefusal | undefined> {
+    const { link } = this.channel;
+    const { source, kind, destination } = request;
+    return this.#about(change(link.host, request, link), ["exchange", source], [kind, destination]);
+  }
+
   #bindRequest(
     method: MethodOf<"queue.bind"> | MethodOf<"queue.unbind">,
   ): BindRequest | AmqpRefusal {
@@ -313,7 +367,11 @@ export class ChannelMethods {
     const named = method.passive && method.queue === "" ? this.#queueName("") : method.queue;
     if (isRefusal(named)) return this.#fail(method, named);
     const request = named === method.queue ? method : { ...method, queue: named };
-    await this.#answer(method, declareQueue(link.host, request, link), (declared) => {
+    const outcome = await declareQueue(link.host, request, link);
+    if (!isRefusal(outcome) && link.host.queues.get(outcome.name)?.stored) {
+      channel.unflushed.add(link.host);
+    }
+    await this.#answer(method, Promise.resolve(outcome), (declared) => {
       const { name, messageCount, consumerCount } = declared;
       this.#lastQueue = name;
       if (method.noWait) return;
@@ -331,6 +389,8 @@ export class ChannelMethods {
     if (method.method === "queue.purge") {
       const purged = purgeQueue(host, queue, channel.link).then((outcome) => {
         channel.settledSome();
+        const source = host.source(queue);
+        if (source !== undefined) channel.unflushed.add(source);
         return outcome;
       });
       return this.#answer(method, purged, (messageCount) => {
@@ -338,7 +398,7 @@ export class ChannelMethods {
       });
     }
     const deleted = deleteQueue(host, { ...method, queue }, channel.link);
-    return this.#answer(method, deleted, (messageCount) => {
+    return this.#answer(method, this.#about(deleted, ["queue", queue]), (messageCount) => {
       if (!method.noWait) channel.write("queue.delete-ok", { messageCount });
     });
   }

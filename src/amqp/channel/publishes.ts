@@ -2,7 +2,7 @@ import { Reason, type Refusal } from "../../broker/refusals/reason.ts";
 import { ChannelFull, isAtBound, StorageFailure } from "../../storage/contract.ts";
 import { CROSSING_EXCHANGE } from "../exchanges/exchange.ts";
 import type { Publication, PublishOutcome } from "../publishing/publication.ts";
-import type { AmqpPublisher } from "../publishing/publishing.ts";
+import { type AmqpPublisher, storesRows } from "../publishing/publishing.ts";
 import type { AmqpQueue } from "../queues/queue.ts";
 import { type AmqpRefusal, isRefusal, refuse, Reply, storageRefusal } from "../reply.ts";
 import type { PublishContent } from "./content.ts";
@@ -227,7 +227,7 @@ export class Publishes implements AmqpPublisher {
       refusal = failure && this.#failure(failure);
     }
     publications.forEach((publication, i) => this.#carryOut(publication, publishes[i].mandatory));
-    transaction.end(refusal === undefined);
+    transaction.end(refusal === undefined, storesRows(publications));
     this.channel.settledSome();
     return refusal;
   }

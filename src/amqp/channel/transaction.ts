@@ -109,11 +109,14 @@ export class Transaction {
     );
   }
 
-  /** Applies or discards the settlements, and begins a new transaction. */
-  end(committed: boolean): void {
+  /**
+   * Applies or discards the settlements, and begins a new transaction.
+   * @param dropped true if the commit has stored the `drops`
+   */
+  end(committed: boolean, dropped = false): void {
     for (const job of this.#pinned.splice(0)) job.pinned = false;
     for (const { tags, verdict } of this.#verdicts) {
-      if (committed) this.deliveries.settle(tags, verdict);
+      if (committed) this.deliveries.settle(tags, verdict, dropped);
       else this.deliveries.promise(tags, false);
     }
     this.partial.bytes -= this.#bytes;

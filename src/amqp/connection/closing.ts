@@ -54,6 +54,7 @@ export class Closing {
     channels.end();
     try {
       await host.everythingSettled();
+      await channels.flushed();
     } catch (error) {
       // Send no close-ok, which would tell the client that its acknowledgements are stored.
       host.log.warn("closed an AMQP connection whose settled messages could not be stored", {

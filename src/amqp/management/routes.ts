@@ -1,5 +1,6 @@
 /** A subset of RabbitMQ's management API. The operators' HTTP server calls these handlers. */
 import { StorageFailure } from "../../storage/contract.ts";
+import { allFlushed } from "../../storage/contract/flushes.ts";
 import type { Amqp } from "../amqp.ts";
 import { bind, unbind } from "../declaring/bindings.ts";
 import { channelQueue } from "../declaring/common.ts";
@@ -43,7 +44,10 @@ export function managementRoutes(amqp: Amqp, brokerId: string, loginsByFile: () 
         }
         const host = found(hosts.get(call.names.vhost ?? hosts.default.name));
         const answered = await handler({ ...call, host });
-        if (method !== "GET") await host.everythingSettled();
+        if (method !== "GET") {
+          await host.everythingSettled();
+          await allFlushed([host.flushed(), host.store.flushed("settlements")]);
+        }
         return { status: 200, ...answered };
       } catch (error) {
         if (!(error instanceof ApiError || error instanceof StorageFailure)) throw error;

@@ -170,12 +170,17 @@ export class Publishing {
     const rows = [...drops, ...own.flatMap(({ rows }) => rows)];
     const bytes = own.reduce((sum, { bytes }) => sum + bytes, 0);
     const failure = await new Promise<StorageFailure | undefined>((settled) => {
-      if (bytes === 0) settled(undefined);
+      if (!storesRows(own)) settled(undefined);
       else this.host.provider.submit({ rows, bytes, settled });
     });
     for (const publication of own) publication.settled(failure);
     return failure;
   }
+}
+
+/** Returns true if a commit of these publications writes to the provider of the AMQP queues. */
+export function storesRows(publications: readonly Publication[]): boolean {
+  return publications.some(({ handOver, bytes }) => handOver === undefined && bytes > 0);
 }
 
 function withheldRefusal({ key, user }: WithheldCopy): AmqpRefusal {

@@ -115,6 +115,10 @@ export class JobQueue implements ConsumerSource {
     return this.channel.settled();
   }
 
+  flushed(): Promise<void> | undefined {
+    return this.channel.provider.flushes?.all();
+  }
+
   get unackedCount(): number {
     return this.channel.inFlight;
   }

@@ -139,6 +139,10 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     return this.id !== 0;
   }
 
+  flushed(): Promise<void> | undefined {
+    return this.stored ? this.host.store.flushed("settlements") : undefined;
+  }
+
   get messageCount(): number {
     return this.#ready.count;
   }

@@ -27,6 +27,8 @@ export interface ConsumerSource {
   readonly settling?: Promise<void> | undefined;
   /** A deleted queue accepts and delivers no messages. */
   readonly deleted: boolean;
+  /** Waits until the stored settlements are on the disk, as `Flushes` does. */
+  flushed(): Promise<void> | undefined;
   join(consumer: QueueConsumer): void;
   leave(consumer: QueueConsumer): void;
   /** Resumes delivery, because a consumer may have regained capacity. */

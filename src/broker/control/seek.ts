@@ -7,7 +7,7 @@ import {
   withoutStep,
 } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { sessionReader, StorageFailure } from "../../storage/contract.ts";
+import { type Position, sessionReader, StorageFailure } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Refusal } from "../refusals/reason.ts";
@@ -211,12 +211,12 @@ export async function seekSession(
   const reading = channel.consumer(session);
   if (reading !== undefined) return await reading.seekStored(offset, () => moved(offset));
   const standing = channel.standingAt(offset);
-  await channel.store.savePosition({
+  await replacePosition(channel, {
     reader: sessionReader(session.clientId),
     ...standing,
     expiry: session.lifetime.expiry,
     lastSeen: clock.wall(),
-  }, "answering");
+  });
   // The session may have started reading during the write. In that case, move its consumer too.
   const begun = channel.consumer(session);
   if (begun !== undefined) await begun.seekStored(offset, () => moved(offset));
@@ -225,6 +225,22 @@ export async function seekSession(
     // without a read.
     channel.join(session, standing, false).pause(true);
     moved(offset);
+  }
+}
+
+/** @throws StorageFailure, which leaves the earlier position in place */
+async function replacePosition(
+  { store, provider: { flushes } }: AppendChannel,
+  position: Position,
+): Promise<void> {
+  const before = flushes && await store.position(position.reader);
+  await store.savePosition(position, "answering");
+  try {
+    await flushes?.all();
+  } catch (error) {
+    if (before === undefined) await store.dropPosition(position.reader, "answering");
+    else await store.savePosition(before, "answering");
+    throw error;
   }
 }
 
@@ -237,6 +253,7 @@ async function forget(
     if (await deps.groups.forget(reader)) continue;
     return { word: "has-members", reason: "a session still subscribes to the group" };
   }
+  await groups[0].channel.provider.flushes?.all();
   say("forgotten");
   return undefined;
 }

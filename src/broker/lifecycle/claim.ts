@@ -1,4 +1,4 @@
-import type { Login, StorageFailure, StoredWill } from "../../storage/contract.ts";
+import { type Login, StorageFailure, type StoredWill } from "../../storage/contract.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
 import type { SessionAccess } from "../session/access.ts";
 import type { ClientLink } from "../session/link.ts";
@@ -42,6 +42,8 @@ export interface SessionClaim {
   readonly session: Session;
   readonly sessionPresent: boolean;
   readonly expiry: number;
+  /** The flush that the CONNACK must follow, if any. `Sessions.claim` waits for it. */
+  readonly flushed?: Promise<unknown> | undefined;
   /** Call it after the CONNACK is written. */
   complete(link: ClientLink): void;
   /** Undoes the effects of the accepted CONNECT and restores the previous session state. */
@@ -86,6 +88,18 @@ export function storeRefusal(failure: StorageFailure, hasWill: boolean): Refusal
     };
   }
   return { code: Reason.ImplementationSpecificError, reason: failure.message };
+}
+
+/** If the claim's flush fails, its writes are undone and the CONNECT is refused. */
+export async function afterFlush(claim: SessionClaim): Promise<SessionClaim | Refusal> {
+  try {
+    await claim.flushed;
+    return claim;
+  } catch (error) {
+    if (!(error instanceof StorageFailure)) throw error;
+    claim.abandon();
+    return storeRefusal(error, false);
+  }
 }
 
 export const ANOTHER_USERS: Refusal = {

@@ -1,4 +1,12 @@
-import { type GroupImage, isAtBound, type SessionStore } from "../../storage/contract.ts";
+import {
+  type GroupImage,
+  isAtBound,
+  type Position,
+  sessionReader,
+  type SessionStore,
+} from "../../storage/contract.ts";
+import { flushProviders } from "../../storage/contract/flushes.ts";
+import type { AppendChannel } from "../channels/append/channel.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import type { Session } from "../session/session.ts";
 import { type Returning, unfinishedDeliveries } from "../share/unfinished_deliveries.ts";
@@ -13,8 +21,11 @@ import { NO_SESSION, sessionRecord } from "../session/session_record.ts";
  * from memory back to storage.
  */
 export class Replacing {
+  /** The positions that `flush` has deleted. */
+  readonly #positions = new Map<AppendChannel, Position>();
+
   private constructor(
-    private readonly old: Session,
+    readonly old: Session,
     private readonly store: SessionStore,
     private readonly deps: LifecycleDependencies,
     /**
@@ -66,6 +77,27 @@ export class Replacing {
     return this.groups.map(({ name }) => name);
   }
 
+  /**
+   * Waits until the end of the old session is on the disks of the providers that acknowledge after a
+   * flush. Its positions there are deleted first, or a later session would go on from them.
+   */
+  flush(channels: readonly AppendChannel[]): Promise<unknown> | undefined {
+    const reader = sessionReader(this.old.clientId);
+    const read = channels.filter(({ provider, store }) =>
+      provider.flushes !== undefined && store.hasPosition(reader)
+    );
+    return read.length === 0 ? this.store.flushes?.all() : this.#dropAndFlush(read, reader);
+  }
+
+  async #dropAndFlush(channels: readonly AppendChannel[], reader: string): Promise<void> {
+    for (const channel of channels) {
+      const position = await channel.store.position(reader);
+      if (position !== undefined) this.#positions.set(channel, position);
+      await channel.store.dropPosition(reader, "answering");
+    }
+    await flushProviders([this.store, ...channels.map(({ provider }) => provider)]);
+  }
+
   done(): void {
     this.unlock();
   }
@@ -83,6 +115,10 @@ export class Replacing {
     const image = old.rows?.image() ??
       { cursor: this.deps.broadcastLog.end, inFlight: [] };
     const record = sessionRecord(old);
+    // Without its positions, the session could begin beyond records that it is owed.
+    for (const [{ store }, position] of this.#positions) {
+      await store.savePosition(position, "answering");
+    }
     await store.begin(
       old.lifetime.stored ? record : { ...record, subscriptions: [] },
       image.cursor,
@@ -92,6 +128,7 @@ export class Replacing {
     if (image.inFlight.length > 0) {
       await store.change({ clientId, put: image.inFlight, drop: [] }, "answering");
     }
+    store.flushes?.wrote(old);
   }
 }
 

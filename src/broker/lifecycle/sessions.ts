@@ -27,6 +27,7 @@ import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";
 import { sessionRecord, storedWindow } from "../session/session_record.ts";
 import {
+  afterFlush,
   ANOTHER_USERS,
   type ConnectRequest,
   logIn,
@@ -58,7 +59,8 @@ import { resume } from "../session/sending.ts";
  * 1. Delete any ended session of this client id that is still in storage. If that fails, refuse the
  * CONNECT.
  * 2. Save the new or resumed session. The old connection is still open. A session that is being
- * replaced is no longer saved.
+ * replaced is no longer saved. With `acknowledge: synced`, wait for the flush if a durable session
+ * begins or ends, or gets another expiry or owner.
  * 3. Send the CONNACK. If that fails, undo step 2.
  * 4. Give the session to the new connection, and close the old one with 0x8E (Session taken over).
  * Publish the old Will, unless it has a delay and the session was resumed.
@@ -214,6 +216,7 @@ export class Sessions {
     try {
       const claim = await this.#claim(request, expiry, settle);
       if ("code" in claim) settle(undefined);
+      else if (claim.flushed !== undefined) return await afterFlush(claim);
       return claim;
     } catch (error) {
       settle(undefined);
@@ -277,6 +280,7 @@ export class Sessions {
     expiry: number,
     settle: Settle,
   ): Promise<SessionClaim | Refusal> {
+    const { flushes } = this.store;
     if (session.awaitsRoom && expiry > 0) {
       const failure = await this.unstored.store(session);
       if (failure !== undefined) expiry = this.#expiryWithoutRoom(failure, request, expiry);
@@ -315,10 +319,14 @@ export class Sessions {
         throw error;
       }
     }
+    const changes = stored && !isUnstored &&
+      (expiry !== before.expiry || request.user !== session.user || found.length > 0);
+    if (changes) flushes?.wrote(session);
     return {
       session,
       sessionPresent: true,
       expiry,
+      flushed: isUnstored ? undefined : flushes?.of(session),
       complete: (link) => {
         shares.founded(found);
         unlock();
@@ -352,6 +360,7 @@ export class Sessions {
           async () => {
             if (!stored || isUnstored) return;
             await this.store.save(before, "answering", { found: [], end });
+            if (changes) flushes?.wrote(session);
           },
         ).then(() => {
           unlock();
@@ -398,15 +407,21 @@ export class Sessions {
       await replacing?.undo();
       throw error;
     }
+    // A session that is not durable keeps its inherited positions in memory only, so that nothing
+    // stored outlives it.
+    const dropped = passed === undefined || !session.durable
+      ? this.deps.appendChannels
+      : [...passed];
     return {
       session,
       sessionPresent: false,
       expiry: session.lifetime.expiry,
+      flushed: this.#flushBeginning(session, replacing, dropped),
       complete: (link) => {
         if (old !== undefined) {
           this.#handOver(old);
           if (old.user === session.user) this.deps.wills.returned(old);
-          session.lifetime.ready = this.#retire(session, old, passed, replacing!);
+          session.lifetime.ready = this.#retire(session, old, passed, dropped, replacing!);
         }
         this.registry.add(session);
         if (session.durable) {
@@ -431,28 +446,38 @@ export class Sessions {
     };
   }
 
-  /** Resolves to false if some stored state of `old` could not be deleted. */
+  /** A CONNACK promises a durable session that begins or ends, but not a Will that is stored alone. */
+  #flushBeginning(
+    session: Session,
+    replacing: Replacing | undefined,
+    dropped: readonly AppendChannel[],
+  ): Promise<unknown> | undefined {
+    const { flushes } = this.store;
+    if (session.lifetime.stored) flushes?.wrote(session);
+    if (replacing?.old.lifetime.stored) return replacing.flush(dropped);
+    return session.lifetime.stored ? flushes?.of(session) : undefined;
+  }
+
+  /**
+   * Resolves to false if some stored state of `old` could not be deleted.
+   * @param dropped the channels in which the positions of `old` are deleted
+   */
   #retire(
     session: Session,
     old: Session,
     passed: ReadonlySet<AppendChannel> | undefined,
+    dropped: readonly AppendChannel[],
     replacing: Replacing,
   ): Promise<boolean> {
-    const { appendChannels } = this.deps;
     if (passed !== undefined) {
       session.lifetime.inherited = this.#keptPositions(old, passed);
       for (const channel of passed) {
         channel.passed(old, "session", channel.consumer(old)!.position, channel.store.floor());
       }
     }
-    // A non-durable session keeps its inherited positions in memory only, so that nothing stored
-    // outlives it.
-    const channels = passed === undefined || !session.durable
-      ? appendChannels
-      : appendChannels.filter((channel) => passed.has(channel));
     const ended = old.ended
       ? this.teardown.pendingCleanup.settle(old.clientId)
-      : this.teardown.replaced(old, channels, replacing);
+      : this.teardown.replaced(old, dropped, replacing);
     replacing.done();
     return ended;
   }

@@ -138,6 +138,7 @@ export class UnstoredSessions {
       // Evicting would drop acknowledged messages, also those that this session is owed.
       const room = this.#stopping ? "reserve" : "free";
       await this.sessions.begin(sessionRecord(session), cursor, "departed", found, room);
+      this.sessions.flushes?.wrote(session);
       session.lifetime.stored = true;
       session.lifetime.unstored = false;
       shares.founded(found);

@@ -426,8 +426,9 @@ export class ExactlyOnce {
     let message = this.#takeMessage(exchange);
     try {
       // A retry always reads from storage, because a commit whose flush failed has still released
-      // the message.
+      // the message. Its PUBCOMP must then wait for another flush.
       message ??= await store.held(clientId, packetId);
+      if (message === undefined) await provider.flushes?.all();
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
       return { refusal: storageRefusal(error) };

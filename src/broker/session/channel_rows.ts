@@ -1,5 +1,5 @@
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
-import type { InFlight, Priority } from "../../storage/contract.ts";
+import type { Flushes, InFlight, Priority } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Delivery } from "./link.ts";
 import type { Outbox } from "./outbox.ts";
@@ -27,6 +27,8 @@ export interface RowOrigin {
    * message again.
    */
   flush?(priority: Priority): Promise<void>;
+  /** Those of the provider that has the position. */
+  readonly flushes?: Flushes | undefined;
   /** Called when the row has been stored, just before its PUBLISH is sent. */
   stored?(entry: WindowEntry): void;
 }

@@ -2,14 +2,30 @@ import { retryDelay } from "../../platform/async/retry.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { DiskFull, type InFlight, type Priority } from "../../storage/contract.ts";
+import { allFlushed } from "../../storage/contract/flushes.ts";
 import type { Offset } from "../../storage/record.ts";
-import type { Flushable } from "../drain.ts";
+import type { AckDrain, Flushable } from "../drain.ts";
 import { Reason } from "../refusals/reason.ts";
 import { ChannelRows, type RowOrigin } from "./channel_rows.ts";
 import { LogRows, type StoredQueue } from "./log_rows.ts";
 import { type Receipt, RowChanges } from "./row_changes.ts";
 import type { Session } from "./session.ts";
 import type { WindowEntry } from "./window.ts";
+
+/**
+ * Stores what has changed in these writers, and waits for its flush. A failed write is logged and tried
+ * again later. Returns undefined if all is on the disk already.
+ * @throws StorageFailure if the flush fails
+ */
+export function storeRows(
+  writers: readonly RowWriter[],
+  drain: AckDrain,
+): Promise<unknown> | undefined {
+  const flushed = () => allFlushed(writers.map((rows) => rows.flushed()));
+  const behind = writers.filter(({ isWritten }) => !isWritten);
+  if (behind.length === 0) return flushed();
+  return Promise.all(behind.map((rows) => drain.write(rows, "answering"))).then(flushed);
+}
 
 /**
  * Stores the in-flight deliveries of one persistent session, a row for each, in batches. A session
@@ -57,6 +73,11 @@ export class RowWriter implements Flushable {
   /** True if storage has all that has changed. */
   get isWritten(): boolean {
     return !this.dirty && this.#writes.idle;
+  }
+
+  /** Waits until what was written is on the disk. The outbox stands for it, since it outlives a writer. */
+  flushed(): Promise<void> | undefined {
+    return this.queue.store.flushes?.of(this.session.outbox);
   }
 
   /** True if nothing is in flight or waits to be stored, so that a new writer could take over. */
@@ -186,7 +207,11 @@ export class RowWriter implements Flushable {
         // awaited, so that it handles its own failure.
         return this.#write(priority);
       }
-      await this.queue.store.change(change, priority);
+      const { store, store: { flushes } } = this.queue;
+      await store.change(change, priority);
+      flushes?.wrote(this.session.outbox);
+      // The PUBLISH and the PUBREL of a QoS 2 delivery each promise its row.
+      if (flushes !== undefined && change.put.some(({ qos }) => qos === 2)) await this.flushed();
       log.stored(changes, change.cursor!, groupCursors);
       for (const { proceed } of changes.receipts) proceed();
     } catch (error) {
@@ -212,6 +237,9 @@ export class RowWriter implements Flushable {
     const { lifetime } = this.session;
     const stored = await Promise.all([...origins].map(async (origin) => {
       await origin.flush?.(priority);
+      // A power cut keeps the order of commits only within one provider.
+      const { flushes } = origin;
+      if (flushes !== undefined && flushes !== this.queue.store.flushes) await flushes.all();
       return !lifetime.frozen;
     }));
     return !stored.includes(false) && !lifetime.frozen && !this.#closed;

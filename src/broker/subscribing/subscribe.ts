@@ -4,7 +4,9 @@ import {
   type SessionStore,
   StorageFailure,
   type StoredSubscription,
+  type SubscriptionChange,
 } from "../../storage/contract.ts";
+import { allFlushed } from "../../storage/contract/flushes.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { Standing } from "../channels/append/acknowledged.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
@@ -118,7 +120,7 @@ export class Subscriptions {
       const stores = session.lifetime.stored || shared.length > 0;
       const refused = stores
         ? await this.#storeStarts(session, positions) ?? await this.#openGroups(shared) ??
-          await this.#save(session, granted, founded)
+          await this.#save(session, granted, founded, positions)
         : undefined;
       if (refused === undefined) {
         this.shares.founded(founded);
@@ -336,26 +338,68 @@ export class Subscriptions {
 
   /**
    * Stores the granted subscriptions, and the start positions of newly created shared
-   * subscriptions, in one write.
+   * subscriptions, in one write. Then waits for the flush of all that the SUBACK promises.
    */
   async #save(
     session: Session,
     granted: readonly Grantable[],
     found: readonly GroupImage[],
+    positions: ReadonlyMap<AppendChannel, unknown>,
   ): Promise<Refusal | undefined> {
-    if (!session.lifetime.stored || granted.length === 0) return undefined;
-    const { clientId } = session;
+    if (granted.length === 0) return undefined;
     const put = granted.map(({ subscription }) => subscription);
+    const groupStarts = () => put.map(({ filter }) => this.groups.flushed(filter));
     try {
-      await this.store.resubscribe({ clientId, put, drop: [], found, end: [] }, "answering");
+      if (!session.lifetime.stored) await allFlushed(groupStarts());
+      else {
+        const change = { clientId: session.clientId, put, drop: [], found, end: [] };
+        await this.#change(session, change, () => [
+          ...groupStarts(),
+          ...positions.keys().map(({ provider }) => provider.flushes?.all()),
+        ]);
+      }
       return undefined;
     } catch (error) {
-      // Most clients repeat their subscriptions at every connect, and those are stored already.
-      const repeated = found.length === 0 &&
-        put.every((each) => isSameSubscription(each, session.subscriptions.get(each.filter)));
-      if (repeated && error instanceof StorageFailure && error.kind === "full") return undefined;
       return this.#notStored(error);
     }
+  }
+
+  /**
+   * Stores a change of the session's subscriptions, and waits for its flush and for `others`. If a
+   * flush fails, the change is undone.
+   * @throws StorageFailure
+   */
+  async #change(
+    session: Session,
+    change: SubscriptionChange,
+    others: () => (Promise<unknown> | undefined)[] = () => [],
+  ): Promise<void> {
+    const { store, store: { flushes } } = this;
+    try {
+      await store.resubscribe(change, "answering");
+      if (flushes !== undefined && !isRepeat(session, change)) flushes.wrote(session);
+    } catch (error) {
+      const full = error instanceof StorageFailure && error.kind === "full";
+      if (!full || !isRepeat(session, change)) throw error;
+    }
+    try {
+      await allFlushed([flushes?.of(session), ...others()]);
+    } catch (error) {
+      await store.resubscribe(this.#undoing(session, change), "answering");
+      flushes?.wrote(session);
+      throw error;
+    }
+  }
+
+  #undoing({ subscriptions }: Session, change: SubscriptionChange): SubscriptionChange {
+    const filters = [...new Set([...change.put.map(({ filter }) => filter), ...change.drop])];
+    return {
+      clientId: change.clientId,
+      put: filters.flatMap((filter) => subscriptions.get(filter) ?? []),
+      drop: filters.filter((filter) => !subscriptions.has(filter)),
+      found: change.end.map((name) => this.shares.image(name)),
+      end: change.found.map(({ name }) => name),
+    };
   }
 
   // ---------------------------------------------------------------------------------- unsubscribe
@@ -381,7 +425,7 @@ export class Subscriptions {
   }
 
   /**
-   * Resolves to false if the write fails.
+   * Resolves to false if the write or its flush fails.
    * @param end the shared subscription groups to delete, because this session was their last
    *   persistent member
    */
@@ -393,10 +437,7 @@ export class Subscriptions {
     if (!session.lifetime.stored || gone.size === 0) return true;
     const { clientId } = session;
     try {
-      await this.store.resubscribe(
-        { clientId, put: [], drop: [...gone], found: [], end },
-        "answering",
-      );
+      await this.#change(session, { clientId, put: [], drop: [...gone], found: [], end });
       return true;
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
@@ -409,6 +450,12 @@ export class Subscriptions {
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
   }
+}
+
+/** Most clients repeat their subscriptions at every connect, and those are stored already. */
+function isRepeat({ subscriptions }: Session, { put, drop, found }: SubscriptionChange): boolean {
+  return drop.length === 0 && found.length === 0 &&
+    put.every((each) => isSameSubscription(each, subscriptions.get(each.filter)));
 }
 
 function isSameSubscription(

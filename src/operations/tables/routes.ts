@@ -15,6 +15,7 @@ import { toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
 import { StorageFailure } from "../../storage/contract.ts";
+import { flushProviders } from "../../storage/contract/flushes.ts";
 import type { RowChoice } from "../../storage/ingest.ts";
 import type { Actions } from "../actions.ts";
 import {
@@ -208,7 +209,11 @@ export class TableRoutes {
         ANSWER_WITHIN_MS,
         () => resolve(jsonResponse(202, { done: false })),
       );
-      work.then(({ kept: spans = [], skipped = [], ...counted }) => {
+      const flushed = work.then(async (outcome) => {
+        await flushProviders(this.broker.providers.values());
+        return outcome;
+      });
+      flushed.then(({ kept: spans = [], skipped = [], ...counted }) => {
         for (const counts of this.tablesNow()?.tables ?? []) counts.forgetExamples();
         const kept = spans.length > 0 ? spans.slice(0, MOST_LISTED) : undefined;
         const gone = { ...counted, kept_total: kept && spans.length };

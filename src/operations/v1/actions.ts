@@ -2,6 +2,7 @@
 import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
 import { single } from "../../listeners/request_head.ts";
+import { flushProviders } from "../../storage/contract/flushes.ts";
 import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
 import { forgetStream } from "../../storage/notes/sent_streams.ts";
 import type { Actions } from "../actions.ts";
@@ -37,6 +38,16 @@ import type { OperationsCore } from "../core.ts";
  */
 const ANSWER_WITHIN_MS = 20_000;
 
+/** These store nothing, or only a publish, which has had its flush. */
+const NEED_NO_FLUSH: ReadonlySet<string> = new Set<ActionName>([
+  "trace",
+  "stop-trace",
+  "disconnect",
+  "disconnect-amqp",
+  "retry-parked",
+  "publish",
+]);
+
 type Body = Readonly<Record<string, unknown>>;
 
 interface Action {
@@ -55,6 +66,9 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Http
             if (key !== "payload") logged[key] = String(value);
           }
           await action.run(body, (count) => done += count);
+          if (!NEED_NO_FLUSH.has(name)) {
+            await flushProviders(dashboard.deps.broker.providers.values());
+          }
           return jsonResponse(200, { done });
         } catch (error) {
           return failureResponse(error, { done });

@@ -1,5 +1,6 @@
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Message, Offset, QoS } from "../record.ts";
+import type { Flushes } from "./flushes.ts";
 import type { Priority } from "./priority.ts";
 import type { AcknowledgedRanges } from "../acknowledged_ranges.ts";
 
@@ -199,6 +200,8 @@ export interface SessionPage {
 export type SessionRoom = "free" | "reserve";
 
 export interface SessionStore {
+  /** Those of its provider. */
+  readonly flushes?: Flushes | undefined;
   /**
    * Call it after `open`. It also repairs any state that a crash left incomplete.
    *

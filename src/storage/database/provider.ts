@@ -8,6 +8,7 @@ import {
   type AppendStore,
   BROADCAST_LOG,
   type FileStatistics,
+  type Flushes,
   type Hold,
   type LatestStore,
   type Provider,
@@ -74,12 +75,12 @@ export function makeStores(
   ingest: IngestStore | undefined,
   options: { readonly clock: Clock; readonly timers: Timers; readonly amqp?: boolean },
 ): OpenDatabase {
-  const { writes, reads } = deps;
+  const { writes, reads, flushes } = deps;
   const stores = new Map<string, AppendStore | LatestStore | QueueStore>();
   putStores(stores, deps, states, found);
   const broadcastLog = stores.get(BROADCAST_LOG) as DatabaseAppend | undefined;
-  const sessions = new DatabaseSessions(writes, options.clock, broadcastLog);
-  const amqp = options.amqp === true ? new DatabaseAmqp(writes, reads) : undefined;
+  const sessions = new DatabaseSessions(writes, options.clock, broadcastLog, flushes);
+  const amqp = options.amqp === true ? new DatabaseAmqp(writes, reads, flushes) : undefined;
   const restamping = new Restamping(
     (write) => writes.write("maintenance", write),
     states,
@@ -279,6 +280,9 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   }
   commitDeferred(): Promise<void> {
     return this.opened().writes.commitDeferred();
+  }
+  get flushes(): Flushes | undefined {
+    return this.deps?.flushes;
   }
   get accepting(): boolean {
     return this.opened().writes.waiting.accepting;

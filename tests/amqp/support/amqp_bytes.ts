@@ -527,6 +527,7 @@ const SERVER_METHODS: Readonly<Record<string, readonly [name: string, shape: Sha
   "40.11": ["exchange.declare-ok", []],
   "40.21": ["exchange.delete-ok", []],
   "40.31": ["exchange.bind-ok", []],
+  "40.51": ["exchange.unbind-ok", []],
   "50.11": ["queue.declare-ok", [["queue", "short"], ["messages", "u32"], ["consumers", "u32"]]],
   "50.21": ["bind-ok", []],
   "50.31": ["purge-ok", [["messages", "u32"]]],

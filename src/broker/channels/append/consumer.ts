@@ -1,8 +1,9 @@
-import { type Priority, sessionReader } from "../../../storage/contract.ts";
+import { type Priority, type Provider, sessionReader } from "../../../storage/contract.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import { Reason } from "../../refusals/reason.ts";
 import type { Session } from "../../session/session.ts";
+import { storeRows } from "../../session/row_writer.ts";
 import type { WindowEntry } from "../../session/window.ts";
 import { type DeliverySource, QUANTUM } from "../../session/outbox.ts";
 
@@ -21,6 +22,7 @@ import { admit, type MessageSource, send } from "../../session/sending.ts";
 
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
+  readonly provider: Pick<Provider, "flushes">;
   readonly upgradesQos: boolean;
   readonly imported: OffsetRanges;
   standingAt(offset: Offset, before?: Standing): Standing;
@@ -88,6 +90,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
       current: () => this.#standing(),
       // A session that was resumed with an expiry of 0 may still have a write waiting.
       save: (standing, priority) => session.durable ? save(standing, priority) : Promise.resolve(),
+      flushes: channel.provider.flushes,
       writable: () => !lifetime.frozen,
     }, context.drain);
   }
@@ -488,7 +491,8 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
 
   /**
    * Calls `moved` before any record is delivered from the new position. If the write fails, the
-   * promise rejects and the consumer does not move.
+   * promise rejects and the consumer does not move. If only the flush of its in-flight rows fails, it
+   * has moved although the promise rejects.
    */
   async seekStored(offset: Offset, moved: () => void): Promise<void> {
     let hasRows = false;
@@ -501,11 +505,13 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
     if (!hasRows) return;
     // After a crash, in-flight rows from before the seek would move the consumer back to its old
     // position.
-    await this.context.drain.write(this.session.rows!, "answering");
-    this.#seeking--;
-    if (this.#closed) return;
-    moved();
-    this.session.outbox.wake(this);
+    try {
+      await storeRows([this.session.rows!], this.context.drain);
+      if (!this.#closed) moved();
+    } finally {
+      this.#seeking--;
+      if (!this.#closed) this.session.outbox.wake(this);
+    }
   }
 
   // ------------------------------------------------------------------------------------ positions

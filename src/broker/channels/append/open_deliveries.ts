@@ -1,4 +1,4 @@
-import type { Priority } from "../../../storage/contract.ts";
+import type { Flushes, Priority, Provider } from "../../../storage/contract.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { ChannelRows, RowOrigin } from "../../session/channel_rows.ts";
 import type { Session } from "../../session/session.ts";
@@ -8,7 +8,7 @@ import { resendWithheld } from "../../session/sending.ts";
 interface ChannelReader extends WindowSource {
   readonly session: Session;
   readonly kind: "append";
-  readonly channel: { readonly name: string };
+  readonly channel: { readonly name: string; readonly provider: Pick<Provider, "flushes"> };
   flush(priority: Priority): Promise<void>;
 }
 
@@ -46,6 +46,10 @@ export class OpenDeliveries implements RowOrigin {
 
   flush(priority: Priority): Promise<void> {
     return this.consumer.flush(priority);
+  }
+
+  get flushes(): Flushes | undefined {
+    return this.consumer.channel.provider.flushes;
   }
 
   get oldest(): Offset | undefined {

@@ -1,6 +1,6 @@
 import type { Clock } from "../../../platform/time/clock.ts";
 import { Serial } from "../../../platform/async/serial.ts";
-import type { AppendStore, Priority } from "../../../storage/contract.ts";
+import type { AppendStore, Flushes, Priority } from "../../../storage/contract.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { AckDrain, Flushable } from "../../drain.ts";
 import { sameStanding, type Standing } from "./acknowledged.ts";
@@ -24,6 +24,8 @@ interface PositionOptions {
   /** The position must never be past an unacknowledged record. */
   current(): Standing;
   readonly save: SavePosition;
+  /** Those of the channel's provider, if a seek must wait for them. */
+  readonly flushes?: Flushes | undefined;
   /** Returns false while the read position must not be written to storage. */
   writable?(): boolean;
   /**
@@ -142,6 +144,14 @@ export class StoredPosition implements Flushable {
     return this.#writes.run(async () => {
       if (this.#closed) return;
       await this.options.save({ offset }, "answering");
+      try {
+        await this.options.flushes?.all();
+      } catch (error) {
+        // The seek is committed, so the position that stays in use must be written again.
+        this.seen();
+        this.hurry();
+        throw error;
+      }
       this.#stored = { offset };
       if (!this.#closed) move();
     });

@@ -3,6 +3,7 @@ import { ageOf, isUndated, toMilliseconds } from "../../../platform/time/clock.t
 import { errorText } from "../../../platform/log/log.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
 import { rangesEnd } from "../../../storage/acknowledged_ranges.ts";
+import { allFlushed } from "../../../storage/contract/flushes.ts";
 import { groupOfReader, groupReader } from "../../../storage/readers.ts";
 import type { Context } from "../../context.ts";
 import type { Routes } from "../../routes.ts";
@@ -73,6 +74,11 @@ export class ConsumerGroups {
     }
   }
 
+  /** Waits until the positions with which the group began are on the disk. */
+  flushed(name: string): Promise<unknown> | undefined {
+    return allFlushed(this.#of(name).map((reader) => reader.channel.provider.flushes?.of(reader)));
+  }
+
   opened(names: readonly string[]): void {
     for (const name of names) this.#membersChanged(name);
   }
@@ -84,6 +90,7 @@ export class ConsumerGroups {
     const several = this.routes.touched(group.filter).filter(({ kind }) => kind !== "queue");
     const options = { ...this.configuration, several: several.length > 1, limit: this.#limit() };
     const reader = new GroupReader(group, channel, standing, options, this.context);
+    channel.provider.flushes?.wrote(reader);
     this.#readers.set(name, [...this.#of(name), reader]);
     group.membersChanged = () => this.#membersChanged(name);
   }

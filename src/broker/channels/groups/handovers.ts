@@ -1,7 +1,7 @@
 import { errorText } from "../../../platform/log/log.ts";
 import { logAndWait } from "../../../platform/async/retry.ts";
 import { TurnoverMap } from "../../../platform/collections/turnover_map.ts";
-import type { Priority } from "../../../storage/contract.ts";
+import type { Flushes, Priority } from "../../../storage/contract.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { ChannelRows, RowOrigin } from "../../session/channel_rows.ts";
@@ -17,6 +17,7 @@ interface HandoverOwner {
   readonly channel: string;
   readonly group: string;
   readonly position: StoredPosition;
+  readonly flushes: Flushes | undefined;
   open(offset: Offset): OpenRecord;
   /**
    * Tells the consumer group to mark a QoS 2 record as delivered in its next write to storage.
@@ -78,6 +79,7 @@ export class GroupHandovers implements Tracker, RowOrigin {
   readonly neverSkips = true;
   readonly channel: string;
   readonly group: string;
+  readonly flushes: Flushes | undefined;
   readonly #handovers = new TurnoverMap<WindowEntry, Handover>();
   readonly #storing = new Map<Session, number>();
   /**
@@ -91,6 +93,7 @@ export class GroupHandovers implements Tracker, RowOrigin {
   constructor(private readonly owner: HandoverOwner, private readonly context: Context) {
     this.channel = owner.channel;
     this.group = owner.group;
+    this.flushes = owner.flushes;
   }
 
   /**
@@ -134,6 +137,7 @@ export class GroupHandovers implements Tracker, RowOrigin {
       this.#waiting = [];
       try {
         await this.owner.position.flush("connected");
+        if (this.flushes !== undefined) await this.flushes.all();
       } catch (error) {
         await logAndWait(
           "cannot store the position of a group; its QoS 2 records wait",

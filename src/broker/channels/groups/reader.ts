@@ -11,6 +11,7 @@ import {
 } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { Session, SubscriptionGrant } from "../../session/session.ts";
+import { storeRows } from "../../session/row_writer.ts";
 import type { WindowEntry } from "../../session/window.ts";
 import { type Feed, lagSeconds, type ShareGroup } from "../../share/group.ts";
 import type { Member } from "../../share/member.ts";
@@ -146,6 +147,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       stored,
       current: () => this.#standing(),
       save: saveTo(channel.store, groupReader(group.name), context.clock),
+      flushes: channel.provider.flushes,
     }, context.drain);
     this.expiry = new GroupExpiry(options, context, () => group.pumpSoon());
     this.#unwatch = channel.watch(filters, (record) => this.#recorded(record));
@@ -405,6 +407,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       channel: this.channel.name,
       group: this.group.name,
       position: this.position,
+      flushes: this.channel.provider.flushes,
       open: (offset) => this.#open.get(offset)!,
       reserved: ({ record }) => this.#acknowledged.note(record.offset),
       handedOver: ({ record }) => {
@@ -560,7 +563,8 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   /**
    * Stores `offset` as the consumer group's new read position and then moves the group to it. Calls
    * `moved` before any record is delivered from the new position.
-   * @throws StorageFailure; the group then does not move
+   * @throws StorageFailure; the group then does not move, unless only the flush of its members' rows
+   *   has failed
    */
   async seek(offset: Offset, moved: () => void): Promise<void> {
     let sessions: Set<Session> | undefined;
@@ -573,10 +577,13 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       this.#begin(standing);
     });
     if (sessions === undefined) return;
-    if (this.#handovers !== undefined) await this.#storeRows(sessions);
-    this.#seeks--;
-    moved();
-    this.group.pumpSoon();
+    try {
+      if (this.#handovers !== undefined) await this.#storeRows(sessions);
+      moved();
+    } finally {
+      this.#seeks--;
+      this.group.pumpSoon();
+    }
   }
 
   /**
@@ -587,7 +594,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   async #storeRows(sessions: Set<Session>): Promise<void> {
     for (const { session } of this.group.members.all) sessions.add(session);
     const writers = [...sessions].flatMap((session) => session.rows ?? []);
-    await Promise.all(writers.map((rows) => this.context.drain.write(rows, "answering")));
+    await storeRows(writers, this.context.drain);
   }
 
   /** @throws StorageFailure; the group then continues to read */

@@ -2,6 +2,7 @@ import { TurnoverMap } from "../../../platform/collections/turnover_map.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
 import type { Provider, StorageFailure } from "../../../storage/contract.ts";
 import type { Context } from "../../context.ts";
+import { storeRows } from "../../session/row_writer.ts";
 import type { Pipeline } from "../pipeline.ts";
 import type { DirectDelivery } from "./delivery.ts";
 import type { DirectPublication, WaitingList } from "./publication.ts";
@@ -54,9 +55,10 @@ export class WaitingPublications implements WaitingList {
     else this.#ofClient.set(clientId, left);
     this.context.counters.storeAfter.add("direct");
     // A crash would repeat the stored messages before this one, and a subscriber would end on those.
-    const behind = publication.deliveries.filter(({ rows }) => !rows.isWritten);
-    if (behind.length === 0) return this.#answer(publication, undefined);
-    this.#track(this.#writeRows(behind).then(() => this.#answer(publication, undefined)));
+    const stored = storeRows(publication.deliveries.map(({ rows }) => rows), this.context.drain);
+    if (stored === undefined) return this.#answer(publication, undefined);
+    const answer = (failure?: StorageFailure) => this.#answer(publication, failure);
+    this.#track(stored.then(() => answer(), answer));
   }
 
   /** Stores the list if one of its publications is from this client. */

@@ -7,6 +7,7 @@ import type {
   StoredAmqpObjects,
   StoredMessageIndex,
 } from "../../amqp.ts";
+import type { Flushes } from "../../contract.ts";
 import { type AmqpMessagesAnswer, type AmqpRead, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "../read_pool.ts";
 import { SharedBytes } from "../../shared_bytes.ts";
@@ -14,8 +15,13 @@ import type { WriteQueue } from "../writes/queue.ts";
 
 export class DatabaseAmqp implements AmqpStore {
   readonly #bodies = new SharedBytes();
+  readonly #states = { changes: {}, settlements: {} };
 
-  constructor(private readonly writes: WriteQueue, private readonly reads: ReadPool) {}
+  constructor(
+    private readonly writes: WriteQueue,
+    private readonly reads: ReadPool,
+    private readonly flushes: Flushes | undefined,
+  ) {}
 
   load(): Promise<StoredAmqpObjects> {
     return this.writes.write("maintenance", { op: "amqp", write: { change: "load" } });
@@ -25,13 +31,19 @@ export class DatabaseAmqp implements AmqpStore {
     return this.reads.read({ op: "amqp", read: { look: "index", after, max } });
   }
 
-  change(change: AmqpChange): Promise<void> {
-    return this.writes.write("answering", { op: "amqp", write: change });
+  async change(change: AmqpChange): Promise<void> {
+    await this.writes.write("answering", { op: "amqp", write: change });
+    this.flushes?.wrote(this.#states.changes);
   }
 
-  settle(settlement: AmqpSettlement, awaited: boolean): Promise<void> {
+  async settle(settlement: AmqpSettlement, awaited: boolean): Promise<void> {
     const write = { change: "settle", settlement } as const;
-    return this.writes.write(awaited ? "answering" : "connected", { op: "amqp", write });
+    await this.writes.write(awaited ? "answering" : "connected", { op: "amqp", write });
+    this.flushes?.wrote(this.#states.settlements);
+  }
+
+  flushed(of: "changes" | "settlements"): Promise<void> | undefined {
+    return this.flushes?.of(this.#states[of]);
   }
 
   clear(queue: number): Promise<boolean> {

@@ -1,4 +1,4 @@
-import { type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
+import { type Flushes, type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import { SharedBytes } from "../../shared_bytes.ts";
 import type { ChannelState } from "../channel_state.ts";
@@ -11,6 +11,7 @@ export interface StoreDependencies {
   readonly place: string;
   readonly writes: WriteQueue;
   readonly reads: ReadPool;
+  readonly flushes?: Flushes | undefined;
 }
 
 /** The base class of all message stores in a database. */

@@ -1,6 +1,7 @@
 import type { Clock } from "../../../platform/time/clock.ts";
 import {
   DiskFull,
+  type Flushes,
   type GroupImage,
   type Priority,
   type SessionPage,
@@ -25,6 +26,7 @@ export class DatabaseSessions implements SessionStore {
     private readonly writes: WriteQueue,
     private readonly clock: Clock,
     private readonly broadcastLog: DatabaseAppend | undefined,
+    readonly flushes: Flushes | undefined,
   ) {}
 
   async load(page?: SessionPage): ReturnType<SessionStore["load"]> {

@@ -1,7 +1,7 @@
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
-import { StorageFailure } from "../../contract.ts";
+import { type Flushes, StorageFailure } from "../../contract.ts";
 
 /**
  * The flush of rows that have waited is put off this long, so that it also covers their rollups on
@@ -12,6 +12,11 @@ const DEFERRED_FLUSH_MS = 1_000;
 export interface SyncedFile {
   syncData(): Promise<void>;
   close(): void;
+}
+
+interface Waiter {
+  readonly commit: number;
+  then(failure: StorageFailure | undefined): void;
 }
 
 interface LogFlusherOptions {
@@ -36,13 +41,15 @@ interface LogFlusherOptions {
  * new commits, and at once if a caller waits for it (the setting `acknowledge: synced`). It runs on
  * the runtime's thread pool, so it blocks neither the event loop nor the writer thread.
  */
-export class LogFlusher {
+export class LogFlusher implements Flushes {
   #committed = 0;
   #flushed = 0;
+  /** The number of the last commit of each state that `wrote` has named. */
+  readonly #lastCommits = new WeakMap<object, number>();
   #running = false;
   #timer: Timer | undefined;
   #deferredTimer: Timer | undefined;
-  #waiting: { readonly commit: number; then(failure: StorageFailure | undefined): void }[] = [];
+  #waiting: Waiter[] = [];
   #failing = false;
   /**
    * The monotonic time in ms of the oldest commit that is not flushed, or undefined if all are
@@ -78,8 +85,33 @@ export class LogFlusher {
    * registered.
    */
   whenFlushed(then: (failure: StorageFailure | undefined) => void): void {
-    if (this.#flushed >= this.#committed && !this.#failing) return then(undefined);
-    this.#waiting.push({ commit: this.#committed, then });
+    if (this.#flushed >= this.#committed) then(undefined);
+    else this.#wait(this.#committed, then);
+  }
+
+  all(): Promise<void> | undefined {
+    return this.#upTo(this.#committed);
+  }
+
+  wrote(state: object): void {
+    this.#lastCommits.set(state, this.#committed);
+  }
+
+  /** State from before the start may be what a killed broker left unflushed, so it needs one flush. */
+  of(state: object): Promise<void> | undefined {
+    return this.#upTo(this.#lastCommits.get(state) ?? Math.min(1, this.#committed));
+  }
+
+  #upTo(commit: number): Promise<void> | undefined {
+    if (this.#flushed >= commit) return undefined;
+    return new Promise((resolve, reject) =>
+      this.#wait(commit, (failure) => failure ? reject(failure) : resolve())
+    );
+  }
+
+  #wait(commit: number, then: Waiter["then"]): void {
+    if (this.#closed) return then(this.#failure("it is closed"));
+    this.#waiting.push({ commit, then });
     this.#flush();
   }
 
@@ -98,6 +130,7 @@ export class LogFlusher {
     this.#timer?.cancel();
     this.#deferredTimer?.cancel();
     this.options.file.close();
+    for (const { then } of this.#waiting.splice(0)) then(this.#failure("it is closed"));
   }
 
   #arm(): void {
@@ -134,19 +167,23 @@ export class LogFlusher {
     } else this.#failed(error);
     const failure = error === undefined || error instanceof StorageFailure
       ? error
-      : new StorageFailure(
-        "failed",
-        `storage ${this.options.filePath}: cannot be flushed to the disk: ${errorText(error)}`,
-      );
+      : this.#failure(errorText(error));
     // Callers that began to wait during this flush are covered by the next one.
-    const all = this.#waiting;
-    const rest = all.findIndex((waiting) => waiting.commit > commit);
-    this.#waiting = rest < 0 ? [] : all.splice(rest);
-    for (const { then } of all) then(failure);
+    const covered = this.#waiting.filter((waiter) => waiter.commit <= commit);
+    this.#waiting = this.#waiting.filter((waiter) => waiter.commit > commit);
+    for (const { then } of covered) then(failure);
     if (this.#flushed < this.#committed) {
       if (this.#waiting.length > 0 && error === undefined) this.#flush();
       else this.#arm();
     }
+  }
+
+  #failure(why: string): StorageFailure {
+    const { filePath } = this.options;
+    return new StorageFailure(
+      "failed",
+      `storage ${filePath}: cannot be flushed to the disk: ${why}`,
+    );
   }
 
   /** Only the first of a series of failures is logged. */

@@ -236,10 +236,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     this.options.recovery?.foundDamage();
   }
 
-  flush(): Promise<void> {
-    return new Promise((resolve, reject) =>
-      this.opened().flusher.whenFlushed((failure) => failure ? reject(failure) : resolve())
-    );
+  async flush(): Promise<void> {
+    await this.opened().flusher.all();
   }
 
   protected async loadStores(stores: readonly StoreSpec[]): Promise<AddedStores> {
@@ -346,6 +344,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       holdWrites: (held) => writes.hold(held),
       resetLog,
     });
+    const flushes = options.acknowledge === "synced" ? flusher : undefined;
     const writes: WriteQueue = new WriteQueue({
       place: filePath,
       writer,
@@ -361,9 +360,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         flusher.committed(deferred);
       },
       failed: (failure) => this.#failed(failure),
-      answerable: options.acknowledge === "synced"
-        ? (then) => flusher.whenFlushed(then)
-        : undefined,
+      answerable: flushes && ((then) => flushes.whenFlushed(then)),
       looked: (sizes) => {
         this.#pages = sizes.pages;
         this.#freePages = sizes.freePages;
@@ -371,7 +368,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       },
       thrown: (error) => this.untold(error),
     });
-    const deps = { place: filePath, writes, reads };
+    const deps = { place: filePath, writes, reads, flushes };
     const { ingest: tables = [] } = options;
     const ingest = tables.length === 0
       ? undefined
