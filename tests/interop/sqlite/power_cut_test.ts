@@ -1,7 +1,7 @@
 /**
  * Power cuts on a real file system. The database is on a loop-mounted ext4 image. The broker is
  * frozen under load, and the image is copied without what is only in the page cache. A second broker
- * starts on the copy. This needs root and loop devices, so only `make campaign` runs it.
+ * starts on the copy. This needs root and loop devices, so only `make power-cuts` and campaigns run it.
  */
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText, runToEnd } from "../../support/broker_process.ts";
@@ -11,10 +11,12 @@ import { seeded } from "../../support/random.ts";
 import { patient, sleep, until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { afterEachWay, withEverybody } from "../ledger/faults/each_way.ts";
+import { checkEndsOnNewest, commandAfterBacklog } from "../ledger/faults/newest.ts";
 import { ordinaryDay } from "../ledger/features/ordinary_day.ts";
 import { storeAfter } from "../ledger/features/store_after.ts";
 import type { Fault } from "../ledger/plan.ts";
 import { playOn } from "../ledger/play.ts";
+import type { Run } from "../ledger/run.ts";
 import { copyAtCut, makeImage, mounted } from "./card.ts";
 
 /** The default `flush_interval` of 150 ms, and time for the flush itself. */
@@ -157,30 +159,36 @@ async function cutWaitingRows(acknowledge: "committed" | "synced", folder: strin
 }
 
 /**
- * Cuts the power twice on the ledger's ordinary day with `store_after`: while some subscribers have
- * stopped reading, and while all of them read.
+ * Cuts the power three times on the ledger's ordinary day: in a burst while some subscribers have
+ * stopped reading, in one while all of them read, and right after a command that follows a backlog.
  */
-async function cutOrdinaryDay(acknowledge: "committed" | "synced", folder: string) {
-  const { seed } = seeded(`power cut with store_after, ${acknowledge}`);
+async function cutOrdinaryDay(
+  acknowledge: "committed" | "synced",
+  withStoreAfter: boolean,
+  seed: number,
+  folder: string,
+) {
   let image = `${folder}/card.img`;
   makeImage(image);
   using cards = new DisposableStack();
   let card = cards.use(mounted(image));
+  // With `synced` nothing may depend on the periodic flush, so it is as rare as it can be.
+  const keys = acknowledge === "synced" ? { acknowledge, flush_interval: "1s" } : { acknowledge };
   const store = {
     kind: "sqlite",
     get provider() {
-      return { type: "sqlite", file_path: card.database, acknowledge };
+      return { type: "sqlite", file_path: card.database, ...keys };
     },
     check: async () => assert.equal((await runToEnd(["--check-storage", card.database])).code, 0),
   };
-  const powerCut: Fault = {
-    name: "power cut",
+  const powerCut = (name: string, before: (run: Run) => Promise<void>): Fault => ({
+    name,
     async strike(run) {
       const acknowledged = () => run.ledger.messages.filter((m) => m.state === "acknowledged");
       const safe = new Set(acknowledged());
       const safeAt = performance.now() + (acknowledge === "committed" ? MAY_LOSE_MS : 0);
       while (performance.now() < safeAt) await run.traffic(20);
-      await run.burst();
+      await before(run);
       const copy = `${image}.copy`;
       await copyAtCut(run.broker, image, copy);
       await run.kill();
@@ -191,12 +199,19 @@ async function cutOrdinaryDay(acknowledge: "committed" | "synced", folder: strin
       }
       card = cards.use(mounted(image = copy));
       await run.start();
+      await checkEndsOnNewest(run);
     },
-  };
-  // QoS 2 holds only if no step of it is lost, and even `synced` waits only for the steps of a publisher.
-  const day = ordinaryDay({ publishQos: acknowledge === "synced" ? 2 : 1, subscribeQos: 1 });
-  const features = [storeAfter, day];
-  const faults = [afterEachWay(powerCut), withEverybody(powerCut)];
+  });
+  // QoS 2 holds only if no step of it is lost.
+  const qos = acknowledge === "synced" ? 2 : 1;
+  const day = ordinaryDay({ publishQos: qos, subscribeQos: qos });
+  const features = withStoreAfter ? [storeAfter, day] : [day];
+  const inBurst = powerCut("power cut in a burst", (run) => run.burst());
+  const faults = [
+    withStoreAfter ? afterEachWay(inBurst) : inBurst,
+    withEverybody(inBurst),
+    withEverybody(powerCut("power cut after a command", commandAfterBacklog)),
+  ];
   console.log(await playOn({ seed, provider: "sqlite", features, faults }, store));
 }
 
@@ -236,8 +251,13 @@ for (
   ] as const
 ) {
   Deno.test(
-    `with store_after, ${acknowledge} loses ${loses} when the power is cut`,
+    `on an ordinary day with and without store_after, ${acknowledge} loses ${loses} in a power cut`,
     { ignore: CAMPAIGN === 1 },
-    () => inRounds((folder) => cutOrdinaryDay(acknowledge, folder)),
+    async () => {
+      let { seed } = seeded(`power cut on an ordinary day, ${acknowledge}`);
+      for (const withStoreAfter of [true, false]) {
+        await inRounds((folder) => cutOrdinaryDay(acknowledge, withStoreAfter, seed++, folder));
+      }
+    },
   );
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Metrics } from "../../../support/metrics.ts";
 import { LateReader } from "../clients/late_reader.ts";
 import { MqttPublisher } from "../clients/mqtt_publisher.ts";
+import type { Message } from "../ledger.ts";
 import type { Fault } from "../plan.ts";
 import { type Run, STANDSTILL_MS } from "../run.ts";
 
@@ -23,15 +24,17 @@ export function withEverybody(fault: Fault): Fault {
  * Publishes one QoS 1 message while nothing else is under way, and waits for its answer. The publisher
  * is new, because one that has waited much goes the stored way.
  */
-async function publishAlone(run: Run, areaName: string): Promise<void> {
+export async function publishAlone(run: Run, areaName: string): Promise<Message> {
   const name = `visitor-${run.ledger.nextId}`;
   const stream = [...run.streams.keys()]
     .find(({ area, qos }) => area.name === areaName && qos === 1)!;
   const publisher = await run.connect(new MqttPublisher(run, { name, sessionExpiry: 0 }));
-  publisher.publish(run.ledger.create(stream));
+  const message = run.ledger.create(stream);
+  publisher.publish(message);
   await run.until(`the answer to ${name}`, () => publisher.unfinished === 0);
   await publisher.leave();
   run.clients.splice(run.clients.indexOf(publisher), 1);
+  return message;
 }
 
 /** Afterwards each late reader lacks an acknowledged message that the quick readers have. */
