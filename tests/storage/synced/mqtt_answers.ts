@@ -87,12 +87,11 @@ function unsubscription(filter: string): Answer {
       return {
         async ask() {
           await client.unsubscribe({ filters: [filter] });
-          const { reasonCodes } = await client.expect("unsuback");
-          if (reasonCodes[0] !== 0) await leaves(site, client);
-          return reasonCodes[0] === 0;
+          return (await client.expect("unsuback")).reasonCodes[0] === 0;
         },
         kept: (after) => Promise.resolve(assert.deepEqual(after.filtersOf("pump"), [])),
         async undone(after) {
+          if (after === site) await leaves(site, client);
           await after.publish("plain/a", "stop");
           assert.deepEqual(await after.backlog("pump", "plain/a"), ["stop"]);
         },
@@ -125,7 +124,7 @@ function seek(name: string, filter: string): Answer {
   };
 }
 
-/** The three moments of a QoS 2 delivery at which the subscriber learns something. */
+/** The two packets of a QoS 2 delivery that the broker sends. */
 function exactlyOnce(filter: string, topic: string): Answer[] {
   const ofChannel = topic.startsWith("log/");
   const options = { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 1 } };
@@ -162,9 +161,12 @@ function exactlyOnce(filter: string, topic: string): Answer[] {
           return (sent = await client.expectPublish(topic, "second")) !== undefined;
         },
         async kept(after) {
-          const again = await (await resumed(after)).expectPublish(topic, "second");
-          assert.deepEqual([again.packetId, again.dup], [sent.packetId, true]);
-          assert.equal(after.broker.sessions.get("pump")!.outbox.window.size, 1);
+          await after.publish(topic, "end");
+          const pump = await resumed(after);
+          const { packetId, dup } = await pump.expectPublish(topic, "second");
+          assert.deepEqual([packetId, dup], [sent.packetId, true]);
+          await pump.pubrec(packetId).then(() => pump.expectPubrel(packetId));
+          await pump.pubcomp(packetId).then(() => pump.expectPublish(topic, "end"));
         },
       };
     },

@@ -181,7 +181,7 @@ export async function readToEnd(client: WireClient): Promise<string[]> {
     const payload = new TextDecoder().decode(packet.payload);
     if (packet.qos === 1) await client.puback(packet.packetId);
     if (payload === "end") return got;
-    got.push(packet.dup && packet.qos === 2 ? `${payload} again` : payload);
+    got.push(payload);
   }
 }
 
