@@ -126,8 +126,7 @@ export class Alerts {
     );
     journal.mayBeReplaced = () =>
       databases.some(({ lost, unconfirmed }) => lost || configuration.standby && unconfirmed);
-    const brokerId = configuration.secrets.hide(configuration.brokerId);
-    const alerts = new Alerts(core, journal, provider, ingest, notes, brokerId);
+    const alerts = new Alerts(core, journal, provider, ingest, notes, configuration.brokerId);
     memory.add({
       name: ALERTS_HOLDER,
       measure: (report) => {

@@ -23,7 +23,7 @@ export interface Configuration extends Fields<"broker"> {
   /** As given on the command line. */
   readonly file: string;
   readonly files: NamedFiles;
-  /** Whatever shows a value of the configuration passes it through these. */
+  /** The log and the output of commands pass through these. */
   readonly secrets: SecretValues;
   readonly mqtt: MqttConfiguration;
   /** Absent if there is no login source beside password files. */

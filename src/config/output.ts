@@ -60,7 +60,8 @@ function listLines(
   );
 }
 
-function hidden(setting: Setting, secrets: SecretValues): Setting {
+/** Returns the setting as it may be shown. */
+export function hidden(setting: Setting, secrets: SecretValues): Setting {
   const { key, text, value } = setting;
   const isList = key.kind.of === "texts" && Array.isArray(value);
   const hide = (each: string) => secrets.hide(each);

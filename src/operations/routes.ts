@@ -10,7 +10,6 @@ import { health } from "./health.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../listeners/http/message.ts";
 import type { Family } from "../platform/exposition.ts";
 import { Scrapes } from "./metrics/scrape.ts";
-import { hidingSecrets } from "./hidden_secrets.ts";
 import type { HttpRoute, HttpRoutes } from "./router.ts";
 import { unconfirmed } from "./standby.ts";
 import { acl } from "./v1/users/acl.ts";
@@ -106,7 +105,7 @@ export function routesOf(
       listener.kind === "tcp" && credentials().amqpListeners.get(listener.name)!.allowAnonymous &&
       !listener.tls?.requireCertificate
     );
-  const routes = new Map<string, HttpRoute>([
+  return new Map<string, HttpRoute>([
     ["/", {
       methods: ["GET", "HEAD"],
       // The page is loaded at its first use, so that it costs nothing at the start.
@@ -162,7 +161,6 @@ export function routesOf(
     ...actionRoutes(dashboard, actions),
     ...deps.users?.routes(actions) ?? [],
   ]);
-  return new Map(routes.entries().map((entry) => hidingSecrets(entry, configuration.secrets)));
 }
 
 function listing(name: string, answer: HttpRoute["answer"]): [path: string, route: HttpRoute] {

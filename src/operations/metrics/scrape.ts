@@ -75,7 +75,7 @@ export class Scrapes {
     const encoder = new TextEncoder();
     for (const family of [...CATALOGUE, ...this.on.extensions?.() ?? []]) {
       await pace.yieldIfDue();
-      pieces.push(encoder.encode(configuration.secrets.hideInQuotes(familyText(family, scrape))));
+      pieces.push(encoder.encode(familyText(family, scrape)));
     }
     return joined(pieces);
   }

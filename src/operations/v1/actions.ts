@@ -179,7 +179,7 @@ export function amqpQueueNamed({ amqp }: DashboardDependencies, name: string) {
 }
 
 function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
-  const { broker, amqp, configuration: { secrets } } = deps;
+  const { broker, amqp } = deps;
   return {
     "trace": once(["client", "topic", "seconds"], startTrace),
     "stop-trace": once(["client", "topic"], stopTrace),
@@ -191,7 +191,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     "dismiss-device": {
       keys: ["topic", "by"],
       async run(body, done) {
-        const device = { topic: secrets.reveal(textIn(body, "topic")), by: body.by?.toString() };
+        const device = { topic: textIn(body, "topic"), by: body.by?.toString() };
         const alerts = deps.alerts?.();
         if (!alerts?.tables.dismiss(device)) {
           throw new HttpError(404, "no alert rule watches such a device");
@@ -246,7 +246,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       keys: ["bridge", "filter", "channel", "to"],
       run(body, done) {
         const [filter, channel] = ["filter", "channel"].map((key) =>
-          key in body ? secrets.reveal(textIn(body, key)) : undefined
+          key in body ? textIn(body, key) : undefined
         );
         const to = positionIn(body);
         return seekBridge(deps, { bridge: textIn(body, "bridge"), filter, channel, to }, done);
@@ -255,7 +255,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     "retry-parked": {
       keys: ["bridge", "topic"],
       run(body, done) {
-        const topic = "topic" in body ? secrets.reveal(textIn(body, "topic")) : undefined;
+        const topic = "topic" in body ? textIn(body, "topic") : undefined;
         return Promise.resolve(done(retryParked(deps, textIn(body, "bridge"), topic)));
       },
     },
@@ -264,8 +264,7 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
       async run(body, done) {
         const { all = false } = body;
         if (typeof all !== "boolean") throw new HttpError(400, "all is true or false");
-        const topic = secrets.reveal(textIn(body, "topic"));
-        done(await skipParked(deps, textIn(body, "bridge"), topic, all));
+        done(await skipParked(deps, textIn(body, "bridge"), textIn(body, "topic"), all));
       },
     },
   };

@@ -3,10 +3,12 @@
  * contents of files that the configuration refers to, such as password files.
  */
 import { asJson } from "../../config/values/kinds.ts";
+import { hidden } from "../../config/output.ts";
 import type { Block, Settings } from "../../config/settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../../config/table/listeners.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "../../config/table/schema.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../../listeners/http/message.ts";
+import type { SecretValues } from "../../platform/text/secret_values.ts";
 
 type Tree = { readonly [key: string]: unknown };
 
@@ -24,7 +26,7 @@ export class ConfigRoute {
   readonly #whole: Tree;
 
   constructor(settings: Settings) {
-    this.#whole = withDefaultListener(blockTree(settings, SCHEMA_ROOT));
+    this.#whole = withDefaultListener(blockTree(settings, SCHEMA_ROOT, settings.secrets));
   }
 
   answer(query: URLSearchParams): HttpResponse {
@@ -60,31 +62,33 @@ function withDefaultListener(tree: Tree): Tree {
   return { ...tree, broker: { ...broker, mqtt: { ...mqtt, listen } } };
 }
 
-function blockTree(block: Block, schema: SchemaNode): Tree {
+function blockTree(block: Block, schema: SchemaNode, secrets: SecretValues): Tree {
   const entries: [string, unknown][] = [];
   for (const [name, child] of schema.children) {
     const setting = block.settings.get(name);
     const under = block.blocks.get(name);
     if (setting?.unused) continue;
-    if (setting !== undefined) entries.push([name, asJson(setting)]);
-    else if (under !== undefined) entries.push([name, blockTree(under, child)]);
-    else if (block.lists.has(name)) entries.push([name, listTree(block.list(name), child)]);
+    if (setting !== undefined) entries.push([name, asJson(hidden(setting, secrets))]);
+    else if (under !== undefined) entries.push([name, blockTree(under, child, secrets)]);
+    else if (block.lists.has(name)) {
+      entries.push([name, listTree(block.list(name), child, secrets)]);
+    }
   }
   return Object.fromEntries(entries);
 }
 
-function listTree(items: readonly Block[], schema: SchemaNode): unknown {
+function listTree(items: readonly Block[], schema: SchemaNode, secrets: SecretValues): unknown {
   const kind = schema.key?.kind.of;
   if (kind === "named") {
     const each = schema.children.get("*") ?? schema;
     const isChannels = schema.path === "channels";
     return Object.fromEntries(items.map((item) => {
-      const tree = blockTree(item, each);
+      const tree = blockTree(item, each, secrets);
       return [item.name, isChannels ? { ...tree, configured_in: item.place.file } : tree];
     }));
   }
   if (kind === "listeners" && items.length === 1 && items[0].text("name") === undefined) {
-    return blockTree(items[0], schema);
+    return blockTree(items[0], schema, secrets);
   }
-  return items.map((item) => blockTree(item, schema));
+  return items.map((item) => blockTree(item, schema, secrets));
 }

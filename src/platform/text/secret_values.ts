@@ -1,10 +1,7 @@
-/** Replaces what secret variables have put into the configuration, wherever the broker shows it. */
+/** Replaces the values of secret variables in the log, the output of commands and printed settings. */
 
 /** A shorter text occurs inside others by chance, so it is replaced only where it stands alone. */
 export const TELLING_LENGTH = 8;
-
-/** A value in JSON, or of a metric's label. The name of a field, which a colon follows, is group 2. */
-const QUOTED = /"((?:[^"\\\n]|\\.)*)"(:?)/g;
 
 const escaped = (text: string) => JSON.stringify(text).slice(1, -1);
 
@@ -14,10 +11,6 @@ export class SecretValues {
   /** The hidden texts, by what is shown. */
   readonly #hidden = new Map<string, string>();
   #pattern: RegExp | undefined;
-
-  get isEmpty(): boolean {
-    return this.#pattern === undefined;
-  }
 
   addAll(other: SecretValues): void {
     for (const [shown, text] of other.#hidden) this.add(text, shown);
@@ -35,26 +28,11 @@ export class SecretValues {
     this.#pattern = new RegExp(forms.join("|"), "gi");
   }
 
-  hide(text: string, write = (shown: string) => shown): string {
+  hide(text: string): string {
     if (this.#pattern === undefined) return text;
     return text.replace(
       this.#pattern,
-      (found) => write(this.#shown.get(found.toLowerCase()) ?? "***"),
-    );
-  }
-
-  /** Undoes `hide`, for a topic that an operator sends back. The result must not be shown. */
-  reveal(text: string): string {
-    for (const [shown, hidden] of this.#hidden) text = text.replaceAll(shown, () => hidden);
-    return text;
-  }
-
-  /** Hides only within the quoted values of JSON or of metrics, so that the text keeps its form. */
-  hideInQuotes(text: string): string {
-    if (this.isEmpty) return text;
-    return text.replace(
-      QUOTED,
-      (all, value, colon) => colon ? all : `"${this.hide(value, escaped)}"`,
+      (found) => this.#shown.get(found.toLowerCase()) ?? "***",
     );
   }
 }

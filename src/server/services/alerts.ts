@@ -64,16 +64,11 @@ export class AlertService {
 
   #examineIn(delayMs: number): void {
     const examine = () => {
-      const hide = (text?: string) => text && this.configuration.secrets.hide(text);
       const findings = this.sources.problems()
         .filter(({ severity, alert }) => severity !== "warning" || alert !== undefined)
-        .map(({ kind, subject, text, namingText, alert }) => ({
-          kind,
-          subject: subject || "process",
-          text: hide(text),
-          namingText: hide(namingText),
-          ...alert,
-        }));
+        .map(({ kind, subject, text, namingText, alert }) => (
+          { kind, subject: subject || "process", text, namingText, ...alert }
+        ));
       this.alerts.found(findings);
       this.#examineIn(findings.some(({ text }) => text) ? EXAMINE_MS.wrong : EXAMINE_MS.well);
     };

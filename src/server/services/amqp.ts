@@ -133,8 +133,7 @@ export class AmqpService {
   }
 
   get api(): readonly ApiRoute[] {
-    const { brokerId, secrets } = this.all;
-    return managementRoutes(this.#amqp!, secrets.hide(brokerId), () => this.#loginsByFile);
+    return managementRoutes(this.#amqp!, this.all.brokerId, () => this.#loginsByFile);
   }
 
   serve(context: Context, admission: Admission): void {
