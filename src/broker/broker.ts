@@ -11,6 +11,7 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../storage/contract.ts";
+import { matches } from "../topics/filter.ts";
 import { Broadcast } from "./broadcast/broadcast.ts";
 import { settleClaims } from "./publishing/retained_moves.ts";
 import { AppendChannel } from "./channels/append/channel.ts";
@@ -93,7 +94,7 @@ export class Broker {
     for (const each of providers.values()) this.waiting.set(each, new WaitingRows(each, context));
     this.#sessionProvider = provider(configuration.session.storage);
     const broadcast = this.#broadcast = new Broadcast([...providers.values()]);
-    const placements = placeChannels(configuration.channels, provider, this, broadcast);
+    const placements = placeChannels(configuration.channels, provider, context, broadcast);
     for (const channel of configuration.channels) this.channelSettings.set(channel.name, channel);
     this.#channels = placements.map(({ channel }) => channel);
     this.routes = new Routes(placements, context.limits);
@@ -336,7 +337,7 @@ export class Broker {
     const retainedProvider = provider(next.retained.storage);
     const addition = new AddedChannels(
       { context, routes, shares, sessions, groups, publisher, retained, retainedProvider },
-      placeChannels(added, provider, this, this.#broadcast),
+      placeChannels(added, provider, context, this.#broadcast),
     );
     for (const { channel } of next.operations === undefined ? [] : addition.placements) {
       if (channel.kind === "queue") await channel.unresolved.load();
@@ -486,14 +487,12 @@ const SNAPSHOT_FILE_MS = 200;
 
 const HUNG_UP = { code: 0x98 as ReasonCode, reason: "hung up by an administrator" };
 
-/** The routes of `broker` need not exist yet, because they are made from the result. */
 function placeChannels(
   channels: readonly ChannelConfiguration[],
   provider: (name: string) => Provider,
-  broker: Pick<Broker, "context" | "routes">,
+  context: Context,
   broadcast: Broadcast,
 ): Placement<Channel>[] {
-  const { context } = broker;
   const subscribers = (topic: string) => broadcast.subscribers(topic);
   const appends = new Map<string, AppendChannel>();
   const placements: Placement<Channel>[] = [];
@@ -519,7 +518,7 @@ function placeChannels(
         home,
         channel,
         context,
-        (topic) => broker.routes.holder(topic)?.name === channel.name,
+        (topic) => channel.filters.some((filter) => matches(filter, topic)),
       );
       placements.push({ channel: made, filters: channel.filters, deadLetter: false });
     } else if (channel.type === "queue") {

@@ -25,51 +25,49 @@ async function gets(server: Server, client: WireClient, ...values: string[]): Pr
   await nothingBeforeMarker(client, writer, DOOR);
 }
 
-const CHANGES = {
-  "a narrower filter": (server: Server) => {
-    server.configure({ channels: NARROW });
-    return server.restart();
-  },
-  "a channel that a reload adds inside it": (server: Server) =>
-    server.reload({ channels: `${WIDE}\n${VALVES}` }),
-};
-
-for (const [name, change] of Object.entries(CHANGES)) {
-  Deno.test(`02b 11 after ${name}, no reader gets the old value of a lost topic`, async () => {
-    const http = freePort();
-    await using server = await Server.start({
-      channels: WIDE,
-      broker: `http: {listen: {tcp: {address: "127.0.0.1:${http}"}}}`,
-    });
-    const kept = { clientId: "away", cleanStart: false, properties: { sessionExpiry: 600 } };
-    const away = await WireClient.connected(server.port, kept);
-    await subscribed(away, "site/#");
-    await left(away);
-    await server.publish([VALVE, "open"], [DOOR, "shut"]);
-    await change(server);
-
-    const { rows } = await server.answer("messages/channel?channel=state");
-    assert.deepEqual(rows.map(({ topic }: { topic: string }) => topic), [DOOR]);
-    const tree = JSON.stringify(await server.answer("topics?below=site"));
-    assert.match(tree, /doors/);
-    // The tree also lists the topics that were published since the start.
-    assert.equal(tree.includes("valves"), name.includes("reload"));
-    assert.equal((await askAt(http, "GET", `/v1/topics/${VALVE}`, {})).status, 404);
-    const compared = await Array.fromAsync(server.broker.peers.values.scan("#", true));
-    assert.deepEqual(compared.map(({ topic }) => topic), [DOOR]);
-    const back = await WireClient.connected(server.port, kept);
-    await gets(server, back, `${DOOR}=shut`);
-    await left(back);
-
-    await server.publish([VALVE, "closed", { retain: true }]);
-    for (const filters of [["site/#"], [VALVE, DOOR]]) {
-      using reader = await WireClient.connected(server.port);
-      await reader.subscribe({ subscriptions: filters.map((filter) => ({ filter, qos: 1 })) });
-      await reader.expect("suback");
-      await gets(server, reader, `${DOOR}=marker`, `${VALVE}=closed`);
-    }
+Deno.test("02b 11 after a narrower filter, no reader gets the old value of a lost topic", async () => {
+  const http = freePort();
+  await using server = await Server.start({
+    channels: WIDE,
+    broker: `http: {listen: {tcp: {address: "127.0.0.1:${http}"}}}`,
   });
-}
+  const kept = { clientId: "away", cleanStart: false, properties: { sessionExpiry: 600 } };
+  const away = await WireClient.connected(server.port, kept);
+  await subscribed(away, "site/#");
+  await left(away);
+  await server.publish([VALVE, "open"], [DOOR, "shut"]);
+  server.configure({ channels: NARROW });
+  await server.restart();
+
+  const { rows } = await server.answer("messages/channel?channel=state");
+  assert.deepEqual(rows.map(({ topic }: { topic: string }) => topic), [DOOR]);
+  const tree = JSON.stringify(await server.answer("topics?below=site"));
+  assert.match(tree, /doors/);
+  assert.doesNotMatch(tree, /valves/);
+  assert.equal((await askAt(http, "GET", `/v1/topics/${VALVE}`, {})).status, 404);
+  const compared = await Array.fromAsync(server.broker.peers.values.scan("#", true));
+  assert.deepEqual(compared.map(({ topic }) => topic), [DOOR]);
+  const back = await WireClient.connected(server.port, kept);
+  await gets(server, back, `${DOOR}=shut`);
+  await left(back);
+
+  await server.publish([VALVE, "closed", { retain: true }]);
+  for (const filters of [["site/#"], [VALVE, DOOR]]) {
+    using reader = await WireClient.connected(server.port);
+    await reader.subscribe({ subscriptions: filters.map((filter) => ({ filter, qos: 1 })) });
+    await reader.expect("suback");
+    await gets(server, reader, `${DOOR}=marker`, `${VALVE}=closed`);
+  }
+});
+
+Deno.test("02b 11 a value inside the filter is still served when a new channel takes its topic", async () => {
+  await using server = await Server.start({ channels: WIDE });
+  await server.publish([VALVE, "open"]);
+  await server.reload({ channels: `${WIDE}\n${VALVES}` });
+  using reader = await WireClient.connected(server.port);
+  await subscribed(reader, "site/#");
+  await gets(server, reader, `${VALVE}=open`);
+});
 
 Deno.test("02b 11 a bridge does not send the waiting value of a topic that the channel has lost", async () => {
   using peer = new ScriptedPeer();

@@ -221,7 +221,9 @@ async function* storedMessages(
       if (store.size() === 0) continue;
       const scan = store.scan("#", 0, false);
       for (let values; (values = await scan.next(BATCH)).length > 0;) {
-        yield values.filter(({ message }) => routes.holder(message.topic) === channel);
+        yield values.filter(({ message }) =>
+          channel?.kind !== "latest" || channel.holds(message.topic)
+        );
       }
     } else if (store.kind === "append") {
       for (let end = store.next(), from = Math.max(store.floor(), end - BATCH); from < end;) {

@@ -67,7 +67,7 @@ export class LatestChannel {
 
   /**
    * `provider` must already be open.
-   * @param holds tells whether a topic still belongs to the channel. After a change of filters, the
+   * @param holds tells whether the channel's filter matches a topic. After the filter was narrowed, the
    *   store may keep values of other topics. Nothing updates those, so no reader may get them.
    */
   constructor(
