@@ -442,7 +442,8 @@ export class BroadcastPublication extends GeneralPublication {
 
   protected passesOn(failure: StorageFailure): boolean {
     if (this.message.qos > 0 || this.callback.retrying) return false;
-    if (failure.kind === "full") return true;
+    // A Will waits for room at `max_bytes`, and would reach AMQP queues and bridges twice.
+    if (failure.kind === "full") return !(isAtBound(failure) && this.callback.promised);
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
     return isOutage(failure) &&
       this.accepted.copies.every(({ rows, unstored }) =>

@@ -14,6 +14,15 @@ import { WireClient } from "../../support/wire.ts";
 /** A reading fits into no gap that the history has left. */
 const reading = (name: string) => JSON.stringify({ name, trace: "x".repeat(20_000) });
 
+async function fill(sensor: WireClient): Promise<void> {
+  for (const bytes of [60_000, 4_000]) {
+    for (let code = 0; code !== 0x97;) {
+      await sensor.publish({ topic: "history", payload: "x".repeat(bytes), qos: 1, packetId: 1 });
+      code = (await sensor.expect("puback")).reasonCode;
+    }
+  }
+}
+
 const STORAGES = [["sqlite", "0s"], ["sqlite", "1m"], ["memory", "0s"]] as const;
 
 for (const [provider, interval] of STORAGES) {
@@ -41,12 +50,7 @@ for (const [provider, interval] of STORAGES) {
     });
     await until("the bridge", () => peer.all("subscribe").length > 0);
     using sensor = await WireClient.connected(server.port);
-    for (const bytes of [60_000, 4_000]) {
-      for (let code = 0; code !== 0x97;) {
-        await sensor.publish({ topic: "history", payload: "x".repeat(bytes), qos: 1, packetId: 1 });
-        code = (await sensor.expect("puback")).reasonCode;
-      }
-    }
+    await fill(sensor);
     using panel = await WireClient.connected(server.port);
     using member = await WireClient.connected(server.port);
     for (const filter of ["plant/#", "status/#"]) {
@@ -89,3 +93,28 @@ for (const [provider, interval] of STORAGES) {
     assert.equal(server.broker.retained.size(), 0);
   });
 }
+
+Deno.test("D8.21 a QoS 0 Will that waits for room reaches an AMQP queue once", async () => {
+  const port = freePort();
+  await using server = await Server.start({
+    providerKeys: "max_bytes: 1MiB",
+    limits: "max_message_size: 64KiB",
+    broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
+    channels: "history: {type: append}",
+  });
+  using reader = await AmqpClient.connected(port);
+  await reader.declare("status");
+  await reader.call(amqp.queueBind(1, "status", "amq.topic", "status.#"), "bind-ok");
+  const will = { topic: "status/oven", payload: reading("gone"), retain: true };
+  using oven = await WireClient.connected(server.port, { clientId: "oven", will });
+  using sensor = await WireClient.connected(server.port);
+  await fill(sensor);
+  oven.close();
+  await until("the Will to wait", () => server.log.lines.some(({ msg }) => /Will/.test(msg)));
+  await server.reload({ channels: "history: {type: append, retention_bytes: 64KiB}" });
+  await until("the Will to be stored", async () => {
+    await server.time.pass(1_000);
+    return server.broker.retained.size() === 1;
+  });
+  assert.equal((await reader.drain("status")).length, 1);
+});
