@@ -46,8 +46,20 @@ const REFUSED: ReadonlyMap<string, string> = new Map(
   REFUSED_KEYS.map(({ path, says }) => [path, says]),
 );
 
+/** The keys whose values the log names. Queries need the name of a table, so that is left out. */
+const LOGGED = /^(broker\.id$|channels\.|bridges\.|ingest\.|alerts\.)(?!.*\.table$)/;
+
 /** The kinds of value in which a secret can stand. `pairs` hide their values themselves. */
-const FREE_TEXTS: readonly string[] = ["text", "texts", "path", "address", "filter"];
+const FREE_TEXTS: readonly string[] = ["text", "texts", "filter"];
+
+/** Returns all that the file says itself, without what its variables give. */
+function spelledOut(node: DocumentNode): string[] {
+  if (node.form === "list") return node.items.flatMap(spelledOut);
+  if (node.form === "map") {
+    return node.entries.flatMap(({ key, value }) => [key, ...spelledOut(value)]);
+  }
+  return node.form === "scalar" ? [node.template ?? node.text] : [];
+}
 
 export function walk(root: MapNode, findings: Findings, options: LoadOptions): Settings {
   const settings = new Settings("", {
@@ -55,7 +67,7 @@ export function walk(root: MapNode, findings: Findings, options: LoadOptions): S
     line: Math.min(root.place.line, 1),
     column: 1,
   });
-  const walker = new Walker(settings, findings, options);
+  const walker = new Walker(settings, findings, options, root);
   walker.fill(settings, SCHEMA_ROOT, root.entries);
   walker.finish();
   return settings;
@@ -68,11 +80,13 @@ class Walker {
     readonly key: Key;
     readonly path: string;
   }[] = [];
+  #spelled: string | undefined;
 
   constructor(
     private readonly root: Settings,
     private readonly findings: Findings,
     private readonly options: LoadOptions,
+    private readonly document: MapNode,
   ) {}
 
   fill(block: Block, schema: SchemaNode, entries: readonly MapEntry[]): void {
@@ -183,18 +197,20 @@ class Walker {
   }
 
   /**
-   * A password is left out, since nothing shows it. Hiding it would change the lines that have the
-   * same word for another reason, and so give it away. Queries need the name of a table.
+   * A password is left out, since nothing shows it, and so is a text that the file also spells out.
+   * Hiding those would change the lines that have the same word for another reason.
    */
   #noteSecrets(key: Key, { text, template, secrets = new Map() }: ScalarNode): void {
-    if (!FREE_TEXTS.includes(key.kind.of) || key.path.endsWith(".table")) return;
+    if (!FREE_TEXTS.includes(key.kind.of) || !LOGGED.test(key.path)) return;
     const { shown = (whole: string) => whole } = key;
     for (const [value, reference] of secrets) {
       if (!shown(text).includes(value) || !shown(template ?? reference).includes(reference)) {
         continue;
       }
-      if (value.length >= TELLING_LENGTH) this.root.secrets.add(value, reference);
-      else if (template !== undefined) this.root.secrets.add(text, shown(template));
+      const isTelling = value.length >= TELLING_LENGTH;
+      const [hidden, as] = isTelling ? [value, reference] : [text, template && shown(template)];
+      this.#spelled ??= spelledOut(this.document).join("\n").toLowerCase();
+      if (as && !this.#spelled.includes(hidden.toLowerCase())) this.root.secrets.add(hidden, as);
     }
   }
 

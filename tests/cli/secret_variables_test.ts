@@ -28,7 +28,7 @@ function configuration(place: Place, operations: number, peer: number): string {
   Deno.writeTextFileSync(`${directory}/operators`, `ops:${cheapHash("pw")}:everything\n`);
   const topics = [{ direction: "out", filter: `${HOOK}/#`, topic: `far/${HOOK}/$#` }];
   const up = { peer: `tcp://127.0.0.1:${peer}`, client_id: `c-${HOOK}`, topics };
-  return configurationText({ ...place, database: `"${directory}/${HOOK}.db"` }, {
+  return configurationText(place, {
     broker: `operations: {actions: true, password_file: ${directory}/operators, ` +
       `listen: {tcp: {address: "127.0.0.1:${operations}"}}}`,
     channels: `log: {type: append, filter: "${HOOK}/#"}`,
@@ -96,5 +96,26 @@ Deno.test("no command prints a secret variable, and --output loads again", async
   Deno.writeTextFileSync(file, stdout);
   const again = await run("--check-config", file, "--output");
   assert.deepEqual([again.code, again.stdout], [0, stdout]);
+  Deno.removeSync(place.directory, { recursive: true });
+});
+
+Deno.test("a variable that holds a word of the file changes no other setting", async () => {
+  const place = temporaryPlace();
+  const file = `${place.directory}/saguin.yaml`;
+  const channels = "telemetry: {type: append, filter: telemetry/#}";
+  const up = { peer: "tcp://127.0.0.1:1", client_id: "${env:SAGUIN_TOKEN_AUDIENCE}" };
+  const topics = [{ direction: "out", filter: "telemetry/#", topic: "far/$#" }];
+  const bridges = `bridges: ${JSON.stringify({ up: { ...up, topics } })}\n`;
+  Deno.writeTextFileSync(file, configurationText(place, { channels }) + bridges);
+  const real = realDependencies(() => Promise.reject(new Error("no broker starts here")), 0);
+  let printed = "";
+  const code = await main(["--check-config", file, "--output"], {
+    ...real,
+    options: { ...real.options, overrides: { variables: { SAGUIN_TOKEN_AUDIENCE: "Telemetry" } } },
+    stdout: (text) => printed += text,
+    stderr: () => {},
+  });
+  assert.equal(code, 0);
+  assert.equal(printed.match(/SAGUIN_TOKEN_AUDIENCE/g)?.length, 1, printed);
   Deno.removeSync(place.directory, { recursive: true });
 });

@@ -59,9 +59,8 @@ export function substitute(
   const shown = secretName && `\${env:${secretName}}`;
   const place = { ...node.place, variable: names.join(", "), shown };
   const secret = names.some((name) => SECRET.test(name));
-  // A variable such as `SAGUIN_PASSWORD_FILE` holds a path, which errors have to name.
   const secrets = new Map(
-    names.filter((name) => SECRET.test(name) && !name.endsWith("_FILE") && variables[name])
+    names.filter((name) => SECRET.test(name) && variables[name])
       .map((name) => [variables[name], `\${env:${name}}`]),
   );
   return { ...node, place, text, supplied: true, template: node.text, secret, secrets };
