@@ -180,6 +180,7 @@ export class Broker {
       this.groups,
       joins,
       sessionStore,
+      providers.values().some(({ flushes }) => flushes !== undefined),
     );
     this.#deps = {
       appendChannels: this.#channels.filter((channel) => channel.kind === "append"),

@@ -90,12 +90,10 @@ export class ClientRequests {
     answer: SubscribeAnswer,
   ): Promise<void> {
     const { subscriptions, direct } = this.parts;
-    const subscribe = () => subscriptions.subscribe(session, request, answer);
-    return this.#changing(session, () => {
-      // A restart would owe the new subscription an older message that entered the log after it.
-      const older = session.durable ? direct.waiting.flush() : undefined;
-      return older?.then(subscribe) ?? subscribe();
-    });
+    // A restart would owe the new subscription an older message that entered the log after it.
+    const storeOlder = () => session.durable ? direct.waiting.flush() : undefined;
+    const subscribe = () => subscriptions.subscribe(session, request, answer, storeOlder);
+    return this.#changing(session, () => storeOlder()?.then(subscribe) ?? subscribe());
   }
 
   unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {

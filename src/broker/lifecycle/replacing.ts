@@ -24,6 +24,9 @@ export class Replacing {
   /** The positions that `flush` has deleted. */
   readonly #positions = new Map<AppendChannel, Position>();
 
+  /** True if other members may have left the old session's groups during the flush. */
+  isUnlocked = false;
+
   private constructor(
     readonly old: Session,
     private readonly store: SessionStore,
@@ -45,8 +48,8 @@ export class Replacing {
    * Prepares to replace the session `old` with a new session of the same client id:
    *
    * 1. Locks the shared subscriptions that `old` is a member of.
-   * 2. Requeues, in storage, the messages that `old` got from them and has not acknowledged.
-   * 3. Stops further storage writes for `old`.
+   * 2. Stops further storage writes for `old`.
+   * 3. Requeues, in storage, the messages that `old` got from them and has not acknowledged.
    *
    * @throws StorageFailure, which leaves the session unchanged
    */
@@ -59,12 +62,14 @@ export class Replacing {
     const names = [...old.subscriptions.keys()].filter((filter) => filter.startsWith("$share/"));
     const unlock = await shares.lock(names);
     const deletedGroups = old.lifetime.stored ? shares.lastOf(old, names) : [];
+    // A group gives a frozen session nothing more, so the returned messages are all that it has.
+    old.lifetime.frozen = true;
     try {
       const rows = await storeReturns(old, store, deletedGroups);
       const groups = deletedGroups.map((name) => shares.image(name));
-      old.lifetime.frozen = true;
       return new Replacing(old, store, deps, rows, groups, unlock);
     } catch (error) {
+      old.lifetime.frozen = false;
       unlock();
       throw error;
     }
@@ -86,7 +91,13 @@ export class Replacing {
     const read = channels.filter(({ provider, store }) =>
       provider.flushes !== undefined && store.hasPosition(reader)
     );
-    return read.length === 0 ? this.store.flushes?.all() : this.#dropAndFlush(read, reader);
+    const flushed = read.length === 0
+      ? this.store.flushes?.all()
+      : this.#dropAndFlush(read, reader);
+    // Only a group that ends needs its lock for an undo. The members of others share the flush.
+    this.isUnlocked = flushed !== undefined && this.groups.length === 0;
+    if (this.isUnlocked) this.unlock();
+    return flushed;
   }
 
   async #dropAndFlush(channels: readonly AppendChannel[], reader: string): Promise<void> {

@@ -18,6 +18,7 @@ import {
   unfinishedDeliveries,
 } from "../share/unfinished_deliveries.ts";
 import { Member } from "../share/member.ts";
+import { NO_SESSION } from "../session/session_record.ts";
 import type { WindowEntry } from "../session/window.ts";
 import { logReaders } from "../broadcast/log_reader.ts";
 
@@ -77,12 +78,28 @@ export class SessionTeardown {
   replaced(
     session: Session,
     channels: readonly AppendChannel[],
-    { rows, ends }: Pick<Replacing, "rows" | "ends">,
+    { rows, ends, isUnlocked }: Pick<Replacing, "rows" | "ends" | "isUnlocked">,
   ): Promise<boolean> {
     const retired = this.#retire(session, "session_ended");
     const writes = this.#cleanupOf(session, session.lifetime.hasPositions ? channels : []);
     this.#finishGroups(retired, ends, rows);
+    if (isUnlocked && retired.groups.length > 0) {
+      writes.push(() => this.#endAbandonedGroups(retired));
+    }
     return this.pendingCleanup.leave(session.clientId, writes);
+  }
+
+  /** Members that are replaced at the same time each count on the others to keep their group. */
+  async #endAbandonedGroups({ session, groups }: Retired): Promise<void> {
+    const { shares } = this.deps;
+    const release = await shares.lock(groups);
+    try {
+      const end = shares.lastOf(session, groups);
+      if (end.length > 0) await this.store.end(NO_SESSION, "departed", { end, returned: [] });
+      shares.ended(end);
+    } finally {
+      release();
+    }
   }
 
   #retire(session: Session, cause: WillCause): Retired {

@@ -1,17 +1,7 @@
-import {
-  type GroupImage,
-  sessionReader,
-  type SessionStore,
-  StorageFailure,
-  type StoredSubscription,
-  type SubscriptionChange,
-} from "../../storage/contract.ts";
-import { allFlushed } from "../../storage/contract/flushes.ts";
+import type { SessionStore, StoredSubscription } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
-import type { Standing } from "../channels/append/acknowledged.ts";
-import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Context } from "../context.ts";
-import { FilterAdmission, type FilterRequest, isPlain, isShared } from "./filter_admission.ts";
+import { FilterAdmission, type FilterRequest, isShared } from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { Reason, type ReasonCode, type Refusal } from "../refusals/reason.ts";
 import { traceRefusal } from "../refusals/refusing.ts";
@@ -21,6 +11,7 @@ import type { Shares } from "../share/shares.ts";
 import { sharedInner } from "../../topics/filter.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { Grantable, Joins } from "./joins.ts";
+import { filtersOf, SubscriptionWrites } from "./subscription_writes.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
@@ -71,6 +62,7 @@ const MOST_AT_ONCE = 10_000;
  */
 export class Subscriptions {
   readonly #admission: FilterAdmission;
+  readonly #writes: SubscriptionWrites;
   readonly #tooMany: Refusal;
   /**
    * The sessions for which a "too many subscriptions" refusal has already been logged. The refusal
@@ -78,6 +70,7 @@ export class Subscriptions {
    */
   readonly #full = new WeakSet<Session>();
 
+  /** @param synced true if any provider has `flushes` */
   constructor(
     private readonly context: Context,
     private readonly routes: Routes<Channel>,
@@ -85,8 +78,10 @@ export class Subscriptions {
     private readonly shares: Shares,
     private readonly groups: ConsumerGroups,
     private readonly joins: Joins,
-    private readonly store: SessionStore,
+    store: SessionStore,
+    private readonly synced: boolean,
   ) {
+    this.#writes = new SubscriptionWrites(context, routes, shares, groups, store);
     this.#admission = new FilterAdmission(routes, context.limits, joins.system);
     this.#tooMany = {
       code: Reason.QuotaExceeded,
@@ -99,33 +94,39 @@ export class Subscriptions {
   /**
    * Checks and stores the filters of a SUBSCRIBE. Then sends the SUBACK through `answer` and
    * activates the granted subscriptions, both in one event-loop turn.
+   * @param storeOlder stores the messages that were sent before they are in the broadcast log
    * @throws SubscribeProtocolError if the connection must be closed
    */
   async subscribe(
     session: Session,
     request: SubscribeRequest,
     answer: SubscribeAnswer,
+    storeOlder: () => Promise<unknown> | undefined,
   ): Promise<void> {
     if (session.link === undefined || session.ended) return;
     const outcomes = this.#decide(session, request);
-    const granted = outcomes.filter((outcome): outcome is Grantable => !("reason" in outcome));
-    const positions = await this.#positions(session, granted);
-    const shared = granted.map(({ request }) => request).filter(({ filter }) => isShared(filter));
-    const names = shared.map(({ filter }) => filter);
+    let granted = outcomes.filter((outcome): outcome is Grantable => !("reason" in outcome));
+    const starts = await this.#writes.starts(session, granted);
+    const names = filtersOf(granted).filter(isShared);
+    const stores = granted.length > 0 && (session.lifetime.stored || names.length > 0);
+    let refused: Refusal | undefined;
+    if (stores && this.synced) {
+      refused = await this.#writes.flushSubscriptions(session, granted, starts);
+      await storeOlder();
+      granted = granted.map((each) => this.#fromNow(session, each));
+    }
     const unlock = names.length > 0 ? await this.shares.lock(names) : undefined;
     // The first stored session that joins a shared group creates the group's cursor in the
     // broadcast log.
     const founded = session.lifetime.stored ? this.shares.missing(names) : [];
     try {
-      const stores = session.lifetime.stored || shared.length > 0;
-      const refused = stores
-        ? await this.#storeStarts(session, positions) ?? await this.#openGroups(shared) ??
-          await this.#save(session, granted, founded, positions)
-        : undefined;
+      if (stores) {
+        refused ??= await this.#writes.storeSubscriptions(session, granted, starts, founded);
+      }
       if (refused === undefined) {
         this.shares.founded(founded);
         if (granted.some(({ fresh }) => fresh)) this.#full.delete(session);
-      }
+      } else await this.#writes.undo(session, filtersOf(granted));
       // If the connection was lost meanwhile, no SUBACK arrives, but the stored subscriptions still
       // apply.
       if (session.ended) return;
@@ -133,7 +134,7 @@ export class Subscriptions {
       this.#answer(outcomes, refused, answer);
       if (refused === undefined) {
         this.#warnOfQueue(session, names);
-        this.joins.begin(session, request.userProperties, granted, positions);
+        this.joins.begin(session, request.userProperties, granted, starts);
       }
     } finally {
       this.groups.opened(names);
@@ -250,6 +251,11 @@ export class Subscriptions {
     });
   }
 
+  #fromNow({ subscriptions }: Session, granted: Grantable): Grantable {
+    const logOffset = this.#owedFrom(subscriptions.get(granted.request.filter));
+    return { ...granted, subscription: { ...granted.subscription, logOffset } };
+  }
+
   /**
    * Returns the offset of the first stored message that a new subscription may receive. Normally
    * that is the next message to be published.
@@ -263,155 +269,18 @@ export class Subscriptions {
       : this.broadcastLog.store.next();
   }
 
-  /** A position is undefined if none was saved. */
-  async #positions(
-    session: Session,
-    granted: readonly Grantable[],
-  ): Promise<Map<AppendChannel, Standing | undefined>> {
-    const positions = new Map<AppendChannel, Standing | undefined>();
-    for (const { subscription: { filter } } of granted) {
-      if (!isPlain(filter)) continue;
-      for (const channel of this.routes.touched(filter)) {
-        if (channel.kind !== "append" || positions.has(channel)) continue;
-        if (channel.consumer(session) !== undefined) continue;
-        const offset = session.lifetime.inherited?.get(channel.name) ??
-          await this.#position(session, channel);
-        positions.set(channel, offset === undefined ? undefined : { offset });
-      }
-    }
-    return positions;
-  }
-
-  async #position(session: Session, channel: AppendChannel): Promise<Offset | undefined> {
-    // A stored session that was resumed with an expiry of 0 still has its stored positions.
-    if (!session.lifetime.hasPositions) return undefined;
-    const stored = await channel.store.position(sessionReader(session.clientId));
-    return stored?.offset;
-  }
-
-  /**
-   * Saves the offset at which a persistent session starts to read each newly subscribed append
-   * channel. This happens before the SUBACK. Otherwise a restart could choose a later start and
-   * skip messages.
-   */
-  async #storeStarts(
-    session: Session,
-    positions: Map<AppendChannel, Standing | undefined>,
-  ): Promise<Refusal | undefined> {
-    if (!session.lifetime.stored) return undefined;
-    const starts = [...positions].filter(([, position]) => position === undefined);
-    try {
-      await Promise.all(starts.map(([channel]) => {
-        const start = channel.standingAt(channel.start);
-        positions.set(channel, start);
-        return channel.store.savePosition({
-          reader: sessionReader(session.clientId),
-          ...start,
-          expiry: session.lifetime.expiry,
-          lastSeen: this.context.clock.wall(),
-        }, "answering");
-      }));
-      return undefined;
-    } catch (error) {
-      return this.#notStored(error);
-    }
-  }
-
-  async #openGroups(shared: readonly FilterRequest[]): Promise<Refusal | undefined> {
-    try {
-      for (const { filter, retainHandling } of shared) {
-        await this.groups.open(filter, retainHandling === 2);
-      }
-      return undefined;
-    } catch (error) {
-      return this.#notStored(error);
-    }
-  }
-
-  #notStored(error: unknown): Refusal {
-    if (!(error instanceof StorageFailure)) throw error;
-    return {
-      code: error.kind === "full" ? Reason.QuotaExceeded : Reason.ImplementationSpecificError,
-      reason: error.message,
-    };
-  }
-
-  /**
-   * Stores the granted subscriptions, and the start positions of newly created shared
-   * subscriptions, in one write. Then waits for the flush of all that the SUBACK promises.
-   */
-  async #save(
-    session: Session,
-    granted: readonly Grantable[],
-    found: readonly GroupImage[],
-    positions: ReadonlyMap<AppendChannel, unknown>,
-  ): Promise<Refusal | undefined> {
-    if (granted.length === 0) return undefined;
-    const put = granted.map(({ subscription }) => subscription);
-    const groupStarts = () => put.map(({ filter }) => this.groups.flushed(filter));
-    try {
-      if (!session.lifetime.stored) await allFlushed(groupStarts());
-      else {
-        const change = { clientId: session.clientId, put, drop: [], found, end: [] };
-        await this.#change(session, change, () => [
-          ...groupStarts(),
-          ...positions.keys().map(({ provider }) => provider.flushes?.all()),
-        ]);
-      }
-      return undefined;
-    } catch (error) {
-      return this.#notStored(error);
-    }
-  }
-
-  /**
-   * Stores a change of the session's subscriptions, and waits for its flush and for `others`. If a
-   * flush fails, the change is undone.
-   * @throws StorageFailure
-   */
-  async #change(
-    session: Session,
-    change: SubscriptionChange,
-    others: () => (Promise<unknown> | undefined)[] = () => [],
-  ): Promise<void> {
-    const { store, store: { flushes } } = this;
-    try {
-      await store.resubscribe(change, "answering");
-      if (flushes !== undefined && !isRepeat(session, change)) flushes.wrote(session);
-    } catch (error) {
-      const full = error instanceof StorageFailure && error.kind === "full";
-      if (!full || !isRepeat(session, change)) throw error;
-    }
-    try {
-      await allFlushed([flushes?.of(session), ...others()]);
-    } catch (error) {
-      await store.resubscribe(this.#undoing(session, change), "answering");
-      flushes?.wrote(session);
-      throw error;
-    }
-  }
-
-  #undoing({ subscriptions }: Session, change: SubscriptionChange): SubscriptionChange {
-    const filters = [...new Set([...change.put.map(({ filter }) => filter), ...change.drop])];
-    return {
-      clientId: change.clientId,
-      put: filters.flatMap((filter) => subscriptions.get(filter) ?? []),
-      drop: filters.filter((filter) => !subscriptions.has(filter)),
-      found: change.end.map((name) => this.shares.image(name)),
-      end: change.found.map(({ name }) => name),
-    };
-  }
-
   // ---------------------------------------------------------------------------------- unsubscribe
 
   /** If the removal cannot be stored, the client stays subscribed. */
   async unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
     const held = filters.filter((filter) => session.subscriptions.has(filter));
     const shared = session.lifetime.stored ? held.filter(isShared) : [];
+    const isFlushed = await this.#writes.flushRemoval(session, held);
     const unlock = await this.shares.lock(shared);
     try {
       const end = this.shares.lastOf(session, shared);
-      if (!await this.#saveWithout(session, new Set(held), end)) {
+      if (!isFlushed || !await this.#writes.storeRemoval(session, held, end)) {
+        await this.#writes.undo(session, held);
         return filters.map(() => Reason.ImplementationSpecificError);
       }
       const codes = filters.map((filter) =>
@@ -424,46 +293,9 @@ export class Subscriptions {
     }
   }
 
-  /**
-   * Resolves to false if the write or its flush fails.
-   * @param end the shared subscription groups to delete, because this session was their last
-   *   persistent member
-   */
-  async #saveWithout(
-    session: Session,
-    gone: ReadonlySet<string>,
-    end: readonly string[],
-  ): Promise<boolean> {
-    if (!session.lifetime.stored || gone.size === 0) return true;
-    const { clientId } = session;
-    try {
-      await this.#change(session, { clientId, put: [], drop: [...gone], found: [], end });
-      return true;
-    } catch (error) {
-      if (!(error instanceof StorageFailure)) throw error;
-      return false;
-    }
-  }
-
   // ----------------------------------------------------------------------------------------- start
 
   refusalNow(session: Session, subscription: StoredSubscription): Refusal | undefined {
     return this.#admission.refusalNow(session, subscription);
   }
-}
-
-/** Most clients repeat their subscriptions at every connect, and those are stored already. */
-function isRepeat({ subscriptions }: Session, { put, drop, found }: SubscriptionChange): boolean {
-  return drop.length === 0 && found.length === 0 &&
-    put.every((each) => isSameSubscription(each, subscriptions.get(each.filter)));
-}
-
-function isSameSubscription(
-  asked: StoredSubscription,
-  held: StoredSubscription | undefined,
-): boolean {
-  return held !== undefined && asked.qos === held.qos && asked.noLocal === held.noLocal &&
-    asked.retainAsPublished === held.retainAsPublished && asked.identifier === held.identifier &&
-    asked.prefetch === held.prefetch &&
-    JSON.stringify(asked.partitions) === JSON.stringify(held.partitions);
 }

@@ -91,3 +91,24 @@ for (const [how, leave] of Object.entries(DEPARTURES)) {
     },
   );
 }
+
+overBoth(
+  "a member that is being replaced is given no message that it could lose",
+  {},
+  async (house) => {
+    using replaced = await member(house, "replaced");
+    using writer = await house.client({ clientId: "writer" });
+    await published(writer, "t", "before");
+    await replaced.expectPublish("t", "before");
+    await (await member(house, "other")).disconnect();
+    await house.away("other");
+    const write = house.faults.hold("sessions.end");
+    const connecting = house.client({ clientId: "replaced" });
+    await until("the return of its message", () => write.waiting === 1);
+    await published(writer, "t", "meanwhile");
+    write.open();
+    using _fresh = await connecting;
+    using other = (await durable(house, "other")).client;
+    for (const payload of ["before", "meanwhile"]) await taken(other, "t", payload);
+  },
+);
