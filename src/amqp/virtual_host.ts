@@ -61,6 +61,7 @@ export interface HostSettings {
   readonly whenFull: "refuse" | "always_refuse" | "skip";
   readonly dottedLevels: "check" | "route";
   readonly requeueCountsAttempt: boolean;
+  readonly closeWhenSessionsFull: boolean;
   readonly maxObjects: number;
 }
 

@@ -41,6 +41,7 @@ Deno.test("C1 a listener alone gives AMQP every default of the table", () => {
     whenFull: "refuse",
     dottedLevels: "check",
     requeueCountsAttempt: true,
+    closeWhenSessionsFull: true,
   });
 });
 
@@ -64,6 +65,7 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
     "  when_full: skip",
     "  dotted_levels: route",
     "  requeue_counts_attempt: false",
+    "  close_when_sessions_full: false",
   )));
   const { listeners: _, storage: __, ...rest } = amqp!;
   assert.deepEqual(rest, {
@@ -85,6 +87,7 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
     whenFull: "skip",
     dottedLevels: "route",
     requeueCountsAttempt: false,
+    closeWhenSessionsFull: false,
   });
 });
 

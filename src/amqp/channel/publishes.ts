@@ -148,7 +148,9 @@ export class Publishes implements AmqpPublisher {
       // A full channel is like a full queue, and is no reason to block other publishers.
       return failure instanceof ChannelFull ? refusal : failure && this.#failure(failure);
     }
-    if (lostAtBound) return this.#failure(NO_ROOM_FOR_SESSIONS);
+    if (lostAtBound && this.channel.link.host.settings.closeWhenSessionsFull) {
+      return this.#failure(NO_ROOM_FOR_SESSIONS);
+    }
     const wasToBeKept = full !== undefined && full.bound !== "x-max-length" &&
       full.queue.stores(notes.persistent);
     return wasToBeKept ? refusal : undefined;

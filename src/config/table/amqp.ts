@@ -174,4 +174,13 @@ export const AMQP_KEYS = [
       "AMQP consumer requeues it with a nack or reject. If false, a consumer can requeue a job " +
       "for ever.",
   },
+  {
+    path: "broker.amqp.close_when_sessions_full",
+    kind: flag,
+    default: "true",
+    doc:
+      "Whether a publisher without confirms is closed with 506, and all publishers are blocked, if " +
+      "its message was only for MQTT sessions and they lost it at `max_bytes`. If false, the loss " +
+      "is only counted and logged.",
+  },
 ] as const satisfies readonly Key[];

@@ -105,3 +105,12 @@ Deno.test("T20 where AMQP's own provider is full, only a message that reaches no
   await client.call(ORDER, "blocked");
   await client.expectClose(506);
 });
+
+Deno.test("T20 with close_when_sessions_full: false, a message that reaches nobody is only counted", async () => {
+  await using house = await withFullSessions({ amqp: "close_when_sessions_full: false" });
+  using client = await house.client();
+  await client.send(ORDER);
+  await client.call(amqp.qos(1, 0), "qos-ok");
+  assert.equal(house.amqp.host.alarm.reason, undefined);
+  assert.equal(house.house.counters.sessionDeliveriesDropped.get("storage_full"), 1);
+});
