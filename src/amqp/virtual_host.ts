@@ -174,15 +174,23 @@ export class VirtualHost implements QueueHost {
     return this.store.change(withPrefix(this.prefix, change));
   }
 
+  /** Waits for the flush of every stored change. */
   flushed(): Promise<void> | undefined {
     return this.store.flushed("changes");
   }
 
-  /** Returns true if such an object exists, and ends with the broker. */
-  isTransient(kind: ObjectKind, name: string): boolean {
-    return kind === "queue"
-      ? this.queues.get(name)?.stored === false
-      : this.exchanges.get(name)?.durable === false;
+  /** Notes a stored change of an object or of a binding to it. Without an object, it is a deletion. */
+  saved(object: BindingDestination | undefined): void {
+    this.provider.flushes?.wrote(object ?? this);
+  }
+
+  /** Waits for the flush of what `saved` has noted about this object, or about deletions if it is gone. */
+  flushedAbout(kind: ObjectKind, name: string): Promise<void> | undefined {
+    const { flushes } = this.provider;
+    if (flushes === undefined) return undefined;
+    const object = (kind === "queue" ? this.queues : this.exchanges).get(name);
+    const isStored = object instanceof Exchange ? object.durable : object?.stored;
+    return isStored === false ? undefined : flushes.of(object ?? this);
   }
 
   get objectCount(): number {

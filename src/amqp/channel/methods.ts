@@ -77,17 +77,19 @@ export class ChannelMethods {
       case "channel.open":
         return this.#fail(method, refuse(Reply.ChannelError, "the channel is open already"));
       case "exchange.declare":
-      case "exchange.delete": {
-        const outcome = method.method === "exchange.declare"
-          ? declareExchange(link.host, method, link)
-          : deleteExchange(link.host, method, link);
-        return this.#ok(method, this.#about(outcome, ["exchange", method.exchange]));
-      }
+        this.#promise(method, ["exchange", method.exchange]);
+        return this.#ok(method, declareExchange(link.host, method, link));
+      case "exchange.delete":
+        this.#promise(method, ["exchange", method.exchange]);
+        return this.#ok(method, deleteExchange(link.host, method, link));
       case "queue.bind":
       case "queue.unbind": {
         const request = this.#bindRequest(method);
         const change = method.method === "queue.bind" ? bind : unbind;
-        return this.#ok(method, isRefusal(request) ? request : this.#binding(change, request));
+        return this.#ok(
+          method,
+          isRefusal(request) ? request : this.#binding(method, change, request),
+        );
       }
       case "queue.declare":
         return this.#declareQueue(method);
@@ -95,9 +97,9 @@ export class ChannelMethods {
       case "queue.delete":
         return this.#counted(method);
       case "exchange.bind":
-        return this.#ok(method, this.#binding(bind, { ...method, kind: "exchange" }));
+        return this.#ok(method, this.#binding(method, bind, { ...method, kind: "exchange" }));
       case "exchange.unbind":
-        return this.#ok(method, this.#binding(unbind, { ...method, kind: "exchange" }));
+        return this.#ok(method, this.#binding(method, unbind, { ...method, kind: "exchange" }));
       case "tx.select":
         return this.#ok(method, this.publishes.selectTransactions());
       case "tx.commit":
@@ -336,20 +338,25 @@ export class ChannelMethods {
   // ---------------------------------------------------------------------------------------- declaring
 
   /**
-   * Lets the next reply wait for the durable objects, unless the method was about a transient one. That
-   * holds also if it changed nothing, since another channel may just have made the same change.
+   * Lets the reply wait for the flush of these objects. That holds also if the method changed nothing,
+   * since another channel may just have made the same change.
    */
-  async #about<T>(outcome: Promise<T>, ...objects: [ObjectKind, string][]): Promise<T> {
-    const result = await outcome;
+  #promise({ noWait }: RepliedMethod, ...objects: [ObjectKind, string][]): void {
     const { unflushed, link: { host } } = this.channel;
-    if (!objects.some((object) => host.isTransient(...object))) unflushed.add(host);
-    return result;
+    if (host.provider.flushes === undefined) return;
+    // A list of objects would grow without end on a channel that never asks for a reply.
+    if (noWait) return unflushed.add(host);
+    for (const object of objects) unflushed.add({ flushed: () => host.flushedAbout(...object) });
   }
 
-  #binding(change: typeof bind, request: BindRequest): Promise<AmqpRefusal | undefined> {
+  #binding(
+    method: RepliedMethod,
+    change: typeof bind,
+    request: BindRequest,
+  ): Promise<AmqpRefusal | undefined> {
     const { link } = this.channel;
-    const { source, kind, destination } = request;
-    return this.#about(change(link.host, request, link), ["exchange", source], [kind, destination]);
+    this.#promise(method, ["exchange", request.source], [request.kind, request.destination]);
+    return change(link.host, request, link);
   }
 
   #bindRequest(
@@ -368,8 +375,8 @@ export class ChannelMethods {
     if (isRefusal(named)) return this.#fail(method, named);
     const request = named === method.queue ? method : { ...method, queue: named };
     const outcome = await declareQueue(link.host, request, link);
-    if (!isRefusal(outcome) && link.host.queues.get(outcome.name)?.stored) {
-      channel.unflushed.add(link.host);
+    if (!isRefusal(outcome) && link.host.queues.has(outcome.name)) {
+      this.#promise(method, ["queue", outcome.name]);
     }
     await this.#answer(method, Promise.resolve(outcome), (declared) => {
       const { name, messageCount, consumerCount } = declared;
@@ -397,8 +404,9 @@ export class ChannelMethods {
         if (!method.noWait) channel.write("queue.purge-ok", { messageCount });
       });
     }
+    if (host.queues.get(queue)?.stored !== false) this.#promise(method, ["queue", queue]);
     const deleted = deleteQueue(host, { ...method, queue }, channel.link);
-    return this.#answer(method, this.#about(deleted, ["queue", queue]), (messageCount) => {
+    return this.#answer(method, deleted, (messageCount) => {
       if (!method.noWait) channel.write("queue.delete-ok", { messageCount });
     });
   }

@@ -1,6 +1,6 @@
 import { allFlushed } from "../../storage/contract/flushes.ts";
 
-/** A virtual host with its durable objects, or a queue with its settled messages. */
+/** Durable objects with their bindings, or a queue with its settled messages. */
 export interface DurableState {
   /** Waits until its committed changes are on the disk, as `Flushes` does. */
   flushed(): Promise<void> | undefined;

@@ -4,7 +4,14 @@ import { type AmqpRefusal, isRefusal, notFound, type ObjectKind, refuse, Reply }
 import { reviewBinding, reviewConsumersBehind } from "../revocation.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { canonicalTable, encodeTable, type FieldTable } from "../wire/table.ts";
-import { type Asker, channelQueue, DEFAULT_IS_FIXED, locked, noRoom, store } from "./common.ts";
+import {
+  type Asker,
+  channelQueue,
+  DEFAULT_IS_FIXED,
+  locked,
+  noRoom,
+  storeAbout,
+} from "./common.ts";
 import { userOf } from "../owner.ts";
 
 export interface BindRequest {
@@ -30,7 +37,7 @@ export function bind(
     if (found !== undefined && asker.keepsOwners) return undefined;
     const retire = () => found ? host.formerBindings.retire(found) : [];
     const failure = (found ? undefined : noRoom(host)) ??
-      await store([...retire(), ...bindingWrites(host, "bind", binding)]);
+      await storeAbout(host, destination, [...retire(), ...bindingWrites(host, "bind", binding)]);
     // A deletion of the source or destination during the write has also deleted the row.
     if (failure !== undefined || destination.deleted || exchange.deleted) return failure;
     if (found === undefined) host.addBinding(binding);
@@ -43,7 +50,7 @@ export function bind(
     bound.routedUpTo = undefined;
     reviewBinding(host, bound);
     reviewConsumersBehind(host, bound);
-    return store([...stored, ...host.formerBindings.made(bound)]);
+    return storeAbout(host, destination, [...stored, ...host.formerBindings.made(bound)]);
   });
 }
 
@@ -66,7 +73,7 @@ export function unbind(
     if (denied !== undefined) return denied;
     const stored = bindingWrites(host, "unbind", found);
     host.removeBindings([found], stored);
-    return store(stored);
+    return storeAbout(host, found.destination, stored);
   });
 }
 

@@ -7,6 +7,7 @@ import {
   Reply,
   storageRefusal,
 } from "../reply.ts";
+import type { BindingDestination } from "../exchanges/exchange.ts";
 import type { StoredPart, VirtualHost } from "../virtual_host.ts";
 import { type FieldTable, fieldText } from "../wire/table.ts";
 import { memory } from "../../platform/memory/account.ts";
@@ -109,4 +110,15 @@ export async function store(parts: readonly StoredPart[]): Promise<AmqpRefusal |
     if (!(error instanceof StorageFailure)) throw error;
     return storageRefusal(error);
   }
+}
+
+/** Like `store`, for the change of an existing object, or without one for a deletion. */
+export async function storeAbout(
+  host: VirtualHost,
+  object: BindingDestination | undefined,
+  parts: readonly StoredPart[],
+): Promise<AmqpRefusal | undefined> {
+  const failure = await store(parts);
+  if (parts.length > 0) host.saved(object);
+  return failure;
 }

@@ -18,6 +18,7 @@ import {
   noRoom,
   reservedName,
   store,
+  storeAbout,
   unstorableName,
 } from "./common.ts";
 
@@ -63,6 +64,7 @@ export function declareExchange(
       );
     if (failure !== undefined) return failure;
     host.addExchange(name, { ...options, durable, args });
+    host.saved(host.exchanges.get(name));
     return undefined;
   });
 }
@@ -76,7 +78,9 @@ async function takeOver(host: VirtualHost, found: Exchange, user: string | null)
   const alternate = textOf(args.get(ALTERNATE));
   if (declaredBy === user || !host.permissions.isAbandoned(declaredBy, alternate)) return undefined;
   const exchange = { name, type, autoDelete, internal, args: encodeTable(args), declaredBy: user };
-  const failure = await store(
+  const failure = await storeAbout(
+    host,
+    found,
     durable ? [() => host.save({ change: "declare-exchange", exchange })] : [],
   );
   if (failure === undefined) found.declaredBy = user;
@@ -109,6 +113,6 @@ export function deleteExchange(
     }
     const stored: StoredPart[] = [];
     host.removeExchange(exchange, stored);
-    return store(stored);
+    return storeAbout(host, undefined, stored);
   });
 }

@@ -28,6 +28,7 @@ import {
   noRoom,
   reservedName,
   store,
+  storeAbout,
   unstorableName,
 } from "./common.ts";
 
@@ -142,7 +143,9 @@ async function create(host: VirtualHost, name: string, request: Declare, asker: 
     id === 0 ? [] : [() => host.save({ change: "declare-queue", queue })],
   );
   if (failure !== undefined) return failure;
-  host.addQueue(name, { ...queue, durable, args, owner: exclusive ? asker : undefined });
+  host.saved(
+    host.addQueue(name, { ...queue, durable, args, owner: exclusive ? asker : undefined }),
+  );
   return undefined;
 }
 
@@ -160,7 +163,9 @@ async function takeOver(host: VirtualHost, name: string, { user, keepsOwners }: 
     deadLettersLackTopic(host, found, declaredBy) && !deadLettersLackTopic(host, found, user);
   if (!passes) return undefined;
   const queue = { id, name, autoDelete, args: encodeTable(args), declaredBy: user };
-  const failure = await store(
+  const failure = await storeAbout(
+    host,
+    found,
     found.stored ? [() => host.save({ change: "declare-queue", queue })] : [],
   );
   if (failure === undefined) found.declaredBy = user;
@@ -213,7 +218,7 @@ export function deleteQueue(
     }
     const stored: StoredPart[] = [];
     const count = host.removeQueue(queue, stored);
-    return await store(stored) ?? count;
+    return await storeAbout(host, undefined, stored) ?? count;
   });
 }
 
