@@ -1,3 +1,4 @@
+import { PendingWork } from "../platform/async/pending_work.ts";
 import { ExpiryWatch } from "../auth/expiry.ts";
 import { LOGIN_EXPIRED } from "../auth/login.ts";
 import { refusalName } from "../broker/refusals/reason.ts";
@@ -19,6 +20,8 @@ export class AmqpListener {
   readonly socket: Listener;
   #handshakes: Handshakes | undefined;
   readonly #connections = new Set<AmqpConnection>();
+  /** The requests of connections that have closed. */
+  readonly #lastRequests = new PendingWork();
   /** Each function returns why a login is no longer valid after a reload, or else undefined. */
   readonly #lapses = new WeakMap<AmqpConnection, () => string | undefined>();
   /** The connections of each user, so that a change of one user does not visit all connections. */
@@ -118,6 +121,9 @@ export class AmqpListener {
         () => (certificate && this.socket.trust?.withdrawn(certificate)) ?? lapsed?.(),
       );
       this.#connections.add(connection);
+      void connection.closed.then(() =>
+        this.#lastRequests.add(connection.lastRequests!, (error) => connection.internalError(error))
+      );
       await connection.run();
       if (user !== undefined) this.#unlist(user, connection);
       this.#connections.delete(connection);
@@ -167,8 +173,8 @@ export class AmqpListener {
     await this.socket.ended();
     const connections = [...this.#connections];
     for (const connection of connections) connection.stop();
-    const ends = connections.flatMap(({ channels, closed }) => [channels.finished(), closed]);
     await drain(this.#connections, deadlineMs);
-    await Promise.all(ends);
+    await Promise.all(connections.map(({ closed }) => closed));
+    await this.#lastRequests.finished();
   }
 }

@@ -46,6 +46,9 @@ export class StorageFailure extends Error {
  */
 export class OwnershipLost extends StorageFailure {}
 
+/** The broker is stopping. A read that meets this was for a client that is gone, and is no error. */
+export class StorageClosed extends StorageFailure {}
+
 /** Another broker is using the storage. */
 export class StorageHeld extends StorageFailure {}
 

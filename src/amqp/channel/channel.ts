@@ -306,6 +306,11 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     return new Promise((resolve) => this.#steps.add({ kind: "method", run: resolve }));
   }
 
+  /** Like `finished`, for the end of the connection. It also resolves after an internal error. */
+  ended(): Promise<void> | undefined {
+    return this.#steps.ended();
+  }
+
   write<N extends MethodName>(name: N, args: Arguments<N>): void {
     this.link.outbound.frames.method(this.number, name, args);
     this.link.outbound.schedule();

@@ -88,8 +88,11 @@ export class AmqpChannels {
     this.end();
   }
 
-  clear(): void {
+  /** Resolves when the requests that the channels had received are carried out. */
+  clear(): Promise<unknown> {
+    const ended = Promise.all(this.#open.values().map((channel) => channel.ended()));
     this.link.host.counters.channels -= this.#open.size;
     this.#open.clear();
+    return ended;
   }
 }

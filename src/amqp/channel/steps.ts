@@ -26,6 +26,7 @@ export class ChannelSteps {
   #running = false;
   #proceeding = false;
   #failed = false;
+  #onFailure: (() => void)[] | undefined;
 
   /** `failed` is called if a request throws. Later requests are then not processed. */
   constructor(private readonly failed: (error: unknown) => void) {}
@@ -50,6 +51,15 @@ export class ChannelSteps {
   add(step: PublishStep | MethodStep): void {
     this.#waiting.push(step);
     this.proceed();
+  }
+
+  /** Resolves when the requests so far have finished, or when a failure has ended all processing. */
+  ended(): Promise<void> | undefined {
+    if (this.idle || this.#failed) return undefined;
+    return new Promise((run) => {
+      (this.#onFailure ??= []).push(run);
+      this.add({ kind: "method", run });
+    });
   }
 
   proceed(): void {
@@ -97,5 +107,6 @@ export class ChannelSteps {
   #fail(error: unknown): void {
     this.#failed = true;
     this.failed(error);
+    for (const end of this.#onFailure ?? []) end();
   }
 }

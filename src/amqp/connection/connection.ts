@@ -101,6 +101,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   #opened = false;
   /** The monotonic time at which connection.open-ok was sent. */
   openedAt = 0;
+  /** Set when the connection has closed. Requests that had arrived may still write until it resolves. */
+  lastRequests: Promise<unknown> | undefined;
   #closed!: () => void;
   readonly closed = new Promise<void>((resolve) => this.#closed = resolve);
 
@@ -519,7 +521,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.context.broker.presence?.disconnected(this, "tcp_closed");
     this.#closing.end();
     this.channels.lost();
-    this.channels.clear();
+    this.lastRequests = this.channels.clear();
     this.outbound.giveBackUnwritten();
     this.host.counters.connections--;
     if (this.#opened) this.#log("an AMQP client disconnected", "info");

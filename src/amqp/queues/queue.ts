@@ -1,7 +1,8 @@
+import { StorageClosed } from "../../storage/contract.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
-import { logAndWait } from "../../platform/async/retry.ts";
+import { logAndWait, retryDelay } from "../../platform/async/retry.ts";
 import { type AmqpStore, DROPPED, type Fate, REMOVED } from "../../storage/amqp.ts";
 import type { AmqpCounters, DeathReason } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
@@ -451,6 +452,7 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
         this.#ready.strike(entry);
       }
     } catch (error) {
+      if (error instanceof StorageClosed) return await retryDelay(this.host.timers);
       await logAndWait("cannot read messages of an AMQP queue; it is tried again", {
         queue: this.name,
         error: errorText(error),

@@ -1,3 +1,4 @@
+import { StorageClosed } from "../../storage/contract.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { logAndRetry } from "../../platform/async/retry.ts";
 import type { Message, Offset } from "../../storage/record.ts";
@@ -101,6 +102,7 @@ export class LogPages {
       if (this.#closed) this.clear();
       else this.ready();
     }, (error) => {
+      if (error instanceof StorageClosed) return;
       this.#reading = false;
       const { context } = this.broadcastLog;
       logAndRetry(

@@ -4,6 +4,7 @@ import {
   isAtBound,
   type LatestStore,
   type Provider,
+  StorageClosed,
   type StorageFailure,
 } from "../../storage/contract.ts";
 import { type Message, recordSize, type StoredRecord } from "../../storage/record.ts";
@@ -412,6 +413,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
   }
 
   #failed(error: unknown): void {
+    if (error instanceof StorageClosed) return;
     this.context.log.error("cannot serve retained values to a subscriber", {
       client: this.session.clientId,
       error: errorText(error),

@@ -3,7 +3,7 @@ import type { PostgresqlProviderConfiguration } from "../../config/configuration
 import { errorText } from "../../platform/log/log.ts";
 import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
-import { OwnershipLost, type StorageFailure, type StoreSpec } from "../contract.ts";
+import { OwnershipLost, StorageClosed, type StorageFailure, type StoreSpec } from "../contract.ts";
 import { applyCounters, ChannelState } from "../database/channel_state.ts";
 import type { AddedStores, Link, ReadRequest, WriteRequest } from "../database/messages.ts";
 import {
@@ -418,7 +418,8 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   async #close(): Promise<void> {
-    const closed = storageFailure(new Error("is closed"), this.#place);
+    const { kind, message } = storageFailure(new Error("is closed"), this.#place);
+    const closed = new StorageClosed(kind, message);
     this.stopWaiting();
     this.#measuring?.cancel();
     await this.deps?.restamping.close();

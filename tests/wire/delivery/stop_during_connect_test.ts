@@ -1,6 +1,6 @@
 /** A stop that begins while CONNECTs wait for storage. */
 import assert from "node:assert/strict";
-import { connecting, durable } from "../../support/clients.ts";
+import { connecting, durable, published } from "../../support/clients.ts";
 import { House } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -71,4 +71,25 @@ Deno.test("M48 a stop makes the last attempt to undo a CONNECT at once", async (
       assert.equal(house.rows("SELECT client FROM sessions").length, mended ? 0 : 1);
     });
   }
+});
+
+Deno.test("M48 a stop logs no error for the reads of the subscribers that it has disconnected", async () => {
+  await using house = await House.open({
+    provider: "sqlite",
+    providerKeys: "read_connections: 1",
+    channels: "log: {type: append}\nstate: {type: latest}",
+  });
+  using device = await house.client();
+  for (const topic of ["log/a", "state/a", "plain/a"]) {
+    await published(device, topic, "1", { retain: true });
+  }
+  await house.restart();
+  const [provider] = house.providers.values();
+  provider.deps.reads.pause();
+  using reader = await house.client();
+  const subscriptions = ["log/#", "state/#", "plain/#"].map((filter) => ({ filter, qos: 1 }));
+  await reader.subscribe({ subscriptions });
+  await reader.expect("suback");
+  await house.stop();
+  assert.deepEqual(house.log.lines.filter(({ level }) => level === "error"), []);
 });

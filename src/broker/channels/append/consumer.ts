@@ -1,4 +1,9 @@
-import { type Priority, type Provider, sessionReader } from "../../../storage/contract.ts";
+import {
+  type Priority,
+  type Provider,
+  sessionReader,
+  StorageClosed,
+} from "../../../storage/contract.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import { Reason } from "../../refusals/reason.ts";
@@ -427,6 +432,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   }
 
   #retryLater(offset: Offset, error: unknown): void {
+    if (error instanceof StorageClosed) return;
     logAndRetry(
       "cannot read a channel for a consumer",
       {

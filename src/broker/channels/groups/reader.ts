@@ -1,3 +1,4 @@
+import { StorageClosed } from "../../../storage/contract.ts";
 import type { ShareConfiguration } from "../../../config/configuration.ts";
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
@@ -252,7 +253,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       await this.#cursor.fetch(AHEAD_RECORDS / 2);
       this.position.touch();
     } catch (error) {
-      if (this.#state === "closed") return;
+      if (this.#state === "closed" || error instanceof StorageClosed) return;
       await logAndWait(
         "cannot read a channel for a group",
         { channel: this.channel.name, group: this.group.name, error: errorText(error) },

@@ -24,7 +24,7 @@ import { sendUnstored } from "../unstored.ts";
 import { SentValues, UnstoredTopics } from "./sent_values.ts";
 import { WaitingValues } from "./waiting_values.ts";
 import { type DeliverySource, QUANTUM } from "../../session/outbox.ts";
-import type { LatestStore, ScanFilter } from "../../../storage/contract.ts";
+import { type LatestStore, type ScanFilter, StorageClosed } from "../../../storage/contract.ts";
 import { Outgoing } from "../../session/outgoing.ts";
 import { admit, type MessageSource, qosOf, send } from "../../session/sending.ts";
 import type { RowOrigin } from "../../session/channel_rows.ts";
@@ -360,6 +360,7 @@ export class LatestView implements DeliverySource, MessageSource {
   #read(scan: LatestScan): void {
     scan.read().then(() => this.session.outbox.wake(this), (error) => {
       this.#readFailed = true;
+      if (error instanceof StorageClosed) return;
       logAndRetry(
         "cannot read a channel for a subscriber; it is tried again",
         {

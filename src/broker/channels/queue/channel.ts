@@ -1,5 +1,11 @@
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
-import type { Backoff, Offer, Provider, QueueStore } from "../../../storage/contract.ts";
+import {
+  type Backoff,
+  type Offer,
+  type Provider,
+  type QueueStore,
+  StorageClosed,
+} from "../../../storage/contract.ts";
 import type { BorrowedMessage, Offset } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";
@@ -94,12 +100,14 @@ export class QueueChannel implements WorkerEvents {
       moves: this.moves,
       workers: this.#workers,
       send: (offer, worker, bytes) => this.#send(offer, worker, bytes),
-      failed: (error) =>
+      failed: (error) => {
+        if (error instanceof StorageClosed) return;
         this.#outcomes.report(
           "cannot read the jobs of a queue; it is tried again",
           undefined,
           error,
-        ),
+        );
+      },
     }, context);
     store.onAvailable(() => this.#dispatch.wake());
   }

@@ -9,7 +9,12 @@ import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
-import { type ProviderStatistics, StorageFailure, type StoreSpec } from "../../contract.ts";
+import {
+  type ProviderStatistics,
+  StorageClosed,
+  StorageFailure,
+  type StoreSpec,
+} from "../../contract.ts";
 import { ProviderLock } from "../../lock.ts";
 import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
@@ -449,7 +454,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     const open = this.deps;
     if (open === undefined) return undefined;
     const { filePath, log } = this.options;
-    const closed = new StorageFailure("failed", `storage ${filePath}: is closed`);
+    const closed = new StorageClosed("failed", `storage ${filePath}: is closed`);
     open.spaceWatch.close();
     await open.restamping.close();
     await open.writes.drain(closed);
