@@ -144,7 +144,8 @@ export const STORAGE_KEYS = [
     },
     only: [...SQLITE, ...POSTGRESQL],
     doc: "When the broker acknowledges a publish. `committed` waits for the commit, which a " +
-      "power cut can still undo. `synced` also waits for the flush to disk. `replicated` waits " +
+      "power cut can still undo. `synced` also waits for the flush to disk, as do " +
+      "[other answers](storage.md#what-synced-waits-for). `replicated` waits " +
       "until a PostgreSQL standby has the commit on its disk too.",
   },
   {

@@ -19,7 +19,9 @@ export class ChecksumFailures implements FailedChecksums {
   constructor(private readonly provider: string, private readonly log: Log) {}
 
   get newestUnnamed(): readonly string[] {
-    return this.newest.map((place) => NUMBERED.test(place) ? place : "one that the log names");
+    return this.newest.map((place) =>
+      NUMBERED.test(place) ? place : "a message that only the log names"
+    );
   }
 
   add(message: string): void {
