@@ -18,7 +18,7 @@ function sqlite(text: string): SqliteProviderConfiguration {
 Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table", () => {
   const configuration = accepted(load(LEAST));
   const { files, secrets, ...rest } = configuration;
-  assert.ok(secrets.isEmpty);
+  assert.equal(secrets.hide(LEAST), LEAST);
   assert.ok(files instanceof NamedFiles);
   assert.deepEqual(rest, {
     file: FILE,

@@ -442,13 +442,15 @@ export class BroadcastPublication extends GeneralPublication {
 
   protected passesOn(failure: StorageFailure): boolean {
     if (this.message.qos > 0 || this.callback.retrying) return false;
-    // A Will waits for room at `max_bytes`, and would reach AMQP queues and bridges twice.
-    if (failure.kind === "full") return !(isAtBound(failure) && this.callback.promised);
+    const { copies } = this.accepted;
+    if (isAtBound(failure)) {
+      // A Will waits for room, and would reach AMQP queues and bridges twice.
+      return !this.callback.promised && copies.some(({ rows }) => rows.length > 0);
+    }
+    if (failure.kind === "full") return true;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
     return isOutage(failure) &&
-      this.accepted.copies.every(({ rows, unstored }) =>
-        rows.length === 0 || unstored !== undefined
-      );
+      copies.every(({ rows, unstored }) => rows.length === 0 || unstored !== undefined);
   }
 
   protected refused(passedOn: boolean): void {

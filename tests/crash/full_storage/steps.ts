@@ -63,8 +63,8 @@ export function mqttPublish(version: Version, qos: number, topic: string): Steps
 export function liveReading(topic: string): Steps {
   return (site) => async () => {
     const { client } = await site.mqtt("5");
-    await subscribed(client, topic, 0, { retainHandling: 2 });
-    await published(client, topic, PAYLOAD, { qos: 0, retain: topic.startsWith("status") });
+    await subscribed(client, topic, 0);
+    await published(client, topic, PAYLOAD, { qos: 0 });
     await client.expectPublish(topic, PAYLOAD);
     return "nothing promised";
   };

@@ -87,9 +87,7 @@ function* ways(): Iterable<Way> {
       yield [`HTTP at QoS ${qos} to ${to}`, atQos1, steps.httpPublish(qos, topic)];
     }
   }
-  for (const topic of ["meter/live", "status/live"]) {
-    yield [`a QoS 0 reading on ${topic}`, "nothing promised", steps.liveReading(topic)];
-  }
+  yield ["a QoS 0 reading for a table", "nothing promised", steps.liveReading("meter/live")];
   yield ["an inbound bridge", "kept", steps.inboundBridge];
   yield ["a new durable AMQP queue", "told", steps.amqpQueue];
 

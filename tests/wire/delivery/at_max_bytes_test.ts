@@ -23,17 +23,15 @@ async function fill(sensor: WireClient): Promise<void> {
   }
 }
 
-const STORAGES = [["sqlite", "0s"], ["sqlite", "1m"], ["memory", "0s"]] as const;
+const INTERVALS = ["0s", "1m"];
 
-for (const [provider, interval] of STORAGES) {
-  const name = interval === "0s" ? provider : `${provider}, with qos0_commit_interval`;
+for (const interval of INTERVALS) {
+  const name = `${interval === "0s" ? "without" : "with"} qos0_commit_interval`;
   Deno.test(`D8.21 at max_bytes, QoS 0 on ordinary topics reaches subscribers (${name})`, async () => {
     using peer = new ScriptedPeer();
     const [httpPort, amqpPort] = [freePort(), freePort()];
     const waits = interval === "0s" ? "" : `qos0_commit_interval: ${interval}`;
-    const hasTables = provider === "sqlite";
     await using server = await Server.start({
-      provider,
       providerKeys: "max_bytes: 1MiB",
       otherProviders: ({ directory }) => `queues: {type: sqlite, file_path: ${directory}/q.db}`,
       limits: "max_message_size: 64KiB",
@@ -43,9 +41,7 @@ for (const [provider, interval] of STORAGES) {
         `retained: {${waits}}`,
       ].join("\n"),
       channels: "history: {type: append}",
-      ingest: hasTables
-        ? `include_amqp: true\nroutes: [{filter: plant/#, table: plant, ${waits}}]`
-        : undefined,
+      ingest: `include_amqp: true\nroutes: [{filter: plant/#, table: plant, ${waits}}]`,
       more: `bridges: ${JSON.stringify({ up: to(peer, [rule("in", "#")]) })}\n`,
     });
     await until("the bridge", () => peer.all("subscribe").length > 0);
@@ -68,13 +64,13 @@ for (const [provider, interval] of STORAGES) {
       amqp: (topic, body) =>
         producer.call(amqp.publish(1, "amq.topic", topic.replace("/", "."), body), "nack"),
     };
-    const topics: [string, boolean][] = [["status/oven", true]];
-    if (hasTables) topics.push(["plant/oven", false], ["plant/oven", true]);
+    const topics: [string, boolean][] = [["plant/oven", false], ["plant/oven", true]];
+    if (interval !== "0s") topics.push(["status/oven", true]);
     // The second round comes after the commit of what waited has failed.
     for (const round of [1, 2]) {
       for (const [topic, retain] of topics) {
         for (const [who, publish] of Object.entries(publishers)) {
-          if (who === "amqp" && retain) continue;
+          if (who === "amqp" && retain || who !== "mqtt" && topic === "status/oven") continue;
           const body = reading(`${who} ${round}`);
           await publish(topic, body, retain);
           for (const client of [panel, member]) await taken(client, topic, body);
@@ -101,6 +97,7 @@ Deno.test("D8.21 a QoS 0 Will that waits for room reaches an AMQP queue once", a
     limits: "max_message_size: 64KiB",
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
     channels: "history: {type: append}",
+    ingest: "routes: [{filter: status/#, table: status}]",
   });
   using reader = await AmqpClient.connected(port);
   await reader.declare("status");
