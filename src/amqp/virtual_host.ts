@@ -170,8 +170,10 @@ export class VirtualHost implements QueueHost {
   }
 
   /** @throws StorageFailure */
-  save(change: AmqpChange): Promise<void> {
-    return this.store.change(withPrefix(this.prefix, change));
+  async save(change: AmqpChange): Promise<void> {
+    await this.store.change(withPrefix(this.prefix, change));
+    const deletes = change.change === "delete-queue" || change.change === "delete-exchange";
+    if (deletes) this.provider.flushes?.wrote(this);
   }
 
   /** Waits for the flush of every stored change. */
@@ -179,9 +181,9 @@ export class VirtualHost implements QueueHost {
     return this.store.flushed("changes");
   }
 
-  /** Notes a stored change of an object or of a binding to it. Without an object, it is a deletion. */
-  saved(object: BindingDestination | undefined): void {
-    this.provider.flushes?.wrote(object ?? this);
+  /** Notes a stored change of an object or of a binding to it. */
+  saved(object: BindingDestination): void {
+    this.provider.flushes?.wrote(object);
   }
 
   /** Waits for the flush of what `saved` has noted about this object, or about deletions if it is gone. */

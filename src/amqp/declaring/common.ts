@@ -112,10 +112,10 @@ export async function store(parts: readonly StoredPart[]): Promise<AmqpRefusal |
   }
 }
 
-/** Like `store`, for the change of an existing object, or without one for a deletion. */
+/** Like `store`, for the change of an existing object. */
 export async function storeAbout(
   host: VirtualHost,
-  object: BindingDestination | undefined,
+  object: BindingDestination,
   parts: readonly StoredPart[],
 ): Promise<AmqpRefusal | undefined> {
   const failure = await store(parts);

@@ -64,7 +64,7 @@ export function declareExchange(
       );
     if (failure !== undefined) return failure;
     host.addExchange(name, { ...options, durable, args });
-    host.saved(host.exchanges.get(name));
+    host.saved(host.exchanges.get(name)!);
     return undefined;
   });
 }
@@ -113,6 +113,6 @@ export function deleteExchange(
     }
     const stored: StoredPart[] = [];
     host.removeExchange(exchange, stored);
-    return storeAbout(host, undefined, stored);
+    return store(stored);
   });
 }

@@ -218,7 +218,7 @@ export function deleteQueue(
     }
     const stored: StoredPart[] = [];
     const count = host.removeQueue(queue, stored);
-    return await storeAbout(host, undefined, stored) ?? count;
+    return await store(stored) ?? count;
   });
 }
 

@@ -136,6 +136,15 @@ export const AMQP_ANSWERS: Answer[] = [
     "-binding from plant",
     "-message first",
   ]),
+  method(
+    "queue.delete-ok for a queue that has just deleted itself",
+    [amqp.cancel(1, "last", true), amqp.queueDelete(1, "new")],
+    [],
+    async (client) => {
+      await client.declare("new", { durable: true, autoDelete: true });
+      await client.call(amqp.consume(1, "new", { tag: "last" }), "consume-ok");
+    },
+  ),
   method("purge-ok", [amqp.queuePurge(1, "work")], ["-message first"]),
   method(
     "ack for a publisher",
