@@ -322,11 +322,14 @@ export class Sessions {
     const changes = stored && !isUnstored &&
       (expiry !== before.expiry || request.user !== session.user || found.length > 0);
     if (changes) flushes?.wrote(session);
+    const flushed = isUnstored ? undefined : flushes?.of(session);
+    // Only a group that is created needs its lock for an undo. The members of others share the flush.
+    if (flushed !== undefined && found.length === 0) unlock();
     return {
       session,
       sessionPresent: true,
       expiry,
-      flushed: isUnstored ? undefined : flushes?.of(session),
+      flushed,
       complete: (link) => {
         shares.founded(found);
         unlock();

@@ -12,6 +12,8 @@ const CACHED_TOPICS = 8_192;
 const NO_GROUPS: readonly ShareGroup[] = [];
 
 export class Shares {
+  /** How many groups have been deleted from storage since the start. */
+  deletions = 0;
   readonly #groups = new Map<string, ShareGroup>();
   readonly #tree = new SubscriptionTree<ShareGroup, ShareGroup>();
   readonly #matching = new Map<string, readonly ShareGroup[]>();
@@ -107,6 +109,7 @@ export class Shares {
   }
 
   ended(names: readonly string[]): void {
+    this.deletions += names.length;
     for (const name of names) {
       const group = this.#groups.get(name);
       if (group === undefined) continue;

@@ -32,8 +32,11 @@ type Starts = Map<AppendChannel, Standing | undefined>;
  * effect, so that a restart does not owe the session what was published during the flush.
  */
 export class SubscriptionWrites {
-  /** The sessions whose current request has been written once, and has yet to take effect. */
-  readonly #writtenAhead = new WeakSet<Session>();
+  /**
+   * The sessions whose current request has been written once, and has yet to take effect. Each has the
+   * number of deletions of groups at that time.
+   */
+  readonly #writtenAhead = new WeakMap<Session, number>();
 
   constructor(
     private readonly context: Context,
@@ -164,14 +167,15 @@ export class SubscriptionWrites {
     if (flushes === undefined || !session.lifetime.stored) return;
     await this.store.resubscribe(change, "answering");
     flushes.wrote(session);
-    this.#writtenAhead.add(session);
+    this.#writtenAhead.set(session, this.shares.deletions);
   }
 
   async #write(session: Session, change: SubscriptionChange): Promise<void> {
     const { store } = this;
     const { clientId, found } = change;
     const writes = [store.resubscribe(change, "answering")];
-    if (this.#writtenAhead.has(session) && found.length > 0) {
+    const deletions = found.length > 0 ? this.#writtenAhead.get(session) : undefined;
+    if (deletions !== undefined) {
       const groups = this.#groupStarts(change);
       writes.push(store.change({ clientId, put: [], drop: [], groups }, "answering"));
     }
@@ -181,6 +185,8 @@ export class SubscriptionWrites {
       const full = error instanceof StorageFailure && error.kind === "full";
       if (!full || !isRepeat(session, change)) throw error;
     }
+    // A group that was deleted during the flush is in this write alone.
+    if (deletions !== undefined && deletions !== this.shares.deletions) await store.flushes?.all();
     // A direct message must not be answered while a power cut could bring the earlier offsets back.
     if (this.#writtenAhead.delete(session)) store.flushes?.wrote(session.outbox);
   }
@@ -202,12 +208,14 @@ export class SubscriptionWrites {
   async undo(session: Session, filters: readonly string[]): Promise<void> {
     if (!this.#writtenAhead.delete(session)) return;
     const { clientId, subscriptions } = session;
+    const end = this.shares.missing(filters.filter(isShared)).map(({ name }) => name);
+    this.shares.deletions += end.length;
     await succeeds(this.store.resubscribe({
       clientId,
       put: filters.flatMap((filter) => subscriptions.get(filter) ?? []),
       drop: filters.filter((filter) => !subscriptions.has(filter)),
       found: [],
-      end: this.shares.missing(filters.filter(isShared)).map(({ name }) => name),
+      end,
     }, "answering"));
     this.store.flushes?.wrote(session);
   }

@@ -218,7 +218,8 @@ export interface SessionStore {
   /**
    * Stores a new session and creates `groups`. The same transaction deletes any previous session
    * with this client id, with its deliveries and position, and the groups that lose their last
-   * member in this way.
+   * member in this way. With `flushes`, it deletes only the groups in `end`, because another member's
+   * leaving may be committed and yet wait for its flush, or be undone.
    * @param end more groups to delete, whose other members have left but are not deleted yet
    */
   begin(

@@ -125,6 +125,8 @@ export type Write =
     readonly cursor: Offset;
     readonly groups: readonly GroupImage[];
     readonly end?: readonly string[];
+    /** True if no group is deleted but those in `end`. Only SQLite is asked for that. */
+    readonly endsOnlyThose?: boolean;
     readonly now: Nanoseconds;
   }
   | {

@@ -5,6 +5,7 @@ import { until } from "../../support/wait.ts";
 import { DURABLE, readToEnd, Site, subscribes } from "./site.ts";
 
 const CREW = "$share/crew/plain/#";
+const REPLACING = { ...DURABLE, cleanStart: true };
 
 for (const filter of ["plain/#", CREW]) {
   Deno.test(`X37 a restart does not owe ${filter} what was published before its SUBACK`, async () => {
@@ -42,14 +43,9 @@ Deno.test("X39 the members of a shared subscription join and leave without waiti
   const answers = Promise.all([
     ...joining.map((client) => subscribes(client, CREW)),
     leaving.unsubscribe({ filters: [CREW] }).then(() => leaving.expectUnsuback(1, [0])),
-    site.client("member2", undefined, 0, { ...DURABLE, cleanStart: true }),
+    site.client("member2", undefined, 0, REPLACING),
   ]);
-  await until(
-    "all commits",
-    () =>
-      site.server.sql("SELECT client FROM saguin_subscriptions ORDER BY 1").join() ===
-        "member0,new0,new1",
-  );
+  await committed(site, "member0,new0,new1");
   await site.client("member0", CREW);
   await site.client("clean", CREW, 1, {});
   site.card.resume();
@@ -85,4 +81,56 @@ Deno.test("X39 an AMQP declaration that waits holds up no answer about other obj
   await client.call(passive, "exchange.declare-ok");
   await client.declare("own", { exclusive: true });
   await client.call(amqp.queueDelete(1, "own"), "queue.delete-ok");
+});
+
+/** Fails unless the group collects messages for `clientId` from the start of `after` on. */
+async function assertCollects(after: Site, clientId: string): Promise<void> {
+  await after.publish("plain/a", "job");
+  assert.deepEqual(await after.backlog(clientId, "plain/a"), ["job"]);
+}
+
+function committed(site: Site, members: string): Promise<unknown> {
+  const sql = "SELECT client FROM saguin_subscriptions ORDER BY 1";
+  return until(`the members ${members}`, () => site.server.sql(sql).join() === members);
+}
+
+for (const size of [1, 2]) {
+  Deno.test(`X37 a group is stored for one who joins while its ${size} members are replaced`, async () => {
+    await using site = await Site.start({ acknowledge: "synced" });
+    await crew(site, size);
+    const pump = await site.client("pump");
+    site.card.stall();
+    const subscribed = subscribes(pump, CREW);
+    await until(
+      "its commit",
+      () => site.server.sql("SELECT 1 FROM saguin_subscriptions").length > size,
+    );
+    const replaced = Array.from({ length: size }, (_, n) => site.connect(`member${n}`, REPLACING));
+    await committed(site, "pump");
+    site.card.resume();
+    assert.ok(await subscribed);
+    await using after = await site.afterPowerCut();
+    await Promise.all(replaced);
+    await assertCollects(after, "pump");
+  });
+}
+
+Deno.test("X38 a group stays stored if the replacements of all its members are refused", async () => {
+  await using site = await Site.start({ acknowledge: "synced" });
+  await crew(site, 2);
+  const other = await site.client("other", undefined, 0, {});
+  await site.flush();
+  // The first flush stalls, and the one that the CONNECTs share fails.
+  const { flushes } = site.card;
+  site.card.stall();
+  await other.publish({ topic: "log/a", qos: 1 });
+  await until("the flush to begin", () => site.card.flushes > flushes);
+  const refused = Promise.all([0, 1].map((n) => site.connect(`member${n}`, REPLACING)));
+  await committed(site, "");
+  site.card.failing = true;
+  site.card.resume();
+  assert.deepEqual((await refused).map(({ reasonCode }) => reasonCode), [0x83, 0x83]);
+  await committed(site, "member0,member1");
+  await using after = await site.afterKill();
+  await assertCollects(after, "member0");
 });

@@ -55,9 +55,19 @@ export class DatabaseSessions implements SessionStore {
     end: readonly string[] = [],
   ): Promise<void> {
     const { clientId } = record;
+    const endsOnlyThose = this.flushes !== undefined;
     await this.writes.write(
       priority,
-      { op: "beginSession", record, cursor, groups, end, room, now: this.clock.wall() },
+      {
+        op: "beginSession",
+        record,
+        cursor,
+        groups,
+        end,
+        endsOnlyThose,
+        room,
+        now: this.clock.wall(),
+      },
       clientId,
     );
     this.broadcastLog?.positions.set(sessionReader(clientId), cursor);

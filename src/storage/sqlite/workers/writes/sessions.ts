@@ -125,7 +125,8 @@ export class SessionWrites {
     this.#sql.deleteAllInFlight.run(clientId);
     if (old === undefined) this.#sql.insert.run(...sessionValues(record));
     else {
-      for (const group of this.#subscriptions.groupsHeldAlone(clientId)) this.#endGroup(group);
+      const alone = write.endsOnlyThose ? [] : this.#subscriptions.groupsHeldAlone(clientId);
+      for (const group of alone) this.#endGroup(group);
       this.#sql.update.run(...sessionValues(record));
     }
     this.#subscriptions.replace(clientId, record.subscriptions);
