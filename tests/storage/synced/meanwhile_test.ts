@@ -94,26 +94,37 @@ function committed(site: Site, members: string): Promise<unknown> {
   return until(`the members ${members}`, () => site.server.sql(sql).join() === members);
 }
 
-for (const size of [1, 2]) {
-  Deno.test(`X37 a group is stored for one who joins while its ${size} members are replaced`, async () => {
-    await using site = await Site.start({ acknowledge: "synced" });
-    await crew(site, size);
-    const pump = await site.client("pump");
-    site.card.stall();
-    const subscribed = subscribes(pump, CREW);
-    await until(
-      "its commit",
-      () => site.server.sql("SELECT 1 FROM saguin_subscriptions").length > size,
-    );
-    const replaced = Array.from({ length: size }, (_, n) => site.connect(`member${n}`, REPLACING));
-    await committed(site, "pump");
-    site.card.resume();
-    assert.ok(await subscribed);
-    await using after = await site.afterPowerCut();
-    await Promise.all(replaced);
-    await assertCollects(after, "pump");
-  });
-}
+Deno.test("X37 a SUBACK waits for a group whose last member was replaced during its flush", async () => {
+  await using site = await Site.start({ acknowledge: "synced" });
+  await crew(site, 1);
+  const pump = await site.client("pump");
+  site.card.stall();
+  const subscribed = subscribes(pump, CREW);
+  await committed(site, "member0,pump");
+  const replaced = site.connect("member0", REPLACING);
+  await committed(site, "pump");
+  site.card.resume();
+  assert.ok(await subscribed);
+  await using after = await site.afterPowerCut();
+  await replaced;
+  await assertCollects(after, "pump");
+});
+
+Deno.test("X37 a group is stored for one who joins while all its members are being replaced", async () => {
+  await using site = await Site.start({ acknowledge: "synced" });
+  await crew(site, 2);
+  const pump = await site.client("pump");
+  site.card.stall();
+  const replaced = Promise.all([0, 1].map((n) => site.connect(`member${n}`, REPLACING)));
+  await committed(site, "");
+  const subscribed = subscribes(pump, CREW);
+  await committed(site, "pump");
+  assert.equal(site.server.sql("SELECT 1 FROM share_groups").length, 1);
+  site.card.resume();
+  await Promise.all([replaced, subscribed]);
+  await using after = await site.afterPowerCut();
+  await assertCollects(after, "pump");
+});
 
 Deno.test("X38 a group stays stored if the replacements of all its members are refused", async () => {
   await using site = await Site.start({ acknowledge: "synced" });
