@@ -262,10 +262,10 @@ ci:
 	  times="$${times}stage $$stage took $$(($$(date +%s) - from)) s\n"; \
 	done; printf "$$times"; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
-# What CI leaves out, except for most of the older releases' tests.
+# What CI leaves out, except for most of the older releases' tests. `test-stand-in` has `release-files`.
 test-release:
 	@$(MAKE) --no-print-directory ci \
-	  STAGES='small-debian release-files power-cuts built-and-benches test-stand-in'
+	  STAGES='small-debian power-cuts built-and-benches test-stand-in'
 
 # In these two stages each part mostly uses one core, so the parts run side by side. The tools
 # are installed first, because apt takes one caller at a time.
