@@ -137,9 +137,9 @@ function redirect(
   joint: JointWrite | undefined,
   answered: (refusal: Refusal | undefined) => void,
 ): PublishCallback {
-  const { promised, retrying, reached, silentAtQos0, user, address } = callback;
+  const { promised, waitsForRoom, retrying, reached, silentAtQos0, user, address } = callback;
   return {
-    ...{ promised, retrying, reached, silentAtQos0, user, address, joint },
+    ...{ promised, waitsForRoom, retrying, reached, silentAtQos0, user, address, joint },
     // The certificate is a write, so its birth gains nothing on the direct way.
     pace: undefined,
     markIn: callback.markIn?.bind(callback),

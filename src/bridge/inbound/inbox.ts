@@ -347,7 +347,7 @@ export class Inbox {
   ): void {
     const request = entry.request!;
     const answered = (_token: number, refusal: Refusal | undefined) => decided(refusal);
-    const callback = { answered, joint, silentAtQos0: entry.packet.qos === 0 };
+    const callback = { answered, joint, waitsForRoom: true, silentAtQos0: entry.packet.qos === 0 };
     const { publisher } = this.broker;
     const rules = this.#access?.rules;
     if (this.screening.isForTables(request)) {

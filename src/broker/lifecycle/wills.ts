@@ -247,7 +247,13 @@ export class Wills {
         if (refusal === undefined) this.context.counters.willsPublished.add(cause);
         resolve(refusal);
       };
-      const callback = { user: will.user, promised: true, ...retry, answered } as const;
+      const callback = {
+        user: will.user,
+        promised: true,
+        waitsForRoom: true,
+        ...retry,
+        answered,
+      } as const;
       this.publisher.publish(asWill({ ...request(will), dup }), clientId, callback, 0, rules);
     });
   }

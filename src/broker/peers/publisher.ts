@@ -107,10 +107,10 @@ export class PeerPublisher extends Publisher {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
           if (arrival.id === undefined) joint?.lacksReceipts();
-          const { user, address, silentAtQos0 } = callback;
+          const { user, address, silentAtQos0, waitsForRoom } = callback;
           const answered = (_: number, why: Refusal | undefined) => answer(why);
           const markIn = arrival.record?.markIn;
-          const answering = { user, address, silentAtQos0, joint, markIn, answered };
+          const answering = { user, address, silentAtQos0, waitsForRoom, joint, markIn, answered };
           if (newer === undefined) {
             backpressure = super.publish(relayed, clientId, answering, 0, rules);
           }

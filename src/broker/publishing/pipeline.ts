@@ -49,6 +49,11 @@ export interface PublishCallback {
    */
   readonly promised?: true;
   /**
+   * True if the publisher keeps a message that finds no room at `max_bytes`, and tries again, as a
+   * bridge and a Will do. Such a message is not sent on unstored, whatever its QoS.
+   */
+  readonly waitsForRoom?: boolean;
+  /**
    * True if this publish is a retry, and the connected subscribers already got the message in the
    * failed attempt. If storing fails again, the message is not sent to them again.
    */

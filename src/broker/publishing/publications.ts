@@ -444,8 +444,7 @@ export class BroadcastPublication extends GeneralPublication {
     if (this.message.qos > 0 || this.callback.retrying) return false;
     const { copies } = this.accepted;
     if (isAtBound(failure)) {
-      // A Will waits for room, and would reach AMQP queues and bridges twice.
-      return !this.callback.promised && copies.some(({ rows }) => rows.length > 0);
+      return !this.callback.waitsForRoom && copies.some(({ rows }) => rows.length > 0);
     }
     if (failure.kind === "full") return true;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.

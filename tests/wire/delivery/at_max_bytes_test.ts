@@ -28,7 +28,6 @@ const INTERVALS = ["0s", "1m"];
 for (const interval of INTERVALS) {
   const name = `${interval === "0s" ? "without" : "with"} qos0_commit_interval`;
   Deno.test(`D8.21 at max_bytes, QoS 0 on ordinary topics reaches subscribers (${name})`, async () => {
-    using peer = new ScriptedPeer();
     const [httpPort, amqpPort] = [freePort(), freePort()];
     const waits = interval === "0s" ? "" : `qos0_commit_interval: ${interval}`;
     await using server = await Server.start({
@@ -42,9 +41,7 @@ for (const interval of INTERVALS) {
       ].join("\n"),
       channels: "history: {type: append}",
       ingest: `include_amqp: true\nroutes: [{filter: plant/#, table: plant, ${waits}}]`,
-      more: `bridges: ${JSON.stringify({ up: to(peer, [rule("in", "#")]) })}\n`,
     });
-    await until("the bridge", () => peer.all("subscribe").length > 0);
     using sensor = await WireClient.connected(server.port);
     await fill(sensor);
     using panel = await WireClient.connected(server.port);
@@ -60,7 +57,6 @@ for (const interval of INTERVALS) {
       mqtt: (topic, body, retain) => published(sensor, topic, body, { qos: 0, retain }),
       http: (topic, body, retain) =>
         askAt(httpPort, "POST", `/v1/topics/${topic}?qos=0&retain=${retain}`, { body }),
-      bridge: (topic, body, retain) => peer.deliver(0, topic, body, { qos: 0, retain }),
       amqp: (topic, body) =>
         producer.call(amqp.publish(1, "amq.topic", topic.replace("/", "."), body), "nack"),
     };
@@ -89,6 +85,36 @@ for (const interval of INTERVALS) {
     assert.equal(server.broker.retained.size(), 0);
   });
 }
+
+Deno.test("D8.21 an incoming bridge keeps QoS 0 readings until their table has room", async () => {
+  using peer = new ScriptedPeer();
+  await using server = await Server.start({
+    providerKeys: "max_bytes: 1MiB",
+    limits: "max_message_size: 64KiB",
+    channels: "history: {type: append}",
+    ingest: "routes: [{filter: plant/#, table: plant}]",
+    more: `bridges: ${JSON.stringify({ up: to(peer, [rule("in", "#")]) })}\n`,
+  });
+  await until("the bridge", () => peer.all("subscribe").length > 0);
+  using sensor = await WireClient.connected(server.port);
+  await fill(sensor);
+  using panel = await WireClient.connected(server.port);
+  await subscribed(panel, "plant/#", 1);
+  const bodies = ["first", "second", "third"].map(reading);
+  for (const body of bodies) await peer.deliver(0, "plant/oven", body, { qos: 0 });
+  await until(
+    "the bridge to wait",
+    () => server.log.lines.some(({ msg }) => /cannot store/.test(msg)),
+  );
+  await server.reload({ channels: "history: {type: append, retention_bytes: 64KiB}" });
+  await until("the bridge to go on", async () => {
+    await server.time.pass(1_000);
+    return server.log.lines.some(({ msg }) => /stores what comes in again/.test(msg));
+  });
+  for (const body of bodies) await taken(panel, "plant/oven", body);
+  await published(sensor, "plant/last", "{}", { qos: 1 });
+  await taken(panel, "plant/last", "{}");
+});
 
 Deno.test("D8.21 a QoS 0 Will that waits for room reaches an AMQP queue once", async () => {
   const port = freePort();
