@@ -13,7 +13,7 @@ import { runToEnd } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";
 import { Plant } from "./plant.ts";
 import { assertQuality, quality } from "./quality.ts";
-import { sparkplug } from "./sparkplug.ts";
+import { fields, INT32, sparkplug } from "./sparkplug.ts";
 
 const loaded = (keys: string) => load(`${LEAST}ingest: {routes: [{filter: a, table: t, ${keys}}]}`);
 
@@ -60,6 +60,41 @@ Deno.test("N82 quality covers members, whole templates and each sample of a metr
     [{ T: 6 }, undefined],
   ]);
   assert.deepEqual(rows("NCMD", of("T", 5, 0)).map(values), [[{ T: 5 }, undefined]]);
+});
+
+Deno.test("N82 a quality with bit 31 set is bad, in whatever type and width it comes", () => {
+  const [INT64, UINT32, UINT64, DOUBLE] = [4, 7, 8, 10];
+  const varint = (n: bigint): number[] =>
+    n < 128n ? [Number(n)] : [Number(n % 128n) + 128, ...varint(n / 128n)];
+  const whole = (field: number, bits: number) => (code: number) => [
+    field * 8,
+    ...varint(BigInt.asUintN(bits, BigInt(code))),
+  ];
+  const double = (code: number) => [6 * 8 + 1, ...new Uint8Array(Float64Array.of(code).buffer)];
+  const forms = [undefined, INT32, INT64, UINT32, UINT64].flatMap((type) =>
+    [whole(3, 32), whole(3, 64), whole(4, 32), whole(4, 64)].map((write) => ({ type, write }))
+  ).concat({ type: DOUBLE, write: double });
+  const bad = [0, -2147483126, -(2 ** 31), 0xC0000300 | 0, -1];
+  const good = [192, 500, 0x40000100, 2 ** 31 - 1];
+  for (const [n, { type, write }] of forms.entries()) {
+    for (const code of [...bad, ...good]) {
+      const value = Uint8Array.of(...fields({ 1: type }), ...write(code));
+      const properties = fields({ 1: "Quality", 2: value });
+      const payload = sparkplug(
+        9,
+        { name: "T", int: 5, properties },
+        { name: "Part", template: { members: [{ name: "a", int: 5, properties }] } },
+        { name: "Whole", properties, template: { members: [{ name: "a", int: 5 }] } },
+      );
+      const { docs } = decodeSparkplug(payload, "s/NDATA/n", { remember() {}, of() {} });
+      const all = { T: 5, Part: { a: 5 }, Whole: { a: 5 } };
+      const expected = bad.includes(code)
+        ? [{ T: null, Part: { a: null }, Whole: null }, all]
+        : [all, undefined];
+      const { metrics, _invalid } = JSON.parse(docs[0]);
+      assert.deepEqual([metrics, _invalid?.metrics], expected, `${code} in form ${n}`);
+    }
+  }
 });
 
 Deno.test("N82 a suggested table has a column for a metric that is bad at its birth", () => {

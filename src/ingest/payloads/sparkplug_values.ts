@@ -65,10 +65,15 @@ export function bdSeqOf(
   }
 }
 
-/** Sparkplug's property `Quality` is 0 for bad, 192 for good and 500 for stale. */
+/**
+ * Sparkplug's property `Quality` is 0 for bad, 192 for good and 500 for stale. Ignition 8 sends codes
+ * of its own, which have bit 31 set if they are bad. That bit is the same whether the code comes signed
+ * or unsigned, and in 32 bits or in 64.
+ */
 export function isBad(properties: ReadonlyMap<string, unknown> | undefined): boolean {
   const quality = properties?.get("Quality");
-  return quality === 0n || quality === 0;
+  const code = Number.isInteger(quality) ? BigInt(quality as number) : quality;
+  return typeof code === "bigint" && (code === 0n || BigInt.asIntN(32, code) < 0n);
 }
 
 export function propertiesOf({ keys, values }: Properties): Map<string, unknown> {
