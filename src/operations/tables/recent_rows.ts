@@ -96,7 +96,8 @@ export class RecentReader {
         this.#known.getOrInsertComputed(each, (topic) => this.#deaths(topic))
       ),
     );
-    const heardId = Math.max(birth[0]?.id ?? 0, ...data.map(({ id }) => id));
+    const live = data.filter(({ doc }) => !isHistoricalRow(doc));
+    const heardId = Math.max(birth[0]?.id ?? 0, ...live.map(({ id }) => id));
     const [death] = deaths.flat().filter(({ id }) => id > heardId).sort((a, b) => a.id - b.id);
     return {
       rows,
