@@ -1110,6 +1110,7 @@ paths:
       summary: Get the rows in which a column changes.
       description: >-
         Each series begins with its last row before from. It groups by topic unless by is given.
+        A Will that last answers with ends its series, at its time of receipt.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
         - {name: by, in: query, description: "The columns to group by, or _sender on a Sparkplug table.", schema: {type: string}}

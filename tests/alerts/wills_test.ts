@@ -4,10 +4,17 @@ import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { assertLastOfManyNodes } from "./dead_nodes.ts";
 import { HOT, said, siteWith } from "./sparkplug_site.ts";
+import { assertChangesEndWithDeaths, assertChangesEndWithWills } from "./will_changes.ts";
 import { assertWillsOutrank, dies, siteWithLinks } from "./wills.ts";
 
 Deno.test("K19 a Will outranks what arrived before it, and the next message outranks the Will", () =>
   assertWillsOutrank());
+
+Deno.test("K19 changes ends with the Will that last answers with, at its receipt", () =>
+  assertChangesEndWithWills());
+
+Deno.test("K19 changes, last and devices agree on Sparkplug deaths", () =>
+  assertChangesEndWithDeaths());
 
 Deno.test("K19 a Will ends no silence, and deleting its rows deletes its note", async () => {
   await using site = await siteWithLinks({ silent: { table: "links", silent_for: "1s" } });

@@ -135,11 +135,16 @@ export class AfterWills implements EarlyRowWatcher {
 
   /** Returns the row that answers for a series, given its newest row by time. */
   answer(group: readonly Cell[], newest: ScannedRow): ScannedRow {
-    const found = this.#series.find(group);
-    if (found?.last === undefined || newest[0] > found.willId) return newest;
-    const { last } = found;
+    const last = this.lastArrival(group, newest);
+    if (last === undefined) return newest;
     const time = last.at(-1);
     return [last[0], typeof time === "number" ? time : last[1], ...last.slice(2, -2)];
+  }
+
+  /** Returns the row that answers by its arrival, if one does. Its time is that of its receipt. */
+  lastArrival(group: readonly Cell[], newest: ScannedRow): ScannedRow | undefined {
+    const found = this.#series.find(group);
+    return found === undefined || newest[0] > found.willId ? undefined : found.last;
   }
 
   #isInRange(will: KnownWill): boolean {

@@ -158,6 +158,7 @@ export class WillNotes {
 
   /**
    * Returns undefined if no Will can change the answer of a scan for last values.
+   * @param only chooses among the Wills
    * @throws StorageFailure
    */
   async appliedTo(
@@ -165,8 +166,9 @@ export class WillNotes {
     scan: IngestScan,
     read: ScanReader,
     shown: ShownRows | undefined,
+    only: (will: KnownWill) => boolean = () => true,
   ): Promise<AfterWills | undefined> {
-    const bearing = willsBearingOn(this.of(table.name), table, scan);
+    const bearing = willsBearingOn(this.of(table.name), table, scan).filter(only);
     if (bearing.length === 0) return undefined;
     return new AfterWills(await this.located(table, bearing), bearing, table, scan, read, shown);
   }

@@ -15,6 +15,7 @@ import type {
 import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../../storage/tables/times.ts";
 import type { AfterWills } from "../facts/after_wills.ts";
+import type { KnownWill } from "../facts/known_wills.ts";
 import type { WillNotes } from "../facts/wills.ts";
 import { asSenders } from "./by_sender.ts";
 import { changesIn } from "./changes.ts";
@@ -42,6 +43,7 @@ import {
 } from "./query.ts";
 import { type HeldPoints, ResultMemory } from "./result_memory.ts";
 import type { KeptRollup } from "../rollups/rollup.ts";
+import { NEWEST, NEWEST_BEFORE, SeriesEnds } from "./series_ends.ts";
 import type { Entry } from "./sorted_runs.ts";
 import type { TableCounts } from "../table_counts.ts";
 import type { Kept } from "./tally.ts";
@@ -103,7 +105,7 @@ export class TableQueries {
       if (kind === "last") return await inquiry.last(now + MOST_AHEAD_MS, witnesses, this.wills);
       const onClocks = await inquiry.lacksUndatedRows(witnesses) ? [NOTE_ON_UNSET_CLOCK] : [];
       const result = kind === "changes"
-        ? await inquiry.changes()
+        ? await inquiry.changes(this.wills)
         : every === undefined
         ? await inquiry.readings()
         : await inquiry.figures(new Buckets(every, zone), this.rollups[table]);
@@ -191,7 +193,7 @@ class Inquiry {
     witnesses: readonly number[],
     wills: WillNotes | undefined,
   ): Promise<QueryResult> {
-    const { by, values, skipsNull, time, to, bySender = false } = this.query;
+    const { by, values, skipsNull, time, to } = this.query;
     if (to !== undefined || time === "_received_at") horizon = Infinity;
     const scans = skipsNull ? values.map((value) => [value]) : [values];
     const memory = this.#collect<ScannedRow[], NewestRows>(NewestRows);
@@ -204,10 +206,7 @@ class Inquiry {
         newestBy: by,
         present: skipsNull ? some[0] : undefined,
       };
-      const shown = bySender ? (rows: readonly ScannedRow[]) => asSenders(asked, rows) : undefined;
-      afterWills.push(
-        await wills?.appliedTo(this.#table, asked, (s) => this.#pieces(s, false), shown),
-      );
+      afterWills.push(wills && await this.#applyWills(wills, asked));
       const scan = afterWills[index]?.scan ?? asked;
       undated.push(await LaterUndatedRows.of(scan, by, witnesses, (s) => this.#pieces(s)));
       let anyAhead = false;
@@ -249,6 +248,13 @@ class Inquiry {
     return { ...result, notes: undated.some(({ exist }) => exist) ? [NOTE_ON_UNSET_CLOCK] : [] };
   }
 
+  #applyWills(wills: WillNotes, scan: IngestScan, only?: (will: KnownWill) => boolean) {
+    const shown = this.query.bySender
+      ? (rows: readonly ScannedRow[]) => asSenders(scan, rows)
+      : undefined;
+    return wills.appliedTo(this.#table, scan, (s) => this.#pieces(s, false), shown, only);
+  }
+
   async readings(scans = [this.#scan]): Promise<QueryResult> {
     const { table, columns } = this.#scan;
     const memory = this.#collect<Cell[], EveryRow>(EveryRow);
@@ -264,13 +270,51 @@ class Inquiry {
   }
 
   /** Returns the rows in which the only value changes, after the state that each series began with. */
-  async changes(): Promise<QueryResult> {
+  async changes(wills: WillNotes | undefined): Promise<QueryResult> {
     const { by, values: [present], from, limit = Infinity, withRepeats } = this.query;
-    const scan = { ...this.#scan, present };
-    const before = { ...scan, from: undefined, to: from, newestBy: by };
-    const result = await this.readings(from === undefined ? [scan] : [scan, before]);
+    const asked = { ...this.#scan, present };
+    const ends = wills && await SeriesEnds.of(
+      asked,
+      by,
+      wills.of(asked.table),
+      (scan, only) => this.#applyWills(wills, scan, only),
+    );
+    const scan = ends?.scan ?? asked;
+    const before = from === undefined
+      ? undefined
+      : { ...scan, from: undefined, to: from, newestBy: by };
+    const result = ends?.lastEarlyId
+      ? await this.#readingsWithEnds(ends, before)
+      : await this.readings(before ? [scan, before] : [scan]);
     if (withRepeats) return result;
     return { ...result, batches: changesIn(result.batches, from ?? EARLIEST, limit) };
+  }
+
+  /** The scans pass each series' newest row anyway, so the Wills are judged without another. */
+  async #readingsWithEnds(ends: SeriesEnds, before: IngestScan | undefined): Promise<QueryResult> {
+    const { table, columns } = this.#scan;
+    const memory = this.#collect<Cell[], EveryRow>(EveryRow);
+    const newest = this.#collect<ScannedRow[], NewestRows>(NewestRows);
+    for (const scan of before ? [ends.scan, before] : [ends.scan]) {
+      await this.#read(scan, (row) => {
+        const group = this.#groupOf(row);
+        memory.collector.add(group, row);
+        newest.collector.add(group, NEWEST, row, ends);
+        if (scan === before) newest.collector.add(group, NEWEST_BEFORE, row);
+      });
+    }
+    await ends.finish(newest);
+    this.#memories.pop()![Symbol.dispose]();
+    for (const scan of before ? ends.scansForStarts(before) : []) {
+      await this.#read(scan, (row) => memory.collector.add(this.#groupOf(row), row));
+    }
+    const result = await resultOf(
+      table,
+      columns,
+      memory,
+      ([group, time, id, cells]) => [time, ...group, ...cells, id],
+    );
+    return { ...result, batches: ends.placed(result.batches) };
   }
 
   /**

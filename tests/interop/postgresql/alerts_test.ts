@@ -3,6 +3,10 @@ import { assertModel } from "../../alerts/model.ts";
 import { assertStoredReadings } from "../../alerts/stored_readings.ts";
 import { AlertSite } from "../../alerts/site.ts";
 import { assertLastOfManyNodes } from "../../alerts/dead_nodes.ts";
+import {
+  assertChangesEndWithDeaths,
+  assertChangesEndWithWills,
+} from "../../alerts/will_changes.ts";
 import { assertWillsOutrank } from "../../alerts/wills.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
@@ -29,6 +33,12 @@ Deno.test("K19 on PostgreSQL, a Will outranks what arrived before it", () =>
 
 Deno.test("K19 on PostgreSQL, last knows which of many nodes are dead", () =>
   assertLastOfManyNodes({ url: server.url, providerKeys: `schema: ${server.schema()}` }));
+
+Deno.test("K19 on PostgreSQL, changes ends as last does", async () => {
+  for (const check of [assertChangesEndWithWills, assertChangesEndWithDeaths]) {
+    await check({ url: server.url, providerKeys: `schema: ${server.schema()}` });
+  }
+});
 
 Deno.test("K2 a standby continues the alerts of the broker that it replaces", async () => {
   const alerts = { rules: { hot: { table: "plant", value: "temp", above: 8 } } };
