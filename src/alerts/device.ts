@@ -4,9 +4,10 @@ import type { AlertMessage } from "./messages.ts";
 import type { ReadingOrder } from "./order.ts";
 import type { ArrivedReading } from "./pace.ts";
 import type { DeviceName } from "./readings.ts";
+import type { DeviceClock } from "./reset_clock.ts";
 import type { SenderStanding } from "./standing.ts";
 
-interface DeviceState extends DeviceName {
+interface DeviceState extends DeviceName, DeviceClock {
   /** The value and the times of the current reading, and the `origin` of its message. */
   value?: ReadingValue;
   time: number;
@@ -76,6 +77,11 @@ export interface WatchedDevice extends DeviceState, DevicePeriods {
 
 export function isWell({ holds, active, dismissed, announced }: DeviceState): boolean {
   return !holds && !active && !dismissed && announced === undefined;
+}
+
+/** Returns true if a start could not tell from the device's last rows which of them have counted. */
+export function knowsMoreThanRows({ waitHasEnded, reset, resentUpTo }: DeviceState): boolean {
+  return waitHasEnded === true || reset !== undefined || resentUpTo !== undefined;
 }
 
 export function noteOf(

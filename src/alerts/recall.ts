@@ -4,6 +4,7 @@ import { meets } from "./conditions.ts";
 import type { WatchedDevice } from "./device.ts";
 import { afterStart, isOlder, type ReadingOrder } from "./order.ts";
 import { looksStored, replayed } from "./replay.ts";
+import { advanceClock, isUnset } from "./reset_clock.ts";
 import type { RunningTime } from "./running_time.ts";
 import type { StoredReading } from "./stored_rows.ts";
 import type { RuleWatch } from "./watch.ts";
@@ -61,6 +62,7 @@ function recallSilence(
   const time = reading.role === "birth" ? 0 : reading.time;
   if (device.heard || dated !== undefined && dated === device.dated) return;
   if (receivedAt <= (device.receivedAt ?? -Infinity)) return;
+  advanceClock(device, reading, receivedAt);
   Object.assign(device, { value, time, dated, receivedAt, checksum });
   watch.heardBefore(device, receivedAt);
   if (rule.value && judging) watch.note(device);
@@ -73,9 +75,14 @@ function recallValue(
   time: RunningTime,
 ): ReadingOrder | undefined {
   const rows = reading.rows ?? [reading];
-  const { current, standing, order } = replayed(rows, rule, time, device.waitHasEnded);
+  const { current, standing, order } = replayed(rows, rule, time, device);
   const isOutdatedDeath = reading.role === "will" && current.role === "birth";
   if (device.heard) {
+    if (device.resentUpTo === undefined && isUnset(standing, device.time)) {
+      advanceClock(standing, device, time.wall());
+      watch.note(Object.assign(device, { setTime: standing.setTime, reset: standing.reset }));
+      return;
+    }
     // What has arrived during the search is newer, unless the table shows that it was late.
     const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
     if (!canBeLate || standing.time <= device.time || standing.time > time.wall()) return;
@@ -86,11 +93,15 @@ function recallValue(
   } else if (isOlder(current, device) && !isOutdatedDeath) {
     // The search may have ended within an upload, and then the note knows better.
     if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
-    const isKnown = order.state === "fallen" || rows.some(({ role }) => role !== undefined);
+    const isKnown = order.state === "fallen" || standing.reset !== undefined ||
+      rows.some(({ role }) => role !== undefined);
     if (!isKnown && looksStored(rows)) return;
   }
-  Object.assign(device, standing, { value: current.value, birthId: device.birthId });
+  const { reset } = standing;
+  const isNoteOutdated = reset?.to !== device.reset?.to;
+  Object.assign(device, standing, { value: current.value, birthId: device.birthId, reset });
   if (!device.heard) device.receivedAt = reading.receivedAt;
+  if (isNoteOutdated) watch.note(device);
   // A birth that ends a death may have no value by which the rule could judge it.
   if (judging && current.value === undefined && device.holds) {
     watch.judge(device, false);

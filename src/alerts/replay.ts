@@ -1,9 +1,11 @@
 /** Plays a device's stored rows through the order of readings, as if they had just arrived. */
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import { meets } from "./conditions.ts";
+import type { WatchedDevice } from "./device.ts";
 import { afterReading, afterTime, type OrderStep, type ReadingOrder, UNHEARD } from "./order.ts";
 import { isTooFast } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
+import { advanceClock, type DeviceClock, leastTime, wasResent } from "./reset_clock.ts";
 import type { RunningTime } from "./running_time.ts";
 import {
   advanceStanding,
@@ -17,18 +19,20 @@ import {
 /**
  * Returns the last reading that counts, and the state in which the rows leave the device.
  * @param rows last arrival first
- * @param waitHasEnded true if the readings that the last row leaves held have been judged already
+ * @param noted what the rule has noted of the device, and the rows do not show
  */
 export function replayed(
   rows: readonly DeviceReading[],
   rule: AlertRule,
   time: RunningTime,
-  waitHasEnded = false,
-): { current: DeviceReading; standing: SenderStanding; order: ReadingOrder } {
+  noted: Pick<WatchedDevice, "waitHasEnded" | keyof DeviceClock>,
+): { current: DeviceReading; standing: SenderStanding & DeviceClock; order: ReadingOrder } {
   const arrivalOf = (wall: number) => time.running() - Math.max(0, time.wall() - wall);
   let current = rows.at(-1)!;
   let order = UNHEARD;
-  const standing: SenderStanding = { time: 0 };
+  const { waitHasEnded, setTime, reset } = noted;
+  // The last reading of the set clock may lie further back than the search has gone.
+  const standing: SenderStanding & DeviceClock = { time: 0, ...reset && { setTime, reset } };
   let previous: DeviceReading | undefined;
   const follow = (step: OrderStep) => {
     order = step.order;
@@ -36,6 +40,7 @@ export function replayed(
     if (counted === undefined) return;
     const held = previous !== undefined && meets(rule, current.value);
     if (!isBeforeBirth(standing, counted)) current = counted;
+    advanceClock(standing, counted, counted.receivedAt);
     advanceStanding(standing, counted, meets(rule, counted.value), held);
   };
   let bdSeq: unknown;
@@ -51,8 +56,14 @@ export function replayed(
     }
     // With `byOrigin`, the times of receipt may be those of a gateway.
     const wasSetBack = !rule.byOrigin && row.receivedAt < standing.time;
-    const last = wasSetBack ? { time: 0, measuredAt: standing.measuredAt } : standing;
-    follow(afterReading(order, last, { ...row, at, holds: meets(rule, row.value) }));
+    const holds = meets(rule, row.value);
+    const isResent = wasResent(noted, row.time);
+    const isUrgent = holds && !meets(rule, current.value);
+    const least = wasSetBack || previous === undefined
+      ? 0
+      : leastTime(standing, row, isResent, isUrgent);
+    const last = { time: least, measuredAt: standing.measuredAt };
+    follow(afterReading(order, last, { ...row, at, holds, mayBeResent: isResent }));
     previous = row;
   }
   if (waitHasEnded) follow(afterTime(order, standing, Infinity));

@@ -19,12 +19,20 @@ export interface Provenance {
   readonly checksum?: number;
   /** How long ago a newly connected bridge first sent this topic's retained value. */
   readonly sinceResendMs?: number;
+  /** True for that retained value itself, and for a copy of it. */
+  readonly isRetainedResend?: boolean;
+}
+
+interface FirstRetained {
+  /** The monotonic time. */
+  readonly at: number;
+  readonly checksum: number;
 }
 
 /** Tells the messages of bridges from those of devices. */
 export class Senders {
-  /** The monotonic time of each topic's first retained message on a connection. */
-  readonly #firstRetained = new WeakMap<ClientLink, Map<string, number>>();
+  /** Each topic's first retained message on a connection. */
+  readonly #firstRetained = new WeakMap<ClientLink, Map<string, FirstRetained>>();
 
   constructor(
     private readonly clock: Clock,
@@ -37,22 +45,25 @@ export class Senders {
     const checksum = rows > 1 || bridge !== "" && origin === undefined
       ? crc32c(payload)
       : undefined;
-    if (sending?.arrival?.snapshot) return { relayed: true, origin, checksum, sinceResendMs: 0 };
+    if (sending?.arrival?.snapshot) {
+      return { relayed: true, origin, checksum, sinceResendMs: 0, isRetainedResend: true };
+    }
     const session = this.sessionOf(clientId);
     const link = session?.lifetime.bridge ? session.link : undefined;
     const relayed = sending?.dup === true || bridge !== "" || link !== undefined;
     if (link === undefined || !retain || origin !== undefined) return { relayed, origin, checksum };
-    return { relayed, checksum: crc32c(payload), sinceResendMs: this.#sinceFirst(link, topic) };
+    return this.#ofRetained(link, topic, crc32c(payload));
   }
 
-  #sinceFirst(link: ClientLink, topic: string): number | undefined {
+  #ofRetained(link: ClientLink, topic: string, checksum: number): Provenance {
     if ((link.traffic?.().seconds ?? Infinity) > CONNECTING_SECONDS) {
       this.#firstRetained.delete(link);
-      return undefined;
+      return { relayed: true, checksum };
     }
     const now = this.clock.monotonic();
-    const times = this.#firstRetained.get(link) ?? new Map<string, number>();
-    if (!times.has(topic)) this.#firstRetained.set(link, times.set(topic, now));
-    return now - times.get(topic)!;
+    const first = this.#firstRetained.getOrInsertComputed(link, () => new Map())
+      .getOrInsert(topic, { at: now, checksum });
+    const isRetainedResend = checksum === first.checksum;
+    return { relayed: true, checksum, sinceResendMs: now - first.at, isRetainedResend };
   }
 }

@@ -17,6 +17,7 @@ import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings.ts";
 import { recallDevice } from "./recall.ts";
 import { showsLife } from "./resent.ts";
+import { advanceClock, FIRST_SET_TIME, leastTime, resentUpToAfter } from "./reset_clock.ts";
 import type { Provenance } from "./senders.ts";
 import { advanceStanding, isBeforeBirth, isRepeated, outranks, yieldingTo } from "./standing.ts";
 import type { LastReadings } from "./stored_rows.ts";
@@ -123,9 +124,13 @@ export class TableRule {
     this.#noteWait(device, false);
     // A last reading in the future means that our clock was set back, and so it bars nothing.
     const isAhead = device.time > reading.time && device.time > time.wall();
+    const holds = meets(this.rule, reading.value);
+    const isResent = isResend(device, from);
+    const least = isAhead ? 0 : leastTime(device, reading, isResent, holds && !device.holds);
+    if (!isAhead && least < device.time) this.#logFall(device, reading);
     const step = afterReading(
       before,
-      isAhead ? { time: 0, measuredAt: device.measuredAt } : device,
+      { time: least, measuredAt: device.measuredAt },
       {
         time: reading.time,
         measuredAt: reading.measuredAt,
@@ -136,7 +141,7 @@ export class TableRule {
         at: time.running(),
         origin: isNew ? from.origin : undefined,
         mayBeResent: from.relayed && !isNew,
-        holds: meets(this.rule, reading.value),
+        holds,
       },
     );
     if (ignoredForMs(before) < TELL_IGNORED_MS && ignoredForMs(step.order) >= TELL_IGNORED_MS) {
@@ -145,7 +150,9 @@ export class TableRule {
         this.#behind(device, reading),
       );
     }
+    const resentUpTo = resentUpToAfter(device, reading, isResent, step.counted !== undefined);
     this.#follow(device, step, from.origin);
+    if (resentUpTo !== device.resentUpTo) this.watch.note(Object.assign(device, { resentUpTo }));
   }
 
   /** Counts the older readings of devices from which no current one has come. Call it every second. */
@@ -181,13 +188,17 @@ export class TableRule {
     this.watch.doubt(device, isInDoubt(order, device.holds));
     if (counted === undefined) return;
     if (held !== undefined) {
-      this.deps.log.info(
-        "a device's clock seems to have fallen back, so its readings count again",
-        this.#behind(device, counted),
-      );
+      this.#logFall(device, counted);
       for (const reading of held) this.#count(device, reading, reading.origin);
     }
     this.#count(device, counted, origin);
+  }
+
+  #logFall(device: WatchedDevice, reading: Pick<DeviceReading, "time">): void {
+    this.deps.log.info(
+      "a device's clock seems to have fallen back, so its readings count again",
+      this.#behind(device, reading),
+    );
   }
 
   #behind({ topic, by, time }: WatchedDevice, older: Pick<DeviceReading, "time">) {
@@ -219,7 +230,8 @@ export class TableRule {
 
   #isResent(device: WatchedDevice, reading: DeviceReading, from: Provenance): boolean {
     const { time } = this.deps;
-    if (reading.time >= device.time || device.time > time.wall()) return false;
+    const least = leastTime(device, reading, isResend(device, from), true);
+    if (reading.time >= least || device.time > time.wall()) return false;
     if (!from.relayed || hasNewOrigin(device, from)) return false;
     return !showsLife(device, { ...reading, at: time.running() });
   }
@@ -232,6 +244,8 @@ export class TableRule {
     const { rule, watch } = this;
     const holds = meets(rule, reading.value);
     const isHistory = !this.isSilence && isBeforeBirth(device, reading);
+    const wasUnset = device.reset !== undefined;
+    advanceClock(device, reading, origin ?? this.deps.time.wall());
     advanceStanding(device, reading, holds, device.holds);
     device.origin = origin;
     device.isRanked ||= reading.role !== undefined;
@@ -241,6 +255,7 @@ export class TableRule {
     else this.#leaveHistory(device);
     const isValid = rule.byOrigin && (origin ?? 0) >= FIRST_VALID_TIME;
     watch.report(device, reading.value, holds, isValid ? origin : undefined, reading.at);
+    if (wasUnset !== (device.reset !== undefined)) watch.note(device);
   }
 
   #returnLater(device: WatchedDevice, value: ReadingValue | undefined): void {
@@ -301,6 +316,12 @@ export class TableRule {
 
 function hasNewOrigin(device: WatchedDevice, { origin = 0 }: Provenance): boolean {
   return origin > (device.origin ?? device.time);
+}
+
+/** A gateway's time of receipt shows an old record, unless the gateway's own clock is unset. */
+function isResend(device: WatchedDevice, { isRetainedResend, origin = 0 }: Provenance): boolean {
+  return isRetainedResend ??
+    (origin >= FIRST_SET_TIME && origin < (device.origin ?? device.setTime ?? device.time));
 }
 
 function isRepeat(

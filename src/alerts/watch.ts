@@ -1,6 +1,12 @@
 import type { Log } from "../platform/log/log.ts";
 import type { ReadingValue } from "./conditions.ts";
-import { type DeviceNote, isWell, noteOf, type WatchedDevice } from "./device.ts";
+import {
+  type DeviceNote,
+  isWell,
+  knowsMoreThanRows,
+  noteOf,
+  type WatchedDevice,
+} from "./device.ts";
 import type { AlertJournal } from "./journal.ts";
 import { type AlertMessage, alertTopicOf, deviceText, roughDuration } from "./messages.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
@@ -364,7 +370,7 @@ export class RuleWatch {
   }
 
   #needsNote(device: WatchedDevice): boolean {
-    const isNeededIfWell = this.terms.silentForMs !== undefined || device.waitHasEnded === true;
+    const isNeededIfWell = this.terms.silentForMs !== undefined || knowsMoreThanRows(device);
     return !isWell(device) || isNeededIfWell && this.find(device) === device;
   }
 

@@ -96,7 +96,7 @@ const caches = fc.record({
     maxLength: 8,
   }),
   direction: fc.constantFrom(1, -1),
-  ageMs: fc.constantFrom(3 * HOUR, 20 * 365 * DAY),
+  ageMs: fc.constantFrom(3 * HOUR, 5 * 365 * DAY),
 }).filter(({ stepMs, speed }) => stepMs > 100 || speed > 2)
   .map(({ stepMs, speed, batch, pausesMs, direction, ageMs }) => {
     let at = 10;
@@ -169,7 +169,7 @@ Deno.test("K1 a fallen clock is watched in the end, however its readings are bun
     "a batch from each wake": (n) => ({ at: (n - n % 3) * 200_000, time: n % 3 * 2_000 }),
   };
   for (const [name, sent] of Object.entries(kinds)) {
-    for (const [fallMs, relayed] of [[30 * DAY, false], [25 * 365 * DAY, true]] as const) {
+    for (const [fallMs, relayed] of [[30 * DAY, false], [5 * 365 * DAY, true]] as const) {
       const fallen = times(120, sent)
         .map(({ at, time }) => ({ at: at + 1, time: time - fallMs, value: 96, relayed }));
       for (const restart of [-1, 20, 110]) {
@@ -186,7 +186,7 @@ Deno.test("K1 a short excursion fires although it is over before the clock's fal
     batches: fc.array(fc.constantFrom(1, 2, 6), { minLength: 1, maxLength: 3 }),
     spacingMs: fc.constantFrom(1, 900),
     pace: fc.constantFrom(0.9, 1, 1.05),
-    fallMs: fc.constantFrom(30 * DAY, 25 * 365 * DAY),
+    fallMs: fc.constantFrom(30 * DAY, 5 * 365 * DAY),
     hot: fc.integer({ min: 13, max: 24 }),
   });
   return check(
@@ -253,7 +253,7 @@ Deno.test("K1 K3 a period counts by the arrival of held readings, and does not r
 Deno.test("K1 a clock that begins anew at each wake stays watched behind a bridge", () => {
   const bootsMs = [2_000, 2_000, 9_000, 4_000, 3_000, 5_000, 2_500];
   const wakes = bootsMs.map((ms, n) => (
-    { at: (n + 1) * 600_000, time: ms - 25 * 365 * DAY, value: n < 3 ? 20 : 96, relayed: true }
+    { at: (n + 1) * 600_000, time: ms - 5 * 365 * DAY, value: n < 3 ? 20 : 96, relayed: true }
   ));
   assert.deepEqual(statesOf([live(0, 20), ...wakes]), ["firing"]);
 });
@@ -330,7 +330,7 @@ Deno.test("K1 newer readings count however fast they come, also if they are hist
 });
 
 Deno.test("K1 a clock that has fallen back is watched from its second reading, or within a minute", () => {
-  const falls = fc.constantFrom(5_000, 50_000, 2 * HOUR, 25 * 365 * DAY, NOW - DAY);
+  const falls = fc.constantFrom(5_000, 50_000, 2 * HOUR, 5 * 365 * DAY, 25 * 365 * DAY, NOW - DAY);
   const delays = fc.array(fc.nat(20), { minLength: 7, maxLength: 7 });
   const resolutions = fc.constantFrom(1, 1_000);
   return check(

@@ -1,0 +1,102 @@
+/**
+ * Knows a clock that has restarted unset, as in the year 2000, by a single reading. `order.ts` needs
+ * several to believe a fall, and a sensor may report only once.
+ *
+ * The readings keep their own times, so those of the unset clock can still be late or repeated.
+ * Times before 1975 never come here, because `readings.ts` has replaced them by the time of receipt.
+ */
+import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
+import { RESET_MS, SMALL_FALL_MS } from "./pace.ts";
+import type { DeviceReading } from "./readings.ts";
+
+/** The years in which clocks restart lie before this. */
+export const FIRST_SET_TIME = Date.UTC(2020, 0);
+
+const DAY_MS = 86_400_000;
+
+/** A device reports within this time after it has started. */
+const STARTING_MS = 3_600_000;
+
+export interface DeviceClock {
+  /** The time of the last counted reading. It is 0 after a Will. */
+  time: number;
+  /** The time of the last counted reading that did not come from an unset clock. */
+  setTime?: number;
+  /** While the clock is unset: the time of its first reading, and when its last one was received. */
+  reset?: { readonly to: number; readonly heardAt: number };
+  /** The latest early time that was resent. At a start, its row would look like a restart of the clock. */
+  resentUpTo?: number;
+}
+
+type ClockReading = Pick<DeviceReading, "time" | "isHistorical" | "role">;
+
+function isEarly(time: number): boolean {
+  return time >= FIRST_VALID_TIME && time < FIRST_SET_TIME;
+}
+
+export function isUnset(clock: DeviceClock, time: number): boolean {
+  return isEarly(time) && (clock.setTime ?? clock.time) - time > RESET_MS;
+}
+
+/** Returns true if the time shows that the clock has restarted since the last counted reading. */
+function showsRestart(clock: DeviceClock, time: number): boolean {
+  if (time >= clock.time || !isEarly(time)) return false;
+  if (clock.time - time > RESET_MS) return true;
+  if (clock.reset === undefined) return false;
+  // A further restart leads to about the same time as the first. Other older readings are late.
+  const { to } = clock.reset;
+  return time >= to - to % DAY_MS && time <= to + STARTING_MS;
+}
+
+/**
+ * Returns the time that a reading must have reached to be no older one.
+ * @param isResent true if a bridge sends the reading again
+ * @param isUrgent true if an alert would be missed without the reading
+ */
+export function leastTime(
+  clock: DeviceClock,
+  { time, isHistorical, role }: ClockReading,
+  isResent: boolean,
+  isUrgent: boolean,
+): number {
+  const isStored = isResent || isHistorical === true;
+  if (!isStored && showsRestart(clock, time)) return 0;
+  const { reset, setTime = 0 } = clock;
+  if (reset === undefined || role !== undefined) return clock.time;
+  const isOfUnsetClock = isUnset(clock, time) && !(isStored && time - clock.time > RESET_MS);
+  if (isOfUnsetClock) return clock.time;
+  // A reading of the set clock is later than any of the unset one, but may have been measured before.
+  const earliest = isResent ? reset.heardAt : isUrgent ? 0 : reset.heardAt - SMALL_FALL_MS;
+  return Math.max(setTime + 1, earliest);
+}
+
+/**
+ * Call it when a reading counts, before `time` changes.
+ * @param heardAt when the reading was first received, in Unix milliseconds
+ */
+export function advanceClock(clock: DeviceClock, reading: ClockReading, heardAt: number): void {
+  const isOfUnsetClock = isUnset(clock, reading.time);
+  clock.setTime = isOfUnsetClock ? clock.setTime ?? clock.time : reading.time;
+  // The time of a Will or a birth says nothing of the clock that dates the data.
+  if (isOfUnsetClock && reading.role === undefined) {
+    clock.reset = { to: clock.reset?.to ?? reading.time, heardAt };
+  } else if (clock.reset !== undefined) clock.reset = undefined;
+}
+
+/** Returns what `resentUpTo` is to be after a reading. Call it before `time` changes. */
+export function resentUpToAfter(
+  clock: DeviceClock,
+  { time, isHistorical }: ClockReading,
+  isResent: boolean,
+  counts: boolean,
+): number | undefined {
+  // The first reading always counts, but the search of a start may yet show that it was old.
+  const mayBeOld = clock.time === 0 ? isResent || isHistorical : isResent && !counts;
+  if (mayBeOld && isEarly(time)) return Math.max(clock.resentUpTo ?? 0, time);
+  return counts && !isResent ? undefined : clock.resentUpTo;
+}
+
+/** Judges the time of a stored row. One that is far earlier than the resent ones is of another clock. */
+export function wasResent({ resentUpTo = 0 }: DeviceClock, time: number): boolean {
+  return time <= resentUpTo && resentUpTo - time < RESET_MS;
+}
