@@ -1,4 +1,4 @@
-import type { SessionStore } from "../storage/contract.ts";
+import type { SessionStore, StoredWill } from "../storage/contract.ts";
 import type { ConsumerGroups } from "./channels/groups/consumer_groups.ts";
 import type { Context } from "./context.ts";
 import type { ControlTopics } from "./control/control.ts";
@@ -58,12 +58,19 @@ export class ClientRequests {
 
   /** Called when the listener has completed a claim. */
   connected(session: Session): void {
+    const { clientId, link, lifetime: { login }, will: { armed } } = session;
+    if (armed && link) this.parts.wills.replaced.add(clientId, armed, login, link);
     this.parts.withdrawals.connected(session);
   }
 
   /** Called before the publish is stored, so that no old Will can be queued behind it. */
   publishedOnWillTopic(session: Session): void {
     void this.parts.sessions.standIn(session);
+  }
+
+  /** Called for the NBIRTH of a Sparkplug node whose NDEATH is `will`. */
+  publishedBirth(will: StoredWill): void {
+    this.parts.wills.replaceOlder(will);
   }
 
   /** Called when a DISCONNECT has been read, before the earlier publishes are answered. */

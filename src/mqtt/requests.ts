@@ -34,6 +34,7 @@ import {
   OUT_OF_MEMORY,
   reserveForPublish,
 } from "../broker/memory_use.ts";
+import { isBirthFor } from "../broker/lifecycle/replaced_connections.ts";
 import type { MqttCore } from "./core.ts";
 
 /**
@@ -205,9 +206,12 @@ export class Requests {
       : publisher.publish(request, session.clientId, this.answers, token, access?.rules, route);
     pacing.overloaded = overloaded;
     this.#fanOut += fanOut;
-    const isOnWillTopic = request.topic === session.will.armed?.topic;
-    if (isOnWillTopic && publisher.refusal(request, route, access?.rules) === undefined) {
-      this.broker.clients.publishedOnWillTopic(session);
+    const will = session.will.armed;
+    const isOnWillTopic = request.topic === will?.topic;
+    const isNews = isOnWillTopic || will !== undefined && isBirthFor(will.topic, request.topic);
+    if (isNews && publisher.refusal(request, route, access?.rules) === undefined) {
+      if (isOnWillTopic) this.broker.clients.publishedOnWillTopic(session);
+      else this.broker.clients.publishedBirth(will!);
     }
     if (payloadFree) this.link.input.release(request.payload);
     // An MQTT 3.1.1 client does not know the Receive Maximum, and its PUBRELs are queued behind its

@@ -118,8 +118,15 @@ const ID_NARROWED: Lapse = {
 export function sessionLapse(session: Session, control: AccessControl): Lapse | undefined {
   const { login } = session.lifetime;
   if (login === undefined) return undefined;
-  if (session.access?.removed) return USER_REMOVED;
-  const sentId = login.assignedId ? "" : session.clientId;
+  return session.access?.removed ? USER_REMOVED : loginLapse(login, session.clientId, control);
+}
+
+export function loginLapse(
+  login: Login,
+  clientId: string,
+  control: AccessControl,
+): Lapse | undefined {
+  const sentId = login.assignedId ? "" : clientId;
   return control.admits(login.user, sentId, login.listener) ? control.lapse(login) : ID_NARROWED;
 }
 

@@ -133,7 +133,7 @@ function runsOf(login: Login | undefined): readonly number[] {
 }
 
 /** Names a Will's user and topic. All anonymous clients count as one user. */
-function placeOf({ user, topic }: StoredWill, login: Login | undefined): string {
+export function placeOf({ user, topic }: StoredWill, login: Login | undefined): string {
   return JSON.stringify([isAnonymous({ user, source: login?.source }) ? null : user, topic]);
 }
 

@@ -107,6 +107,7 @@ export class Disconnects {
   /** `lost` is true if the connection ended without a DISCONNECT while the broker was running. */
   detach(session: Session, lost = false): void {
     if (lost) this.#blameOldestJob(session);
+    if (session.will.armed !== undefined) this.deps.wills.replaced.ended(session.will.armed);
     session.detach(lost);
     liveQueues.of(session)?.clear();
     for (const queue of this.deps.queueChannels) queue.connectionEnded(session);

@@ -18,6 +18,8 @@ interface RetriedWill {
   readonly subject: string;
   /** Called when there is newer news. Returns true if the next attempt will only drop the Will. */
   overtaken(): boolean;
+  /** True if the Will's user was removed, for example. The next attempt then drops the Will. */
+  hasLostLogin(): boolean;
   /** Resolves to true if no further attempt is needed. */
   attempt(): Promise<boolean>;
 }
@@ -72,6 +74,13 @@ export class WillRetries {
     const entries = this.#bySubject.get(subject) ?? [];
     this.#bySubject.delete(subject);
     for (const entry of entries) this.#overtake(entry);
+  }
+
+  /** Call it when users have changed. One may be added again before its Will has the next turn. */
+  checkLogins(): void {
+    for (const entry of this.#entries.values()) {
+      if (entry.will.hasLostLogin()) void this.#try(entry);
+    }
   }
 
   #overtake(entry: RetryEntry): void {

@@ -13,7 +13,9 @@ import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import { asWill } from "../will_mark.ts";
 import { type BridgeStatus, offlineFor } from "./bridge_status.ts";
+import { loginLapse } from "./claim.ts";
 import { CutWills, keyOf } from "./cut_wills.ts";
+import { ReplacedConnections } from "./replaced_connections.ts";
 import { WillRetries } from "./will_retries.ts";
 import { willQuestion } from "./connect_access.ts";
 
@@ -35,13 +37,15 @@ const UNDECIDED: Refusal = { ...NO_ANSWER, storageAway: true };
  * - cancelled if the client resumes the session during the delay;
  * - discarded after a normal DISCONNECT (0x00);
  * - discarded if it has a delay and another connection takes over and resumes the session;
- * - cancelled if a restart cut it off, and its device is back in time under any client id.
+ * - cancelled if a restart cut it off, and its device is back in time under any client id;
+ * - published without its mark if its connection is replaced, and then never waits for room.
  */
 export class Wills {
   /** The number of sessions whose Will Delay Interval is running. */
   waiting = 0;
   readonly retries: WillRetries;
   readonly cut = new CutWills();
+  readonly replaced = new ReplacedConnections();
 
   constructor(
     private readonly context: Context,
@@ -121,7 +125,7 @@ export class Wills {
       if (state.firing === firing) state.firing = undefined;
       const retried = this.retries.done(clientId);
       // A device that returns can still cancel a Will that is being retried.
-      void Promise.resolve(retried).then(() => this.cut.delete(will));
+      void Promise.resolve(retried).then(() => this.#forget(will));
       if (retried === undefined || session.link !== undefined) return;
       state.unpublished = { will, due: this.context.clock.wall() };
       void retried.then(() => state.unpublished = undefined);
@@ -152,6 +156,8 @@ export class Wills {
     // A bridge that has lost only the right to its Will stays connected.
     const ownLink = cause === "withdrawn" ? this.linkOf(clientId) : undefined;
     const correct = () => this.status.correct(clientId, offlineFor(will), login!.statusFrom!);
+    const notAllowed = async (refusal: Refusal) =>
+      login?.statusFrom === undefined ? refusal : await correct() ?? refusal;
     const attempt = async () => {
       if (cause === "withdrawn") return correct();
       const asking = this.#ask(clientId, will, login);
@@ -166,8 +172,7 @@ export class Wills {
       foundNoRoom = isAtBound(refusal?.failure);
       // At `max_bytes`, a Will at QoS 0 may have gone ahead of the write that failed.
       passedOn ||= refusal?.passedOn === true || foundNoRoom;
-      if (refusal?.code !== Reason.NotAuthorized || login?.statusFrom === undefined) return refusal;
-      return await correct() ?? refusal;
+      return refusal?.code === Reason.NotAuthorized ? await notAllowed(refusal) : refusal;
     };
     const refusal = await attempt();
     if (refusal === undefined) return;
@@ -175,7 +180,8 @@ export class Wills {
     const route = this.publisher.destinations.routes.route(will.topic);
     const place = route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`;
     const isBack = () => ![undefined, ownLink].includes(this.linkOf(clientId));
-    let isOvertaken = isBack();
+    let isOvertaken = isBack() || this.replaced.has(will);
+    const lostLogin = () => cause === "withdrawn" ? undefined : this.#lostLogin(clientId, login);
     // Storage may stay full for days. Each retry would repeat the part that is stored already.
     const isRetried = (last: Refusal) =>
       maySucceedLater(last) && !(foundNoRoom && (isPartlyStored || isOvertaken));
@@ -189,9 +195,12 @@ export class Wills {
         isOvertaken = true;
         return foundNoRoom;
       },
+      hasLostLogin: () => lostLogin() !== undefined,
       attempt: async () => {
+        const lost = lostLogin();
         // A late "offline" would overwrite the "online" that the client has published since.
-        const again = isBack() || foundNoRoom && isOvertaken ? CLIENT_IS_BACK : await attempt();
+        const isLate = isBack() || foundNoRoom && isOvertaken;
+        const again = isLate ? CLIENT_IS_BACK : await (lost ? notAllowed(lost) : attempt());
         if (again !== undefined && isRetried(again)) return false;
         if (again !== undefined) this.#logDropped(clientId, will, again);
         return true;
@@ -207,9 +216,23 @@ export class Wills {
     });
   }
 
+  /** Returns a refusal if a Will that is still armed would be withdrawn because of its login. */
+  #lostLogin(clientId: string, login: Login | undefined): Refusal | undefined {
+    const lapse = login && loginLapse(login, clientId, this.access);
+    return lapse && !lapse.keepsWill
+      ? { code: Reason.NotAuthorized, reason: lapse.why }
+      : undefined;
+  }
+
   /** Drops the Wills that wait for room, and would contradict what the owner of `will` has said. */
   publishedOnTopicOf(will: StoredWill, login: Login): void {
+    this.replaceOlder(will);
     if (!this.retries.isEmpty) this.retries.newsOf(this.#subjectOf(will, login));
+  }
+
+  /** Call it when the owner of `will` has said the opposite of what that Will says. */
+  replaceOlder(will: StoredWill): void {
+    for (const clientId of this.replaced.published(will)) this.retries.clientIsBack(clientId);
   }
 
   /** A Will that sets a value speaks of its topic. Any other speaks of a device with such a Will. */
@@ -254,7 +277,9 @@ export class Wills {
         ...retry,
         answered,
       } as const;
-      this.publisher.publish(asWill({ ...request(will), dup }), clientId, callback, 0, rules);
+      const plain = { ...request(will), dup };
+      const marked = this.replaced.has(will) ? plain : asWill(plain);
+      this.publisher.publish(marked, clientId, callback, 0, rules);
     });
   }
 
@@ -279,8 +304,13 @@ export class Wills {
   }
 
   discard(session: Session): void {
-    if (session.will.armed !== undefined) this.cut.delete(session.will.armed);
+    if (session.will.armed !== undefined) this.#forget(session.will.armed);
     this.#disarm(session);
+  }
+
+  #forget(will: StoredWill): void {
+    this.cut.delete(will);
+    this.replaced.delete(will);
   }
 
   #disarm(session: Session): void {

@@ -42,6 +42,7 @@ export class Withdrawals {
    * finished.
    */
   review(user?: string): Promise<void> {
+    this.deps.wills.retries.checkLogins();
     return this.#review([...this.sessions.registry.ofUser(user)], user !== undefined);
   }
 
