@@ -22,6 +22,7 @@ interface DeviceState extends DeviceName, DeviceClock {
   waitHasEnded?: boolean;
   /** That of the sender's last Sparkplug birth. */
   birthId?: string;
+  isDead?: SenderStanding["isDead"];
   /** The birth's value, while `holds` comes from the history that has followed that birth. */
   returnsTo?: ReadingValue;
   holds: boolean;

@@ -7,6 +7,7 @@ import {
   mayBeHistorical,
   type MetricMarks,
   OUTDATED,
+  OVERTAKEN,
 } from "../ingest/payloads/sparkplug_marks.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
 import { LONGEST_CELL } from "../storage/ingest.ts";
@@ -29,6 +30,8 @@ export interface DeviceReading extends DeviceName, MetricMarks {
   readonly role?: "will" | "birth";
   /** When the last Sparkplug death of the sender, or of its node, was received. */
   readonly diedAt?: number;
+  /** True for Sparkplug data that was sent before a DDEATH, and has arrived after it. */
+  readonly isOvertaken?: boolean;
   /** The bdSeq of a Sparkplug birth or death. */
   readonly bdSeq?: unknown;
   /** Equal for a birth and its repeats. Undefined if it has no valid time to tell it from the next. */
@@ -69,7 +72,9 @@ export class WatchedRow {
   readingFor(rule: AlertRule): DeviceReading | undefined {
     const { receivedAt, facts: { isWill, diedAt } } = this;
     const watched = watchedTopic(rule, this.topic);
-    if (watched === undefined || watched.kind === "DEATH" && this.#isOutdated) return undefined;
+    if (watched === undefined || watched.kind === "DEATH" && this.#hasMark(OUTDATED)) {
+      return undefined;
+    }
     const { topic, kind } = watched;
     const value = this.#valueFor(rule, watched);
     const by = rule.by && this.#cell(rule.by);
@@ -94,6 +99,7 @@ export class WatchedRow {
       receivedAt,
       role,
       diedAt,
+      isOvertaken: kind === "DATA" && rule.value !== undefined && this.#hasMark(OVERTAKEN),
       measuredAt: marks?.measuredAt,
       isHistorical: marks?.isHistorical,
       bdSeq: session?.bdSeq,
@@ -118,9 +124,9 @@ export class WatchedRow {
     return { bdSeq, birthId: hasId ? `${[time, seq, bdSeq, value]}` : undefined };
   }
 
-  get #isOutdated(): boolean {
+  #hasMark(key: string): boolean {
     this.#read();
-    return valueAt(this.#parsed, [OUTDATED]) === true;
+    return valueAt(this.#parsed, [key]) === true;
   }
 
   #read(): RowValues {

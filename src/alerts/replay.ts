@@ -1,5 +1,11 @@
 /** Plays a device's stored rows through the order of readings, as if they had just arrived. */
 import type { AlertRule } from "../config/resolve/alerts.ts";
+import {
+  afterBirth,
+  isOutdatedDeath,
+  NO_BIRTHS,
+  type OpenBirths,
+} from "../ingest/payloads/sparkplug_deaths.ts";
 import { meets } from "./conditions.ts";
 import type { WatchedDevice } from "./device.ts";
 import { afterReading, afterTime, type OrderStep, type ReadingOrder, UNHEARD } from "./order.ts";
@@ -10,7 +16,7 @@ import type { RunningTime } from "./running_time.ts";
 import {
   advanceStanding,
   isBeforeBirth,
-  isRepeated,
+  isSuperseded,
   outranks,
   type SenderStanding,
   yieldingTo,
@@ -43,12 +49,14 @@ export function replayed(
     advanceClock(standing, counted, counted.receivedAt);
     advanceStanding(standing, counted, meets(rule, counted.value), held);
   };
-  let bdSeq: unknown;
+  let open: OpenBirths<unknown> = NO_BIRTHS;
   for (const row of rows.toReversed()) {
-    if (isRepeated(standing, row)) continue;
-    if (row.role === "birth") bdSeq = row.bdSeq;
+    if (isSuperseded(standing, row)) continue;
     // Releases up to 0.4.0 did not mark an NDEATH as outdated.
-    if (bdSeq !== undefined && (row.bdSeq ?? bdSeq) !== bdSeq) continue;
+    if (row.role === "will" && isOutdatedDeath(open, row.bdSeq)) continue;
+    if (row.role !== undefined) {
+      open = row.role === "will" ? NO_BIRTHS : afterBirth(open, row.bdSeq);
+    }
     const at = arrivalOf(row.receivedAt);
     follow(afterTime(order, standing, at));
     if (outranks(row, previous?.receivedAt)) {

@@ -2,6 +2,7 @@
  * Ranks a sender's readings by what their messages say they are, before `order.ts` looks at times.
  *
  * - A Will outranks what arrived before it, and any live reading after it outranks the Will.
+ * - Data that a DDEATH has overtaken was sent before it, and so is no live reading.
  * - A birth has the sender's present value whatever its time is, but does not make its other messages
  *   older ones. Their times may come from another clock, and the history of an outage follows it.
  */
@@ -19,6 +20,8 @@ export interface SenderStanding {
   time: number;
   measuredAt?: number;
   birthId?: string;
+  /** True if the last reading that has counted is a Will. */
+  isDead?: boolean;
   /** The value of the last data, which births and Wills do not change. */
   dataValue?: ReadingValue;
   /** The last birth, until a reading that was measured after it counts. */
@@ -32,9 +35,13 @@ export interface SenderStanding {
   };
 }
 
-/** A bridge may bring a retained birth again, or the last data from before a birth. */
-export function isRepeated(last: SenderStanding, reading: DeviceReading): boolean {
-  const { birthId, birth, dataValue } = last;
+/**
+ * Returns true if a reading is no news. A bridge may bring a retained birth again, the last data from
+ * before a birth, or the data from before a death.
+ */
+export function isSuperseded(last: SenderStanding, reading: DeviceReading): boolean {
+  const { birthId, birth, dataValue, isDead } = last;
+  if (isDead && reading.isOvertaken) return true;
   if (reading.role === "birth") return birthId !== undefined && reading.birthId === birthId;
   return reading.role === undefined && birth?.lastDataAt !== undefined &&
     reading.measuredAt === birth.lastDataAt && reading.value === dataValue;
@@ -42,8 +49,9 @@ export function isRepeated(last: SenderStanding, reading: DeviceReading): boolea
 
 /** @param lastReceivedAt when the sender's previous row was received */
 export function outranks(reading: DeviceReading, lastReceivedAt = Infinity): boolean {
-  const { role, diedAt = -Infinity, receivedAt, isHistorical } = reading;
-  return role !== undefined || !isHistorical && lastReceivedAt <= diedAt && diedAt <= receivedAt;
+  const { role, diedAt = -Infinity, receivedAt, isHistorical, isOvertaken } = reading;
+  const isLive = !isHistorical && !isOvertaken;
+  return role !== undefined || isLive && lastReceivedAt <= diedAt && diedAt <= receivedAt;
 }
 
 /** Returns the times by which `reading` is no older one. */
@@ -69,6 +77,7 @@ export function advanceStanding(
   held: boolean,
 ): void {
   const { role, value, time, measuredAt } = reading;
+  standing.isDead = role === "will" || undefined;
   if (role === "will") {
     standing.time = 0;
     standing.birth = undefined;

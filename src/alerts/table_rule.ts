@@ -19,7 +19,7 @@ import { recallDevice } from "./recall.ts";
 import { showsLife } from "./resent.ts";
 import { advanceClock, FIRST_SET_TIME, leastTime, resentUpToAfter } from "./reset_clock.ts";
 import type { Provenance } from "./senders.ts";
-import { advanceStanding, isBeforeBirth, isRepeated, outranks, yieldingTo } from "./standing.ts";
+import { advanceStanding, isBeforeBirth, isSuperseded, outranks, yieldingTo } from "./standing.ts";
 import type { LastReadings } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
 
@@ -86,7 +86,7 @@ export class TableRule {
     const device = known ?? this.#admit(reading);
     this.matched = true;
     if (device === undefined) return;
-    if (isRepeated(device, reading)) return this.#passOver(device, reading);
+    if (isSuperseded(device, reading)) return this.#passOver(device, reading);
     const { birthId } = device;
     if (outranks(reading, device.receivedAt)) {
       Object.assign(device, yieldingTo(device, reading), { isRanked: true });

@@ -20,6 +20,7 @@ export async function assertLastOfManyNodes(options?: SiteOptions) {
   ] as const;
   const nodes = Array.from({ length: NODES }, (_, n) => `n${1_000 + n}`);
   const messages = nodes.flatMap((node, n) => [
+    ...n % fates.length === 1 ? [said("NBIRTH", node, 7, born - 1)] : [],
     said("NBIRTH", node, 0, born),
     said("NDATA", node, 21, born + 1_000),
     ...fates[n % fates.length][1](node),

@@ -15,7 +15,7 @@ Deno.test("K17 the births, data and deaths of a Sparkplug sender have one alert"
     dead: DEAD,
     kind: { ...DEAD, topic: undefined },
   });
-  await site.publish(said("NBIRTH", "n", 0), said("DBIRTH", "n/vat", 95));
+  await site.publish(said("NBIRTH", "n", 7), said("NBIRTH", "n", 0), said("DBIRTH", "n/vat", 95));
   await site.expect("hot/spBv1.0/g/DDATA/n/vat firing 95", "born/spBv1.0/g/DBIRTH/n/vat firing 95");
   // The values are dated by a clock that is behind that of the birth.
   await site.publish(said("DDATA", "n/vat", 96, Date.now() - 30_000));
@@ -53,6 +53,7 @@ Deno.test("K17 a new rule judges a sender's last row, but no outdated NDEATH", a
   await using site = await siteWith({ other: { table: "zigbee", silent_for: "1d" } });
   const others = Array.from({ length: 300 }, () => said("DDATA", "n/cooled"));
   await site.publish(
+    said("NBIRTH", "n", 2),
     said("NBIRTH", "n", 3),
     ...["hot", "cooled", "reborn"].map((name) => said("DBIRTH", `n/${name}`, 90)),
     said("DDATA", "n/cooled", 20),

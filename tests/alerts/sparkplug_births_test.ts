@@ -59,12 +59,14 @@ Deno.test("K18 after a kill, a birth's value holds again only if no live data ha
   ]);
 });
 
-Deno.test("K17 a new rule on deaths judges each stored NDEATH by the bdSeq of its node's last birth", async () => {
+Deno.test("K17 a new rule on deaths judges each stored NDEATH as one that has just arrived", async () => {
   await using server = await serverWith({ hot: HOT });
   const lives = {
     reborn: [["NBIRTH", 0], ["NDEATH", 0], ["NBIRTH", 1]],
     outdated: [["NBIRTH", 0], ["NBIRTH", 1], ["NDEATH", 0]],
     dead: [["NBIRTH", 0], ["NDEATH", 0], ["NBIRTH", 1], ["NDEATH", 1]],
+    lost: [["NBIRTH", 4], ["NDEATH", 5]],
+    behind: [["NBIRTH", 1], ["NDEATH", 0], ["NBIRTH", 2], ["NDEATH", 1]],
   } as const;
   for (const [node, life] of Object.entries(lives)) {
     for (const [type, bdSeq] of life) {
@@ -77,8 +79,11 @@ Deno.test("K17 a new rule on deaths judges each stored NDEATH by the bdSeq of it
   server.sql("UPDATE edge SET doc = json_remove(doc, '$.outdated')");
   server.configure(withRules({ dead: DEAD }));
   await server.start();
-  await passUntilTold(server, 1);
-  assert.deepEqual(await told(server), ["spBv1.0/g/NDEATH/dead firing NDEATH"]);
+  await passUntilTold(server, 3);
+  assert.deepEqual(
+    (await told(server)).sort(),
+    ["behind", "dead", "lost"].map((node) => `spBv1.0/g/NDEATH/${node} firing NDEATH`),
+  );
 });
 
 Deno.test("K19 in last, a birth outranks the death before it whatever its time is, unless it is a repeat", async () => {

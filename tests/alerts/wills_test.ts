@@ -122,7 +122,7 @@ Deno.test("K19 too many outdated NDEATHs are a problem until their rows are dele
     /"wills_not_kept"/.test(JSON.stringify(await site.get("overview/status")));
   const all = (type: string, bdSeq: number) =>
     Array.from({ length: 500 }, (_, n) => said(type, `n${n}`, bdSeq));
-  await site.publish(...all("NBIRTH", 1));
+  for (const bdSeq of [0, 1]) await site.publish(...all("NBIRTH", bdSeq));
   for (let round = 0; round < 10; round++) await site.publish(...all("NDEATH", 0));
   assert.equal(await isProblem(), false);
   await site.publish(said("NDEATH", "n0", 0));

@@ -62,7 +62,7 @@ async function storedBirths() {
   return self;
 }
 
-Deno.test("N80 only an NDEATH whose bdSeq differs from the last birth's is outdated", async () => {
+Deno.test("N80 an NDEATH is outdated only if an earlier birth since the last death had its bdSeq", async () => {
   await using site = await storedBirths();
   const isOutdated = async (payload: Uint8Array, end = "NDEATH/n") => {
     const { docs, isOutdated } = await site.send(end, payload);
@@ -85,7 +85,31 @@ Deno.test("N80 only an NDEATH whose bdSeq differs from the last birth's is outda
   assert.equal(await isOutdated(sparkplug(NOW)), false);
   assert.equal(await isOutdated(new Uint8Array()), false);
 
+  const lives = {
+    "a lost birth": ["B4", "D5"],
+    "Wills that are one behind": ["B1", "D0", "B2", "D1"],
+    "a count that began again": ["B0", "D0", "B1", "D0"],
+    "a count that stands still": ["B0", "B0", "D0"],
+    "late Wills": ["B1", "B2", "B3", "outdated 2", "outdated 1", "D3"],
+  };
+  for (const restarts of [false, true]) {
+    for (const [name, life] of Object.entries(lives)) {
+      const node = `${name} ${restarts}`;
+      for (const step of life) {
+        const bdSeq = Number(step.at(-1));
+        if (step[0] === "B") await site.send(`NBIRTH/${node}`, nodeBirth(bdSeq));
+        else {assert.equal(
+            await isOutdated(nodeDeath(bdSeq), `NDEATH/${node}`),
+            step[0] === "o",
+            node,
+          );}
+        if (restarts) await site.restart();
+      }
+    }
+  }
+
   // An earlier release replaces the birth, and leaves the note with the old bdSeq.
+  for (const bdSeq of [3, 0]) await site.send("NBIRTH/n", nodeBirth(bdSeq));
   const topic = "spBv1.0/g/NBIRTH/n";
   site.births.remember(topic, packDeclarations([TEMP].map(({ name }) => ({ name }))));
   await storeRows(site.provider, site.births.writesFor(topic)!.rows.slice(0, 1));

@@ -19,6 +19,7 @@ const LEFT = [
   "node/spBv1.0/g/NDEATH/back firing back",
   "dead/spBv1.0/g/NDEATH/back firing NDEATH",
   "dead/spBv1.0/g/NDEATH/gone firing NDEATH",
+  // No birth had the bdSeq of this death, so it counts.
   "dead/spBv1.0/g/NDEATH/alive firing NDEATH",
   "hot/spBv1.0/g/DBIRTH/back/still firing 90",
   "hot/spBv1.0/g/DBIRTH/back/cooled firing 91",
@@ -34,7 +35,6 @@ export async function findSparkplugAlerts() {
     ...LEFT,
     "node/spBv1.0/g/NDEATH/back resolved null",
     "dead/spBv1.0/g/NDEATH/back resolved NBIRTH",
-    "dead/spBv1.0/g/NDEATH/alive resolved NBIRTH",
     "hot/spBv1.0/g/DBIRTH/back/still resolved null",
     "hot/spBv1.0/g/DDATA/back/still firing 90",
     "hot/spBv1.0/g/DBIRTH/back/cooled resolved null",

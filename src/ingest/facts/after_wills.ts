@@ -9,7 +9,7 @@ import { type Cell, DOCUMENT, type IngestScan, type ScannedRow } from "../../sto
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
-import { isHistoricalRow } from "../payloads/sparkplug_marks.ts";
+import { isBacklogRow } from "../payloads/sparkplug_marks.ts";
 import { type EarlyRowWatcher, inOrder } from "../queries/collectors.ts";
 import { Groups } from "../queries/tally.ts";
 import type { ScanReader } from "../queries/unset_clocks.ts";
@@ -229,7 +229,7 @@ export class AfterWills implements EarlyRowWatcher {
     }
     const births: ScannedRow[] = [];
     for await (const rows of this.#rowsOf([...afterDeaths.keys()], DOCUMENT)) {
-      for (const [id, , doc] of rows) if (isHistoricalRow(`${doc}`)) afterDeaths.delete(id);
+      for (const [id, , doc] of rows) if (isBacklogRow(`${doc}`)) afterDeaths.delete(id);
     }
     for (const row of afterDeaths.values()) {
       const isBirth = sparkplugSender(`${row.at(-2)}`)?.kind === "BIRTH";

@@ -38,7 +38,7 @@ export interface Decoded {
   readonly isWritten?: boolean;
   /** True for a Sparkplug death, whose rows may leave all columns empty. */
   readonly isDeath?: boolean;
-  /** True for an NDEATH whose bdSeq differs from that of the node's last birth. */
+  /** True for the NDEATH of a connection that a later birth has replaced. */
   readonly isOutdated?: boolean;
 }
 

@@ -15,7 +15,7 @@ import { INVALID } from "./invalid_values.ts";
 import { jsonText, serialised, type SerialisedJson } from "./json_text.ts";
 import type { Births } from "./sparkplug_births.ts";
 import { type Declarations, packDeclarations } from "./sparkplug_declarations.ts";
-import { OUTDATED } from "./sparkplug_marks.ts";
+import { OUTDATED, OVERTAKEN } from "./sparkplug_marks.ts";
 import {
   contentOf,
   MetricPath,
@@ -73,7 +73,9 @@ const UNKNOWN_SIGN: PayloadFault = {
 const NO_MEMBERS = serialised({});
 
 /** A caller that only looks at samples need not follow deaths. */
-type KnownBirths = Pick<Births, "remember" | "of"> & Partial<Pick<Births, "died" | "usedAlias">>;
+type KnownBirths =
+  & Pick<Births, "remember" | "of">
+  & Partial<Pick<Births, "died" | "isOvertaken" | "usedAlias">>;
 
 type ValueKeys = readonly ("metrics" | "commands")[];
 
@@ -108,23 +110,29 @@ export function decodeSparkplug(
   }
   // A device has no bdSeq, so a metric of that name is one of its own.
   const bdSeq = (birth?: Declarations) => sender === node ? bdSeqOf(metrics, birth) : undefined;
-  if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics), bdSeq());
+  const hasOrder = sender !== node && timestamp !== undefined && seq !== undefined;
+  const order = hasOrder ? { at: Number(timestamp), seq: Number(seq) } : undefined;
+  if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics), bdSeq(), order);
   const reader = new MetricReader(() => births.of(node), kind !== "CMD");
   const birth = births.of(sender);
-  const isOutdated = isDeath && births.died?.(sender, bdSeq(birth)) === false;
+  const isOutdated = isDeath && births.died?.(sender, bdSeq(birth), order) === false;
+  const isOvertaken = kind === "DATA" && sender !== node && births.isOvertaken?.(sender, order);
+  const mark = isOutdated ? OUTDATED : isOvertaken ? OVERTAKEN : undefined;
   const details = serialised(metrics.map((metric) => reader.read(metric, birth, timestamp)));
   const { samples, values, invalid } = reader;
   // A node that has just sent a birth or a death has no better birth to give.
   const faults = [...reader.faults.values()]
     .map((fault) => fault.needsBirth && kind !== "DATA" ? { ...fault, needsBirth: false } : fault);
-  if (kind === "DATA" && reader.byAlias !== undefined && births.usedAlias?.(sender)) {
+  if (
+    kind === "DATA" && !isOvertaken && reader.byAlias !== undefined && births.usedAlias?.(sender)
+  ) {
     faults.push({ ...MISSED_BIRTH, example: reader.byAlias });
   }
   const facts = isDeath ? { faults, isDeath, isOutdated } : { faults, isWritten: true };
   const commandKeys: ValueKeys = onlyCommands ? ["metrics", "commands"] : ["commands"];
   const keys: ValueKeys = kind === "CMD" ? commandKeys : ["metrics"];
   const document = (content: RowContent, isFirst: boolean) =>
-    documentOf(payload, content, isFirst, keys, isOutdated);
+    documentOf(payload, content, isFirst, keys, mark);
   const whole = () => document({ timestamp, values, invalid, details }, true);
   if (kind === "CMD") return { docs: [], others: [whole()] };
   if (!reader.needsRows) return { ...facts, docs: [whole()] };
@@ -279,13 +287,14 @@ function documentOf(
   { timestamp, values, invalid, details }: RowContent,
   isFirst: boolean,
   keys: ValueKeys,
-  isOutdated: boolean,
+  mark: typeof OUTDATED | typeof OVERTAKEN | undefined,
 ): string {
   return jsonText({
     timestamp: timestamp && BigInt(timestamp),
     seq: payload.seq && BigInt(payload.seq),
     uuid: payload.uuid,
-    [OUTDATED]: isOutdated || undefined,
+    [OUTDATED]: mark === OUTDATED || undefined,
+    [OVERTAKEN]: mark === OVERTAKEN || undefined,
     body: isFirst ? payload.body : undefined,
     metrics: keys.includes("metrics") ? values : {},
     commands: keys.includes("commands") ? values : undefined,

@@ -21,6 +21,16 @@ import {
   SPARKPLUG_BIRTH,
   SPARKPLUG_SESSION,
 } from "../../storage/notes/table_kinds.ts";
+import {
+  afterBirth,
+  type DeviceDeath,
+  deviceDeath,
+  isOutdatedDeath,
+  isOvertakenBy,
+  type MessageOrder,
+  NO_BIRTHS,
+  type OpenBirths,
+} from "./sparkplug_deaths.ts";
 import { Declarations } from "./sparkplug_declarations.ts";
 import { readSparkplugTopic } from "./sparkplug_topic.ts";
 import { BirthWaits } from "./sparkplug_waits.ts";
@@ -28,8 +38,8 @@ import { BirthWaits } from "./sparkplug_waits.ts";
 /**
  * The internal store for Sparkplug birth messages has four kinds of entries:
  * - `birth/<topic>` holds one birth message.
- * - `session/<topic>` holds that birth's bdSeq, and whether its sender has died. It is absent if
- *   there is neither.
+ * - `session/<topic>` holds what `sparkplug_deaths.ts` needs to judge the sender's next messages, and
+ *   whether the sender has died. It is absent if there is nothing to say.
  * - `recalled/<table>` marks an SQL table as migrated: the birth messages that earlier saguin
  *   versions kept in it have been copied into this store.
  * - `waits/…` are the notes of `BirthWaits`.
@@ -57,8 +67,12 @@ interface Birth {
   bdSeq?: string;
   /** The last stored bdSeq, if a crash may have lost a later birth. */
   doubtedBdSeq?: string;
+  open: OpenBirths;
   ended?: BirthSession["ended"];
-  /** True if `bdSeq` or `ended` has changed since it was written. */
+  /** Of a device: its last data in this run, or else its birth. */
+  last?: MessageOrder;
+  death?: DeviceDeath;
+  /** True if the note of the session has changed since it was written. */
   changed?: boolean;
 }
 
@@ -107,20 +121,20 @@ export class Births {
     const stored: [offset: number, birth: Birth][] = [];
     for await (const { offset, message: { topic, payload } } of notes.records(`${BIRTH}#`)) {
       const packed = new Uint8Array(payload);
-      stored.push([offset, { topic: topic.slice(BIRTH.length), packed, saved: true }]);
+      stored.push([offset, {
+        topic: topic.slice(BIRTH.length),
+        packed,
+        saved: true,
+        open: NO_BIRTHS,
+      }]);
     }
     const sessions = new NoteStore(provider, SPARKPLUG_SESSION).sound(`${SESSION}#`);
     const byTopic = new Map(stored.map((each) => [each[1].topic, each]));
-    for await (const { topic, offset, note: { bdSeq, ended } } of sessions) {
+    for await (const { topic, offset, note } of sessions) {
       // A release that knows no sessions may have deleted or replaced the birth.
       const [bornAt, birth] = byTopic.get(topic.slice(SESSION.length)) ?? [0];
       if (birth === undefined) births.#dropped.add(topic.slice(SESSION.length));
-      else if (offset < bornAt) continue;
-      else if (offset >= waits.crashOffset) Object.assign(birth, { bdSeq, ended });
-      else {
-        birth.doubtedBdSeq = bdSeq;
-        if (ended === "missed_birth") birth.ended = ended;
-      }
+      else if (offset >= bornAt) restoreSession(birth, note, offset < waits.crashOffset);
     }
     for (const [, birth] of stored.sort(([a], [b]) => a - b)) births.#add(birth);
     return births;
@@ -131,34 +145,52 @@ export class Births {
   }
 
   /** This does not write to storage; use `writesFor` for that. */
-  remember(topic: string, packed: Uint8Array, bdSeq?: string): void {
+  remember(topic: string, packed: Uint8Array, bdSeq?: string, order?: MessageOrder): void {
     const known = this.#births.get(readSparkplugTopic(topic).sender);
+    const open = afterBirth(known?.open ?? NO_BIRTHS, bdSeq);
+    // A birth can overtake data too, so it does not show that all earlier data has arrived.
+    const last = known === undefined ? order : known.last;
     if (known?.topic === topic && Buffer.compare(known.packed, packed) === 0) {
-      known.changed ||= known.bdSeq !== bdSeq;
-      known.bdSeq = bdSeq;
-      known.doubtedBdSeq = undefined;
+      known.changed ||= known.bdSeq !== bdSeq || known.death !== undefined;
+      Object.assign(known, { bdSeq, doubtedBdSeq: undefined, open, death: undefined });
       return this.#end(known, undefined);
     }
     if (known !== undefined && known.topic !== topic) this.#dropped.add(known.topic);
     // The topic may be a slice of a larger text, which the copy does not keep in memory.
-    this.#add({ topic: structuredClone(topic), packed, saved: false, bdSeq });
+    this.#add({ topic: structuredClone(topic), packed, saved: false, bdSeq, open, last });
   }
 
   /**
    * Notes a death, which for a node is also that of its devices. A repeat gets the same answer.
-   * @returns false if the death belongs to another birth than the last, and so changes nothing
+   * @param order given only for a device, since a node writes its death when it connects
+   * @returns false if the death is outdated, and so changes nothing
    */
-  died(sender: string, bdSeq: string | undefined): boolean {
+  died(sender: string, bdSeq: string | undefined, order?: MessageOrder): boolean {
     const own = this.#births.get(sender);
-    const differs = (known?: string) =>
-      bdSeq !== undefined && known !== undefined && known !== bdSeq;
-    if (differs(own?.bdSeq)) return false;
-    // It may belong to the lost birth or be outdated, so it counts but puts no alias in doubt.
-    if (differs(own?.doubtedBdSeq)) return true;
+    if (own !== undefined) {
+      if (isOutdatedDeath(own.open, bdSeq)) return false;
+      own.open = NO_BIRTHS;
+      setDeath(own, order && deviceDeath(order, own.last));
+      // It may belong to the lost birth or be outdated, so it counts but puts no alias in doubt.
+      if (bdSeq !== undefined && (own.doubtedBdSeq ?? bdSeq) !== bdSeq) return true;
+    }
     for (const birth of [own, ...this.#devices.get(sender) ?? []]) {
       if (birth !== undefined && birth.ended === undefined) this.#end(birth, "died");
     }
     return true;
+  }
+
+  /** Notes a device's data. Returns true if the device sent it before its DDEATH. */
+  isOvertaken(sender: string, data: MessageOrder | undefined): boolean {
+    const birth = this.#births.get(sender);
+    if (birth === undefined) return false;
+    const { death } = birth;
+    birth.last = data;
+    if (death === undefined) return false;
+    const isOvertaken = data !== undefined && isOvertakenBy(death, data);
+    if (!isOvertaken) setDeath(birth, undefined);
+    else if (!death.hasGap) setDeath(birth, { ...death, hasGap: true });
+    return isOvertaken;
   }
 
   /** Notes data by alias. Returns true if the sender has died, so that a birth was missed. */
@@ -317,9 +349,26 @@ export class Births {
   }
 }
 
-function sessionOf({ bdSeq, ended }: Birth): Uint8Array | undefined {
-  if ((bdSeq ?? ended) === undefined) return undefined;
-  return new TextEncoder().encode(JSON.stringify({ bdSeq, ended } satisfies BirthSession));
+function setDeath(birth: Birth, death: DeviceDeath | undefined): void {
+  birth.changed ||= birth.death !== death;
+  birth.death = death;
+}
+
+function sessionOf({ bdSeq, open, ended, death }: Birth): Uint8Array | undefined {
+  if ((bdSeq ?? ended ?? death) === undefined) return undefined;
+  const earlier = open.length > 1 ? open.slice(0, -1) : undefined;
+  const session: BirthSession = { bdSeq, earlier, ended, death };
+  return new TextEncoder().encode(JSON.stringify(session));
+}
+
+/** @param isInDoubt true if a crash may have lost a later birth */
+function restoreSession(birth: Birth, session: BirthSession, isInDoubt: boolean): void {
+  const { bdSeq, earlier = NO_BIRTHS, ended, death } = session;
+  birth.open = ended === undefined ? afterBirth(earlier, bdSeq) : NO_BIRTHS;
+  birth.death = death;
+  if (isInDoubt) birth.doubtedBdSeq = bdSeq;
+  else birth.bdSeq = bdSeq;
+  if (!isInDoubt || ended === "missed_birth") birth.ended = ended;
 }
 
 function sizeOf({ topic, packed }: Birth): number {

@@ -3,8 +3,11 @@ import type { DocumentPath } from "../../config/ingest/table.ts";
 import { valueAt } from "../../storage/tables/column_values.ts";
 import { documentOf } from "../../storage/tables/document.ts";
 
-/** This key is true in the document of an NDEATH whose bdSeq differs from the last birth's. */
+/** This key is true in the document of an NDEATH whose connection a later birth has replaced. */
 export const OUTDATED = "outdated";
+
+/** This key is true in the document of data that was sent before a DDEATH, and arrived after it. */
+export const OVERTAKEN = "overtaken";
 
 /** Spares most rows the search for a mark. A metric or property of that name has this text too. */
 export const mayBeHistorical = (doc: string) => doc.includes('"historical":true');
@@ -13,8 +16,15 @@ export function isHistoricalRow(doc: string): boolean {
   return mayBeHistorical(doc) && hasHistory(keyOf(doc, "details"));
 }
 
-export function isOutdatedRow(doc: string): boolean {
-  return doc.includes(`"${OUTDATED}":true`) && keyOf(doc, OUTDATED) === true;
+export const isOutdatedRow = (doc: string) => hasMark(doc, OUTDATED);
+
+/** Returns true for a row that does not show that its sender has outlived a death. */
+export function isBacklogRow(doc: string): boolean {
+  return hasMark(doc, OVERTAKEN) || isHistoricalRow(doc);
+}
+
+function hasMark(doc: string, key: string): boolean {
+  return doc.includes(`"${key}":true`) && keyOf(doc, key) === true;
 }
 
 /** An entry of `details`, or of the members of a template there. */

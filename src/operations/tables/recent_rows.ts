@@ -1,7 +1,11 @@
 /** Reads the rows that a topic or a Sparkplug sender got last, for the list of devices. */
 import type { Column } from "../../config/ingest/table.ts";
 import { type SparkplugSender, sparkplugSender } from "../../ingest/facts/sender.ts";
-import { isHistoricalRow, isOutdatedRow } from "../../ingest/payloads/sparkplug_marks.ts";
+import {
+  isBacklogRow,
+  isHistoricalRow,
+  isOutdatedRow,
+} from "../../ingest/payloads/sparkplug_marks.ts";
 import type { IngestQuery, IngestStore } from "../../storage/ingest.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
@@ -96,7 +100,7 @@ export class RecentReader {
         this.#known.getOrInsertComputed(each, (topic) => this.#deaths(topic))
       ),
     );
-    const live = data.filter(({ doc }) => !isHistoricalRow(doc));
+    const live = data.filter(({ doc }) => !isBacklogRow(doc));
     const heardId = Math.max(birth[0]?.id ?? 0, ...live.map(({ id }) => id));
     const [death] = deaths.flat().filter(({ id }) => id > heardId).sort((a, b) => a.id - b.id);
     return {

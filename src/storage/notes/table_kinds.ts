@@ -115,11 +115,19 @@ export const SPARKPLUG_BIRTH = noteKind({
   effect: "the device's aliases are unknown until its next birth",
 });
 
-/** The bdSeq of a birth, and whether its sender has died, or has then sent data by alias. */
+/**
+ * The bdSeq of a birth, and of the earlier ones since the last NDEATH. Whether its sender has died, or
+ * has then sent data by alias. The time and the seq of a DDEATH that nothing has ended.
+ */
 export const SPARKPLUG_SESSION = noteKind({
   store: BIRTHS,
   topics: /^session\//,
-  shape: fields({}, { bdSeq: text, ended: oneOf("died", "missed_birth") }),
+  shape: fields({}, {
+    bdSeq: text,
+    earlier: listOf(text),
+    ended: oneOf("died", "missed_birth"),
+    death: fields({ at: figure, seq: figure, lastAt: figure, hasGap: flag }),
+  }),
   effect: "the device counts as alive, and its next death counts whatever its bdSeq",
 });
 
@@ -183,6 +191,7 @@ export const ALERT_DEVICE = noteKind({
     setTime: figure,
     reset: fields({ to: figure, heardAt: figure }),
     resentUpTo: figure,
+    isDead: flag,
     birthId: text,
     returnsTo: reading,
     changedAtOrigin: figure,

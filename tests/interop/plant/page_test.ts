@@ -85,6 +85,7 @@ Deno.test("the page shows a plant's tags and senders as what they are", async (t
   });
 
   await site.publish(
+    [topic("NBIRTH", "line"), sparkplug(now, bdSeq(0))],
     [topic("NBIRTH", "line"), sparkplug(now, bdSeq(1))],
     [topic("DBIRTH"), sparkplug(now, ...declared(200, 5))],
     [topic("DDATA"), sparkplug(now + 1, { alias: 1, int: 221 })],

@@ -171,7 +171,10 @@ export const SAMPLES: readonly Sample[] = [
     ["speed", "1", 10],
     ["motor", null, 19, ["Motor", [["rpm", null, 3]], []]],
   ]),
-  samples(table.SPARKPLUG_SESSION, "session/spBv1.0/g/NBIRTH/n", { bdSeq: "3" }, { ended: "died" }),
+  samples(table.SPARKPLUG_SESSION, "session/spBv1.0/g/NBIRTH/n", { bdSeq: "3", earlier: ["2"] }, {
+    ended: "died",
+    death: { at: 1, seq: 2, lastAt: 0, hasGap: true },
+  }),
   samples(table.BIRTHS_RECALLED, "recalled/plant", true),
   samples(table.BIRTH_WAITS, "waits/allowed", true),
   samples(table.ALERT_CHANGE, "change/7", alert, {
