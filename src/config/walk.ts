@@ -7,7 +7,7 @@ import { errorText } from "../platform/log/log.ts";
 import type { DocumentNode, ListNode, MapEntry, MapNode, ScalarNode } from "./yaml/document.ts";
 import { readDocument } from "./yaml/document.ts";
 import { HIDDEN, keyAlone } from "./values/pairs.ts";
-import { TELLING_LENGTH } from "../platform/text/secret_values.ts";
+import { LoggedSecrets } from "./logged_secrets.ts";
 import { holdsSecret, looksLikePath, onlyHost } from "./secrets.ts";
 import { at, type Findings, type Place } from "./yaml/finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./values/kinds.ts";
@@ -46,28 +46,13 @@ const REFUSED: ReadonlyMap<string, string> = new Map(
   REFUSED_KEYS.map(({ path, says }) => [path, says]),
 );
 
-/** The keys whose values the log names. Queries need the name of a table, so that is left out. */
-const LOGGED = /^(broker\.id$|channels\.|bridges\.|ingest\.|alerts\.)(?!.*\.table$)/;
-
-/** The kinds of value in which a secret can stand. `pairs` hide their values themselves. */
-const FREE_TEXTS: readonly string[] = ["text", "texts", "filter"];
-
-/** Returns all that the file says itself, without what its variables give. */
-function spelledOut(node: DocumentNode): string[] {
-  if (node.form === "list") return node.items.flatMap(spelledOut);
-  if (node.form === "map") {
-    return node.entries.flatMap(({ key, value }) => [key, ...spelledOut(value)]);
-  }
-  return node.form === "scalar" ? [node.template ?? node.text] : [];
-}
-
 export function walk(root: MapNode, findings: Findings, options: LoadOptions): Settings {
   const settings = new Settings("", {
     ...root.place,
     line: Math.min(root.place.line, 1),
     column: 1,
   });
-  const walker = new Walker(settings, findings, options, root);
+  const walker = new Walker(settings, findings, options, new LoggedSecrets(root, settings.secrets));
   walker.fill(settings, SCHEMA_ROOT, root.entries);
   walker.finish();
   return settings;
@@ -80,13 +65,12 @@ class Walker {
     readonly key: Key;
     readonly path: string;
   }[] = [];
-  #spelled: string | undefined;
 
   constructor(
     private readonly root: Settings,
     private readonly findings: Findings,
     private readonly options: LoadOptions,
-    private readonly document: MapNode,
+    private readonly secrets: LoggedSecrets,
   ) {}
 
   fill(block: Block, schema: SchemaNode, entries: readonly MapEntry[]): void {
@@ -173,7 +157,7 @@ class Walker {
       return;
     }
     const written = key.kind.of === "path" ? pathOf(key.kind, node) : node.text;
-    this.#noteSecrets(key, node);
+    this.secrets.note(key, node);
     const quoted = node.supplied ? key.kind.of === "mode" : node.quoted;
     // Messages print paths, so a password that is mistaken for the path of a file would be printed.
     const reading =
@@ -194,24 +178,6 @@ class Walker {
     // Later checks parse the text of other kinds again, such as the text of an address.
     const text = key.kind.of === "text" ? safe : written;
     this.#set(block, name, key, path, place, text, reading.value, true);
-  }
-
-  /**
-   * A password is left out, since nothing shows it, and so is a text that the file also spells out.
-   * Hiding those would change the lines that have the same word for another reason.
-   */
-  #noteSecrets(key: Key, { text, template, secrets = new Map() }: ScalarNode): void {
-    if (!FREE_TEXTS.includes(key.kind.of) || !LOGGED.test(key.path)) return;
-    const { shown = (whole: string) => whole } = key;
-    for (const [value, reference] of secrets) {
-      if (!shown(text).includes(value) || !shown(template ?? reference).includes(reference)) {
-        continue;
-      }
-      const isTelling = value.length >= TELLING_LENGTH;
-      const [hidden, as] = isTelling ? [value, reference] : [text, template && shown(template)];
-      this.#spelled ??= spelledOut(this.document).join("\n").toLowerCase();
-      if (as && !this.#spelled.includes(hidden.toLowerCase())) this.root.secrets.add(hidden, as);
-    }
   }
 
   #set(
@@ -446,7 +412,7 @@ class Walker {
       this.#wrongForm(key, node, path);
     } else if (!block.refused(name)) {
       for (const item of node.form === "list" ? node.items : [node]) {
-        if (item.form === "scalar") this.#noteSecrets(key, item);
+        if (item.form === "scalar") this.secrets.note(key, item);
       }
       this.#set(block, name, key, path, node.place, texts.join(", "), texts, true);
     }
