@@ -2,15 +2,11 @@ import { giveSameRules } from "../../auth/rights.ts";
 import {
   DiskFull,
   isAtBound,
-  sessionReader,
   type SessionRecord,
   type SessionStore,
   StorageFailure,
 } from "../../storage/contract.ts";
-import type { Offset } from "../../storage/record.ts";
-import { clientOfReader } from "../../storage/readers.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
-import { inBatches } from "../channels/append/retention.ts";
 import { ConnectOrder, type Owned, type WaitingConnect } from "./connect_order.ts";
 import type { Context } from "../context.ts";
 import { type DisconnectCause, Disconnects } from "./disconnects.ts";
@@ -22,6 +18,7 @@ import { LateWrites } from "./late_writes.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
 import { SessionRegistry } from "./registry.ts";
+import { SessionPositions } from "./session_positions.ts";
 import { UnstoredSessions } from "./unstored_sessions.ts";
 import { Replacing } from "./replacing.ts";
 import type { Session } from "../session/session.ts";
@@ -80,6 +77,7 @@ export class Sessions {
   readonly teardown: SessionTeardown;
   readonly disconnects: Disconnects;
   readonly unstored: UnstoredSessions;
+  readonly positions: SessionPositions;
   readonly #lateWrites: LateWrites;
   readonly #order = new ConnectOrder();
 
@@ -91,6 +89,7 @@ export class Sessions {
     this.registry = new SessionRegistry(context);
     this.#lateWrites = new LateWrites(context, store, this.registry);
     this.unstored = new UnstoredSessions(context, store, this.registry, deps);
+    this.positions = new SessionPositions(context, this.registry, deps);
     this.teardown = new SessionTeardown(context, store, this.registry, deps);
     this.disconnects = new Disconnects(
       context,
@@ -258,11 +257,11 @@ export class Sessions {
       request = { ...request, login: cut.withRuns(own, will, held) };
     }
     if (held !== undefined && held.durable && !request.cleanStart && right === "resume") {
-      await this.#joinStored(held);
-      const passed = this.#passedPositions(held);
+      await this.positions.loadAll(held);
+      const passed = this.positions.passed(held);
       // A bridge carries many channels and topics. A loss in one must not cost it all the others.
       if (passed.size === 0 || request.bridge) return this.#resume(held, request, expiry, settle);
-      this.#logPassed(held, passed);
+      this.positions.logPassed(held, passed);
       return this.#begin(request, expiry, held, passed, settle);
     }
     return this.#begin(request, expiry, held, undefined, settle);
@@ -473,7 +472,7 @@ export class Sessions {
     replacing: Replacing,
   ): Promise<boolean> {
     if (passed !== undefined) {
-      session.lifetime.inherited = this.#keptPositions(old, passed);
+      session.lifetime.inherited = this.positions.kept(old, passed);
       for (const channel of passed) {
         channel.passed(old, "session", channel.consumer(old)!.position, channel.store.floor());
       }
@@ -563,78 +562,6 @@ export class Sessions {
       });
       return false;
     }
-  }
-
-  // -------------------------------------------------------------------------------- append readers
-
-  async #joinStored(session: Session): Promise<void> {
-    if (session.lifetime.joined) return;
-    for (const channel of this.deps.appendChannels) await this.#loadPosition(session, channel);
-  }
-
-  /** The caller must hold the client id's lock. */
-  async #loadPosition(session: Session, channel: AppendChannel): Promise<void> {
-    if (session.lifetime.joined || channel.consumer(session) !== undefined) return;
-    const reader = sessionReader(session.clientId);
-    // A session must not wait for a provider that has nothing of it.
-    if (!channel.store.hasPosition(reader)) return;
-    const position = await channel.store.position(reader);
-    if (position !== undefined && !session.ended) channel.restore(session, position);
-  }
-
-  /**
-   * Loads the positions that retention is about to pass, of the sessions whose clients have not
-   * connected since the start.
-   * @throws StorageFailure
-   */
-  loadPositions(channel: AppendChannel, below: Offset): Promise<void> {
-    const sessions: Session[] = [];
-    for (const [reader, offset] of channel.store.readers()) {
-      if (offset >= below || offset < channel.store.floor()) continue;
-      const session = this.get(clientOfReader(reader) ?? "");
-      if (session?.lifetime.joined !== false || channel.consumer(session) !== undefined) continue;
-      if (this.deps.joins.reaches(session, channel)) sessions.push(session);
-    }
-    return inBatches(
-      sessions,
-      (session) => this.inTurn(session.clientId, () => this.#loadPosition(session, channel)),
-    );
-  }
-
-  #passedPositions(session: Session): Set<AppendChannel> {
-    const passed = new Set<AppendChannel>();
-    for (const channel of this.deps.appendChannels) {
-      const consumer = channel.consumer(session);
-      if (consumer === undefined || consumer.position >= channel.store.floor()) continue;
-      // A session that has unsubscribed is owed only what it has been sent.
-      if (!this.deps.joins.reaches(session, channel)) consumer.skipDeleted();
-      consumer.skipDeletedImports();
-      if (consumer.position < channel.store.floor()) passed.add(channel);
-    }
-    return passed;
-  }
-
-  #logPassed(session: Session, passed: ReadonlySet<AppendChannel>): void {
-    for (const channel of passed) {
-      this.context.log.warn("retention passed a stored position; the session starts anew", {
-        client: session.clientId,
-        channel: channel.name,
-        position: channel.consumer(session)?.position,
-        floor: channel.store.floor(),
-      });
-    }
-  }
-
-  #keptPositions(
-    session: Session,
-    passed: ReadonlySet<AppendChannel>,
-  ): ReadonlyMap<string, Offset> {
-    const kept = new Map<string, Offset>();
-    for (const channel of this.deps.appendChannels) {
-      const consumer = channel.consumer(session);
-      if (consumer !== undefined && !passed.has(channel)) kept.set(channel.name, consumer.position);
-    }
-    return kept;
   }
 
   /** A restored session also joins channels that were configured after the session was stored. */

@@ -61,7 +61,7 @@ export class Sweeps {
     private readonly channels: readonly Channel[],
     private readonly retained: LatestStore,
     private readonly retainedProvider: Provider,
-    private readonly sessions: Pick<Sessions, "loadPositions">,
+    private readonly sessions: Pick<Sessions, "positions">,
     /** The object that this one replaces after a reload. */
     earlier?: Sweeps,
     /** Returns true for a retained message that stays whatever its age. */
@@ -215,7 +215,7 @@ export class Sweeps {
   /** A failure does not hold retention back, because a damaged record would then fill the disk. */
   async #moveReaders(channel: AppendChannel, below: Offset): Promise<boolean> {
     await this.#guard(channel.name, async () => {
-      await this.sessions.loadPositions(channel, below);
+      await this.sessions.positions.loadBelow(channel, below);
       await channel.moveReaders(below);
     });
     return !this.#stopped;

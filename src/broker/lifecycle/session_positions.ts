@@ -1,0 +1,88 @@
+import { sessionReader } from "../../storage/contract.ts";
+import { clientOfReader } from "../../storage/readers.ts";
+import type { Offset } from "../../storage/record.ts";
+import type { AppendChannel } from "../channels/append/channel.ts";
+import { inBatches } from "../channels/append/retention.ts";
+import type { Context } from "../context.ts";
+import type { Session } from "../session/session.ts";
+import type { LifecycleDependencies } from "./dependencies.ts";
+import type { SessionRegistry } from "./registry.ts";
+
+/** Loads the positions of stored sessions in `append` channels, and finds those that retention has passed. */
+export class SessionPositions {
+  constructor(
+    private readonly context: Context,
+    private readonly registry: SessionRegistry,
+    private readonly deps: LifecycleDependencies,
+  ) {}
+
+  async loadAll(session: Session): Promise<void> {
+    if (session.lifetime.joined) return;
+    for (const channel of this.deps.appendChannels) await this.#load(session, channel);
+  }
+
+  /** The caller must hold the client id's lock. */
+  async #load(session: Session, channel: AppendChannel): Promise<void> {
+    if (session.lifetime.joined || channel.consumer(session) !== undefined) return;
+    const reader = sessionReader(session.clientId);
+    // A session must not wait for a provider that has nothing of it.
+    if (!channel.store.hasPosition(reader)) return;
+    const position = await channel.store.position(reader);
+    if (position !== undefined && !session.ended) channel.restore(session, position);
+  }
+
+  /**
+   * Loads the positions that retention is about to pass, of the sessions whose clients have not
+   * connected since the start.
+   * @throws StorageFailure
+   */
+  loadBelow(channel: AppendChannel, below: Offset): Promise<void> {
+    const sessions: Session[] = [];
+    for (const [reader, offset] of channel.store.readers()) {
+      if (offset >= below || offset < channel.store.floor()) continue;
+      const session = this.registry.get(clientOfReader(reader) ?? "");
+      if (session?.lifetime.joined !== false || channel.consumer(session) !== undefined) continue;
+      if (this.deps.joins.reaches(session, channel)) sessions.push(session);
+    }
+    return inBatches(
+      sessions,
+      (session) => this.registry.inTurn(session.clientId, () => this.#load(session, channel)),
+    );
+  }
+
+  passed(session: Session): Set<AppendChannel> {
+    const passed = new Set<AppendChannel>();
+    for (const channel of this.deps.appendChannels) {
+      const consumer = channel.consumer(session);
+      if (consumer === undefined || consumer.position >= channel.store.floor()) continue;
+      // A session that has unsubscribed is owed only what it has been sent.
+      if (!this.deps.joins.reaches(session, channel)) consumer.skipDeleted();
+      consumer.skipDeletedImports();
+      if (consumer.position < channel.store.floor()) passed.add(channel);
+    }
+    return passed;
+  }
+
+  logPassed(session: Session, passed: ReadonlySet<AppendChannel>): void {
+    for (const channel of passed) {
+      this.context.log.warn("retention passed a stored position; the session starts anew", {
+        client: session.clientId,
+        channel: channel.name,
+        position: channel.consumer(session)?.position,
+        floor: channel.store.floor(),
+      });
+    }
+  }
+
+  kept(
+    session: Session,
+    passed: ReadonlySet<AppendChannel>,
+  ): ReadonlyMap<string, Offset> {
+    const kept = new Map<string, Offset>();
+    for (const channel of this.deps.appendChannels) {
+      const consumer = channel.consumer(session);
+      if (consumer !== undefined && !passed.has(channel)) kept.set(channel.name, consumer.position);
+    }
+    return kept;
+  }
+}
