@@ -74,6 +74,17 @@ export function isAtBound(error: unknown): boolean {
   return error instanceof StorageFailure && error.kind === "full" && !(error instanceof DiskFull);
 }
 
+/** Resolves to undefined if the write succeeds. The provider logs and counts a failure. */
+export async function failureOfWrite(write: Promise<unknown>): Promise<StorageFailure | undefined> {
+  try {
+    await write;
+    return undefined;
+  } catch (error) {
+    if (error instanceof StorageFailure) return error;
+    throw error;
+  }
+}
+
 /** The database can never accept this write, because of a text or key. Other writes still work. */
 export class Unstorable extends StorageFailure {}
 

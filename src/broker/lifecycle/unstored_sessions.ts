@@ -1,6 +1,6 @@
 import { retryLater } from "../../platform/async/retry.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import { type SessionStore, StorageFailure } from "../../storage/contract.ts";
+import { failureOfWrite, type SessionStore, type StorageFailure } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
 import { sessionRecord } from "../session/session_record.ts";
@@ -103,7 +103,9 @@ export class UnstoredSessions {
     if (!hasUnstoredWill(session)) return undefined;
     const record = { ...sessionRecord(session), subscriptions: [] };
     const cursor = this.deps.broadcastLog.end;
-    const failure = await failureOf(this.sessions.begin(record, cursor, "connected", [], "free"));
+    const failure = await failureOfWrite(
+      this.sessions.begin(record, cursor, "connected", [], "free"),
+    );
     if (failure !== undefined) return failure;
     session.lifetime.willStored = true;
     this.#wills.delete(session);
@@ -117,7 +119,7 @@ export class UnstoredSessions {
    */
   async store(session: Session): Promise<StorageFailure | undefined> {
     if (!session.awaitsRoom) return undefined;
-    const failure = await failureOf(this.#write(session));
+    const failure = await failureOfWrite(this.#write(session));
     if (failure !== undefined) return failure;
     this.#waiting.delete(session);
     if (this.#waiting.size === 0) this.context.log.info("all durable sessions are stored again");
@@ -171,14 +173,4 @@ export class UnstoredSessions {
 
 function hasUnstoredWill({ link, will, lifetime }: Session): boolean {
   return link !== undefined && will.armed !== undefined && !lifetime.willStored;
-}
-
-async function failureOf(write: Promise<void>): Promise<StorageFailure | undefined> {
-  try {
-    await write;
-    return undefined;
-  } catch (error) {
-    if (error instanceof StorageFailure) return error;
-    throw error;
-  }
 }

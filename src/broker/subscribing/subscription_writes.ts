@@ -1,4 +1,5 @@
 import {
+  failureOfWrite,
   type GroupImage,
   sessionReader,
   type SessionStore,
@@ -145,7 +146,7 @@ export class SubscriptionWrites {
     if (flushes === undefined || !session.lifetime.stored || filters.length === 0) return true;
     // A start deletes a group that this leaves without a member.
     const written = this.#writeAhead(session, removalOf(session, filters, []));
-    return succeeds(written.then(() => flushes.of(session)));
+    return failureOfWrite(written.then(() => flushes.of(session))).then((failure) => !failure);
   }
 
   /**
@@ -159,7 +160,8 @@ export class SubscriptionWrites {
     end: readonly string[],
   ): Promise<boolean> | true {
     if (!session.lifetime.stored || filters.length === 0) return true;
-    return succeeds(this.#write(session, removalOf(session, filters, end)));
+    const written = this.#write(session, removalOf(session, filters, end));
+    return failureOfWrite(written).then((failure) => !failure);
   }
 
   async #writeAhead(session: Session, change: SubscriptionChange): Promise<void> {
@@ -210,7 +212,7 @@ export class SubscriptionWrites {
     const { clientId, subscriptions } = session;
     const end = this.shares.missing(filters.filter(isShared)).map(({ name }) => name);
     this.shares.deletions += end.length;
-    await succeeds(this.store.resubscribe({
+    await failureOfWrite(this.store.resubscribe({
       clientId,
       put: filters.flatMap((filter) => subscriptions.get(filter) ?? []),
       drop: filters.filter((filter) => !subscriptions.has(filter)),
@@ -245,17 +247,6 @@ function removalOf(
   end: readonly string[],
 ): SubscriptionChange {
   return { clientId, put: [], drop: [...new Set(filters)], found: [], end };
-}
-
-/** The provider logs and counts a failure. */
-async function succeeds(write: Promise<unknown>): Promise<boolean> {
-  try {
-    await write;
-    return true;
-  } catch (error) {
-    if (!(error instanceof StorageFailure)) throw error;
-    return false;
-  }
 }
 
 function refusalFor(error: unknown): Refusal {
