@@ -99,3 +99,18 @@ Deno.test("K19 in last, a birth outranks the death before it whatever its time i
   await server.publish(said("DBIRTH", "n/vat", 21, now - HOUR));
   assert.deepEqual(await last(), ["DBIRTH"]);
 });
+
+Deno.test("K19 in last, a device's own death outranks its data after its node has died too", async () => {
+  await using server = await Server.start({ ingest: INGEST });
+  const { now } = server;
+  const kinds = async (by: string) =>
+    (await server.answer(`ingest/edge/last?by=${by}&values=kind`)).rows.map(({ kind }) => kind);
+  await server.publish(
+    said("DDATA", "n/vat", 20, now),
+    said("DDEATH", "n/vat", undefined, now - HOUR),
+  );
+  server.time.passAtOnce(SECOND);
+  await server.publish(said("NDEATH", "n", 0, now - 2 * HOUR));
+  assert.deepEqual(await kinds("_sender"), ["DDEATH", "NDEATH"]);
+  assert.deepEqual(await kinds("node"), ["NDEATH"]);
+});

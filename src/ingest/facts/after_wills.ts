@@ -125,8 +125,10 @@ export class AfterWills implements EarlyRowWatcher {
       const will = this.#willOf(row, topic);
       if (will === undefined || row[0] > will.id!) continue;
       if (!will.isQuiet) found.set(`${will.id} ${topic}`, [topic, will]);
-      else if (row[0] < will.id! && this.#isRead(will) && this.#mayAnswer(will, topic)) {
-        found.set(will, [topic, will]);
+      // A node's later death may be no row of the series, and then the device's own still answers.
+      for (const each of [will, this.wills.ownDeath(topic)]) {
+        if (!each?.isQuiet || !this.#isInRange(each) || row[0] >= each.id!) continue;
+        if (this.#isRead(each) && this.#mayAnswer(each, topic)) found.set(each, [topic, each]);
       }
     }
     const outranked = [...found.values()].sort(([, a], [, b]) => a.id! - b.id!);
@@ -219,9 +221,10 @@ export class AfterWills implements EarlyRowWatcher {
   async #readArrivals(outranked: readonly Outranked[]): Promise<void> {
     const { to = Infinity } = this.scan;
     const afterDeaths = new Map<number, ScannedRow>();
+    const byId = new Map(outranked.map(([, will]) => [will.id, will]));
     for await (const rows of this.#arrivals(outranked)) {
       for (const row of this.shown?.(rows) ?? rows) {
-        const will = this.#willOf(row, `${row.at(-2)}`);
+        const will = byId.get(row[0]) ?? this.#willOf(row, `${row.at(-2)}`);
         if (will === undefined || row[0] < will.id! || Number(row.at(-1)) >= to) continue;
         if (will.note.kind === "death" && row[0] > will.id!) afterDeaths.set(row[0], row);
         else this.#addArrival(row, will);

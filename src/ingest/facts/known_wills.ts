@@ -121,6 +121,11 @@ export class TableWills {
     return will?.note.kind === "death" ? will.receivedAt : undefined;
   }
 
+  /** Returns the last Sparkplug death of a topic's sender itself, whatever its node has done since. */
+  ownDeath(topic: string): KnownWill | undefined {
+    return this.#deaths.size === 0 ? undefined : this.#deaths.get(readSparkplugTopic(topic).sender);
+  }
+
   /** Returns the last Will that has ended the session of a topic's sender. */
   ofSender(topic: string): KnownWill | undefined {
     if (this.#deaths.size === 0) return this.#last.get(topic);
