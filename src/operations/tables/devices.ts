@@ -3,6 +3,7 @@
  * gone silent. A device may send only what has changed, so its last row is not enough.
  */
 import { type Column, columnsOf } from "../../config/ingest/table.ts";
+import type { TableWills } from "../../ingest/facts/known_wills.ts";
 import { sparkplugSender } from "../../ingest/facts/sender.ts";
 import type { QueryResult, TableQuery } from "../../ingest/queries/query.ts";
 import { compareGroups } from "../../ingest/queries/tally.ts";
@@ -61,6 +62,7 @@ export class DeviceList {
   readonly #notBoolean = new Set<string>();
   readonly #marks = new Map<DeviceRow, CellMarks>();
   #listed: readonly DeviceRow[] = [];
+  #willIds: ReadonlySet<number | undefined> | undefined;
   readonly #reader: RecentReader;
   readonly #began = performance.now();
   #total = 0;
@@ -73,6 +75,7 @@ export class DeviceList {
     private readonly parameters: URLSearchParams,
     private readonly now: number,
     private readonly isSparkplug: boolean,
+    private readonly wills: TableWills | undefined,
   ) {
     this.#names = ["_time", ...query.by, ...query.values];
     const columns = [...columnsOf(store.tables[query.table]), ...query.keys ?? []];
@@ -221,7 +224,7 @@ export class DeviceList {
     const place = 1 + by.length + i;
     const having = recent.filter(({ values }) => values.cell(column) !== null);
     if (having.length === 0) return;
-    const cell = having[0].values.cell(column);
+    const cell = this.#latest(having).values.cell(column);
     // A sender's last row by time may be from before its birth.
     if (bySender) row[place] = null;
     row[place] ??= typeof cell === "string" ? cell.slice(0, LONGEST_CELL) : cell;
@@ -233,6 +236,17 @@ export class DeviceList {
       booleans.delete(name);
       this.#notBoolean.add(name);
     }
+  }
+
+  /** As in `last`, the row that arrived last counts if the first of `rows` did not follow a Will. */
+  #latest(rows: readonly RecentRow[]): RecentRow {
+    const [first] = rows;
+    // The query for the last rows has found these ids.
+    const willIds = this.#willIds ??= new Set(
+      this.wills?.all.values().filter(({ note }) => note.kind === "will").map(({ id }) => id),
+    );
+    if (!rows.some(({ id }) => id >= first.id && willIds.has(id))) return first;
+    return rows.reduce((last, row) => row.id > last.id ? row : last);
   }
 
   /** A sender reports only changes, so a value that its recent rows lack may be its birth's. */

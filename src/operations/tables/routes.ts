@@ -140,7 +140,7 @@ export class TableRoutes {
     const tableQuery = ofSenders ? groupedBySender(written) : written;
     const csv = readCsvFormat(query);
     const devices = kind === "devices"
-      ? new DeviceList(store, tableQuery, query, now, isSparkplug)
+      ? new DeviceList(store, tableQuery, query, now, isSparkplug, ingest.wills?.of(name))
       : undefined;
     const { range, untimed } = await notesOnTimes(store, ingest.tables[place], tableQuery);
     const found = await ingest.queries.ask(tableQuery, () => request.progress());

@@ -127,6 +127,17 @@ inHall("many connections on one topic are siblings", async (hall) => {
   assert.deepEqual((await hall.states(39)).match(/\w+ online/g), ["d39 online"]);
 });
 
+inHall(
+  "another program's message leaves a device dead, also in the list of devices",
+  async (hall) => {
+    (await hall.boot("a")).close();
+    assert.equal(await hall.states(1), "a offline");
+    await hall.server.publish([TOPIC, { ts: hall.server.now, id: "a" }]);
+    assert.equal(await hall.states(1), "a offline");
+    assert.equal((await hall.server.answer("ingest/status/devices")).rows[0].state, "offline");
+  },
+);
+
 const FULL: ServerOptions = {
   providerKeys: "max_bytes: 1MiB",
   limits: "max_message_size: 64KiB",
