@@ -74,12 +74,63 @@ Deno.test("the manual's tables have a row for each tag, and no value of bad qual
       seq: 1,
       vals: [{ id: "T", qc: 3, ts, val: 21.5 }, { id: "P", qc: 0, ts, val: 0 }],
     }, "id, ts, val FROM siemens"],
+    ["ie/d/j/simatic/v1/pnhs1/dp/r", {
+      seq: 1,
+      records: [{ rseq: 1, ts, vals: [{ id: "T", qc: 3, val: 21.5 }, { id: "P", qc: 0, val: 0 }] }],
+    }, "id, ts, val FROM siemens WHERE _topic LIKE '%pnhs1%'"],
   ];
   for (const [topic, payload, query] of cases) {
     await published(plc, topic, JSON.stringify(payload));
     const rows = select(broker, `SELECT ${query} ORDER BY _id`);
     assert.deepEqual(rows, [["T", t, 21.5], ["P", t, null]], topic);
   }
+});
+
+Deno.test("the manual's table has each record of a Siemens time series once, at its own time", async () => {
+  await using broker = await BrokerProcess.start(manualText("plant"));
+  using plc = await WireClient.connected(broker.port);
+  const t = Date.now();
+  const records = [0, 1, 2].map((rseq) => (
+    { rseq, ts: new Date(t + rseq).toISOString(), vals: [{ id: "101", qc: 3, val: 20 + rseq }] }
+  ));
+  for (const seq of [1, 1]) {
+    const topic = "ie/d/j/simatic/v1/pnhs1/dp/r/line/default";
+    await published(plc, topic, JSON.stringify({ seq, records }));
+  }
+  const rows = select(broker, "SELECT ts, val FROM siemens ORDER BY _id");
+  assert.deepEqual(rows, [[t, 20], [t + 1, 21], [t + 2, 22]]);
+});
+
+Deno.test("the manual's rules tell of a lost or empty robot of VDA 5050 version 3", async () => {
+  await using broker = await BrokerProcess.start(manualText("plant"));
+  const message = (ageMs: number, body: object) => {
+    const timestamp = new Date(Date.now() - ageMs).toISOString();
+    return JSON.stringify({ timestamp, version: "3.0.0", ...body });
+  };
+  const expected: Record<string, string[]> = {};
+  const expectAlerts = () =>
+    until(JSON.stringify(expected), () => isDeepStrictEqual(told(broker), expected), undefined, 25);
+  for (const robot of ["vda5050/v3/acme/tug", "uagv/v3/acme/lift"]) {
+    const topic = `${robot}/connection`;
+    const online = () => message(0, { connectionState: "ONLINE" });
+    {
+      const payload = message(60_000, { connectionState: "CONNECTION_BROKEN" });
+      const will = { topic, payload, retain: true };
+      using client = await WireClient.connected(broker.port, { clientId: robot, will });
+      await published(client, topic, online(), { retain: true });
+      const powerSupply = { stateOfCharge: 9.5, charging: false };
+      await published(client, `${robot}/state`, message(0, { driving: true, powerSupply }));
+    }
+    expected[`robot_battery/${robot}/state`] = ["firing"];
+    expected[`robot_lost/${topic}`] = ["firing"];
+    await expectAlerts();
+    using client = await WireClient.connected(broker.port, { clientId: robot });
+    await published(client, topic, online(), { retain: true });
+    expected[`robot_lost/${topic}`].push("resolved");
+    await expectAlerts();
+  }
+  const rows = select(broker, "SELECT robot, charge, driving FROM robots ORDER BY _id");
+  assert.deepEqual(rows, [["tug", 9.5, 1], ["lift", 9.5, 1]]);
 });
 
 Deno.test("the manual's rules watch every tag of a topic, or one tag alone", async () => {
@@ -103,8 +154,7 @@ Deno.test("the manual's rules watch every tag of a topic, or one tag alone", asy
 
 Deno.test("the manual's mosquitto keeps births through an outage, and passes on Wills and requests", async () => {
   await using broker = await BrokerProcess.start(manualText("plant", ({ ingest: { routes } }) => {
-    delete routes.find(({ table }: { table: string }) => table === "vehicle_links").columns
-      .timestamp;
+    for (const { table, columns } of routes) if (table.endsWith("_links")) delete columns.timestamp;
   }));
   using link = new BadLink(broker);
   link.open = false;
@@ -119,6 +169,7 @@ Deno.test("the manual's mosquitto keeps births through an outage, and passes on 
   const now = Date.now();
   const topic = (kind: string, rest = "line/oven") => `spBv1.0/dairy/${kind}/${rest}`;
   const connection = "uagv/v2/acme/tug/connection";
+  const ofRobot = "vda5050/v3/acme/lift/connection";
   const state = (connectionState: string, at: number) =>
     JSON.stringify({ timestamp: new Date(at).toISOString(), connectionState });
   const expectAlerts = (expected: object) =>
@@ -133,6 +184,11 @@ Deno.test("the manual's mosquitto keeps births through an outage, and passes on 
       clientId: "tug",
       will: { topic: connection, payload: state("CONNECTIONBROKEN", now - 1_000), retain: true },
     });
+    using robot = await WireClient.connected(port, {
+      clientId: "lift",
+      will: { topic: ofRobot, payload: state("CONNECTION_BROKEN", now - 1_000), retain: true },
+    });
+    await published(robot, ofRobot, state("ONLINE", now), { retain: true });
     await published(vehicle, connection, state("ONLINE", now), { retain: true });
     const temperature = { name: "Oven/Temperature", alias: 7, type: INT32, int: 20 };
     await node.publish({ topic: topic("NBIRTH", "line"), payload: sparkplug(now) });
@@ -154,5 +210,6 @@ Deno.test("the manual's mosquitto keeps births through an outage, and passes on 
     ...hot,
     [`node_dead/${topic("NDEATH", "line")}`]: ["firing"],
     [`vehicle_lost/${connection}`]: ["firing"],
+    [`robot_lost/${ofRobot}`]: ["firing"],
   });
 });
