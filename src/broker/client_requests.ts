@@ -58,8 +58,6 @@ export class ClientRequests {
 
   /** Called when the listener has completed a claim. */
   connected(session: Session): void {
-    const { clientId, link, lifetime: { login }, will: { armed } } = session;
-    if (armed && link) this.parts.wills.replaced.add(clientId, armed, login, link);
     this.parts.withdrawals.connected(session);
   }
 

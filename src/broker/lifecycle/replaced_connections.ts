@@ -3,10 +3,11 @@
  * the end of that connection much later, and its Will then says nothing of the device.
  *
  * A connection is replaced once a newer one of the same user, with a Will on the same topic, publishes
- * there. Devices may share both, so a connection that is known to have a sibling is never replaced.
+ * there under a new client id. Devices may share both, so a connection that is known to have a sibling is never replaced.
  */
-import type { Login, StoredWill } from "../../storage/contract.ts";
+import type { StoredWill } from "../../storage/contract.ts";
 import type { ClientLink } from "../session/link.ts";
+import type { Session } from "../session/session.ts";
 import { placeOf } from "./cut_wills.ts";
 
 /** More connections with one user and one Will topic are taken to be siblings. It bounds the work. */
@@ -21,7 +22,11 @@ interface Connection {
   link: ClientLink | undefined;
   /** What it had sent at the last comparison. */
   bytesReceived: number;
-  /** True once a newer connection has published on the Will's topic. */
+  /** False if its client id had a session, so that it is no device under a new id. */
+  readonly hasNewId: boolean;
+  /** The client id of the last newer connection that has published on the Will's topic. */
+  follower: string | undefined;
+  /** True from that publish until the follower's own Will is due. */
   isFollowed: boolean;
   hasSibling: boolean;
 }
@@ -36,18 +41,29 @@ export class ReplacedConnections {
     return connection !== undefined && isReplaced(connection);
   }
 
-  /** @param link undefined for a connection of an earlier run */
-  add(clientId: string, will: StoredWill, login: Login | undefined, link?: ClientLink): void {
+  /** Takes a session that has just connected, or one that a start has restored. */
+  add({ clientId, link, lifetime, will: { armed: will } }: Session, hasNewId = false): void {
+    if (will === undefined) return;
     // A device runs the same program each time, so its Wills have the same flags.
-    const key = `${will.qos}${Number(will.retain)}${placeOf(will, login)}`;
+    const key = `${will.qos}${Number(will.retain)}${placeOf(will, lifetime.login)}`;
     const older = this.#alike.get(key) ?? [];
     findSiblings(older);
     const isCrowded = older.length >= MOST_COMPARED;
     // Nothing is known of the order in which the connections of an earlier run were heard.
-    const hasSibling = isCrowded || link === undefined && older.length > 0;
-    if (hasSibling) older.forEach((each) => each.hasSibling = true);
+    const areSiblings = isCrowded || link === undefined && older.length > 0;
+    if (areSiblings) older.forEach((each) => each.hasSibling = true);
     if (isCrowded) return;
-    const connection = { clientId, key, link, bytesReceived: 0, isFollowed: false, hasSibling };
+    const connection = {
+      clientId,
+      key,
+      link,
+      bytesReceived: 0,
+      hasNewId,
+      follower: undefined,
+      isFollowed: false,
+      hasSibling: areSiblings ||
+        older.some((each) => each.clientId === clientId && each.hasSibling),
+    };
     this.#alike.set(key, older.concat(connection));
     this.#byWill.set(will, connection);
   }
@@ -55,13 +71,28 @@ export class ReplacedConnections {
   /** Notes a publish of a Will's connection on its topic. Returns the client ids that it replaces. */
   published(will: StoredWill): readonly string[] {
     const connection = this.#byWill.get(will);
-    const alike = connection && this.#alike.get(connection.key)!;
-    if (alike === undefined || alike[0] === connection) return [];
-    const followed = alike.slice(0, alike.indexOf(connection!)).filter((each) => !each.isFollowed);
-    if (followed.length === 0) return [];
-    findSiblings(alike);
-    for (const each of followed) each.isFollowed = true;
-    return followed.filter(isReplaced).map(({ clientId }) => clientId);
+    if (connection === undefined) return [];
+    const { clientId, hasNewId, key } = connection;
+    const followed = this.#olderThan(connection)
+      .filter(({ isFollowed, follower }) => !isFollowed && (hasNewId || follower === clientId));
+    if (followed.length > 0) findSiblings(this.#alike.get(key)!);
+    for (const each of followed) Object.assign(each, { follower: clientId, isFollowed: true });
+    return followed.filter(isReplaced).map((each) => each.clientId);
+  }
+
+  /**
+   * Call it when a Will is due. If its device is dead, the Wills of its earlier connections count again.
+   * As ordinary messages they would be signs of life, and take this Will's place in a `latest` channel.
+   */
+  due(will: StoredWill): void {
+    const connection = this.#byWill.get(will);
+    if (connection === undefined || isReplaced(connection)) return;
+    for (const each of this.#olderThan(connection)) each.isFollowed = false;
+  }
+
+  #olderThan(connection: Connection): readonly Connection[] {
+    const alike = this.#alike.get(connection.key)!;
+    return alike.slice(0, alike.indexOf(connection));
   }
 
   /** Call it when the Will's connection ends. */
@@ -102,7 +133,7 @@ function findSiblings(alike: readonly Connection[]): void {
   for (const connection of alike) {
     const bytes = connection.link?.traffic?.().bytesReceived ?? connection.bytesReceived;
     const isHeard = bytes > connection.bytesReceived;
-    const hasNewer = connection.isFollowed || connection !== alike.at(-1);
+    const hasNewer = connection.follower !== undefined || connection !== alike.at(-1);
     connection.bytesReceived = bytes;
     connection.hasSibling ||= isAnOlderOneHeard || isHeard && hasNewer;
     isAnOlderOneHeard ||= isHeard;

@@ -130,7 +130,7 @@ export class Restoration {
     session.lifetime.expiry = this.sessions.grantedExpiry(record.expiry);
     session.lifetime.awaySince = record.awaySince;
     this.deps.wills.arm(session, record.will, record.willDue);
-    if (record.will) this.deps.wills.replaced.add(record.clientId, record.will, record.login);
+    this.deps.wills.replaced.add(session);
     session.outbox.window.receiveMaximum = record.window;
     session.lifetime.joined = false;
     session.lifetime.stored = true;

@@ -352,6 +352,7 @@ export class Sessions {
         if (session.lifetime.lackedRoom) fallBackOnMemory(session);
         this.#rejoin(session);
         resume(session, link, this.context);
+        this.deps.wills.replaced.add(session);
         if (!stored) this.#lateWrites.storeLater(session, link);
         settle({ sessionPresent: true });
       },
@@ -440,6 +441,7 @@ export class Sessions {
         }
         noteConnection(session, request, link);
         session.outbox.attach(link);
+        this.deps.wills.replaced.add(session, old === undefined);
         settle({ sessionPresent: false });
       },
       abandon: () => {

@@ -121,6 +121,7 @@ export class Wills {
     const { armed: will } = state;
     this.#disarm(session);
     if (will === undefined) return state.firing ?? Promise.resolve();
+    this.replaced.due(will);
     const firing = this.fire(clientId, will, cause, session.lifetime.login).then(() => {
       if (state.firing === firing) state.firing = undefined;
       const retried = this.retries.done(clientId);

@@ -120,6 +120,47 @@ inHall("two connections that a restart cut off are two devices", async (hall) =>
   assert.equal(await hall.states(1), "a offline, b online");
 });
 
+inHall("a late Will is no sign of life once its device has died", async (hall) => {
+  const [first, second] = [await hall.boot("a"), await hall.boot("a")];
+  const firing = async () =>
+    (await hall.server.answer("alerts")).alerts.filter(({ rule }) => rule === "quiet").length;
+  second.close();
+  await until("the silence", async () => {
+    await hall.server.time.pass(20 * SECOND);
+    return await firing() === 1;
+  });
+  first.close();
+  await until(
+    "the late Will",
+    async () => (await hall.server.answer("ingest/status")).rows.length === 4,
+  );
+  assert.equal(await firing(), 1);
+}, { more: "alerts: {rules: {quiet: {table: status, silent_for: 1m}}}" });
+
+inHall(
+  "a device that keeps its new client id still replaces its first connection",
+  async (hall) => {
+    const first = await hall.boot("a");
+    await hall.boot("a");
+    await hall.boot("a", {}, { clientId: "random-2" });
+    first.close();
+    assert.equal(await hall.states(2), "a online");
+  },
+);
+
+inHall("a client id that has a session replaces no other, also after a restart", async (hall) => {
+  const sleeper = { clientId: "sleeper", cleanStart: false, properties: { sessionExpiry: 3_600 } };
+  await left(await hall.boot("s", {}, sleeper));
+  const a = await hall.boot("a");
+  await left(await hall.boot("s", {}, sleeper));
+  a.close();
+  assert.equal(await hall.states(1), "a offline, s online");
+  await hall.boot("b");
+  await hall.server.restart();
+  await hall.boot("s", {}, sleeper);
+  assert.equal(await hall.states(2), "a offline, b offline, s online");
+});
+
 inHall("many connections on one topic are siblings", async (hall) => {
   const clients = [];
   for (let n = 0; n < 40; n++) clients.push(await hall.boot(`d${n}`));
