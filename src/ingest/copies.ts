@@ -90,7 +90,7 @@ export class IngestedCopies implements Copies {
     const decoded = decoder && decode(decoder, this.message);
     if (decoded === undefined || decoded.isUnchanged) this.#add(table, message, false, true);
     else this.#addDecoded(table, message, decoded, decoder!.births);
-    if (route.noteWill === undefined) return;
+    if (route.noteWill === undefined || decoded?.isOvertaken) return;
     if (!decoded?.isDeath && !isWill(message)) {
       return this.#addWillWrites(route.noteMessage?.(message.topic));
     }

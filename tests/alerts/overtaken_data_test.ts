@@ -110,3 +110,35 @@ Deno.test("K20 overtaken data is judged by rules on its values, and shows no mis
   assert.deepEqual((await server.answer("ingest/edge/misfits")).misfits, []);
   assert.deepEqual(await told(server), ["oven: dead firing", "oven: hot firing"]);
 });
+
+Deno.test("K20 the messages of a node's other devices show whether data is missing", async () => {
+  await using server = await start();
+  const at = server.now - HOUR;
+  for (const [node, lastSeq] of [["whole", 4], ["gap", 3]] as const) {
+    const other = (seq: number) => sent("other", at, ["DDATA", -20, seq]);
+    const own = (...step: Step) => sent(node, at, step);
+    await server.publish(
+      ["spBv1.0/g/NBIRTH/n", fields({ 1: at - HOUR, 3: 0 })],
+      own(...BIRTH),
+      own("DDATA", -30, 2),
+      ...[3, lastSeq].map(other),
+      own("DDEATH", 0, 5),
+      own("DDATA", -10, 6),
+    );
+  }
+  assert.deepEqual(await told(server), [
+    "whole: dead firing",
+    "whole: dead resolved",
+    "gap: dead firing",
+  ]);
+});
+
+Deno.test("K20 a DDEATH stays the last row after overtaken data and its node's death", async () => {
+  await using server = await start();
+  const steps: Step[] = [["DBIRTH", 60, 1], BIRTH, ["DDEATH", 0, 3], ["DDATA", -1, 2]];
+  await server.publish(...steps.map((step) => sent("oven", server.now - HOUR, step)));
+  server.time.passAtOnce(SECOND);
+  await server.publish(["spBv1.0/g/NDEATH/n", new Uint8Array()]);
+  const { rows } = await server.answer("ingest/edge/last?by=device&device=oven&values=kind");
+  assert.equal(rows[0].kind, "DDEATH");
+});

@@ -40,6 +40,8 @@ export interface Decoded {
   readonly isDeath?: boolean;
   /** True for the NDEATH of a connection that a later birth has replaced. */
   readonly isOutdated?: boolean;
+  /** True for Sparkplug data that was sent before a DDEATH, and has arrived after it. */
+  readonly isOvertaken?: boolean;
 }
 
 export class TooManyRows extends RangeError {

@@ -75,7 +75,7 @@ const NO_MEMBERS = serialised({});
 /** A caller that only looks at samples need not follow deaths. */
 type KnownBirths =
   & Pick<Births, "remember" | "of">
-  & Partial<Pick<Births, "died" | "isOvertaken" | "usedAlias">>;
+  & Partial<Pick<Births, "runOf" | "died" | "isOvertaken" | "usedAlias">>;
 
 type ValueKeys = readonly ("metrics" | "commands")[];
 
@@ -110,8 +110,9 @@ export function decodeSparkplug(
   }
   // A device has no bdSeq, so a metric of that name is one of its own.
   const bdSeq = (birth?: Declarations) => sender === node ? bdSeqOf(metrics, birth) : undefined;
+  const run = seq === undefined || kind === "CMD" ? undefined : births.runOf?.(node, Number(seq));
   const hasOrder = sender !== node && timestamp !== undefined && seq !== undefined;
-  const order = hasOrder ? { at: Number(timestamp), seq: Number(seq) } : undefined;
+  const order = hasOrder ? { at: Number(timestamp), seq: Number(seq), run } : undefined;
   if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics), bdSeq(), order);
   const reader = new MetricReader(() => births.of(node), kind !== "CMD");
   const birth = births.of(sender);
@@ -128,7 +129,9 @@ export function decodeSparkplug(
   ) {
     faults.push({ ...MISSED_BIRTH, example: reader.byAlias });
   }
-  const facts = isDeath ? { faults, isDeath, isOutdated } : { faults, isWritten: true };
+  const facts = isDeath
+    ? { faults, isDeath, isOutdated }
+    : { faults, isWritten: true, isOvertaken };
   const commandKeys: ValueKeys = onlyCommands ? ["metrics", "commands"] : ["commands"];
   const keys: ValueKeys = kind === "CMD" ? commandKeys : ["metrics"];
   const document = (content: RowContent, isFirst: boolean) =>

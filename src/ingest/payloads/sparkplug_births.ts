@@ -23,11 +23,12 @@ import {
 } from "../../storage/notes/table_kinds.ts";
 import {
   afterBirth,
+  type ArrivedMessage,
+  continuesRun,
   type DeviceDeath,
   deviceDeath,
   isOutdatedDeath,
   isOvertakenBy,
-  type MessageOrder,
   NO_BIRTHS,
   type OpenBirths,
 } from "./sparkplug_deaths.ts";
@@ -69,8 +70,11 @@ interface Birth {
   doubtedBdSeq?: string;
   open: OpenBirths;
   ended?: BirthSession["ended"];
-  /** Of a device: its last data in this run, or else its birth. */
-  last?: MessageOrder;
+  /** Of a node: the last `seq` that it or one of its devices has sent, and the run of that message. */
+  seq?: number;
+  run?: number;
+  /** Of a device: its last data since the start, or else its birth. */
+  last?: ArrivedMessage;
   death?: DeviceDeath;
   /** True if the note of the session has changed since it was written. */
   changed?: boolean;
@@ -97,6 +101,7 @@ export class Births {
   readonly #dropped = new Set<string>();
   #bytes = 0;
   #cachedBytes = 0;
+  #runs = 0;
   readonly close = memory.add({
     name: "sparkplug_births",
     measure: (report) => report(this.#bytes + this.#cachedBytes, "broker", "sparkplug"),
@@ -144,8 +149,17 @@ export class Births {
     return this.#births.has(sender);
   }
 
+  /** Notes a message of a node or of its devices. Returns its run, if the node's birth is known. */
+  runOf(node: string, seq: number): number | undefined {
+    const birth = this.#births.get(node);
+    if (birth === undefined) return undefined;
+    if (!continuesRun(birth.seq, seq)) birth.run = ++this.#runs;
+    birth.seq = seq;
+    return birth.run;
+  }
+
   /** This does not write to storage; use `writesFor` for that. */
-  remember(topic: string, packed: Uint8Array, bdSeq?: string, order?: MessageOrder): void {
+  remember(topic: string, packed: Uint8Array, bdSeq?: string, order?: ArrivedMessage): void {
     const known = this.#births.get(readSparkplugTopic(topic).sender);
     const open = afterBirth(known?.open ?? NO_BIRTHS, bdSeq);
     // A birth can overtake data too, so it does not show that all earlier data has arrived.
@@ -165,7 +179,7 @@ export class Births {
    * @param order given only for a device, since a node writes its death when it connects
    * @returns false if the death is outdated, and so changes nothing
    */
-  died(sender: string, bdSeq: string | undefined, order?: MessageOrder): boolean {
+  died(sender: string, bdSeq: string | undefined, order?: ArrivedMessage): boolean {
     const own = this.#births.get(sender);
     if (own !== undefined) {
       if (isOutdatedDeath(own.open, bdSeq)) return false;
@@ -181,7 +195,7 @@ export class Births {
   }
 
   /** Notes a device's data. Returns true if the device sent it before its DDEATH. */
-  isOvertaken(sender: string, data: MessageOrder | undefined): boolean {
+  isOvertaken(sender: string, data: ArrivedMessage | undefined): boolean {
     const birth = this.#births.get(sender);
     if (birth === undefined) return false;
     const { death } = birth;

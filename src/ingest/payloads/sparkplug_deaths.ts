@@ -31,9 +31,19 @@ export function isOutdatedDeath<BdSeq>(open: OpenBirths<BdSeq>, bdSeq: BdSeq | u
 }
 
 /** The `timestamp` and the `seq` of a message. */
-export interface MessageOrder {
+interface MessageOrder {
   readonly at: number;
   readonly seq: number;
+}
+
+export interface ArrivedMessage extends MessageOrder {
+  /** Equal for two messages of a node if no `seq` was skipped from one to the other. */
+  readonly run: number | undefined;
+}
+
+/** Returns true if a node's message is the next after its last one, or that one again. */
+export function continuesRun(lastSeq: number | undefined, seq: number): boolean {
+  return lastSeq !== undefined && stepsBetween(lastSeq, seq) <= 1;
 }
 
 /** A DDEATH that nothing has ended yet. */
@@ -45,9 +55,13 @@ export interface DeviceDeath extends MessageOrder {
 }
 
 /** @param last the device's last data before the death, or else its birth */
-export function deviceDeath(death: MessageOrder, last: MessageOrder | undefined): DeviceDeath {
-  const hasGap = last === undefined || stepsBetween(last, death) !== 1;
-  return { ...death, lastAt: last?.at ?? 0, hasGap };
+export function deviceDeath(
+  { at, seq, run }: ArrivedMessage,
+  last: ArrivedMessage | undefined,
+): DeviceDeath {
+  if (last === undefined) return { at, seq, lastAt: 0, hasGap: true };
+  const isComplete = run === undefined ? stepsBetween(last.seq, seq) === 1 : run === last.run;
+  return { at, seq, lastAt: last.at, hasGap: !isComplete };
 }
 
 /**
@@ -55,13 +69,13 @@ export function deviceDeath(death: MessageOrder, last: MessageOrder | undefined)
  * again many times, so it decides only where the time does not fit the messages that are missing.
  */
 export function isOvertakenBy(death: DeviceDeath, data: MessageOrder): boolean {
-  const steps = stepsBetween(death, data);
+  const steps = stepsBetween(death.seq, data.seq);
   const isBehind = steps >= SEQ_RANGE / 2;
   if (data.at >= death.at) return data.at === death.at && isBehind;
   // A gap of whole rounds shows only when the death's own seq comes again.
   return isBehind || data.at >= death.lastAt && (death.hasGap || steps === 0);
 }
 
-function stepsBetween(from: MessageOrder, to: MessageOrder): number {
-  return ((to.seq - from.seq) % SEQ_RANGE + SEQ_RANGE) % SEQ_RANGE;
+function stepsBetween(from: number, to: number): number {
+  return ((to - from) % SEQ_RANGE + SEQ_RANGE) % SEQ_RANGE;
 }
