@@ -66,10 +66,7 @@ export function replayed(
     const wasSetBack = !rule.byOrigin && row.receivedAt < standing.time;
     const holds = meets(rule, row.value);
     const isResent = wasResent(noted, row.time);
-    const isUrgent = holds && !meets(rule, current.value);
-    const least = wasSetBack || previous === undefined
-      ? 0
-      : leastTime(standing, row, isResent, isUrgent);
+    const least = wasSetBack || previous === undefined ? 0 : leastTime(standing, row, isResent);
     const last = { time: least, measuredAt: standing.measuredAt };
     follow(afterReading(order, last, { ...row, at, holds, mayBeResent: isResent }));
     previous = row;

@@ -6,7 +6,7 @@
  * Times before 1975 never come here, because `readings.ts` has replaced them by the time of receipt.
  */
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
-import { RESET_MS, SMALL_FALL_MS } from "./pace.ts";
+import { RESET_MS } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
 
 /** The years in which clocks restart lie before this. */
@@ -51,13 +51,11 @@ function showsRestart(clock: DeviceClock, time: number): boolean {
 /**
  * Returns the time that a reading must have reached to be no older one.
  * @param isResent true if a bridge sends the reading again
- * @param isUrgent true if an alert would be missed without the reading
  */
 export function leastTime(
   clock: DeviceClock,
   { time, isHistorical, role }: ClockReading,
   isResent: boolean,
-  isUrgent: boolean,
 ): number {
   const isStored = isResent || isHistorical === true;
   if (!isStored && showsRestart(clock, time)) return 0;
@@ -65,9 +63,8 @@ export function leastTime(
   if (reset === undefined || role !== undefined) return clock.time;
   const isOfUnsetClock = isUnset(clock, time) && !(isStored && time - clock.time > RESET_MS);
   if (isOfUnsetClock) return clock.time;
-  // A reading of the set clock is later than any of the unset one, but may have been measured before.
-  const earliest = isResent ? reset.heardAt : isUrgent ? 0 : reset.heardAt - SMALL_FALL_MS;
-  return Math.max(setTime + 1, earliest);
+  // The set clock may be hours behind ours, so only a resend is compared with a time of receipt.
+  return Math.max(setTime + 1, isResent ? reset.heardAt : 0);
 }
 
 /**

@@ -126,7 +126,7 @@ export class TableRule {
     const isAhead = device.time > reading.time && device.time > time.wall();
     const holds = meets(this.rule, reading.value);
     const isResent = isResend(device, from);
-    const least = isAhead ? 0 : leastTime(device, reading, isResent, holds && !device.holds);
+    const least = isAhead ? 0 : leastTime(device, reading, isResent);
     if (!isAhead && least < device.time) this.#logFall(device, reading);
     const step = afterReading(
       before,
@@ -230,7 +230,7 @@ export class TableRule {
 
   #isResent(device: WatchedDevice, reading: DeviceReading, from: Provenance): boolean {
     const { time } = this.deps;
-    const least = leastTime(device, reading, isResend(device, from), true);
+    const least = leastTime(device, reading, isResend(device, from));
     if (reading.time >= least || device.time > time.wall()) return false;
     if (!from.relayed || hasNewOrigin(device, from)) return false;
     return !showsLife(device, { ...reading, at: time.running() });

@@ -72,7 +72,6 @@ for (const sender of ["device", "bridge"] as const) {
         // Stored readings of the former clock end no alert, and nor does its last one again.
         [now - 2 * HOUR, 1],
         [now - HOUR, 20],
-        [now - 30 * MINUTE, 2],
         [Y2K + 5 * HOUR, 21],
         // This one is late by the unset clock, and the next follows a second restart.
         [Y2K + 4 * HOUR, 99],
@@ -123,11 +122,12 @@ Deno.test("K1 a backlog with a restart of the clock is judged in the order of th
   assert.equal(await told(server), "firing 91, resolved 21, firing 92");
 });
 
-Deno.test("K1 a reading of the set clock raises its alert however long it has waited", async () => {
+Deno.test("K1 a reading of the set clock counts however far that clock is behind", async () => {
   await using server = await serverWith();
   const { now } = server;
   await send(server, "device", [now - HOUR, 20], [Y2K, 21], [now - 30 * MINUTE, 91]);
-  assert.equal(await told(server), "firing 91");
+  await send(server, "device", [Y2K, 92], [now - 20 * MINUTE, 22]);
+  assert.equal(await told(server), "firing 91, resolved 22");
 });
 
 Deno.test("K1 old data that a bridge resends as retained changes no alert, also after a start", async () => {
