@@ -174,6 +174,7 @@ export class BrokerProcess {
 
   /** When a start is over, for a broker whose port is no plain TCP listener. */
   ready: (port: number) => Promise<boolean> = answers;
+  #startMs = START_MS;
 
   private constructor(readonly place: Place, readonly configurationPath: string) {}
 
@@ -188,11 +189,13 @@ export class BrokerProcess {
     place = temporaryPlace(),
     command?: (directory: string) => readonly string[],
     ready = answers,
+    startMs = START_MS,
   ) {
     const path = place.directory + "/saguin.yaml";
     const broker = new BrokerProcess(place, path);
     broker.command = command?.(place.directory);
     broker.ready = ready;
+    broker.#startMs = startMs;
     broker.configure(text);
     try {
       await broker.startAgain();
@@ -243,7 +246,7 @@ export class BrokerProcess {
       await until(`the broker on port ${this.port} to answer`, () => {
         if (!this.#alive) throw new Error("the broker exited");
         return this.ready(this.port);
-      }, START_MS);
+      }, this.#startMs);
       // Its output comes another way than its answers: what it wrote before them is read too.
       for (let read = -1; read !== this.lines.length; await sleep(1)) read = this.lines.length;
     } catch (error) {
