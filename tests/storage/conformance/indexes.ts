@@ -137,6 +137,22 @@ export function indexesScript(subject: Subject): void {
     }
   });
 
+  Deno.test(`${name}: F1 a read below the floor leaves the reads beside it their own records`, async () => {
+    await using opened = await subject.open();
+    const store = opened.provider.append("events");
+    const messages = ["a", "a", "b", "c", "b"].map((topic) => message(topic, "x"));
+    await stored(opened.provider, messages, (each) => appended(store, each));
+    await store.removeMany([1]);
+    const reads = [[1, "a"], [2, "b"], [1, "#"], [2, "c"]] as const;
+    const pages = await Promise.all(
+      reads.map(([from, filter]) => store.readMatching(from, [filter], 10, 1e6)),
+    );
+    assert.deepEqual(
+      pages.map((page) => page.belowFloor ? "below the floor" : offsetsOf(page.records)),
+      ["below the floor", [3, 5], "below the floor", [4]],
+    );
+  });
+
   Deno.test(`${name}: F3 F4 values are found by filter, offset, age and expiry while they change`, async () => {
     await using opened = await subject.open();
     const random = seeded("values by index");

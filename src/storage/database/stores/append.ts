@@ -98,10 +98,11 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     );
     const all = records.leftOut === undefined ? this.unpack(records) : await this.#whole(records);
     if (all === undefined) return this.#readTogether(reads);
-    return counts.map((count, i) =>
+    // PostgreSQL learns the floor last, so even a read below it may have records in the answer.
+    return counts.map((count) => all.splice(0, count)).map((own, i) =>
       reads[i].from < floor
         ? { belowFloor: true, floor }
-        : { belowFloor: false, floor, records: all.splice(0, count), next: nexts[i] }
+        : { belowFloor: false, floor, records: own, next: nexts[i] }
     );
   }
 
