@@ -152,6 +152,5 @@ Deno.test("make run in a fresh clone starts a broker; the second time within two
   await makeRun(moved, port, offline, FIRST_START_MS);
   assert.throws(() => Deno.statSync(clone), Deno.errors.NotFound);
   Deno.removeSync(moved + "/cache", { recursive: true });
-  // This account has no cache, so each of its starts is a first one.
-  await passesAMessage(asNobody(moved + "/bin/saguin"), FIRST_START_MS);
+  await passesAMessage(asNobody(moved + "/bin/saguin"));
 });

@@ -26,14 +26,12 @@ export function asNobody(...command: string[]): string[] {
 }
 
 /** Starts `command` as a broker, and has a message outlive a kill. */
-export async function passesAMessage(command: readonly string[], startMs?: number): Promise<void> {
+export async function passesAMessage(command: readonly string[]): Promise<void> {
   const { path: directory } = new PublicFolder();
   await using broker = await BrokerProcess.start(
     (place) => configurationText(place, { channels: "log: {type: append}" }),
     { directory, port: freePort(), database: `${directory}/broker.db` },
     () => command,
-    undefined,
-    startMs,
   );
   using writer = await WireClient.connected(broker.port);
   await published(writer, "log/a", "kept");

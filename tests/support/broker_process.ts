@@ -10,6 +10,8 @@ const ROOT = new URL("../../", import.meta.url).pathname;
 
 /** How long a broker may take to open its port. CI machines are slow at the first start. */
 const START_MS = patient(30_000);
+/** A test's own command may run a copy of the source, which no cache has yet. */
+const COMMAND_START_MS = patient(120_000);
 /** How long a graceful stop may take on such a machine. */
 const STOP_MS = patient(30_000);
 
@@ -174,7 +176,6 @@ export class BrokerProcess {
 
   /** When a start is over, for a broker whose port is no plain TCP listener. */
   ready: (port: number) => Promise<boolean> = answers;
-  #startMs = START_MS;
 
   private constructor(readonly place: Place, readonly configurationPath: string) {}
 
@@ -189,13 +190,11 @@ export class BrokerProcess {
     place = temporaryPlace(),
     command?: (directory: string) => readonly string[],
     ready = answers,
-    startMs = START_MS,
   ) {
     const path = place.directory + "/saguin.yaml";
     const broker = new BrokerProcess(place, path);
     broker.command = command?.(place.directory);
     broker.ready = ready;
-    broker.#startMs = startMs;
     broker.configure(text);
     try {
       await broker.startAgain();
@@ -246,7 +245,7 @@ export class BrokerProcess {
       await until(`the broker on port ${this.port} to answer`, () => {
         if (!this.#alive) throw new Error("the broker exited");
         return this.ready(this.port);
-      }, this.#startMs);
+      }, this.command === undefined ? START_MS : COMMAND_START_MS);
       // Its output comes another way than its answers: what it wrote before them is read too.
       for (let read = -1; read !== this.lines.length; await sleep(1)) read = this.lines.length;
     } catch (error) {
