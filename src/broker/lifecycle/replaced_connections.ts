@@ -3,7 +3,8 @@
  * the end of that connection much later, and its Will then says nothing of the device.
  *
  * A connection is replaced once a newer one of the same user, with a Will on the same topic, publishes
- * there under a new client id. Devices may share both, so a connection that is known to have a sibling is never replaced.
+ * there under a new client id. Devices may share a user and a topic, so a connection that is known to
+ * have a sibling is never replaced.
  */
 import type { StoredWill } from "../../storage/contract.ts";
 import type { ClientLink } from "../session/link.ts";
