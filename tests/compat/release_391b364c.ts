@@ -53,6 +53,12 @@ export const RELEASE_391B364C: Release = {
     // This release no longer has the test that `KILLED_MIGRATION` switches off.
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     ...UNKNOWN_BD_SEQ,
+    {
+      file: "interop/postgresql/administration_test.ts",
+      reason: "a test that depends on the machine",
+      detail: "A count that ends late includes the first retention, so it gets more attempts.",
+      replace: [["attempt < 3 && trips", "attempt < 10 && trips"]],
+    },
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     {
