@@ -18,7 +18,7 @@ interface RetriedWill {
   readonly subject: string;
   /** Called when there is newer news. Returns true if the next attempt will only drop the Will. */
   overtaken(): boolean;
-  /** True if the Will's user was removed, for example. The next attempt then drops the Will. */
+  /** True if the Will's user was removed. The next attempt then drops the Will. */
   hasLostLogin(): boolean;
   /** Resolves to true if no further attempt is needed. */
   attempt(): Promise<boolean>;

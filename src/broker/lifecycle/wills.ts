@@ -1,5 +1,6 @@
 import type { AccessControl } from "../../auth/acl/access.ts";
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
+import { USER_REMOVED } from "../../auth/login.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
 import { ChannelFull, isAtBound, type Login, type StoredWill } from "../../storage/contract.ts";
 import { willCharge } from "../../storage/memory/session_charge.ts";
@@ -217,12 +218,10 @@ export class Wills {
     });
   }
 
-  /** Returns a refusal if a Will that is still armed would be withdrawn because of its login. */
+  /** Returns a refusal if the Will's user was removed. A new password leaves a due Will alone. */
   #lostLogin(clientId: string, login: Login | undefined): Refusal | undefined {
     const lapse = login && loginLapse(login, clientId, this.access);
-    return lapse && !lapse.keepsWill
-      ? { code: Reason.NotAuthorized, reason: lapse.why }
-      : undefined;
+    return lapse === USER_REMOVED ? { code: Reason.NotAuthorized, reason: lapse.why } : undefined;
   }
 
   /** Drops the Wills that wait for room, and would contradict what the owner of `will` has said. */
