@@ -1,5 +1,7 @@
 /** SQLite's work that the clock cuts into pieces, with a cut at every step. */
 import assert from "node:assert/strict";
+import { serialize } from "node:v8";
+import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
 import { checkDatabase } from "../../src/storage/check/check_database.ts";
 import { SqliteIngest } from "../../src/storage/sqlite/loop/ingest_store.ts";
 import { buildIndexes } from "../../src/storage/sqlite/tables/index_building.ts";
@@ -39,6 +41,42 @@ Deno.test("N24 N19 a rollup counts each row, whatever is written between its ste
   using database = openDatabase(house.filePath, { readOnly: true });
   await assertRollupCountsEachRow(house.provider, scanInSteps(database));
 });
+
+for (
+  const [column, keyOf, more] of [
+    ["_topic", (n) => `t/${n}`, { newestBy: ["_topic"] }],
+    ["_topic", (n) => `t/${n}`, { newestBy: ["_topic"], from: 0 }],
+    ["_received_at", (n) => n, {}],
+  ]
+) {
+  const kind = [column, ...Object.keys(more)].join(", ");
+  Deno.test(`N24 what a scan copies between threads grows no faster than its list: ${kind}`, async () => {
+    await using house = await openProvider({ ingest: [TABLE] });
+    using database = openDatabase(house.filePath);
+    database.exec(`WITH n(i) AS (SELECT 1000 UNION ALL SELECT i + 1 FROM n WHERE i < 1999)
+      INSERT INTO readings (_id, _topic, _received_at, doc)
+      SELECT i, 't/' || i, i, '{}' FROM n WHERE i % 10 > 0`);
+    const scanOf = async (count, filter?) => {
+      let bytes = 0;
+      const read = ({ scan, cursor }) => {
+        const piece = oneStep(() => readScan(database, scan, structuredClone(cursor)));
+        bytes += serialize([scan, cursor, piece]).length;
+        return Promise.resolve(piece);
+      };
+      const listed = Array.from({ length: count }, (_, n) => 1_000 + n);
+      const among = new Map([[column, [...listed, ...listed].map(keyOf)]]);
+      const scan = { ...EVERY_ROW, table: TABLE.name, time: "_received_at", columns: [], ...more };
+      const store = new SqliteIngest([TABLE], undefined, { read }, undefined);
+      const rows = await Array.fromAsync(store.scan({ ...scan, among, filter }));
+      const expected = listed.filter((n) => filter ? filter === `t/${n}` : n % 10 > 0);
+      assert.deepEqual(rows.flat().map(([id]) => id), expected);
+      return bytes;
+    };
+    const growth = await scanOf(800) / await scanOf(200);
+    assert.ok(growth < 5, `four times the keys took ${growth} times the bytes`);
+    await scanOf(200, "t/1151");
+  });
+}
 
 for (const stepMs of [1_000, 3_000]) {
   Deno.test(`N24 N12 a query whose pieces take ${stepMs} ms gives each row once`, async () => {

@@ -91,10 +91,21 @@ export class SqliteIngest implements IngestStore {
       columnsOf(configured).filter(({ name }) =>
         name === time || among.has(name) || scan.columns.includes(name)
       );
-    const read = (cursor?: ScanCursor) =>
-      this.reads.read<ScanPiece>({ op: "scanIngested", scan, cursor, ...!cursor && { columns } });
-    for (let piece = await read();;) {
-      const { cursor } = piece;
+    let piece = await this.reads.read<ScanPiece>({
+      op: "scanIngested",
+      scan,
+      cursor: undefined,
+      columns,
+    });
+    const { laterKeys = [], cursor: { plan } } = piece;
+    const withoutKeys = piece.cursor.keys === undefined
+      ? scan
+      : { ...scan, among: new Map(among).set(plan.leading[0], []) };
+    const read = (cursor: ScanCursor) =>
+      this.reads.read<ScanPiece>({ op: "scanIngested", scan: withoutKeys, cursor });
+    for (;;) {
+      const keys = piece.cursor.ended && laterKeys.shift();
+      const cursor = keys ? { ...piece.cursor, keys, ended: false } : piece.cursor;
       const next = scan.readAhead && !cursor.ended ? read(cursor) : undefined;
       // A failure is thrown below, unless the caller has stopped by then.
       next?.catch(() => {});

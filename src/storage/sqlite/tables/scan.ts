@@ -18,6 +18,7 @@ import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
 import { chosenLevels, newestByTopic, newestLevels } from "../../tables/newest_by.ts";
 import { definitionOf, jsonValueSql, placedSql } from "./column_sql.ts";
 import { storedIndexes } from "./index_list.ts";
+import { keyBatches, successorsIn } from "./scan_keys.ts";
 import { passesTopic, planOf, type ScanPlan } from "./scan_plan.ts";
 import { BETWEEN_DOCUMENTS, type RawCell } from "./scan_rows.ts";
 import { hasLongTopics, revisedPlan } from "./scan_sample.ts";
@@ -34,8 +35,8 @@ export interface ScanCursor {
   /** The SQL expression that formats one row as a JSON array. */
   readonly row: string;
   readonly raw: readonly RawCell[];
-  /** The listed topics that have a row in the scan's range, if the index can tell. */
-  readonly topics?: readonly string[];
+  /** Replaces the scan's list for the index's first column. The cursor ends after these keys. */
+  readonly keys?: readonly SqlValue[];
   /**
    * Identifies the group of index entries that the scan is reading. For an index on (site, device,
    * time), this is `[site, device]`. It is `[site]` while the scan looks for the next device, and
@@ -81,6 +82,8 @@ export interface ScanPiece {
   /** For a scan of `DOCUMENT`, each row's document after a separator. A long one is left out. */
   readonly documents: string;
   readonly cursor: ScanCursor;
+  /** Only the first piece has these. Whenever the cursor ends, the scan goes on with the next batch. */
+  readonly laterKeys?: SqlValue[][];
 }
 
 /** For each connection that has the scans' functions, the ids that its current scan leaves out. */
@@ -105,7 +108,10 @@ export function readScan(
   if (scan.filter !== undefined && !/[+#]/.test(scan.filter) && !scan.among.has("_topic")) {
     scan = { ...scan, filter: undefined, among: new Map(scan.among).set("_topic", [scan.filter]) };
   }
-  return new Walk(database, scan, from ?? firstCursor(database, scan, columns)).piece();
+  if (from !== undefined) return new Walk(database, scan, from).piece();
+  const cursor = firstCursor(database, scan, columns);
+  const [keys, ...laterKeys] = keyBatches(database, scan, cursor.plan);
+  return { ...new Walk(database, scan, { ...cursor, keys }).piece(), laterKeys };
 }
 
 /** Returns the documents of the rows that have these ids and still exist. */
@@ -151,23 +157,7 @@ function firstCursor(
     return `iif(${name} BETWEEN -${safe} AND ${safe}, ${name}, ${name}||'')`;
   });
   const row = `json_array(${["_id", quoted(scan.time), ...cells]})`;
-  return { plan, row, raw, topics: topicsWithRows(database, scan, plan), strand: [], ended: false };
-}
-
-/** One statement spares the scan several for each topic that has been silent since `from`. */
-function topicsWithRows(
-  database: DatabaseSync,
-  { table, time, from, among }: IngestScan,
-  { index, leading, along }: ScanPlan,
-): string[] | undefined {
-  const topics = among.get("_topic");
-  if (topics === undefined || from === undefined) return undefined;
-  if (`${leading}` !== "_topic" || along !== time) return undefined;
-  const sql = `SELECT key FROM json_each(?) j WHERE EXISTS (SELECT 1 FROM ${quoted(table)} t ` +
-    `INDEXED BY ${quoted(index!)} WHERE t._topic = j.value AND t.${quoted(time)} >= ?)`;
-  return cached(database, sql).all(JSON.stringify(topics), from).map(({ key }) =>
-    `${topics[Number(key)]}`
-  );
+  return { plan, row, raw, strand: [], ended: false };
 }
 
 /** Finds the newest rows by an index on the topic, if none has the levels that the scan names. */
@@ -215,7 +205,7 @@ class Walk {
   readonly #source: string;
   readonly #along: string;
   readonly #chosen: Where;
-  /** By column, what follows each value that the scan lists. The first follows undefined. */
+  /** By column, what follows each value that the scan lists. */
   readonly #successors = new Map<string, Map<SqlValue | undefined, SqlValue>>();
   #rows = "";
   #documents = "";
@@ -280,7 +270,8 @@ class Walk {
   }
 
   #following(column: string, after: SqlValue | undefined): SqlValue | undefined {
-    const listed = column === "_topic" && this.cursor.topics || this.scan.among.get(column);
+    const { strand, keys } = this.cursor;
+    const listed = strand.length === 0 && keys || this.scan.among.get(column);
     if (listed !== undefined) {
       return this.#successors.getOrInsertComputed(column, () => successorsIn(listed)).get(after);
     }
@@ -409,15 +400,6 @@ class Walk {
     const statement = cached(this.database, sql, "bigints");
     return statement.get(...values) as Record<string, SqlValue> | undefined;
   }
-}
-
-function successorsIn(listed: readonly SqlValue[]): Map<SqlValue | undefined, SqlValue> {
-  // A bigint and an equal number select the same rows, which must be read only once.
-  const plain = listed.map((each) =>
-    typeof each === "bigint" && BigInt(Number(each)) === each ? Number(each) : each
-  );
-  const values = [...new Set(plain)];
-  return new Map(values.map((value, i) => [values[i - 1], value]));
 }
 
 /**
