@@ -37,9 +37,10 @@ export class ReplacedConnections {
   /** The connections that may be those of one device, oldest first. */
   readonly #alike = new Map<string, Connection[]>();
 
-  has(will: StoredWill): boolean {
+  /** Returns the client id of the connection that has replaced this Will's, if one has. */
+  by(will: StoredWill): string | undefined {
     const connection = this.#byWill.get(will);
-    return connection !== undefined && isReplaced(connection);
+    return connection && isReplaced(connection) ? connection.follower : undefined;
   }
 
   /** Takes a session that has just connected, or one that a start has restored. */

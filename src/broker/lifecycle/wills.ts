@@ -182,7 +182,7 @@ export class Wills {
     const route = this.publisher.destinations.routes.route(will.topic);
     const place = route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`;
     const isBack = () => ![undefined, ownLink].includes(this.linkOf(clientId));
-    let isOvertaken = isBack() || this.replaced.has(will);
+    let isOvertaken = isBack() || this.replaced.by(will) !== undefined;
     const lostLogin = () => cause === "withdrawn" ? undefined : this.#lostLogin(clientId, login);
     // Storage may stay full for days. Each retry would repeat the part that is stored already.
     const isRetried = (last: Refusal) =>
@@ -265,9 +265,13 @@ export class Wills {
     const rules = access.limits(login)
       ? access.rules(will.user, clientId, login?.listener, login)
       : undefined;
+    const replacedBy = this.replaced.by(will);
     return new Promise((resolve) => {
       const answered = (_token: number, refusal: Refusal | undefined) => {
-        if (refusal === undefined) this.context.counters.willsPublished.add(cause);
+        if (refusal === undefined) {
+          this.context.counters.willsPublished.add(cause);
+          if (replacedBy !== undefined) this.#logLate(clientId, will, replacedBy);
+        }
         resolve(refusal);
       };
       const callback = {
@@ -278,8 +282,17 @@ export class Wills {
         answered,
       } as const;
       const plain = { ...request(will), dup };
-      const marked = this.replaced.has(will) ? plain : asWill(plain);
+      const marked = replacedBy === undefined ? asWill(plain) : plain;
       this.publisher.publish(marked, clientId, callback, 0, rules);
+    });
+  }
+
+  /** If the newer connection is really another device, only this line tells of the missed death. */
+  #logLate(client: string, { topic }: StoredWill, now: string): void {
+    this.context.log.info("a Will counts as late because its client is back under another id", {
+      client,
+      now,
+      topic,
     });
   }
 

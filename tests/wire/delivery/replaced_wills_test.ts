@@ -14,6 +14,7 @@ import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
 const TOPIC = "status/hall";
+const LATE = "a Will counts as late because its client is back under another id";
 const INGEST =
   "routes: [{filter: status/#, table: status, columns: {ts: TIMESTAMP, id: TEXT, state: TEXT}}]";
 
@@ -64,6 +65,11 @@ inHall("late Wills lose, and the last connection's own still counts", async (hal
   assert.equal(await hall.states(2), "a online");
   third.close();
   assert.equal(await hall.states(3), "a offline");
+  const late = hall.server.log.lines.filter(({ msg }) => msg === LATE).map(({ fields }) => fields);
+  assert.deepEqual(late.sort((a, b) => a.client.localeCompare(b.client)), [
+    { client: "random-1", now: "random-2", topic: TOPIC },
+    { client: "random-2", now: "random-3", topic: TOPIC },
+  ]);
 });
 
 inHall("a Will that a delay or a restart has held back loses", async (hall) => {
@@ -224,14 +230,18 @@ for (const [topic, news] of [["a/b/c", "a/b/c"], ["spBv1.0/g/NDEATH/n", "spBv1.0
   }
 }
 
-Deno.test("D19.17 a Will that waits for room is dropped when its user is removed", async () => {
+Deno.test("D19.17 a Will that waits for room ends with its user, but not with a password", async () => {
   await using server = new Server(FULL);
   const file = `${server.place.directory}/users`;
-  const allow = (...users: string[]) =>
-    Deno.writeTextFileSync(file, users.map((user) => `${user}:${cheapHash("pw")}\n`).join(""), {
-      mode: 0o600,
-    });
-  allow("office", "kept", "removed");
+  const allow = (users: string[], passwords = {}) =>
+    Deno.writeTextFileSync(
+      file,
+      users.map((user) => `${user}:${cheapHash(passwords[user] ?? "pw")}\n`).join(""),
+      {
+        mode: 0o600,
+      },
+    );
+  allow(["office", "kept", "removed"]);
   server.configure({ mqtt: `password_file: ${file}` });
   await server.start();
   const connect = (userName: string, will?: object) =>
@@ -246,7 +256,7 @@ Deno.test("D19.17 a Will that waits for room is dropped when its user is removed
 
   // Whoever gets the name next does not get the Will.
   for (const users of [["office", "kept"], ["office", "kept", "removed"]]) {
-    allow(...users);
+    allow(users, { kept: "new" });
     await server.reload({});
   }
   await server.reload({
