@@ -98,7 +98,7 @@ export async function lastReadings(
   const share = Math.max(ROWS_SEARCHED.ofATopic, ROWS_SEARCHED.inAll / topics.size);
   const isSilence = (i: number) => rules[i].condition.kind === "silence";
   const usualRows = (i: number) => rules[i].by ? share : ROWS_SEARCHED.ofATopic;
-  const willIds = new Set(wills?.all.values().map(({ id, note }) => note.kind === "will" && id));
+  const willIds = wills?.rowIds() ?? new Set();
   let spare = ROWS_SEARCHED.ofUploads;
   for (const { topic, time } of birthsFirst(topics, rules[0])) {
     const watched = rules.map((rule) => watchedTopic(rule, topic));

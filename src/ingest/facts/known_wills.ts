@@ -115,6 +115,13 @@ export class TableWills {
     if (this.#deaths.get(sender) === will) this.#deaths.delete(sender);
   }
 
+  /** Returns the ids that have been found for the rows of Wills. Sparkplug's deaths are left out. */
+  rowIds(): Set<number> {
+    return new Set(
+      this.all.values().flatMap(({ id, note }) => note.kind === "will" && id ? [id] : []),
+    );
+  }
+
   /** Returns when the last Sparkplug death of a topic's sender, or of its node, was received. */
   diedAt(topic: string): number | undefined {
     const will = this.ofSender(topic);

@@ -62,7 +62,7 @@ export class DeviceList {
   readonly #notBoolean = new Set<string>();
   readonly #marks = new Map<DeviceRow, CellMarks>();
   #listed: readonly DeviceRow[] = [];
-  #willIds: ReadonlySet<number | undefined> | undefined;
+  #willIds: ReadonlySet<number> | undefined;
   readonly #reader: RecentReader;
   readonly #began = performance.now();
   #total = 0;
@@ -242,9 +242,7 @@ export class DeviceList {
   #latest(rows: readonly RecentRow[]): RecentRow {
     const [first] = rows;
     // The query for the last rows has found these ids.
-    const willIds = this.#willIds ??= new Set(
-      this.wills?.all.values().filter(({ note }) => note.kind === "will").map(({ id }) => id),
-    );
+    const willIds = this.#willIds ??= this.wills?.rowIds() ?? new Set();
     if (!rows.some(({ id }) => id >= first.id && willIds.has(id))) return first;
     return rows.reduce((last, row) => row.id > last.id ? row : last);
   }
