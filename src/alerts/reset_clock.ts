@@ -6,7 +6,7 @@
  * Times before 1975 never come here, because `readings.ts` has replaced them by the time of receipt.
  */
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
-import { RESET_MS } from "./pace.ts";
+import { DELIVERY_MS, RESET_MS } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
 
 /** The years in which clocks restart lie before this. */
@@ -22,8 +22,14 @@ export interface DeviceClock {
   time: number;
   /** The time of the last counted reading that did not come from an unset clock. */
   setTime?: number;
-  /** While the clock is unset: the time of its first reading, and when its last one was received. */
-  reset?: { readonly to: number; readonly heardAt: number };
+  /** It is present while the clock is unset. */
+  reset?: {
+    /** The time of its first reading, and when that was received. */
+    readonly to: number;
+    readonly heardAt: number;
+    /** True once a later delivery has brought another. The former clock's time then bars no live reading. */
+    readonly isConfirmed?: boolean;
+  };
   /** The latest early time that was resent. At a start, its row would look like a restart of the clock. */
   resentUpTo?: number;
 }
@@ -51,20 +57,21 @@ function showsRestart(clock: DeviceClock, time: number): boolean {
 /**
  * Returns the time that a reading must have reached to be no older one.
  * @param isResent true if a bridge sends the reading again
+ * @param overtakenAt when a gateway received the last counted reading, if that was after this one
  */
 export function leastTime(
   clock: DeviceClock,
   { time, isHistorical, role }: ClockReading,
   isResent: boolean,
+  overtakenAt = 0,
 ): number {
   const isStored = isResent || isHistorical === true;
   if (!isStored && showsRestart(clock, time)) return 0;
   const { reset, setTime = 0 } = clock;
   if (reset === undefined || role !== undefined) return clock.time;
   const isOfUnsetClock = isUnset(clock, time) && !(isStored && time - clock.time > RESET_MS);
-  if (isOfUnsetClock) return clock.time;
-  // The set clock may be hours behind ours, so only a resend is compared with a time of receipt.
-  return Math.max(setTime + 1, isResent ? reset.heardAt : 0);
+  if (isOfUnsetClock || reset.isConfirmed && !isStored && time !== setTime) return clock.time;
+  return Math.max(setTime + 1, overtakenAt);
 }
 
 /**
@@ -76,7 +83,9 @@ export function advanceClock(clock: DeviceClock, reading: ClockReading, heardAt:
   clock.setTime = isOfUnsetClock ? clock.setTime ?? clock.time : reading.time;
   // The time of a Will or a birth says nothing of the clock that dates the data.
   if (isOfUnsetClock && reading.role === undefined) {
-    clock.reset = { to: clock.reset?.to ?? reading.time, heardAt };
+    const reset = clock.reset ??= { to: reading.time, heardAt };
+    const isAnother = reading.time !== reset.to && heardAt - reset.heardAt >= DELIVERY_MS.pause;
+    if (isAnother) clock.reset = { ...reset, isConfirmed: true };
   } else if (clock.reset !== undefined) clock.reset = undefined;
 }
 

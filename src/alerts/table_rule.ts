@@ -126,7 +126,7 @@ export class TableRule {
     const isAhead = device.time > reading.time && device.time > time.wall();
     const holds = meets(this.rule, reading.value);
     const isResent = isResend(device, from);
-    const least = isAhead ? 0 : leastTime(device, reading, isResent);
+    const least = isAhead ? 0 : leastTime(device, reading, isResent, overtakenAt(device, from));
     if (!isAhead && least < device.time) this.#logFall(device, reading);
     const step = afterReading(
       before,
@@ -230,7 +230,7 @@ export class TableRule {
 
   #isResent(device: WatchedDevice, reading: DeviceReading, from: Provenance): boolean {
     const { time } = this.deps;
-    const least = leastTime(device, reading, isResend(device, from));
+    const least = leastTime(device, reading, isResend(device, from), overtakenAt(device, from));
     if (reading.time >= least || device.time > time.wall()) return false;
     if (!from.relayed || hasNewOrigin(device, from)) return false;
     return !showsLife(device, { ...reading, at: time.running() });
@@ -319,9 +319,13 @@ function hasNewOrigin(device: WatchedDevice, { origin = 0 }: Provenance): boolea
 }
 
 /** A gateway's time of receipt shows an old record, unless the gateway's own clock is unset. */
-function isResend(device: WatchedDevice, { isRetainedResend, origin = 0 }: Provenance): boolean {
-  return isRetainedResend ??
-    (origin >= FIRST_SET_TIME && origin < (device.origin ?? device.setTime ?? device.time));
+function overtakenAt(device: WatchedDevice, { origin = 0 }: Provenance): number | undefined {
+  const last = device.origin ?? device.setTime ?? device.time;
+  return origin >= FIRST_SET_TIME && origin < last ? last : undefined;
+}
+
+function isResend(device: WatchedDevice, from: Provenance): boolean {
+  return from.isRetainedResend ?? overtakenAt(device, from) !== undefined;
 }
 
 function isRepeat(

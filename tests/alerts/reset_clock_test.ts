@@ -130,6 +130,32 @@ Deno.test("K1 a reading of the set clock counts however far that clock is behind
   assert.equal(await told(server), "firing 91, resolved 22");
 });
 
+Deno.test("K1 a bridge's retained reading of the set clock counts, unless it was overtaken", async () => {
+  await using server = await serverWith();
+  const local = server.now - 5 * HOUR;
+  await send(server, "bridge", [local, 20], [Y2K, 21]);
+  await send(server, "bridge", [local + MINUTE, 91, { retain: true }], [Y2K, 92]);
+  await send(server, "bridge", [local + 2 * MINUTE, 22, { retain: true }]);
+  const origin = server.now;
+  await send(server, "bridge", [Y2K, 93, { origin }]);
+  await send(server, "bridge", [local + 3 * MINUTE, 23, { retain: true, origin: origin - 1 }]);
+  assert.equal(await told(server), "firing 91, resolved 22, firing 93");
+});
+
+for (const between of [undefined, "kill"] as const) {
+  Deno.test(`K1 a clock that has run unset may be set to before its last time${between ? ", after a kill" : ""}`, async () => {
+    await using server = await serverWith();
+    const { now } = server;
+    await send(server, "device", [now, 20], [Y2K, 21]);
+    server.time.passAtOnce(MINUTE);
+    await send(server, "device", [Y2K + MINUTE, 22]);
+    if (between) await restart(server, between);
+    await send(server, "device", [now - HOUR, 91]);
+    if (between) await restart(server, between);
+    assert.equal(await told(server), "firing 91");
+  });
+}
+
 Deno.test("K1 old data that a bridge resends as retained changes no alert, also after a start", async () => {
   for (const [current, old] of [[20, 91], [91, 20]]) {
     for (const isReset of [false, true]) {

@@ -189,7 +189,7 @@ export const ALERT_DEVICE = noteKind({
     checksum: figure,
     waitHasEnded: flag,
     setTime: figure,
-    reset: fields({ to: figure, heardAt: figure }),
+    reset: fields({ to: figure, heardAt: figure }, { isConfirmed: flag }),
     resentUpTo: figure,
     isDead: flag,
     birthId: text,
