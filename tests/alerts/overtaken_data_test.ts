@@ -133,6 +133,16 @@ Deno.test("K20 the messages of a node's other devices show whether data is missi
   ]);
 });
 
+Deno.test("K20 a DDEATH that has the seq of its node's last message is no repeat of it", async () => {
+  await using server = await start();
+  const at = server.now - HOUR;
+  await server.publish(
+    ["spBv1.0/g/NBIRTH/n", fields({ 1: at - HOUR, 3: 0 })],
+    ...backlog(255, 1).map((step) => sent("oven", at, step)),
+  );
+  assert.deepEqual(await told(server), ["oven: dead firing"]);
+});
+
 Deno.test("K20 a DDEATH stays the last row after overtaken data and its node's death", async () => {
   await using server = await start();
   const steps: Step[] = [["DBIRTH", 60, 1], BIRTH, ["DDEATH", 0, 3], ["DDATA", -1, 2]];

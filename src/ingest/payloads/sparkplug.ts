@@ -110,7 +110,9 @@ export function decodeSparkplug(
   }
   // A device has no bdSeq, so a metric of that name is one of its own.
   const bdSeq = (birth?: Declarations) => sender === node ? bdSeqOf(metrics, birth) : undefined;
-  const run = seq === undefined || kind === "CMD" ? undefined : births.runOf?.(node, Number(seq));
+  const run = seq === undefined || kind === "CMD"
+    ? undefined
+    : births.runOf?.(node, Number(seq), Number(timestamp ?? 0));
   const hasOrder = sender !== node && timestamp !== undefined && seq !== undefined;
   const order = hasOrder ? { at: Number(timestamp), seq: Number(seq), run } : undefined;
   if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics), bdSeq(), order);

@@ -70,8 +70,9 @@ interface Birth {
   doubtedBdSeq?: string;
   open: OpenBirths;
   ended?: BirthSession["ended"];
-  /** Of a node: the last `seq` that it or one of its devices has sent, and the run of that message. */
+  /** Of a node: the last `seq` that it or one of its devices has sent, with that message's time and run. */
   seq?: number;
+  at?: number;
   run?: number;
   /** Of a device: its last data since the start, or else its birth. */
   last?: ArrivedMessage;
@@ -150,11 +151,12 @@ export class Births {
   }
 
   /** Notes a message of a node or of its devices. Returns its run, if the node's birth is known. */
-  runOf(node: string, seq: number): number | undefined {
+  runOf(node: string, seq: number, at: number): number | undefined {
     const birth = this.#births.get(node);
     if (birth === undefined) return undefined;
-    if (!continuesRun(birth.seq, seq)) birth.run = ++this.#runs;
+    if (!continuesRun(birth, seq, at)) birth.run = ++this.#runs;
     birth.seq = seq;
+    birth.at = at;
     return birth.run;
   }
 

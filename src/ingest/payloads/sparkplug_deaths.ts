@@ -42,8 +42,10 @@ export interface ArrivedMessage extends MessageOrder {
 }
 
 /** Returns true if a node's message is the next after its last one, or that one again. */
-export function continuesRun(lastSeq: number | undefined, seq: number): boolean {
-  return lastSeq !== undefined && stepsBetween(lastSeq, seq) <= 1;
+export function continuesRun(last: Partial<MessageOrder>, seq: number, at: number): boolean {
+  if (last.seq === undefined) return false;
+  const steps = stepsBetween(last.seq, seq);
+  return steps === 1 || steps === 0 && at === last.at;
 }
 
 /** A DDEATH that nothing has ended yet. */
