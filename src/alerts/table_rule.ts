@@ -76,13 +76,14 @@ export class TableRule {
       byOrigin || hasSparkplug || Boolean(repeatIntervalMs) && this.watch.active > 0;
   }
 
-  take(row: WatchedRow, from: Provenance): void {
+  take(row: WatchedRow, from: Provenance, isLateWill = false): void {
     const { rule, watch } = this;
     this.hasRows = true;
     const reading = row.readingFor(rule);
     if (reading === undefined) return;
     const known = watch.find(reading);
-    if (this.isSilence && reading.role === "will") return this.#takeWill(known, reading);
+    const isWill = reading.role === "will" || isLateWill;
+    if (this.isSilence && isWill) return this.#takeWill(known, reading);
     const device = known ?? this.#admit(reading);
     this.matched = true;
     if (device === undefined) return;

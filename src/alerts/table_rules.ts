@@ -180,7 +180,7 @@ export class TableRules {
       const at = toMilliseconds(timestamp);
       const facts = { diedAt: this.wills()?.of(table).diedAt(topic), isWill: isWill(message) };
       const row = new WatchedRow(topic, at, messageId || null, document, facts);
-      for (const rule of rules) rule.take(row, from);
+      for (const rule of rules) rule.take(row, from, sending?.isLateWill);
     }
     this.deps.journal.flush();
   }

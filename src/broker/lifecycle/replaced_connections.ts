@@ -75,10 +75,11 @@ export class ReplacedConnections {
     const connection = this.#byWill.get(will);
     if (connection === undefined) return [];
     const { clientId, hasNewId, key } = connection;
-    const followed = this.#olderThan(connection)
-      .filter(({ isFollowed, follower }) => !isFollowed && (hasNewId || follower === clientId));
+    const older = this.#olderThan(connection)
+      .filter(({ follower }) => hasNewId || follower === clientId);
+    const followed = older.filter(({ isFollowed }) => !isFollowed);
     if (followed.length > 0) findSiblings(this.#alike.get(key)!);
-    for (const each of followed) Object.assign(each, { follower: clientId, isFollowed: true });
+    for (const each of older) Object.assign(each, { follower: clientId, isFollowed: true });
     return followed.filter(isReplaced).map((each) => each.clientId);
   }
 

@@ -282,7 +282,7 @@ export class Wills {
         answered,
       } as const;
       const plain = { ...request(will), dup };
-      const marked = replacedBy === undefined ? asWill(plain) : plain;
+      const marked = replacedBy === undefined ? asWill(plain) : { ...plain, isLateWill: true };
       this.publisher.publish(marked, clientId, callback, 0, rules);
     });
   }

@@ -62,12 +62,14 @@ export interface OfferedMessage extends Pick<BorrowedMessage, "topic" | "payload
   readonly properties: PublishProperties & { readonly userProperties?: Headers };
 }
 
-/** What tells a publish that is sent again from a new one with the same content. */
+/** What tells a publish that is late or sent again from a new one with the same content. */
 export interface Sending {
   readonly packetId?: number;
   /** True if it may have been sent before, with the same `packetId`. */
   readonly dup?: boolean;
   readonly arrival?: { readonly id: string | undefined; readonly snapshot?: boolean };
+  /** True for the Will of a replaced connection, which has no mark. */
+  readonly isLateWill?: boolean;
 }
 
 export interface Rights {

@@ -67,7 +67,7 @@ inHall("late Wills lose, and the last connection's own still counts", async (hal
   assert.equal(await hall.states(3), "a offline");
   const late = hall.server.log.lines.filter(({ msg }) => msg === LATE).map(({ fields }) => fields);
   assert.deepEqual(late.sort((a, b) => a.client.localeCompare(b.client)), [
-    { client: "random-1", now: "random-2", topic: TOPIC },
+    { client: "random-1", now: "random-3", topic: TOPIC },
     { client: "random-2", now: "random-3", topic: TOPIC },
   ]);
 });
@@ -126,31 +126,43 @@ inHall("two connections that a restart cut off are two devices", async (hall) =>
   assert.equal(await hall.states(1), "a offline, b online");
 });
 
-inHall("a late Will is no sign of life once its device has died", async (hall) => {
-  const [first, second] = [await hall.boot("a"), await hall.boot("a")];
-  const firing = async () =>
-    (await hall.server.answer("alerts")).alerts.filter(({ rule }) => rule === "quiet").length;
-  second.close();
-  await until("the silence", async () => {
-    await hall.server.time.pass(20 * SECOND);
-    return await firing() === 1;
-  });
-  first.close();
-  await until(
-    "the late Will",
-    async () => (await hall.server.answer("ingest/status")).rows.length === 4,
-  );
-  assert.equal(await firing(), 1);
-}, { more: "alerts: {rules: {quiet: {table: status, silent_for: 1m}}}" });
+for (
+  const [fate, end, rows] of [
+    ["died", (client) => client.close(), 4],
+    ["left", left, 3],
+    ["fallen silent", () => {}, 3],
+  ]
+) {
+  inHall(`a late Will is no sign of life once its device has ${fate}`, async (hall) => {
+    const [first, second] = [await hall.boot("a"), await hall.boot("a")];
+    const firing = async () =>
+      (await hall.server.answer("alerts")).alerts.filter(({ rule }) => rule === "quiet").length;
+    await end(second);
+    await until("the silence", async () => {
+      await hall.server.time.pass(20 * SECOND);
+      return await firing() === 1;
+    });
+    first.close();
+    await until(
+      "the late Will",
+      async () => (await hall.server.answer("ingest/status")).rows.length === rows,
+    );
+    assert.equal(await firing(), 1);
+    await hall.server.restart();
+    assert.equal(await firing(), 1);
+    await hall.boot("a");
+    assert.equal(await firing(), 0);
+  }, { more: "alerts: {rules: {quiet: {table: status, silent_for: 1m}}}" });
+}
 
 inHall(
-  "a device that keeps its new client id still replaces its first connection",
+  "a device that keeps its new client id still replaces its earlier connections",
   async (hall) => {
-    const first = await hall.boot("a");
+    const earlier = [await hall.boot("a"), await hall.boot("a")];
     await hall.boot("a");
-    await hall.boot("a", {}, { clientId: "random-2" });
-    first.close();
-    assert.equal(await hall.states(2), "a online");
+    await hall.boot("a", {}, { clientId: "random-3" });
+    for (const client of earlier) client.close();
+    assert.equal(await hall.states(3), "a online");
   },
 );
 
