@@ -14,7 +14,6 @@ import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import { asWill } from "../will_mark.ts";
 import { type BridgeStatus, offlineFor } from "./bridge_status.ts";
-import { loginLapse } from "./claim.ts";
 import { CutWills, keyOf } from "./cut_wills.ts";
 import { ReplacedConnections } from "./replaced_connections.ts";
 import { WillRetries } from "./will_retries.ts";
@@ -183,7 +182,7 @@ export class Wills {
     const place = route.kind === "channel" ? route.channel.name : `$${will.qos} ${will.retain}`;
     const isBack = () => ![undefined, ownLink].includes(this.linkOf(clientId));
     let isOvertaken = isBack() || this.replaced.by(will) !== undefined;
-    const lostLogin = () => cause === "withdrawn" ? undefined : this.#lostLogin(clientId, login);
+    const lostLogin = () => cause === "withdrawn" ? undefined : this.#lostLogin(login);
     // Storage may stay full for days. Each retry would repeat the part that is stored already.
     const isRetried = (last: Refusal) =>
       maySucceedLater(last) && !(foundNoRoom && (isPartlyStored || isOvertaken));
@@ -219,8 +218,8 @@ export class Wills {
   }
 
   /** Returns a refusal if the Will's user was removed. A new password leaves a due Will alone. */
-  #lostLogin(clientId: string, login: Login | undefined): Refusal | undefined {
-    const lapse = login && loginLapse(login, clientId, this.access);
+  #lostLogin(login: Login | undefined): Refusal | undefined {
+    const lapse = login && this.access.lapse(login);
     return lapse === USER_REMOVED ? { code: Reason.NotAuthorized, reason: lapse.why } : undefined;
   }
 
