@@ -20,6 +20,23 @@ export interface Shown {
   readonly hot: Set<string>;
 }
 
+/** After this long, `devices` reads no further device's recent rows. */
+const LONGEST_LIST_MS = 3_000;
+
+/** If a busy machine has cut a list of devices short, this asks for each of its topics alone. */
+async function rowsAt(site: Site, place: Place, path: string): Promise<Row[]> {
+  const { rows, took_ms = 0 } = await site.answer(place, `ingest/${path}`);
+  if (took_ms < LONGEST_LIST_MS) return rows;
+  const [route, query] = path.split("?");
+  const parameters = new URLSearchParams(query);
+  const whole = [];
+  for (const topic of new Set<string>(rows.map(({ _topic }) => _topic))) {
+    parameters.set("topic", topic);
+    whole.push(...(await site.answer(place, `ingest/${route}?${parameters}`)).rows);
+  }
+  return whole;
+}
+
 export async function shownAt(site: Site, place: Place, withTables: boolean): Promise<Shown> {
   const dead = { alert: new Set(), last: new Set(), devices: new Set(), changes: new Set() };
   const shown = { dead, hot: new Set() } as Shown;
@@ -29,7 +46,7 @@ export async function shownAt(site: Site, place: Place, withTables: boolean): Pr
   }
   if (!withTables) return shown;
   const read = async (view: View, path: string, isDead: (row: Row) => boolean) => {
-    const { rows } = await site.answer(place, `ingest/${path}`);
+    const rows = await rowsAt(site, place, path);
     // The last row of a series is the end of its changes.
     const ends = new Map<string, Row>(rows.map((row: Row) => [keyOf(row._topic, row.id), row]));
     for (const [key, row] of ends) if (isDead(row)) dead[view].add(key);
