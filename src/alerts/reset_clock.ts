@@ -6,7 +6,7 @@
  * Times before 1975 never come here, because `readings.ts` has replaced them by the time of receipt.
  */
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
-import { DELIVERY_MS, RESET_MS } from "./pace.ts";
+import { DELIVERY_MS, isTooFast, RESET_MS } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
 
 /** The years in which clocks restart lie before this. */
@@ -24,10 +24,11 @@ export interface DeviceClock {
   setTime?: number;
   /** It is present while the clock is unset. */
   reset?: {
-    /** The time of its first reading, and when that was received. */
+    /** The time of its first reading. */
     readonly to: number;
-    readonly heardAt: number;
-    /** True once a later delivery has brought another. The former clock's time then bars no live reading. */
+    /** The time and the receipt from which its pace is measured. An upload moves them on. */
+    readonly anchor: { readonly time: number; readonly at: number };
+    /** True once a later delivery has kept pace. The former clock's time then bars no live reading. */
     readonly isConfirmed?: boolean;
   };
   /** The latest early time that was resent. At a start, its row would look like a restart of the clock. */
@@ -83,9 +84,12 @@ export function advanceClock(clock: DeviceClock, reading: ClockReading, heardAt:
   clock.setTime = isOfUnsetClock ? clock.setTime ?? clock.time : reading.time;
   // The time of a Will or a birth says nothing of the clock that dates the data.
   if (isOfUnsetClock && reading.role === undefined) {
-    const reset = clock.reset ??= { to: reading.time, heardAt };
-    const isAnother = reading.time !== reset.to && heardAt - reset.heardAt >= DELIVERY_MS.pause;
-    if (isAnother) clock.reset = { ...reset, isConfirmed: true };
+    const arrived = { time: reading.time, at: heardAt };
+    const reset = clock.reset ??= { to: reading.time, anchor: arrived };
+    if (isTooFast(reset.anchor, arrived)) clock.reset = { ...reset, anchor: arrived };
+    else if (heardAt - reset.anchor.at >= DELIVERY_MS.pause) {
+      clock.reset = { ...reset, isConfirmed: true };
+    }
   } else if (clock.reset !== undefined) clock.reset = undefined;
 }
 

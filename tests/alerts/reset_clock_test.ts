@@ -156,6 +156,21 @@ for (const between of [undefined, "kill"] as const) {
   });
 }
 
+Deno.test("K1 an unset clock is confirmed by one time again, but not by an upload", async () => {
+  for (
+    const [offsets, expected] of [
+      [[0, 0], "firing 91"],
+      [[0, MINUTE, 2 * MINUTE], ""],
+      [[0, MINUTE, MINUTE + SECOND], "firing 91"],
+    ]
+  ) {
+    await using server = await serverWith();
+    const unset = offsets.map((ms): Reading => [Y2K + ms, 20]);
+    await send(server, "device", [server.now, 20], ...unset, [server.now - HOUR, 91]);
+    assert.equal(await told(server), expected, `${offsets}`);
+  }
+});
+
 Deno.test("K1 old data that a bridge resends as retained changes no alert, also after a start", async () => {
   for (const [current, old] of [[20, 91], [91, 20]]) {
     for (const isReset of [false, true]) {

@@ -189,7 +189,9 @@ export const ALERT_DEVICE = noteKind({
     checksum: figure,
     waitHasEnded: flag,
     setTime: figure,
-    reset: fields({ to: figure, heardAt: figure }, { isConfirmed: flag }),
+    reset: fields({ to: figure, anchor: fields({ time: figure, at: figure }) }, {
+      isConfirmed: flag,
+    }),
     resentUpTo: figure,
     isDead: flag,
     birthId: text,
