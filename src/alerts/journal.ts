@@ -53,6 +53,8 @@ interface AlertChange {
   /** True once the change's note is stored. */
   noted: boolean;
   refused?: true;
+  /** Set while storage has the publish. It is overdue if it keeps changes from going out from memory. */
+  attempt?: { isOverdue: boolean };
 }
 
 /**
@@ -85,6 +87,7 @@ export class AlertJournal {
   #idleTicks = 0;
   #lastNumber = 0;
   #publishing = false;
+  #stopping = false;
   #round: Promise<void> | undefined;
 
   /** @param atomic true if no other database than `provider` can take part in a publish */
@@ -194,12 +197,19 @@ export class AlertJournal {
   }
 
   /** Offers the changes that storage holds up. Each receiver takes a change once, when it can. */
-  #passOn(): void {
+  #passOn(topics: Iterable<[string, AlertChange[]]> = this.#changes): void {
     if (!this.#publishing) return;
-    const isAway = this.failing || this.provider.unconfirmed || this.#idleTicks >= TIMEOUT_TICKS;
+    const isSilent = this.provider.unconfirmed || this.#idleTicks >= TIMEOUT_TICKS;
+    const isAway = this.failing || isSilent;
     const mayBeReplaced = this.mayBeReplaced();
-    for (const [topic, changes] of this.#changes) {
-      if (mayBeReplaced ? !topic.startsWith(OF_STORAGE) : !isAway && !changes[0].refused) continue;
+    for (const [topic, changes] of topics) {
+      const [{ refused, attempt }] = changes;
+      if (mayBeReplaced ? !topic.startsWith(OF_STORAGE) : !isAway && !refused) continue;
+      // If that publish succeeds, subscribers would get its change after the newer ones.
+      if (attempt !== undefined && !isSilent && !this.#stopping) {
+        attempt.isOverdue = true;
+        continue;
+      }
       const begun = changes.flatMap(({ publish }) => publish.passOn());
       if (begun.length > 0) {
         this.#deliveries = Promise.all([this.#deliveries, ...begun]).then(() => {});
@@ -255,8 +265,12 @@ export class AlertJournal {
     this.#publish();
   }
 
-  /** Resolves when all that is due has been written, or has failed and gone out from memory. */
+  /**
+   * Call it before `stop`. Resolves when all that is due has been written, or has failed and gone out
+   * from memory.
+   */
   async quiet(): Promise<void> {
+    this.#stopping = true;
     this.#passOn();
     // Storage may have recovered since the last try.
     await Promise.all(this.#writes);
@@ -287,12 +301,15 @@ export class AlertJournal {
     const [change] = changes;
     change.publish.superseded = changes.length > 1;
     const deletion = atomic ? { provider, row: this.#row(change.key, undefined) } : undefined;
+    const attempt = change.attempt = { isOverdue: false };
     const refusal = await change.publish.attempt(deletion);
+    change.attempt = undefined;
     // The topic goes to the end, so that one that is always refused holds up no other.
     this.#changes.delete(topic);
     if (refusal !== undefined) {
       change.refused = true;
       this.#warn(refusal.reason);
+      if (attempt.isOverdue) this.#passOn([[topic, changes]]);
     } else {
       this.#idleTicks = 0;
       changes.shift();
