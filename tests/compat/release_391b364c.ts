@@ -56,8 +56,14 @@ export const RELEASE_391B364C: Release = {
     {
       file: "interop/postgresql/administration_test.ts",
       reason: "a test that depends on the machine",
-      detail: "A count that ends late includes the first retention, so it gets more attempts.",
-      replace: [["attempt < 3 && trips", "attempt < 10 && trips"]],
+      detail: "A slow start asks for TLS again, and may include the first retention.",
+      replace: [
+        [
+          "./support/trip_counter.ts",
+          import.meta.resolve("../interop/postgresql/support/trip_counter.ts"),
+        ],
+        ["attempt < 3 && trips", "attempt < 10 && trips"],
+      ],
     },
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
