@@ -6,7 +6,7 @@
  * Times before 1975 never come here, because `readings.ts` has replaced them by the time of receipt.
  */
 import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
-import { DELIVERY_MS, isTooFast, RESET_MS } from "./pace.ts";
+import { DELIVERY_MS, isTooFast, MOST_DRIFT, RESET_MS } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
 
 /** The years in which clocks restart lie before this. */
@@ -28,7 +28,7 @@ export interface DeviceClock {
     readonly to: number;
     /** The time and the receipt from which its pace is measured. An upload moves them on. */
     readonly anchor: { readonly time: number; readonly at: number };
-    /** True once a later delivery has kept pace. The former clock's time then bars no live reading. */
+    /** True once a later reading has kept pace. The former clock's time then bars no live reading. */
     readonly isConfirmed?: boolean;
   };
   /** The latest early time that was resent. At a start, its row would look like a restart of the clock. */
@@ -86,10 +86,11 @@ export function advanceClock(clock: DeviceClock, reading: ClockReading, heardAt:
   if (isOfUnsetClock && reading.role === undefined) {
     const arrived = { time: reading.time, at: heardAt };
     const reset = clock.reset ??= { to: reading.time, anchor: arrived };
-    if (isTooFast(reset.anchor, arrived)) clock.reset = { ...reset, anchor: arrived };
-    else if (heardAt - reset.anchor.at >= DELIVERY_MS.pause) {
-      clock.reset = { ...reset, isConfirmed: true };
-    }
+    const measuredMs = reading.time - reset.anchor.time;
+    const sinceMs = heardAt - reset.anchor.at;
+    const runs = measuredMs > 0 && measuredMs <= (1 + MOST_DRIFT) * sinceMs;
+    if (isTooFast(reset.anchor, arrived, MOST_DRIFT)) clock.reset = { ...reset, anchor: arrived };
+    else if (runs || sinceMs >= DELIVERY_MS.pause) clock.reset = { ...reset, isConfirmed: true };
   } else if (clock.reset !== undefined) clock.reset = undefined;
 }
 

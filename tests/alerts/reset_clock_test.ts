@@ -171,6 +171,21 @@ Deno.test("K1 an unset clock is confirmed by one time again, but not by an uploa
   }
 });
 
+for (
+  const [kind, gapMs, stepMs] of [["runs fast", MINUTE, 69 * SECOND], ["is read at 5 Hz", 200, 200]]
+) {
+  Deno.test(`K1 an unset clock is confirmed if it ${kind}`, async () => {
+    await using server = await serverWith();
+    const times = [server.now, Y2K, Y2K + stepMs, Y2K + 2 * stepMs];
+    for (const ts of times) {
+      server.time.passAtOnce(gapMs);
+      await server.publish(["t/a", { ts, temp: 20 }]);
+    }
+    await send(server, "device", [server.now - HOUR, 91]);
+    assert.equal(await told(server), "firing 91");
+  });
+}
+
 Deno.test("K1 old data that a bridge resends as retained changes no alert, also after a start", async () => {
   for (const [current, old] of [[20, 91], [91, 20]]) {
     for (const isReset of [false, true]) {
