@@ -10,6 +10,7 @@ import {
   executable,
   temporaryPlace,
 } from "../support/broker_process.ts";
+import { encodePublish, join } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -116,14 +117,15 @@ export class AlertSite implements AsyncDisposable {
     );
   }
 
-  /** Publishes at QoS 1 without a pause, and returns the reason codes. */
+  /** Publishes at QoS 1 in one write, and returns the reason codes. */
   async offer(...all: (readonly [topic: string, payload: unknown])[]): Promise<number[]> {
     using client = await WireClient.connected(this.broker.port);
-    for (const [i, [topic, value]] of all.entries()) {
+    const packets = all.map(([topic, value], i) => {
       const isEncoded = typeof value === "string" || value instanceof Uint8Array;
       const payload = isEncoded ? value : JSON.stringify(value);
-      await client.publish({ topic, payload, qos: 1, packetId: i + 1 });
-    }
+      return encodePublish({ topic, payload, qos: 1, packetId: i + 1 });
+    });
+    await client.send(join(...packets));
     const codes = [];
     for (const _ of all) codes.push((await client.expect("puback")).reasonCode);
     return codes;
