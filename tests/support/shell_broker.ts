@@ -80,7 +80,12 @@ export class ShellBroker implements AsyncDisposable {
 
   /** Sends the signal, and returns the exit code. */
   async end(signal: Deno.Signal = "SIGTERM"): Promise<number> {
-    if (this.#running) this.signal(signal);
+    try {
+      if (this.#running) this.signal(signal);
+    } catch (error) {
+      // The process has ended, and its last output is still being read.
+      if (!(error instanceof TypeError)) throw error;
+    }
     return await within("the broker's end", this.#ended, START_MS);
   }
 
