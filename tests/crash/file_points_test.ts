@@ -56,8 +56,13 @@ for (const [what, mib] of [["PASSIVE", 17], ["RESTART", 66]] as const) {
       let acknowledged = 0;
       const point = { sql: `wal_checkpoint\\(${what}`, at, alone: true };
       await diesAt(broker, point, async () => {
+        using reader = openDatabase(broker.database, { readOnly: true });
         for (;;) {
           assert.ok(acknowledged < mib * 30, "no checkpoint came");
+          // If checkpoints keep up with the writes, only an open read makes the log grow that far.
+          if (acknowledged >= mib * 15 && !reader.isTransaction) {
+            reader.exec("BEGIN; SELECT 1 FROM records LIMIT 1");
+          }
           await client.send(join(...batch));
           for (let i = 1; i <= batch.length; i++) {
             await client.expectPuback(i);
