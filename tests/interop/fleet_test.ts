@@ -12,6 +12,9 @@ import { sleep, until } from "../support/wait.ts";
 const CENTRE_PORT = freePort();
 const PASSWORD = "of the office";
 
+/** A command that fails shows the logs of all brokers so far. */
+const brokers: ShellBroker[] = [];
+
 const steps = (heading: string) =>
   examples("rfcs/manual/fleet.md").filter((one) => one.heading === heading).map(({ text }) => text);
 
@@ -53,8 +56,9 @@ class Machine implements AsyncDisposable {
       const LINE = this.#moved(line).replace(/^sudo | -g saguin/g, "")
         .replace(/^saguin/, executable());
       const env = { ...this.env, LINE };
-      const { code, output } = await typed('sh -ec "$LINE"', { cwd, env }, input);
-      assert.equal(code, 0, `${line}\n${output}\n${this.broker?.output}`);
+      const { code, output } = await typed('sh -ec "$LINE"', { cwd, env }, input)
+        .catch((error) => ({ code: undefined, output: error.message }));
+      assert.equal(code, 0, [line, output, ...brokers.map((each) => each.output)].join("\n"));
       last = output;
     }
     return last;
@@ -67,6 +71,7 @@ class Machine implements AsyncDisposable {
     const env = { SAGUIN_MQTT_PORT: `${this.port}`, SAGUIN_HTTP_PORT: `${freePort()}` };
     const command = `${executable()} --config ${this.etc}/saguin.yaml`;
     this.broker = await ShellBroker.start(command, { cwd: this.root, env }, /broker is running/);
+    brokers.push(this.broker);
   }
 
   worker(): Promise<ShellBroker> {
