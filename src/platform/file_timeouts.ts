@@ -3,7 +3,7 @@
  * first lets another thread read each file.
  */
 import { Slots } from "./async/slots.ts";
-import { endsWithin } from "./async/waiting.ts";
+import { endsWithin, NATIVE_TIMERS } from "./async/waiting.ts";
 import { LARGEST_NAMED_FILE_BYTES, readNamedFile } from "./files.ts";
 import { isLocked } from "./locked_files.ts";
 import { fromStartFolder } from "./start_folder.ts";
@@ -12,18 +12,30 @@ const ANSWER_MS = 10_000;
 
 const threads = new Slots(4);
 
+const REAL_TIME = { ...NATIVE_TIMERS, monotonic: () => performance.now() };
+
 /** The paths all come from the configuration. */
 const running = new Map<string, Promise<void>>();
 
+/** When each of those reads got its thread, and when the last one did. */
+const begunAt = new Map<string, number>();
+let lastBegunAt = 0;
+
 /** @throws Error that names the first file whose disk does not answer */
-export async function awaitFiles(paths: Iterable<string>): Promise<void> {
+export async function awaitFiles(paths: Iterable<string>, time = REAL_TIME): Promise<void> {
   for (const path of paths) {
-    if (!running.has(path)) {
-      const reading = threads.run(() => tryReading(fromStartFolder(path)));
-      running.set(path, reading.finally(() => running.delete(path)));
+    const reading = running.get(path) ?? threads.run(async () => {
+      begunAt.set(path, lastBegunAt = time.monotonic());
+      await tryReading(fromStartFolder(path));
+      begunAt.delete(path);
+    }).finally(() => running.delete(path));
+    running.set(path, reading);
+    let leftMs = ANSWER_MS;
+    while (!await endsWithin(reading, leftMs, time)) {
+      // The wait for a thread says nothing of this file, as long as other files answer.
+      leftMs = (begunAt.get(path) ?? lastBegunAt) + ANSWER_MS - time.monotonic();
+      if (leftMs <= 0) throw new Error(`${path} does not answer; check its disk or mount`);
     }
-    if (await endsWithin(running.get(path), ANSWER_MS)) continue;
-    throw new Error(`${path} does not answer; check its disk or mount`);
   }
 }
 

@@ -10,7 +10,7 @@ export function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> 
   });
 }
 
-const NATIVE_TIMERS: Pick<Timers, "after"> = {
+export const NATIVE_TIMERS: Pick<Timers, "after"> = {
   after(ms, fire) {
     const timer = setTimeout(fire, ms);
     return { cancel: () => clearTimeout(timer) };
