@@ -26,6 +26,11 @@ export function residentBytes(pid: number): number {
   return figure(`/proc/${pid}/status`, /^VmRSS:\s+(\d+) kB$/m) * 1024;
 }
 
+/** The most bytes that a running process has had resident. */
+export function peakResidentBytes(pid: number): number {
+  return figure(`/proc/${pid}/status`, /^VmHWM:\s+(\d+) kB$/m) * 1024;
+}
+
 /** Waits for the end of a process, and returns the most bytes that it had resident. */
 export async function peakMemoryOf(child: Deno.ChildProcess): Promise<number> {
   let peakKib = 0;
