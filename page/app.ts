@@ -20,6 +20,7 @@ import {
 } from "./state.ts";
 import { channelsView, readersView } from "./views/channels.ts";
 import { clientsView, refusedView } from "./views/clients.ts";
+import { firingCount } from "./views/alerts.ts";
 import { bridgesView } from "./views/bridges.ts";
 import { exchangesView } from "./views/exchanges.ts";
 import { tablesView } from "./views/tables.ts";
@@ -124,7 +125,7 @@ function draw(): void {
   Object.assign(state, { me, gone });
   const status = statusFeed().body;
   const view = VIEWS.has(place().view) ? place().view : "overview";
-  const count = (status?.problems.length ?? 0) + (status?.alerts_total ?? 0);
+  const count = (status?.problems.length ?? 0) + firingCount();
   const mark = gone ? "(no answer) " : count ? `(${count}) ` : "";
   document.title = `${mark}${status ? `${status.id} – ` : ""}saguin`;
   const asking = me && state.dialog;

@@ -5,7 +5,7 @@ import { errorText } from "./closed.ts";
 import { type Content, h } from "./dom.ts";
 import { bytes, clockTime, count, rate } from "./figures.ts";
 import { change, feed, place, setQuery, state, withQuery } from "./state.ts";
-import type { Alert } from "./views/alerts.ts";
+import type { FiringRule } from "./views/alerts.ts";
 
 export interface Problem {
   readonly kind: string;
@@ -19,9 +19,8 @@ export interface Status {
   readonly version: string;
   readonly uptime_ms: number;
   readonly problems: readonly Problem[];
-  /** The newest of the firing alerts that the operator may see, and the number of all. */
-  readonly alerts?: readonly Alert[];
-  readonly alerts_total?: number;
+  /** Absent if no alert fires that the operator may see. */
+  readonly alerts_by_rule?: readonly FiringRule[];
   readonly counters: Readonly<Record<string, number>>;
   readonly gauges: Readonly<Record<string, number>>;
   readonly memory?: { readonly resident: number; readonly limit: number };
@@ -146,6 +145,7 @@ function plot(name: string, history: History): Content {
   const pointed = (pointedAt && nearest(times, values, pointedAt, history.step_ms)) ?? -1;
   const value = pointedAt ? values[pointed] : presentValue(name) ?? values.at(-1);
   const time = times[pointed] ?? pointedAt;
+  const offline = name === "connected" && !pointedAt && presentValue("away") || 0;
   const point = (at: number | undefined) => change({ pointedAt: at });
   return h(
     "figure.panel",
@@ -156,6 +156,7 @@ function plot(name: string, history: History): Content {
       null,
       h("strong", null, as(value ?? undefined)),
       time && h("span", null, `at ${clockTime(time)}`),
+      offline > 0 && h("span", null, `${count(offline)} offline`),
     ),
     h("div.scale.top", null, as(top)),
     chart(`${label}, from 0 to ${as(top)}`, curve, { point }, pointedAt),

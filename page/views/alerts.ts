@@ -1,17 +1,17 @@
 // Draws the firing alerts on the overview, and offers the lines of a rule for a plot.
 import { filterOfSender } from "../../src/ingest/facts/sender_filter.ts";
-import { code, howToReload, steps } from "../closed.ts";
+import { code, errorText, howToReload, steps } from "../closed.ts";
 import { actionButton, showDetails, snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { some } from "../figures.ts";
 import type { SelectedTable } from "../open_table.ts";
 import { statusFeed } from "../plots.ts";
-import { state, withQuery } from "../state.ts";
+import { feed, place, setQuery, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
 
-export interface Alert {
+interface Alert {
   readonly rule: string;
-  /** Empty for the alert that counts those beyond a rule's limit. */
+  /** Empty for the alert that counts those without a message of their own. */
   readonly topic: string;
   readonly by?: string;
   readonly since: string;
@@ -22,7 +22,17 @@ export interface Alert {
   readonly by_column?: string;
 }
 
+export interface FiringRule {
+  readonly rule: string;
+  readonly firing: number;
+  /** The alert that counts others if there is one, and else the newest. */
+  readonly first: Alert;
+}
+
 const DAY_MS = 86_400_000;
+
+/** A rule can list a thousand alerts, so they are read less often than their number. */
+const OPEN_RULE_EVERY_MS = 5_000;
 
 function linkOf({ table, topic, by, since, value_column, by_column }: Alert): string {
   if (table === undefined) {
@@ -52,8 +62,60 @@ function dismissButton({ table, topic, by }: Alert): Content {
   });
 }
 
+function alertLine(alert: Alert): Content {
+  return h(
+    "li",
+    { key: JSON.stringify([alert.rule, alert.topic, alert.by]) },
+    h(
+      "a",
+      { href: linkOf(alert) },
+      badge("firing", "bad"),
+      h("span", null, alert.text),
+      h("span.quiet", null, "began ", ago(alert.since)),
+    ),
+    dismissButton(alert),
+  );
+}
+
+function linesOfRule(rule: string): Content {
+  const route = withQuery("alerts", { rule });
+  const { body, error } = feed<{ readonly alerts: readonly Alert[] }>(route, route, {
+    everyMs: OPEN_RULE_EVERY_MS,
+  });
+  if (error || !body) return h("li.empty", null, error ? errorText(error) : "Reading…");
+  return body.alerts.map(alertLine);
+}
+
+/** The page's address says which rules are open, so that they stay open through a reload. */
+function foldedLine({ rule, firing, first }: FiringRule): Content {
+  const open = place().query.getAll("alerts");
+  const isOpen = open.includes(rule);
+  const onclick = () =>
+    setQuery({ alerts: isOpen ? open.filter((each) => each !== rule) : [...open, rule] });
+  return h(
+    "li.folded",
+    { key: rule, "data-rule": rule },
+    h(
+      "button.plain",
+      { "aria-expanded": String(isOpen), onclick },
+      badge("firing", "bad"),
+      h("span", null, `${some(firing, "alert")} of `, first.table ? `rule ${rule}` : "the broker"),
+      first.topic !== "" && h("span.quiet", null, "the newest began ", ago(first.since)),
+    ),
+    isOpen && h("ul", null, linesOfRule(rule)),
+  );
+}
+
+function firingRules(): readonly FiringRule[] {
+  return statusFeed().body?.alerts_by_rule ?? [];
+}
+
+export function firingCount(): number {
+  return firingRules().reduce((sum, { firing }) => sum + firing, 0);
+}
+
 export function firingAlerts(): Content {
-  const { alerts = [], alerts_total: total = 0 } = statusFeed().body ?? {};
+  const total = firingCount();
   return !state.gone && total > 0 && h(
     "section",
     { key: "alerts", "aria-label": "Alerts" },
@@ -61,26 +123,7 @@ export function firingAlerts(): Content {
     h(
       "ul.panel",
       { id: "alerts" },
-      alerts.map((alert) =>
-        h(
-          "li",
-          { key: JSON.stringify([alert.rule, alert.topic, alert.by]) },
-          h(
-            "a",
-            { href: linkOf(alert) },
-            badge("firing", "bad"),
-            h("span", null, alert.text),
-            h("span.quiet", null, "began ", ago(alert.since)),
-          ),
-          dismissButton(alert),
-        )
-      ),
-    ),
-    total > alerts.length && h(
-      "p.about",
-      null,
-      [`The list leaves out the ${some(total - alerts.length, "oldest alert")}. `],
-      ["The route ", code("/v1/operations/alerts"), " has all."],
+      firingRules().map((each) => each.firing > 1 ? foldedLine(each) : alertLine(each.first)),
     ),
   );
 }

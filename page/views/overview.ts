@@ -72,7 +72,7 @@ function problemLines(): Content {
 }
 
 export function overviewView(): Content {
-  const { alerts, problems } = statusFeed().body ?? {};
+  const { alerts_by_rule: alerts, problems } = statusFeed().body ?? {};
   return [
     firingAlerts(),
     (state.gone || !alerts || problems?.length !== 0) && h(

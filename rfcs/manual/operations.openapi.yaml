@@ -139,6 +139,8 @@ paths:
       description: >-
         It needs no scope of its own. An operator gets the alerts of the tables that it may read, and
         those of the broker if it may read the overview. Each is the message that announced it.
+      parameters:
+        - {name: rule, in: query, description: Lists only the alerts of this rule., schema: {type: string}}
       responses:
         "200":
           description: The answer.
@@ -256,6 +258,16 @@ paths:
                   version: {type: string}
                   uptime_ms: {type: number}
                   problems: {type: array, items: {}}
+                  alerts_by_rule:
+                    description: For each rule that fires, the number of its alerts and the first of its list.
+                    type: array
+                    items:
+                      type: object
+                      required: [rule, firing, first]
+                      properties:
+                        rule: {type: string}
+                        firing: {type: number}
+                        first: {type: object}
                   counters: {type: object}
                   gauges: {type: object}
                   memory: {type: object}

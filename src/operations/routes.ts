@@ -123,7 +123,13 @@ export function routesOf(
     listing("acl", ({ request: { query } }) => acl(credentials().acl, query, deps.users?.source)),
     listing(
       "alerts",
-      ({ caller }) => jsonResponse(200, { alerts: alertsFor(deps.alerts?.(), caller) }),
+      ({ caller, request: { query } }) => {
+        const wanted = query.get("rule");
+        const alerts = alertsFor(deps.alerts?.(), caller).filter(({ rule }) =>
+          wanted === null || rule === wanted
+        );
+        return jsonResponse(200, { alerts });
+      },
     ),
     listing(
       "bridges",

@@ -14,3 +14,12 @@ export function alertsFor(alerts: Alerts | undefined, caller: Caller | undefined
   return (alerts?.firing(seesClients(caller)) ?? []).filter(isSeen)
     .sort((a, b) => rank(a) - rank(b) || (a.since < b.since ? 1 : a.since > b.since ? -1 : 0));
 }
+
+/** Returns the first of `seen` for each rule. `firing` also counts the alerts without a message. */
+export function alertsByRule({ watches }: Alerts, seen: readonly FiringAlert[]) {
+  const counts = new Map(watches.map(({ name, active }) => [name, active]));
+  return Array.from(
+    Map.groupBy(seen, ({ rule }) => rule),
+    ([rule, [first]]) => ({ rule, firing: Math.max(1, counts.get(rule)!), first }),
+  );
+}

@@ -21,7 +21,7 @@ import type { Dashboard } from "../dashboard.ts";
 import { HttpError, type HttpRequest, jsonResponse } from "../../listeners/http/message.ts";
 import type { HttpRoute, OperationsCall } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "./actions.ts";
-import { alertsFor } from "./alerts.ts";
+import { alertsByRule, alertsFor } from "./alerts.ts";
 import { formerRows } from "./channels/former.ts";
 import { groupRowsWithWaits, memberRows } from "./channels/groups.ts";
 import { previewSeek } from "./channels/seek_reader.ts";
@@ -137,14 +137,20 @@ export function pageAnswers(
     "overview/status": async ({ caller }) => {
       const began = clock.monotonic();
       const { takenAt, counters, gauges } = await dashboard.reading();
-      const alerts = alertsFor(dashboard.deps.alerts?.(), caller);
+      const all = dashboard.deps.alerts?.();
+      const alerts = alertsFor(all, caller);
+      const byRule = all && alertsByRule(all, alerts);
       return jsonResponse(200, {
         id: configuration.brokerId,
         version,
         uptime_ms: Math.round(takenAt - startedAt),
         problems: await needsAttention(dashboard, seesClients(caller)),
         ...alerts.length > 0 &&
-          { alerts: alerts.slice(0, ALERTS_SHOWN), alerts_total: alerts.length },
+          {
+            alerts: alerts.slice(0, ALERTS_SHOWN),
+            alerts_total: alerts.length,
+            alerts_by_rule: byRule,
+          },
         counters,
         gauges,
         memory: memoryUse(),
