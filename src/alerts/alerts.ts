@@ -15,6 +15,7 @@ import { ALERTS } from "../topics/filter.ts";
 import { deviceBytes, type DeviceNote, type WatchedDevice } from "./device.ts";
 import { Hearing } from "./hearing.ts";
 import { AlertJournal, type StoredAlerts, TIME_NOTE } from "./journal.ts";
+import { LinkOutages } from "./link_outages.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
 import { removeResolved, retainAgain, retainedFiring } from "./retained.ts";
 import { CHECKPOINT_MS, RunningTime } from "./running_time.ts";
@@ -53,6 +54,8 @@ export interface BrokerFinding {
   readonly namingText?: string;
   /** True for an event, which needs no minute to prove that it lasts. */
   readonly atOnce?: boolean;
+  /** True if a lost link explains it, so that it waits for `alerts.outage_grace`. */
+  readonly isOutage?: boolean;
 }
 
 /** A firing alert, with what an operator needs to find its plot. */
@@ -69,6 +72,7 @@ export class Alerts {
   readonly time: RunningTime;
   readonly #deps: WatchDependencies;
   readonly #hearing: Hearing;
+  readonly #linkOutages = new LinkOutages(PROBLEM_MS);
   #own: RuleWatch | undefined;
   /** The notes of earlier runs, until the first `configure` hands them to the rules. */
   #stored: DeviceNote[] | undefined;
@@ -158,8 +162,14 @@ export class Alerts {
     } else {
       const sentence = ({ value }: WatchedDevice, firing: boolean) =>
         ownSentence(this.#deps.brokerId, `${value}`, firing);
-      const { repeatIntervalMs } = alerts;
-      const terms = { subjects: [""], forMs: PROBLEM_MS, repeatIntervalMs, sentence };
+      const { repeatIntervalMs, outageGraceMs } = alerts;
+      const terms = {
+        subjects: [""],
+        forMs: PROBLEM_MS,
+        repeatIntervalMs,
+        outageGraceMs,
+        sentence,
+      };
       this.#own ??= new RuleWatch(BROKER_RULE, terms, this.#deps);
       this.#own.configure(terms);
       // A start or a reload may have ended a problem, so periods wait for the next findings.
@@ -235,11 +245,15 @@ export class Alerts {
     watch.paused = false;
     const texts = new Map<string, string | undefined>();
     const events = new Set<string>();
+    const outages = new Set<string>();
     const firing = new Set(watch.firing().map(({ topic }) => topic));
     for (const topic of this.#unnamed.keys()) if (!firing.has(topic)) this.#unnamed.delete(topic);
-    for (const { kind, subject, text, namingText, atOnce } of findings) {
+    for (const { kind, subject, text, namingText, atOnce, isOutage } of findings) {
       const topic = `${kind}/${topicLevelOf(subject, true)}`;
-      if (text && texts.get(topic) === undefined) this.#unnamed.set(topic, text);
+      if (text && texts.get(topic) === undefined) {
+        this.#unnamed.set(topic, text);
+        if (isOutage) outages.add(topic);
+      }
       texts.set(topic, texts.get(topic) ?? namingText ?? text);
       if (atOnce) events.add(topic);
     }
@@ -248,9 +262,16 @@ export class Alerts {
       const stays = device.active ? texts.has(device.topic) : texts.get(device.topic);
       if (device.holds && !stays) watch.judge(device, false);
     }
+    const { outageGraceMs = 0 } = watch.terms;
+    const now = this.time.running();
     for (const [topic, value] of texts) {
-      if (value) watch.report(watch.find({ topic }) ?? watch.add({ topic }), value, true);
-      if (events.has(topic)) watch.fireNow(watch.find({ topic })!);
+      if (!value) continue;
+      const device = watch.find({ topic }) ?? watch.add({ topic });
+      const hasLasted = this.#linkOutages.take(device, outages.has(topic), outageGraceMs, now);
+      // The alert must not fire with the text of the outage before it.
+      if (hasLasted) device.value = value;
+      watch.report(device, value, true);
+      if (hasLasted || events.has(topic)) watch.fireNow(device);
     }
     this.journal.flush();
   }

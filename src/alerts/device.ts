@@ -30,6 +30,8 @@ interface DeviceState extends DeviceName, DeviceClock {
   changedAtOrigin?: number;
   active: boolean;
   dismissed: boolean;
+  /** True while its alert waits for the end of an outage, or stands for the alerts that do. */
+  inOutage?: boolean;
   /** When the condition began to hold, in Unix milliseconds. */
   since: number;
   /** The message that has announced the alert, until the one that resolves it. */
@@ -70,6 +72,8 @@ export interface WatchedDevice extends DeviceState, DevicePeriods {
   inDoubt?: boolean;
   /** Under a rule on silence, the first of the older readings that may have come before. */
   resent?: ArrivedReading;
+  /** Replaces the `forMs` of the rule. */
+  forMs?: number;
   /** How often it has fired in quick succession. */
   flaps: number;
   /** The state of its note. An "open" one has no `heardAt`, so reports do not outdate it. */
@@ -93,7 +97,7 @@ export function noteOf(
   const { order: _order, inDoubt: _inDoubt, resent: _resent, ...counted } = device;
   const { birth: _birth, dataValue: _dataValue, isRanked: _isRanked, heard: _heard, ...kept } =
     counted;
-  const { flaps: _flaps, stored, ...rest } = kept;
+  const { flaps: _flaps, forMs: _forMs, stored, ...rest } = kept;
   const { heardAt, changedAt, beganAt, announcedAt, ...state } = rest;
   const periods = stored === "open" ? {} : { heardAt, changedAt, beganAt, announcedAt };
   return { ...state, rule, subject: subjects[0], aliases: subjects.slice(1), periods };

@@ -1,3 +1,4 @@
+import { writeDuration } from "../config/values/units.ts";
 import type { Log } from "../platform/log/log.ts";
 import type { ReadingValue } from "./conditions.ts";
 import {
@@ -11,6 +12,7 @@ import type { AlertJournal } from "./journal.ts";
 import { type AlertMessage, alertTopicOf, deviceText, roughDuration } from "./messages.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
+import { SharedOutage } from "./shared_outage.ts";
 
 /** Beyond this many firing alerts of a rule, one further alert says how many more there are. */
 const MOST_FIRING = 1_000;
@@ -21,7 +23,10 @@ const MOST_WAITING_TO_REPEAT = 5_000;
 /** The count of further alerts is announced again after a pause, which doubles up to the longest. */
 const COUNT_PAUSE_MS = { first: 1_000, longest: 3_600_000 };
 
-/** The device that stands for the alerts beyond `MOST_FIRING`. No topic is empty. */
+/** An outage that further devices have joined is announced again after this pause. */
+const OUTAGE_PAUSE_MS = 300_000;
+
+/** The device that stands for the alerts without a message of their own. No topic is empty. */
 const OTHERS: DeviceName = { topic: "" };
 
 /** An alert flaps if it fires so many times, each within the pause after its last resolution. */
@@ -42,6 +47,7 @@ export interface WatchTerms {
   readonly forMs?: number;
   readonly keepFiringForMs?: number;
   readonly silentForMs?: number;
+  readonly outageGraceMs?: number;
   sentence(device: WatchedDevice, firing: boolean): string;
 }
 
@@ -52,7 +58,8 @@ export interface WatchTerms {
  * well --holds--> pending --for--> active --no longer holds--> still active --keep_firing_for--> well
  * ```
  *
- * An active alert is announced, unless the rule has too many or too many changes wait.
+ * An active alert is announced, unless the rule has too many, too many changes wait, or its device
+ * has died together with many others.
  */
 export class RuleWatch {
   readonly devices = new Map<string, WatchedDevice>();
@@ -63,6 +70,7 @@ export class RuleWatch {
   readonly #announced = new Set<WatchedDevice>();
   /** The devices whose announcement, or whose resolution, has to wait. */
   readonly #waiting = new Set<WatchedDevice>();
+  readonly #outage = new SharedOutage(this.devices);
   #others: WatchedDevice;
   #othersPause = { ms: 0, endsAt: 0 };
   /** No period of a device runs out before this running time. */
@@ -151,6 +159,7 @@ export class RuleWatch {
     }
     if (subject !== this.terms.subjects[0]) this.note(device);
     if (device === this.#others) return;
+    this.#outage.restore(device);
     if (device.announced !== undefined) this.#announced.add(device);
     if (device.active !== (device.announced !== undefined)) this.#waiting.add(device);
     this.#dueAt = 0;
@@ -200,6 +209,7 @@ export class RuleWatch {
     if (holds !== device.holds) device.changedAt = at;
     device.changedAtOrigin = origin;
     device.holds = holds;
+    if (!holds && !device.active) this.#outage.leave(device);
     this.note(device);
     this.#advance(device, at);
   }
@@ -235,7 +245,8 @@ export class RuleWatch {
       }
     }
     for (const device of this.#waiting) this.#announce(device);
-    this.#countOthers();
+    if (this.#announced.size < MOST_FIRING && this.#outage.hasActive) this.#announceOutage();
+    else this.#countOthers();
     if (this.terms.repeatIntervalMs) this.#repeat(this.terms.repeatIntervalMs);
   }
 
@@ -252,7 +263,7 @@ export class RuleWatch {
   }
 
   /** Ends the device's period if it had run out by the running time `at`. */
-  #advance(device: WatchedDevice, at: number, forMs = this.terms.forMs ?? 0): void {
+  #advance(device: WatchedDevice, at: number, forMs = device.forMs ?? this.terms.forMs ?? 0): void {
     const { keepFiringForMs = 0, silentForMs } = this.terms;
     const now = this.deps.time.running();
     const dueAt = device.changedAt + (device.holds ? forMs : keepFiringForMs);
@@ -264,6 +275,7 @@ export class RuleWatch {
     }
     device.active = device.holds;
     if (device.active) this.#begin(device, now);
+    else this.#outage.leave(device);
     this.note(device);
     this.#announce(device);
   }
@@ -277,6 +289,12 @@ export class RuleWatch {
     device.since = Math.min(time.wall() - lastedMs, recorded ?? Infinity);
     device.flaps = now - device.announcedAt < FLAPPING.pauseMs ? device.flaps + 1 : 1;
     if (device.flaps >= FLAPPING.times) this.flappedAt = now;
+    if (this.#isInGrace(device)) this.#outage.consider(device);
+  }
+
+  #isInGrace({ beganAt }: WatchedDevice): boolean {
+    const { outageGraceMs } = this.terms;
+    return outageGraceMs !== undefined && this.deps.time.running() - beganAt < outageGraceMs;
   }
 
   #announce(device: WatchedDevice): void {
@@ -285,12 +303,29 @@ export class RuleWatch {
       this.#waiting.delete(device);
       return;
     }
-    if (!this.deps.journal.hasRoom || active && this.#announced.size >= MOST_FIRING) {
+    // A device that is back stays in the outage while its `keep_firing_for` runs.
+    if (device.inOutage && device.holds && !this.#isInGrace(device)) this.#outage.leave(device);
+    const isBeyondLimit = active && this.#announced.size >= MOST_FIRING;
+    if (!this.deps.journal.hasRoom || isBeyondLimit || device.inOutage) {
       this.#waiting.add(device);
       return;
     }
     this.#waiting.delete(device);
     this.#publish(device, active, value, this.terms.sentence(device, active));
+  }
+
+  #announceOutage(): void {
+    const others = this.#others;
+    const { time, journal } = this.deps;
+    const isDue = this.#outage.hasGrown && time.running() - others.announcedAt >= OUTAGE_PAUSE_MS;
+    if (others.inOutage && others.announced !== undefined && !isDue || !journal.hasRoom) return;
+    if (others.announced === undefined) others.since = time.wall();
+    others.inOutage = true;
+    const { count, names } = this.#outage.describe();
+    const grace = writeDuration(this.terms.outageGraceMs ?? 0);
+    const says = `many devices have lost their connections together: ${names}. ` +
+      `Each that stays away for ${grace} gets its own alert`;
+    this.#publish(others, true, count, says);
   }
 
   #countOthers(): void {
@@ -300,12 +335,16 @@ export class RuleWatch {
     if (count === (others.announced?.value ?? 0) || !this.deps.journal.hasRoom) return;
     if (count === 0) {
       this.#othersPause = { ms: 0, endsAt: 0 };
-      return this.#publish(others, false, 0, "every alert has its own message again");
+      const says = others.inOutage
+        ? "each device of the outage is back, or has its own alert"
+        : "every alert has its own message again";
+      return this.#publish(others, false, 0, says);
     }
     if (now < this.#othersPause.endsAt) return;
     const ms = Math.min(COUNT_PAUSE_MS.longest, 2 * this.#othersPause.ms || COUNT_PAUSE_MS.first);
     this.#othersPause = { ms, endsAt: now + ms };
     if (others.announced === undefined) others.since = this.deps.time.wall();
+    others.inOutage = undefined;
     this.#publish(others, true, count, `${count} more firing, besides the first ${MOST_FIRING}`);
   }
 
@@ -313,6 +352,7 @@ export class RuleWatch {
   end(device: WatchedDevice, why: string, dismissed = false): void {
     Object.assign(device, { holds: false, active: false, dismissed, value: undefined });
     this.#waiting.delete(device);
+    this.#outage.leave(device);
     if (!dismissed) this.devices.delete(deviceKey(device));
     if (device.announced === undefined) return this.note(device);
     const name = device.topic === "" ? "the count of further alerts" : deviceText(device);

@@ -39,12 +39,16 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
     // An alert for this would cause the next such message, and use up a receiver's daily limit.
     if (reason) yield withReason(warning("bridge", name, says("waits to report a recovery")));
   } else if (reason) {
-    yield withReason(critical("bridge", name, says(`is ${connected ? "held" : state}`)));
+    const problem = critical("bridge", name, says(`is ${connected ? "held" : state}`));
+    yield { ...withReason(problem), alert: { isOutage: !connected } };
   } else if (!connected) {
-    yield doubt("bridge", name, says("is down: it is still connecting"));
+    const text = says("is down: it is still connecting");
+    yield { ...doubt("bridge", name, text), alert: { isOutage: true } };
   } else if (bridge.stall.ms >= STALL_MS.counted) {
     const text = says("is connected but delivers nothing. Check the peer's permissions and log");
-    yield (bridge.stall.ms < STALL_MS.shown ? doubt : critical)("bridge", name, text);
+    const problem = (bridge.stall.ms < STALL_MS.shown ? doubt : critical)("bridge", name, text);
+    // A silent link looks like this until it times out. If nothing waits, the peer has refused it.
+    yield { ...problem, alert: { isOutage: lag > 0 } };
   } else if (lag > 0) {
     const isRecovering = bridge.isRateLimited && more.state_seconds < RECOVERY_SECONDS;
     const isUntried = more.sent === 0 && (more.protocol === "http" || more.in_flight > 0);

@@ -26,7 +26,10 @@ interface ProblemBase extends ProblemName {
   /** Replaces `text` in published alerts, and for operators who may see topics and client ids. */
   readonly namingText?: string;
   /** Makes a warning an alert too, and says where the alert's name differs from the problem's. */
-  readonly alert?: Partial<ProblemName> & { readonly atOnce?: boolean };
+  readonly alert?: Partial<ProblemName> & {
+    readonly atOnce?: boolean;
+    readonly isOutage?: boolean;
+  };
 }
 
 export type ProblemWarning = ProblemBase & { readonly severity: "warning" };
@@ -44,7 +47,7 @@ export interface Doubt extends ProblemName {
   readonly severity: "unknown";
   readonly text?: string;
   readonly namingText?: undefined;
-  readonly alert?: undefined;
+  readonly alert?: { readonly isOutage: boolean };
 }
 
 export function critical(kind: CriticalKind, subject: string, text: string): Problem {

@@ -26,6 +26,7 @@ export interface AlertRule
   extends Omit<Fields<"alerts.rules.*">, "above" | "below" | "equals" | "silentForMs"> {
   readonly name: string;
   readonly condition: AlertCondition;
+  readonly outageGraceMs: number | undefined;
   /** The words of the file, which stay when the table's columns change. */
   readonly written: { readonly value?: string; readonly by?: string };
   readonly value: RuleColumn | undefined;
@@ -92,6 +93,7 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
     name: rule.name,
     condition: conditionOf(fields),
     repeatIntervalMs: fields.repeatIntervalMs ?? common.repeatIntervalMs,
+    outageGraceMs: common.outageGraceMs,
     written,
     value,
     by,

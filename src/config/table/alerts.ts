@@ -19,6 +19,12 @@ export const ALERT_KEYS = [
       "key, it sends no reminders.",
   },
   {
+    path: "alerts.outage_grace",
+    kind: seconds(),
+    doc: "How long an [outage](alerts.md#outages) may last before a bridge that is down, or each " +
+      "of many devices that have died together, gets its own alert. Set it in a fleet.",
+  },
+  {
     path: "alerts.rules",
     kind: { of: "named", noun: "rule" },
     doc: "The [alert rules](alerts.md#rules), by name. Each watches the readings of one table.",
