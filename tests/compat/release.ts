@@ -63,10 +63,13 @@ export function unpack({ commit, exceptions }: Release): string {
 
 /** Unpacks a release's source below `run/released`, and returns the command that runs its broker. */
 export function releasedCommand(commit: string): string[] {
-  const folder = `${ROOT}run/released/${commit}`;
+  const folder = `${ROOT}run/released/${run("git", "rev-parse", commit).trim()}`;
   Deno.mkdirSync(folder, { recursive: true });
+  // Another test may be unpacking the same release, or running it.
+  using lock = Deno.openSync(`${folder}.lock`, { create: true, write: true });
+  lock.lockSync(true);
   run("git", "archive", `--output=${folder}.tar`, commit, ":!tests", ":!bench", ":!rfcs");
-  run("tar", "-xf", `${folder}.tar`, "-C", folder);
+  run("tar", "--skip-old-files", "-xf", `${folder}.tar`, "-C", folder);
   Deno.removeSync(`${folder}.tar`);
   installDependencies(folder);
   const flags = ["--quiet", "--cached-only", "--allow-all", `--config=${folder}/deno.json`];
