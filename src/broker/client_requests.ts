@@ -58,6 +58,7 @@ export class ClientRequests {
 
   /** Called when the listener has completed a claim. */
   connected(session: Session): void {
+    this.parts.peers.resends.connected(session);
     this.parts.withdrawals.connected(session);
   }
 
@@ -83,6 +84,7 @@ export class ClientRequests {
         this.parts.sessions.disconnected(session, link, how),
       ]);
     } finally {
+      this.parts.peers.resends.close(session.clientId, link);
       this.parts.peers.twoWay.close(session, link);
       this.parts.peers.streams.close(session.clientId, link);
     }

@@ -14,6 +14,9 @@ export const OPERATIONS_NOTES = "$saguin/operations";
 /** What the bridges know of their peers, and what they have sent. */
 export const BRIDGE_NOTES = "$saguin/bridges";
 
+/** The log that names the bridged messages which became jobs or rows. */
+export const RECEIPTS = "$bridge/receipts";
+
 /** The states of alerts, and the changes that are not yet published. */
 export const ALERT_NOTES = "$saguin/alerts";
 

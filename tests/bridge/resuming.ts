@@ -31,5 +31,7 @@ export async function send(gateway: Site, ledger: string[], name: string, count:
 export async function forgetIds(centre: Site) {
   await centre.broker.kill();
   sql(centre, "UPDATE records SET message_id = upper(message_id)");
+  // The fingerprints would hide a record that is sent again needlessly.
+  sql(centre, "DELETE FROM latest_values WHERE topic GLOB 'fingerprints/*'");
   await centre.broker.startAgain();
 }

@@ -14,6 +14,7 @@ import { PeerPublisher } from "./publisher.ts";
 import { Receipts } from "./receipts.ts";
 import { Relays } from "./relays.ts";
 import { KnownReports } from "./reports.ts";
+import { Resends } from "./resends.ts";
 import { TwoWayLinks } from "./two_way.ts";
 import { TopicValues } from "./values.ts";
 
@@ -28,6 +29,7 @@ export class Peers {
   readonly values: TopicValues;
   readonly reports: KnownReports;
   readonly streams: ReceivedStreams;
+  readonly resends: Resends;
 
   /** @param roomIn tells how much of a provider may hold data that the broker can do without */
   constructor(
@@ -53,7 +55,8 @@ export class Peers {
       providers.length === 1,
       configuration.ingest !== undefined,
     );
-    this.streams = new ReceivedStreams(providers, context.log);
+    this.resends = new Resends(providers.map(roomIn), context.log);
+    this.streams = new ReceivedStreams(providers, this.resends, context.log);
     this.publisher = new PeerPublisher(context, destinations, this);
   }
 
@@ -76,6 +79,7 @@ export class Peers {
     await this.reports.start();
     await this.relays.receipts.start();
     await this.streams.start();
+    await this.resends.start();
   }
 
   /** Answers a bridge that compares its values with this broker's. */

@@ -8,10 +8,11 @@ import type { NoteStore } from "../../storage/notes/store.ts";
 import { type ControlRequest, reply, utf8 } from "../control/request.ts";
 import type { PublishRequest } from "../publishing/pipeline.ts";
 import type { ClientLink } from "../session/link.ts";
+import type { SenderFingerprints } from "./fingerprint_store.ts";
 import {
   PROGRESS_TOPIC,
   type ProgressNote,
-  shortHash,
+  senderOf,
   type StreamClaim,
   type StreamVerdict,
   type VersionReport,
@@ -19,12 +20,16 @@ import {
 import { findStream, newerOf, ProgressStore, type SenderNotes } from "./progress_store.ts";
 import { emptyNote, ProviderProgress, StreamLink, type StreamRecord } from "./received_progress.ts";
 import type { Arrival } from "./relays.ts";
+import type { Resendable, Resends } from "./resends.ts";
 
 const MOST_NOTES = 100_000;
 /** The notes of so many streams stay in memory when their connection ends. */
 const MOST_KEPT_STREAMS = 10_000;
 
 interface OpenStream {
+  readonly id: string;
+  /** How many streams its connection has. */
+  readonly count: number;
   readonly link: StreamLink;
   /** One for each database. */
   readonly notes: readonly NoteInDatabase[];
@@ -37,7 +42,11 @@ export class ReceivedStreams {
   readonly #kept = new Map<string, readonly NoteInDatabase[]>();
   readonly #stores: readonly ProgressStore[];
 
-  constructor(providers: readonly Provider[], private readonly log: Log) {
+  constructor(
+    providers: readonly Provider[],
+    private readonly resends: Resends,
+    private readonly log: Log,
+  ) {
     this.#stores = providers.filter(({ kind }) => kind !== "memory")
       .map((provider) => new ProgressStore(provider));
   }
@@ -58,8 +67,8 @@ export class ReceivedStreams {
 
   /** @throws StorageFailure */
   async open(request: ControlRequest, claims: readonly StreamClaim[]): Promise<StreamVerdict[]> {
-    const { session, session: { user, clientId }, link } = request;
-    const sender = shortHash(JSON.stringify([user, clientId]));
+    const { session, session: { clientId }, link } = request;
+    const sender = senderOf(session);
     const stored = await this.#read(sender, claims);
     if (session.link !== link) return [];
     const streams: (OpenStream | undefined)[] = [];
@@ -77,8 +86,9 @@ export class ReceivedStreams {
         reply(request, { topic: PROGRESS_TOPIC, payload, correlationData: undefined });
       };
       const progress = notes.map(({ progress }) => progress);
-      streams[at] = { link: new StreamLink(claim, progress, salvages, report), notes };
-      return { sender, ...streams[at].link.verdict };
+      const linked = new StreamLink(claim, progress, salvages, report);
+      streams[at] = { id: claim.id, count: claims.length, link: linked, notes };
+      return { sender, ...linked.verdict };
     });
   }
 
@@ -122,7 +132,12 @@ export class ReceivedStreams {
       const note = newerOf(kept?.[at].progress.note, stored[at].get(id));
       if (kept !== undefined && note === kept[at].progress.note) return kept[at];
       const progress = new ProviderProgress(at, note ?? emptyNote(store.provider.name));
-      return new NoteInDatabase(store, topic, progress);
+      return new NoteInDatabase(
+        store,
+        topic,
+        progress,
+        this.resends.finder(store.provider, sender),
+      );
     });
     this.#kept.delete(topic);
     this.#kept.set(topic, notes);
@@ -142,16 +157,26 @@ export class ReceivedStreams {
     const { step } = arrival;
     const stream = step && this.#links.get(clientId)?.streams[step[0]];
     if (!stream) return undefined;
-    return new ArrivedRecord(stream.notes, stream.link.arrived(step, topic, arrival, qos > 0));
+    return new ArrivedRecord(stream, stream.link.arrived(step, topic, arrival, qos > 0), arrival);
   }
 }
 
 /** A record as the publish pipeline sees it. */
 export class ArrivedRecord {
   constructor(
-    private readonly notes: readonly NoteInDatabase[],
+    readonly stream: OpenStream,
     private readonly record: StreamRecord,
+    private readonly arrival: Arrival,
   ) {}
+
+  /** A cloned or restored sender has other records in the same places. */
+  get place(): string {
+    return this.stream.id + this.record.offset;
+  }
+
+  get wasConfirmed(): boolean {
+    return this.stream.link.wasConfirmed(this.record.offset);
+  }
 
   /** True if no database has had the record. Memory and connected subscribers then get it too. */
   get isNew(): boolean {
@@ -163,15 +188,15 @@ export class ArrivedRecord {
   }
 
   readonly markIn = (provider: Provider): RecordMark | undefined => {
-    const { notes, record } = this;
+    const { stream: { notes }, record, arrival: { resendable } } = this;
     const note = notes.find(({ store }, at) => store.provider === provider && record.isMissing[at]);
-    return note && { note, record };
+    return note && { note, record, resendable };
   };
 
   answered(accepted: boolean): void {
     const { link } = this.record;
     for (const { index } of link.answered(this.record, accepted)) {
-      this.notes[index].writeAlone(link);
+      this.stream.notes[index].writeAlone(link);
     }
   }
 }
@@ -179,6 +204,7 @@ export class ArrivedRecord {
 interface RecordMark extends NoteMark {
   /** Undefined if only the note is written. */
   readonly record?: StreamRecord;
+  readonly resendable?: Resendable | undefined;
 }
 
 /** The note of one stream in one database. */
@@ -187,15 +213,22 @@ class NoteInDatabase implements CommitNote {
     readonly store: ProgressStore,
     private readonly topic: string,
     readonly progress: ProviderProgress,
+    private readonly fingerprints: () => SenderFingerprints | undefined,
   ) {}
 
   begin(marks: readonly RecordMark[]): NoteWrite | undefined {
     const { progress, store: { notes } } = this;
     if (notes === undefined || !hasRoom(notes, progress.note)) return undefined;
     const note = progress.noteWith(recordsOf(marks));
+    const home = this.fingerprints();
+    const early = home ? marks.filter(({ resendable }) => resendable?.onlyHome === home) : [];
+    for (const { resendable } of early) resendable!.addEarly();
+    const recent = home?.kept.newer || undefined;
     return {
-      row: notes.row(this.topic, note) as NoteWrite["row"],
+      row: notes.row(this.topic, { ...note, recent }) as NoteWrite["row"],
       end: (stored, noted) => {
+        const failed = stored.length < marks.length && new Set(early).difference(new Set(stored));
+        for (const { resendable } of failed || []) resendable!.takeBack();
         const records = recordsOf(stored);
         progress.committed(records, noted ? note.version : undefined);
         // The database has split the commit to store what it could, and has left the note out.

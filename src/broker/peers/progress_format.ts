@@ -108,6 +108,11 @@ export function shortHash(text: string): string {
   return createHash("sha256").update(text).digest("base64url").slice(0, 16);
 }
 
+/** Returns the name under which the receiver keeps its notes of a sender. */
+export function senderOf({ user, clientId }: { user: string; clientId: string }): string {
+  return shortHash(JSON.stringify([user, clientId]));
+}
+
 export function areClaims(claims: readonly StreamClaim[]): boolean {
   const isCount = (value: unknown) => Number.isSafeInteger(value) && Number(value) >= 0;
   const arePairs = (pairs: unknown, isFirst: (value: unknown) => boolean) =>

@@ -18,24 +18,27 @@ import { emptyNote } from "./received_progress.ts";
 /** By the id of the stream, the last written first. */
 export type SenderNotes = ReadonlyMap<string, ProgressNote>;
 
+/** `recent` has the sender's newest fingerprints, which only `FingerprintStore` reads. */
+type StoredProgress = ProgressNote & { readonly recent?: string | undefined };
+
 export class ProgressStore {
   /** Undefined until `open` has succeeded. */
-  notes: NoteStore<ProgressNote> | undefined;
+  notes: NoteStore<StoredProgress> | undefined;
   salvage: Salvage | undefined;
-  #opening: Promise<NoteStore<ProgressNote>> | undefined;
+  #opening: Promise<NoteStore<StoredProgress>> | undefined;
 
   constructor(readonly provider: Provider) {}
 
   /** @throws StorageFailure; the next call then tries again */
-  open(): Promise<NoteStore<ProgressNote>> {
+  open(): Promise<NoteStore<StoredProgress>> {
     return this.#opening ??= this.#open().catch((error) => {
       this.#opening = undefined;
       throw error;
     });
   }
 
-  async #open(): Promise<NoteStore<ProgressNote>> {
-    const notes = await NoteStore.open<ProgressNote>(this.provider, STREAM_PROGRESS);
+  async #open(): Promise<NoteStore<StoredProgress>> {
+    const notes = await NoteStore.open<StoredProgress>(this.provider, STREAM_PROGRESS);
     this.salvage = await new NoteStore(this.provider, LAST_SALVAGE).read(LAST_SALVAGE_TOPIC);
     return this.notes = notes;
   }
@@ -51,7 +54,7 @@ export class ProgressStore {
       .sort((a, b) => b.offset - a.offset);
     const unused = found.filter(({ topic }) => !askedIds.includes(idOf(topic)));
     if (unused.length > MOST_STREAMS) await store.remove(unused.slice(MOST_STREAMS));
-    return new Map(found.map(({ topic, note }) => [idOf(topic), note]));
+    return new Map(found.map(({ topic, note: { recent: _, ...note } }) => [idOf(topic), note]));
   }
 }
 

@@ -71,6 +71,7 @@ export class PeerPublisher extends Publisher {
     arrival.record = this.peers.streams.arrived(clientId, request, arrival);
     const refusal = this.refusal(relayed, route, rules);
     if (refusal === undefined) {
+      arrival.resendable = this.peers.resends.arrived(clientId, relayed);
       return this.#publishInOrder(relayed, clientId, callback, token, rules);
     }
     arrival.record?.answered(false);
@@ -98,6 +99,7 @@ export class PeerPublisher extends Publisher {
       arrival.turn && newerAtArrival === undefined ? this.#wayInChain(relayed) : undefined,
       (refusal) => {
         release?.();
+        arrival.resendable?.answered(refusal === undefined);
         arrival.record?.answered(refusal === undefined);
         if (refusal && !refusal.passedOn) noteShutOut(this.context, refusal);
         callback.answered(token, refusal);
@@ -271,6 +273,8 @@ export class PeerPublisher extends Publisher {
       return { ...UNDELIVERED, message: { ...message, retain: false }, copies: [], isRepeat: true };
     }
     if (key === undefined) return accepted;
+    // The certificate of a birth has a write of its own.
+    request!.arrival!.resendable?.goesTo(homes, !this.certificates?.isBirth(message));
     const done = [...having, ...receipts.partlyIn(key) ?? []];
     const copies = receipts.around(key, message, channel, accepted.copies, others, sessions, done);
     const home = channel === undefined ? sessions : groups.length === 0 && channel.provider;
@@ -312,6 +316,7 @@ export class PeerPublisher extends Publisher {
       this.failed(request.topic, clientId, callback, token, failure);
     };
     const bytes = all.reduce((sum, each) => sum + each.bytes, 0);
+    request.arrival?.resendable?.goesTo([copies.provider], true);
     copies.provider.submit({ rows: all.flatMap(({ rows }) => rows), bytes, settled });
   }
 }

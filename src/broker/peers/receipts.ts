@@ -8,14 +8,13 @@
 import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
 import { newestRecords } from "../../storage/newest_records.ts";
-import { retainedText } from "../../storage/notes.ts";
+import { RECEIPTS, retainedText } from "../../storage/notes.ts";
 import { type BorrowedMessage, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
 import type { Copies } from "../publishing/copies.ts";
 import type { OptionalSpace } from "../publishing/optional_space.ts";
 
-const RECEIPTS = "$bridge/receipts";
 const MOST_RECEIPTS = 32_768;
 /** The size of a receipt with a generated id, as a store counts it and as a database needs it. */
 const COUNTED_BYTES = 46;

@@ -161,6 +161,12 @@ export class StreamLink {
     }));
   }
 
+  /** Returns true if the sender knew at its claim that the record had arrived. */
+  wasConfirmed(offset: Offset): boolean {
+    const { settled, owed = [] } = this.claim;
+    return inRanges(settled, offset) && owed.every(([, from]) => offset < from);
+  }
+
   get isCurrent(): boolean {
     return this.providers.every(({ link }) => link === this);
   }

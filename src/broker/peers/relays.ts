@@ -29,6 +29,7 @@ import type { BridgeFeatures } from "./features.ts";
 import type { ArrivedRecord } from "./progress.ts";
 import type { StreamStep } from "./progress_format.ts";
 import type { Receipts } from "./receipts.ts";
+import type { Resendable } from "./resends.ts";
 import { type SequenceNumbers, TopicOrder } from "./topic_order.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 import type { JointWrite } from "../publishing/joint_write.ts";
@@ -94,6 +95,7 @@ export interface Arrival {
   snapshot?: boolean;
   readonly step?: StreamStep;
   record?: ArrivedRecord | undefined;
+  resendable?: Resendable | undefined;
 }
 
 /** A publish that may have come from another broker. */
@@ -235,7 +237,7 @@ export class Relays {
 
   #once(
     content: TopicAndPayload,
-    { id, mark }: Arrival,
+    { id, mark, resendable }: Arrival,
     answer: Answer,
     store: (answer: Answer) => void,
   ) {
@@ -247,6 +249,8 @@ export class Relays {
     if (seen && this.receipts.partlyIn(key) === undefined) return answer(undefined);
     const waiting = this.#storing.get(key) ?? [];
     if (waiting.push(answer) > 1) return;
+    // A record that is being stored may have its fingerprint already, so this check comes last.
+    if (resendable?.isKnown) return answer(undefined);
     this.#storing.set(key, waiting);
     store((refusal) => {
       this.#storing.delete(key);

@@ -60,6 +60,10 @@ function countHolders(broker: Broker): void {
     name: "unwritten_messages",
     measure: (report) => report(waiting.bytes, "channel", BROADCAST_LOG),
   });
+  memory.add({
+    name: "bridge_fingerprints",
+    measure: (report) => report(broker.peers.resends.bytes, "broker", "bridges"),
+  });
   const logs = () => broker.channels.values().filter((channel) => channel.kind === "append");
   memory.add({
     name: "newest_records",

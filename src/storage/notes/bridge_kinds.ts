@@ -164,14 +164,24 @@ export const PEER_FILTERS = noteKind({
 
 export const STREAM_PROGRESS = noteKind({
   store: "$bridge/progress",
-  topics: /^(?!salvage$)/,
+  topics: /^(?!salvage$|fingerprints\/)/,
   shape: fields({
     provider: text,
     version: count,
     has: ranges,
     owed: mapOf(tuple(integer, integer)),
-  }, { name: text, witness: tuple(count, text) }),
+  }, { name: text, witness: tuple(count, text), recent: text }),
   effect: "the sending bridge may take its records for lost, and resend or report them",
+});
+
+export const FINGERPRINTS_LEVEL = "fingerprints";
+
+/** Names the last records of one sender. Still later ones are in `recent` of its progress. */
+export const SENDER_FINGERPRINTS = noteKind({
+  store: STREAM_PROGRESS.store,
+  topics: /^fingerprints\//,
+  shape: text,
+  effect: "the records that one bridge sends again may be stored twice",
 });
 
 export const LAST_SALVAGE_TOPIC = "salvage";

@@ -118,6 +118,7 @@ export const SAMPLES: readonly Sample[] = [
     has: [[1, 9]],
     owed: { a: [4, 3] },
   }, { provider: "disk", version: 1, has: [], owed: {}, name: stream.id, witness: [8, "c2F"] }),
+  samples(bridge.SENDER_FINGERPRINTS, "fingerprints/c2Fnd", "c2FndWluc2Bc2FndWlu-_C"),
   samples(bridge.LAST_SALVAGE, "salvage", { id: "0123456789ab", lostRecords: true }),
   samples(bridge.CLOCK_SETBACKS, "clock", [], [[MS, 5]]),
   samples(bridge.KNOWN_REPORTS, "in/state/a", [{ hash: "c2F", ms: MS, id: "i", from: "pump" }]),
