@@ -201,7 +201,7 @@ export class Requests {
     }
     if (qos === 1 && publisher.direct.isOn) this.#allowDirectWay();
     const token = this.answers.push(qos, packetId, bytes);
-    const { overloaded, fanOut, payloadFree } = qos === 2
+    const { overloaded, fanOut, payloadFree, hasItsShare } = qos === 2
       ? this.broker.exactlyOnce.hold(session, request, route, this.answers, token)
       : publisher.publish(request, session.clientId, this.answers, token, access?.rules, route);
     pacing.overloaded = overloaded;
@@ -217,9 +217,8 @@ export class Requests {
     // An MQTT 3.1.1 client does not know the Receive Maximum, and its PUBRELs are queued behind its
     // publishes. Waiting for a PUBREL would deadlock, so read one Receive Maximum of publishes at a
     // time.
-    if (exceeds && this.answers.outstanding >= this.broker.exactlyOnce.receiveMaximum) {
-      pacing.busy = pacing.allAnswered();
-    }
+    const isFull = exceeds && this.answers.outstanding >= this.broker.exactlyOnce.receiveMaximum;
+    if (isFull || hasItsShare) pacing.busy = pacing.allAnswered();
     if (reservation !== undefined) {
       pacing.busy = (pacing.busy ?? pacing.allAnswered()).finally(reservation.release);
     }

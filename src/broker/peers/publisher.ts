@@ -28,6 +28,7 @@ import { Publisher } from "../publishing/publish.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { noteShutOut } from "../refusals/refusing.ts";
 import { channelOf, type Route } from "../routes.ts";
+import { Intake } from "./intake.ts";
 import { withOriginTimes } from "./origin_times.ts";
 import type { Peers } from "./peers.ts";
 import { type Arrival, arrivalOf, isRenamed, receiptKey, type RelayedRequest } from "./relays.ts";
@@ -46,6 +47,7 @@ export class PeerPublisher extends Publisher {
   tables: Copying | undefined;
   /** The last message of each topic that waits until it, or one before it, has been looked up. */
   readonly #lookingUp = new TurnoverMap<string, Promise<void>>();
+  readonly #intake = new Intake(this.context.clock);
 
   constructor(context: Context, destinations: Destinations, private readonly peers: Peers) {
     super(context, destinations);
@@ -92,6 +94,7 @@ export class PeerPublisher extends Publisher {
     const release = rules?.asked?.keep("write", relayed.topic);
     let backpressure = NO_BACKPRESSURE;
     const { arrival } = relayed;
+    this.#intake.arrived(callback);
     this.peers.relays.take(
       callback,
       relayed,
@@ -99,6 +102,7 @@ export class PeerPublisher extends Publisher {
       arrival.turn && newerAtArrival === undefined ? this.#wayInChain(relayed) : undefined,
       (refusal) => {
         release?.();
+        this.#intake.answered(callback);
         arrival.resendable?.answered(refusal === undefined);
         arrival.record?.answered(refusal === undefined);
         if (refusal && !refusal.passedOn) noteShutOut(this.context, refusal);
@@ -123,7 +127,8 @@ export class PeerPublisher extends Publisher {
           );
         }),
     );
-    return backpressure;
+    if (!this.#intake.hasItsShare(callback)) return backpressure;
+    return { overloaded: backpressure.overloaded, fanOut: backpressure.fanOut, hasItsShare: true };
   }
 
   /** Calls `store`, unless the message is a copy of an outdated value. A topic keeps its order. */

@@ -103,6 +103,8 @@ export interface Backpressure {
   readonly fanOut: number;
   /** True if nothing refers to the request's payload any more, so its bytes may be overwritten. */
   readonly payloadFree?: boolean;
+  /** True if the connection should not be read until its publishes have their answers. */
+  readonly hasItsShare?: boolean;
 }
 
 export const NO_BACKPRESSURE: Backpressure = { overloaded: undefined, fanOut: 0 };
