@@ -6,7 +6,7 @@ import type { Peers } from "../broker/peers/peers.ts";
 import type { OptionalSpace } from "../broker/publishing/optional_space.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import type { Routes } from "../broker/routes.ts";
-import type { Provider } from "../storage/contract.ts";
+import type { LatestStore, Provider } from "../storage/contract.ts";
 
 /** The parts of the broker that bridges and webhooks use. */
 export interface BridgeCore {
@@ -15,6 +15,7 @@ export interface BridgeCore {
   readonly routes: Routes<Channel>;
   readonly channels: readonly Channel[];
   readonly providers: ReadonlyMap<string, Provider>;
+  readonly retained: LatestStore;
   readonly publisher: Publisher;
   readonly peers: Peers;
   readonly system: SystemTopics;

@@ -10,6 +10,7 @@ import type { BridgeContext } from "../context.ts";
 import { cameOver, type OutboundRule } from "../outbound/rule.ts";
 import type { BridgeCore } from "../core.ts";
 import { firstReceivedMs } from "../../broker/first_receipt.ts";
+import { valueRemovalCheck } from "../outbound/removed_value.ts";
 
 const MOST_VALUES = 1_024;
 const MOST_BYTES = 4 * 1024 * 1024;
@@ -92,7 +93,8 @@ export class ValueCopier {
     };
     const kind = this.broker.peers.values.kindOf(value.topic);
     const replacedBy = (later: Message) => leavesValue(kind, later);
-    source.lane.add({ message: addressed, perishable: true, done, replacedBy });
+    const dropIfRemoved = valueRemovalCheck(this.broker, this.deps, value);
+    source.lane.add({ message: addressed, perishable: true, done, dropIfRemoved, replacedBy });
   }
 
   /** Publishes a value that was fetched from the peer on the local `topic`. */

@@ -23,6 +23,8 @@ import type { Readable } from "./log_source.ts";
 import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.ts";
 import type { OutboundRule } from "./rule.ts";
 import type { SentStream } from "./sent_stream.ts";
+import { Erasures } from "../../broker/erasures.ts";
+import { isTrimmed } from "../../broker/channels/append/cursor.ts";
 
 /**
  * Beyond this limit, a refused topic stays in the normal send queue and delays the other topics.
@@ -268,8 +270,9 @@ export class HeldTopics {
     let accepted = false;
     held.running = true;
     const read = await rule.guarded(channel, async () => {
+      const erasures = Erasures.from(this.log.channel.store);
       const records = await this.#read(held, most);
-      if (this.#isCurrent(held)) accepted = await this.#send(held, records);
+      if (this.#isCurrent(held)) accepted = await this.#send(held, records, erasures);
     });
     held.running = false;
     if (!this.#isCurrent(held)) return !rule.deps.stopped;
@@ -329,7 +332,11 @@ export class HeldTopics {
   }
 
   /** Waits until the peer has answered all records. Returns true if it accepted the first. */
-  async #send(held: HeldTopic, records: readonly StoredRecord[]): Promise<boolean> {
+  async #send(
+    held: HeldTopic,
+    records: readonly StoredRecord[],
+    erasures: Erasures,
+  ): Promise<boolean> {
     if (records.length === 0) return false;
     const { rule, log: { perishable } } = this;
     const unsent = new Set(records.map(({ offset }) => offset));
@@ -361,6 +368,12 @@ export class HeldTopics {
           message,
           perishable,
           done: () => done(parcel),
+          dropIfRemoved: () => {
+            if (erasures.has(topic, offset)) return true;
+            if (!isTrimmed(this.log.channel, offset)) return false;
+            this.log.lost(topic, 1);
+            return true;
+          },
           takeBack,
           heldFor,
           step,

@@ -58,6 +58,7 @@ export class KeptSource implements BridgeSource {
       channel: {
         store,
         tail,
+        isBuffer: true,
         get end() {
           return buffer.waits() ? 0 : store.next();
         },

@@ -34,6 +34,11 @@ export interface Parcel {
    *   queued behind a refused one
    */
   takeBack?(refusal: PeerRefusal | undefined): boolean;
+  /**
+   * Returns true, and counts any loss, if retention or a deletion has removed the stored message. The
+   * caller must then finish it unsent.
+   */
+  dropIfRemoved?(): boolean;
   /** Returns the label by which a saguin peer notes the record, if it takes one. */
   step?(): StreamStep | undefined;
   /** True if the message was last sent with such a label. */

@@ -12,6 +12,7 @@ import { VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
 import { Note } from "../notes.ts";
 import type { BridgeLane } from "./lane.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
+import { Erasures } from "../../broker/erasures.ts";
 
 const SCAN_PAGE = 256;
 /**
@@ -25,6 +26,7 @@ interface ValueChange {
   readonly offset: Offset;
   readonly timestamp: Nanoseconds;
   readonly message: Message | undefined;
+  readonly erasures: Erasures;
 }
 
 /**
@@ -95,11 +97,12 @@ export class LatestSource implements BridgeSource {
 
   async #recover(from: Offset): Promise<void> {
     const found: [string, ValueChange][] = [];
+    const erasures = Erasures.from(this.channel.store);
     const scan = this.channel.store.scan(this.rule.filter, from, true);
     for (let page; (page = await scan.next(SCAN_PAGE)).length > 0;) {
       for (const { offset, message, message: { topic, timestamp } } of page) {
         if (this.channel.holds(topic) && this.rule.takes(message)) {
-          found.push([topic, { offset, timestamp, message: undefined }]);
+          found.push([topic, { offset, timestamp, message: undefined, erasures }]);
         }
       }
     }
@@ -156,6 +159,7 @@ export class LatestSource implements BridgeSource {
       offset: offset || this.#next,
       timestamp,
       message: inHand ? ownedMessage(message) : undefined,
+      erasures: Erasures.from(this.channel.store),
     });
     this.tick();
   }
@@ -202,9 +206,15 @@ export class LatestSource implements BridgeSource {
   #send(topic: string, change: ValueChange, value: Message | undefined): void {
     this.#waiting.delete(topic);
     this.#position.touch();
-    if (value === undefined || this.channel.isPast(value)) {
-      return void this.rule.deps.unsent.expired++;
-    }
+    const { unsent } = this.rule.deps;
+    if (value === undefined) return void unsent.expired++;
+    const dropIfRemoved = () => {
+      const isRemoved = this.channel.isPast(value) ||
+        change.erasures.hasValue(value, change.offset);
+      if (isRemoved) unsent.expired++;
+      return isRemoved;
+    };
+    if (dropIfRemoved()) return;
     const message = this.rule.addressed(value);
     if (message === undefined) return;
     this.#sending.set(topic, change);
@@ -215,6 +225,12 @@ export class LatestSource implements BridgeSource {
       this.#position.touch();
       this.tick();
     };
-    this.lane.add({ message, perishable: false, done, outdated: () => this.#waiting.has(topic) });
+    this.lane.add({
+      message,
+      perishable: false,
+      done,
+      dropIfRemoved,
+      outdated: () => this.#waiting.has(topic),
+    });
   }
 }

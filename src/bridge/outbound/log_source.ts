@@ -19,6 +19,8 @@ import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { coalesced } from "../../platform/async/coalesced.ts";
 import type { Context } from "../../broker/context.ts";
 import { SentStream } from "./sent_stream.ts";
+import { Erasures } from "../../broker/erasures.ts";
+import { RemovedRecords } from "../../broker/channels/append/removed_records.ts";
 
 /** The number of records that are read ahead, so that reading overlaps with sending. */
 const READ_AHEAD = 256;
@@ -54,6 +56,7 @@ export interface Readable {
 /** A record that is ready for the peer. `topic` is its topic on this broker. */
 interface ReadRecord extends StoredRecord {
   readonly topic: string;
+  readonly erasures: Erasures;
 }
 
 interface TakenRecord {
@@ -84,6 +87,7 @@ export class LogSource implements BridgeSource {
   queuedTo: Offset;
   readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
+  readonly #removed: RemovedRecords;
   readonly #readSize: ReadSize;
   /** The total payload bytes of the records that are read ahead or being sent. */
   #bytes = 0;
@@ -109,6 +113,7 @@ export class LogSource implements BridgeSource {
       log.passed,
       log.passedGap,
     );
+    this.#removed = new RemovedRecords(log.channel, log.passed);
     this.#readSize = new ReadSize(rule.deps.context);
     this.queuedTo = this.position;
     this.stream = new SentStream(rule, log, this);
@@ -232,6 +237,7 @@ export class LogSource implements BridgeSource {
     this.#read.push({
       offset,
       topic: stored.topic,
+      erasures: Erasures.from(this.log.channel.store),
       message: pins ? ownedMessage(message) : message,
     });
     this.#bytes += message.payload.length;
@@ -252,9 +258,10 @@ export class LogSource implements BridgeSource {
     if (!this.#reading && this.#wantsMore && this.#cursor.behind) void this.#fetch();
   }
 
-  #send({ offset, topic, message }: ReadRecord): void {
+  #send({ offset, topic, message, erasures }: ReadRecord): void {
     const { timestamp, payload: { length: bytes } } = message;
-    if (this.held.takes(topic, offset)) {
+    const dropIfRemoved = () => this.#removed.drops(topic, offset, erasures);
+    if (this.held.takes(topic, offset) || dropIfRemoved()) {
       this.#bytes -= bytes;
       return this.#position.touch();
     }
@@ -266,6 +273,7 @@ export class LogSource implements BridgeSource {
       message,
       perishable: this.log.perishable,
       done: () => this.#done(taken, parcel),
+      dropIfRemoved,
       step: () => this.stream.step(topic, offset, span, false),
       takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
     };

@@ -404,6 +404,10 @@ export class BridgeOutbox {
   #sendNext(lane: BridgeLane): boolean {
     const parcel = lane.ready.peek()!;
     if (parcel.finished) return lane.ready.shift() === parcel;
+    if (parcel.dropIfRemoved?.()) {
+      lane.finish(lane.ready.shift()!);
+      return true;
+    }
     const alone = parcel.heldFor === "hangup";
     if (this.#alone !== undefined) return false;
     if (alone && this.#flights.size > 0) {

@@ -124,10 +124,12 @@ export class WebhookBatches {
 
   /** Returns what to send now, or undefined if nothing waits. */
   next(): WebhookContent | undefined {
-    // A seek, a reload of the ACL or an expiry may have withdrawn records since the last try.
+    // A seek, a reload of the ACL, an expiry or a removal may have withdrawn records since the last try.
     this.#keepOnly((record) => {
-      if (this.#mayLeave(record)) return true;
-      this.#withhold(record);
+      const { lane, parcel } = record;
+      if (!parcel.finished && parcel.dropIfRemoved?.()) lane.finish(parcel);
+      else if (this.#mayLeave(record)) return true;
+      else this.#withhold(record);
       return false;
     });
     const batch = this.#batches[0] ?? this.#gather();
@@ -218,6 +220,10 @@ export class WebhookBatches {
       if (parcel === undefined) continue;
       // Adding the lane again moves it to the end, so this loop visits it again after the others.
       this.#readyLanes.add(lane);
+      if (!parcel.finished && parcel.dropIfRemoved?.()) {
+        lane.finish(lane.ready.shift()!);
+        continue;
+      }
       if (!this.#mayLeave({ lane, parcel })) {
         this.#withhold({ lane, parcel: lane.ready.shift()! });
         continue;

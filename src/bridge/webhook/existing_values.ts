@@ -7,6 +7,7 @@ import type { BridgeCore } from "../core.ts";
 import type { Note } from "../notes.ts";
 import type { BridgeLane } from "../outbound/lane.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "../outbound/rule.ts";
+import { valueRemovalCheck } from "../outbound/removed_value.ts";
 
 /**
  * Sends a rule's stored values, each in the lane of its topic so that no change overtakes it. The
@@ -66,7 +67,8 @@ export class ExistingValues implements BridgeSource {
 
   #send(value: Message): void {
     const { rule, broker: { routes, peers } } = this;
-    const message = rule.addressed(ownedMessage(value));
+    const owned = ownedMessage(value);
+    const message = rule.addressed(owned);
     if (message === undefined) return;
     this.#inHand++;
     this.bytes += recordSize(message);
@@ -77,7 +79,8 @@ export class ExistingValues implements BridgeSource {
     };
     const replacedBy = (later: Message) => leavesValue(peers.values.kindOf(value.topic), later);
     const { lane } = rule.valueSource(routes.holder(value.topic)) ?? this;
-    lane.add({ message, perishable: true, done, replacedBy });
+    const dropIfRemoved = valueRemovalCheck(this.broker, rule.deps, owned);
+    lane.add({ message, perishable: true, done, dropIfRemoved, replacedBy });
   }
 }
 

@@ -2,6 +2,7 @@ import type { LatestStore, Scan, ScanFilter } from "../../storage/contract.ts";
 import { type Message, type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";
 import { readerMemory } from "../reader_memory.ts";
+import { Erasures } from "../erasures.ts";
 
 /** A scan holds only one page in memory. */
 const PAGE_VALUES = 64;
@@ -70,6 +71,7 @@ export class LatestScan {
    * the first read.
    */
   #holds: ((bytes: number) => void) | undefined;
+  readonly #erasures: Erasures;
   reading = false;
 
   /**
@@ -82,6 +84,7 @@ export class LatestScan {
     filters: readonly ScanFilter[],
     readonly owedDeletions: OwedDeletions | undefined,
   ) {
+    this.#erasures = Erasures.from(store);
     for (const filter of filters) this.#left.set(filter.filter, filter);
   }
 
@@ -167,6 +170,7 @@ export class LatestScan {
 
   #wants(record: StoredRecord): boolean {
     const { offset, message } = record;
+    if (this.#erasures.hasValue(message, offset)) return false;
     const deletion = message.payload.byteLength === 0;
     const { owedDeletions } = this;
     if (deletion && owedDeletions !== undefined) {

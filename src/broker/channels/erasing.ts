@@ -12,6 +12,7 @@ import { type OffsetRanges, sizeOf, unite } from "../../storage/offset_ranges.ts
 import { readAhead } from "../read_ahead.ts";
 import type { AppendChannel } from "./append/channel.ts";
 import type { Channel } from "./channel.ts";
+import { Erasures } from "../erasures.ts";
 
 export { eraseValues };
 
@@ -35,9 +36,9 @@ export async function eraseTopics(
   retained: LatestStore,
   filter: string,
 ): Promise<ErasedCounts> {
-  const gone = { records: 0, values: await eraseValues(retained, filter) };
+  const gone = { records: 0, values: await eraseForReaders(retained, filter) };
   for (const channel of channels) {
-    if (channel.kind === "latest") gone.values += await eraseValues(channel.store, filter);
+    if (channel.kind === "latest") gone.values += await eraseForReaders(channel.store, filter);
     if (channel.kind !== "append") continue;
     const erased = await eraseRecords(channel, filter);
     gone.records += sizeOf(erased);
@@ -47,6 +48,17 @@ export async function eraseTopics(
     }
   }
   return gone;
+}
+
+/** Erases values, and keeps readers from sending the copies that they hold. */
+function eraseForReaders(store: LatestStore, filter: string): Promise<number> {
+  return Erasures.during(store, [filter], async (reached) => {
+    await store.deferred?.commit();
+    const end = store.next();
+    const erased = await eraseValues(store, filter);
+    reached(end);
+    return erased;
+  });
 }
 
 /** A channel that is not configured has no tail. */
@@ -64,19 +76,22 @@ export async function eraseRecords(log: ErasedLog, filter: string): Promise<Offs
   const erased: [Offset, Offset][] = [];
   while (all.length > 0) {
     const some = all.splice(0, MOST_FILTERS);
-    for (let from = store.floor(); from < end; await nextTurn()) {
-      const read = await store.readMatching(from, some, RECORDS_A_WRITE, BYTES_A_WRITE, TO_ERASE);
-      from = read.belowFloor ? read.floor : read.next;
-      if (read.belowFloor || read.records.length === 0) continue;
-      const offsets = read.records.map(({ offset }) => offset);
-      await store.erase(offsets);
-      log.tail?.clear();
-      readAhead.forget(store);
-      for (const offset of offsets) {
-        if (erased.at(-1)?.[1] === offset) erased.at(-1)![1]++;
-        else erased.push([offset, offset + 1]);
+    await Erasures.during(store, some, async (reached) => {
+      for (let from = store.floor(); from < end; await nextTurn()) {
+        const read = await store.readMatching(from, some, RECORDS_A_WRITE, BYTES_A_WRITE, TO_ERASE);
+        from = read.belowFloor ? read.floor : read.next;
+        if (read.belowFloor || read.records.length === 0) continue;
+        const offsets = read.records.map(({ offset }) => offset);
+        await store.erase(offsets);
+        reached(offsets.at(-1)! + 1);
+        log.tail?.clear();
+        readAhead.forget(store);
+        for (const offset of offsets) {
+          if (erased.at(-1)?.[1] === offset) erased.at(-1)![1]++;
+          else erased.push([offset, offset + 1]);
+        }
       }
-    }
+    });
   }
   return unite(erased, []);
 }

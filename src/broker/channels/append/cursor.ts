@@ -15,6 +15,13 @@ export interface ReadChannel {
   readonly tail: Tail;
   /** The offset of the newest committed record, plus one. */
   readonly end: Offset;
+  /** A bridge's buffer is trimmed only to save space, so what is still in memory may be sent. */
+  readonly isBuffer?: true;
+}
+
+/** Returns true if retention has deleted the record, so that no copy in memory may be sent. */
+export function isTrimmed({ store, isBuffer }: ReadChannel, offset: Offset): boolean {
+  return offset < store.floor() && !isBuffer;
 }
 
 /**
@@ -70,7 +77,8 @@ export class AppendCursor {
   peek(): StoredRecord | undefined {
     const record = this.#find();
     if (record !== undefined || this.#at > this.#gapEnd || !this.behind) this.#reportGap();
-    return record;
+    // `fetch` reports the loss. Deleted records of other topics were passed above, and are no loss.
+    return record === undefined || isTrimmed(this.channel, record.offset) ? undefined : record;
   }
 
   #find(): StoredRecord | undefined {

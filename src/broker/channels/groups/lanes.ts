@@ -3,6 +3,7 @@ import type { Message, StoredRecord } from "../../../storage/record.ts";
 import { readerMemory } from "../../reader_memory.ts";
 import type { Session } from "../../session/session.ts";
 import type { WindowEntry } from "../../session/window.ts";
+import type { Erasures } from "../../erasures.ts";
 
 const OPEN_RECORD_BYTES = 256;
 
@@ -11,6 +12,7 @@ export interface OpenRecord {
   readonly record: StoredRecord;
   readonly bytes: number;
   readonly lane: GroupLane;
+  readonly erasures: Erasures;
   /** Its latest delivery at QoS 1. Deliveries from before a seek match no open record. */
   entry: WindowEntry | undefined;
 }

@@ -41,6 +41,8 @@ import {
   screen,
   send,
 } from "../../session/sending.ts";
+import { Erasures } from "../../erasures.ts";
+import { RemovedRecords } from "../append/removed_records.ts";
 
 /**
  * Reading ahead lets storage reads overlap with delivery. It also lets fast members continue while
@@ -91,6 +93,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   readonly kind = "group";
   readonly position: StoredPosition;
   readonly #cursor: AppendCursor;
+  readonly #removed: RemovedRecords;
   /** The records that are read and not yet acknowledged, in ascending order of offsets. */
   readonly #open = new TurnoverMap<Offset, OpenRecord>();
   #lanes = new Lanes();
@@ -141,6 +144,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
         if (start < end) channel.passedGap(groupReader(group.name), "group", start, end);
       },
     );
+    this.#removed = new RemovedRecords(channel, (position, floor) => this.#passed(position, floor));
     this.#acknowledged = new Acknowledged(stored);
     this.#attempts = new GroupAttempts(options.limit?.maxAttempts);
     this.position = new StoredPosition({
@@ -330,7 +334,8 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       if (record === undefined) break;
       const { offset, message } = record;
       const lane = lanes.of(this.group.members.sliceOf(message.topic));
-      const open = { record, bytes: recordSize(message), lane, entry: undefined };
+      const erasures = Erasures.from(this.channel.store);
+      const open = { record, bytes: recordSize(message), lane, erasures, entry: undefined };
       this.#cursor.moveTo(offset + 1);
       this.#open.set(offset, open);
       lanes.add(open, false);
@@ -339,13 +344,17 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   }
 
   /**
-   * Sends a record to a member of the consumer group, or drops the record if it has expired.
+   * Sends a record to a member of the consumer group, or drops it if it has expired or was removed.
    * Returns false if no member can take the record now.
    */
   readonly #offer = (open: OpenRecord): boolean => {
     const { record, bytes, lane } = open;
     const { members } = this.group;
     const { offset, message } = record;
+    if (this.#removed.drops(message.topic, offset, open.erasures)) {
+      this.#done(offset);
+      return true;
+    }
     const outgoing = Outgoing.ofChannel(record, offset, bytes);
     outgoing.atOnce = this.#atOnce.has(offset);
     const attempt = this.#attempts.next(offset);

@@ -28,6 +28,7 @@ import { type LatestStore, type ScanFilter, StorageClosed } from "../../../stora
 import { Outgoing } from "../../session/outgoing.ts";
 import { admit, type MessageSource, qosOf, send } from "../../session/sending.ts";
 import type { RowOrigin } from "../../session/channel_rows.ts";
+import { Erasures } from "../../erasures.ts";
 
 /**
  * The memory limit for one session's unsent updates from one channel, as a fraction of
@@ -275,7 +276,7 @@ export class LatestView implements DeliverySource, MessageSource {
       // Once a change has been spilled, later changes are read back from the store with it.
       this.#waiting.delete(topic);
       this.#spill(record.offset);
-    } else if (!this.#waiting.put(record, order)) {
+    } else if (!this.#waiting.put(record, order, Erasures.from(this.channel.store))) {
       this.#spill(record.offset);
     }
   }
@@ -309,8 +310,10 @@ export class LatestView implements DeliverySource, MessageSource {
     if (this.#scan !== undefined) return this.#stepScan(this.#scan);
     const first = this.#waiting.first();
     if (first !== undefined) {
-      if (this.#offerOlder(first.record, first.order, false) === "blocked") return "blocked";
-      this.#waiting.delete(first.record.message.topic);
+      const { record, order, erasures } = first;
+      const isErased = erasures.hasValue(record.message, record.offset);
+      if (!isErased && this.#offerOlder(record, order, false) === "blocked") return "blocked";
+      this.#waiting.delete(record.message.topic);
       return "moved";
     }
     if (this.#spilled === NOTHING) return "idle";

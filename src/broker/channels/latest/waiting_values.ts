@@ -4,6 +4,7 @@ import {
   recordSize,
   type StoredRecord,
 } from "../../../storage/record.ts";
+import type { Erasures } from "../../erasures.ts";
 
 /** The estimated memory overhead of a queued value in bytes. */
 const WAITING_BYTES = 80;
@@ -13,6 +14,7 @@ interface WaitingValue {
   /** The sequence number that orders the changes of a topic. It is normally the storage offset. */
   readonly order: number;
   readonly bytes: number;
+  readonly erasures: Erasures;
 }
 
 /**
@@ -50,7 +52,7 @@ export class WaitingValues {
    * Returns false if the new value does not fit within the size limit. An older value of the topic
    * is removed even then. An empty queue accepts a value of any size.
    */
-  put(record: StoredRecord, order: number): boolean {
+  put(record: StoredRecord, order: number, erasures: Erasures): boolean {
     const { topic } = record.message;
     const bytes = recordSize(record.message) + WAITING_BYTES;
     const old = this.#values.get(topic);
@@ -59,7 +61,7 @@ export class WaitingValues {
       this.delete(topic);
       return false;
     }
-    this.#values.set(topic, { record, order, bytes });
+    this.#values.set(topic, { record, order, bytes, erasures });
     this.#bytes = others + bytes;
     return true;
   }
