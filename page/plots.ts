@@ -47,7 +47,7 @@ const SERIES: Readonly<Record<string, readonly [label: string, as: Format]>> = {
   connected: ["Connected clients", count],
   away: ["Sessions of offline clients", count],
   queued: ["Queued for clients", count],
-  behind: ["Most records unread", count],
+  behind: ["Records unread, at most", count],
   jobs: ["Jobs", count],
   dead_letters: ["Dead letters", count],
   amqp_ready: ["In AMQP queues", count],
@@ -56,7 +56,7 @@ const SERIES: Readonly<Record<string, readonly [label: string, as: Format]>> = {
   disk_free: ["Disk left", bytes],
   bridge_lag: ["Lag", count],
   bridge_up: ["Link", (up = -1) => ["down", "up"][up] ?? "–"],
-  group_lag: ["Group lag", count],
+  group_lag: ["Group lag, at most", count],
 };
 
 export function statusFeed() {

@@ -59,6 +59,8 @@ export interface ListPage<Row> {
   readonly matched: number;
   readonly page: number;
   readonly page_size: number;
+  /** The number of clients without a connection, whatever the filter. */
+  readonly offline?: number;
   readonly complete?: boolean;
   readonly searched?: number;
   readonly loading?: boolean;
@@ -91,6 +93,11 @@ export function figure<Row>(
   { as = count, ...more }: Partial<Column<Row>> & { as?: (value: number) => Content } = {},
 ): Column<Row> {
   return { field, label, kind: "number", show: (row) => as(row[field!] as number), ...more };
+}
+
+/** Shows a number of records, which the broker may know only as an upper limit. */
+export function recordCount(records: number, atMost: boolean | undefined): string {
+  return `${atMost ? "at most " : ""}${count(records)}`;
 }
 
 export function badge(text: string, tone?: Tone): Content {
@@ -164,6 +171,7 @@ export function listSection<Row>(list: List<Row>): Content {
         null,
         title,
         body && h("span.count", null, filtered && `${exact(body.matched)} of `, exact(body.total)),
+        !!body?.offline && !filtered && [" ", badge(`${exact(body.offline)} offline`)],
       ),
       // Hide the "all" buttons while a filter is set, because they would seem to apply only to the
       // matching rows.

@@ -3,7 +3,7 @@ import { type Content, h } from "../dom.ts";
 import { bytes, count, exact, keptFor, rate, type Retention, waited } from "../figures.ts";
 import { plotSection } from "../plots.ts";
 import { phone, place, withQuery } from "../state.ts";
-import { ago, badge, figure, type List, listSection, words } from "../table.ts";
+import { ago, badge, figure, type List, listSection, recordCount, words } from "../table.ts";
 import { formerSection } from "./former_channels.ts";
 import { memberList } from "./members.ts";
 import { moveButton } from "./move_reader.ts";
@@ -66,7 +66,7 @@ const CHANNELS: List<ChannelRow> = {
           ? h("a", { href: withQuery("#readers", { "readers.filter": channel }) }, count(consumers))
           : count(consumers),
     }),
-    figure("behind", "Most records unread", { tone: (row) => row.losing && "bad" }),
+    figure("behind", "Unread, at most", { tone: (row) => row.losing && "bad" }),
   ],
   more: ({ retention }) => retention && h("p.about", null, `The channel ${retention.says}.`),
   // The row has no room for a button, so its number of records is the link.
@@ -100,6 +100,7 @@ interface ReaderState {
   /** Null for a bridge or a group, but the number of connected members in the list of groups. */
   readonly connected: boolean | number | null;
   readonly waits_for_right_at?: number | null;
+  readonly at_most?: boolean;
 }
 
 function stateBadge({ connected, waits_for_right_at: waitsAt }: ReaderState): Content {
@@ -127,7 +128,7 @@ function waitNote({ channel, waits_for_right_at: offset }: ReaderState): Content
 /** A phone has no column for the state, so a wait stands beside the lag. */
 function lagCell(records: number, row: ReaderState): Content {
   return [
-    count(records),
+    recordCount(records, row.at_most),
     phone.matches && !!row.waits_for_right_at && h("div.wait.warn", null, "waits for a right"),
   ];
 }

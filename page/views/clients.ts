@@ -3,7 +3,7 @@ import { actionButton, type Facts } from "../dialogs.ts";
 import { bytes, duration, exact, fullTime, some } from "../figures.ts";
 import { plotSection } from "../plots.ts";
 import { feed, state, withQuery } from "../state.ts";
-import { ago, badge, figure, type List, listSection, words } from "../table.ts";
+import { ago, badge, figure, type List, listSection, recordCount, words } from "../table.ts";
 
 interface ClientRow {
   readonly client_id: string;
@@ -17,6 +17,7 @@ interface ClientRow {
   readonly away_since_ms: number;
   readonly waiting: number;
   readonly behind: number;
+  readonly at_most?: boolean;
   readonly unacknowledged: number;
   readonly subscriptions: number;
   readonly protocol: number;
@@ -144,7 +145,7 @@ const CLIENTS: List<ClientRow> = {
       show: ({ disconnect_reason: reason = "" }) => DISCONNECT_REASONS[reason] ?? reason,
     }),
     figure("waiting", "Waiting messages"),
-    figure("behind", "Records behind"),
+    figure("behind", "Records behind", { show: (row) => recordCount(row.behind, row.at_most) }),
     figure("unacknowledged", "Unacknowledged", { on: "details" }),
     figure("subscriptions", "Subscriptions", { on: "details" }),
     words("listener", "Listener", { on: "details" }),

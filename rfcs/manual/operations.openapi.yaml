@@ -735,6 +735,8 @@ paths:
     get:
       tags: [monitoring]
       summary: Get a page of the consumer groups.
+      description: >-
+        `lag_records` counts the group's own unfinished records, and is an upper limit if the row has `at_most: true`.
       parameters:
         - {$ref: "#/components/parameters/filter"}
         - {$ref: "#/components/parameters/sort"}
@@ -813,6 +815,9 @@ paths:
     get:
       tags: [monitoring]
       summary: Get a page of the MQTT sessions.
+      description: >-
+        `behind` counts the session's own unfinished records in channels, and is an upper limit if the row has `at_most: true`.
+        `offline`, beside `total`, is the number of clients without a connection, whatever the filter.
       parameters:
         - name: offline
           in: query
@@ -859,7 +864,8 @@ paths:
       tags: [monitoring]
       summary: Get a page of the readers of channels.
       description: >-
-        `behind` counts unread records and `missed` those deleted unread, both over the whole channel. A group's `behind` is its
+        `behind` counts the reader's own unfinished records, and is an upper limit if the row has `at_most: true`. `missed` counts
+        the records deleted unread, over the whole channel. A group's `behind` is its
         `lag_records`. `waits_for_right_at` is the offset of a record that the reader is owed and may not read, or null.
       parameters:
         - {$ref: "#/components/parameters/filter"}

@@ -5,7 +5,7 @@
  */
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
 import type { Dashboard } from "./dashboard.ts";
-import { FAR_BEHIND, isClogged } from "./v1/clients/lists.ts";
+import { isClogged } from "./v1/clients/lists.ts";
 import { visitAll } from "./v1/listing.ts";
 import { type BrokerStats } from "./stats.ts";
 import type { LossCount } from "./losses.ts";
@@ -15,6 +15,7 @@ import { type Problem, type ProblemWarning, warning } from "../platform/problem.
 import { some } from "../platform/text/some.ts";
 import { visible } from "../platform/text/visible.ts";
 import type { OperationsCore } from "./core.ts";
+import { type Behind, FAR_BEHIND, type RecordsBehind } from "./records/behind.ts";
 
 /** This matches the Prometheus alert in `fixtures/prometheus`. */
 const GROUP_LATE_SECONDS = 300;
@@ -32,7 +33,7 @@ export async function allProblems(
   const warnings: ProblemWarning[] = [
     ...ofStats(stats),
     ...amqp ? ofAmqp(amqp) : [],
-    ...await ofSlowClients(broker),
+    ...await ofSlowClients(broker, dashboard.behind),
     ...dashboard.recentLosses(stats).map((loss) => ofLoss(loss, amqp)),
     ...ofTheLastHour(broker),
     ...ofControlCharacters(broker, namesClients),
@@ -134,20 +135,24 @@ function* ofAmqp(amqp: AmqpView): Iterable<ProblemWarning> {
 
 async function ofSlowClients(
   broker: OperationsCore,
+  counts: RecordsBehind,
 ): Promise<ProblemWarning[]> {
   const { sessions, channels, context: { clock } } = broker;
   const slow = new Set<object>();
   await visitAll(sessions.values(), clock, (session) => {
     if (isClogged(session, broker)) slow.add(session);
   });
-  const consumers = channels.values().flatMap((each) =>
-    each.kind === "append" ? each.consumers.values() : []
-  );
-  await visitAll(consumers, clock, ({ session, channel, position, paused }) => {
-    if (session.link !== undefined && !paused && channel.end - position > FAR_BEHIND) {
-      slow.add(session);
-    }
-  });
+  const suspects = new Map<Behind, object>();
+  for (const channel of channels) {
+    if (channel.kind !== "append") continue;
+    await visitAll(channel.consumers.values(), clock, ({ session, position, paused }) => {
+      if (session.link !== undefined && !paused && channel.end - position > FAR_BEHIND) {
+        suspects.set(counts.ofSession(channel, session, position), session);
+      }
+    });
+  }
+  await counts.count(suspects.keys());
+  for (const [{ records }, session] of suspects) if (records > FAR_BEHIND) slow.add(session);
   const text = `${some(slow.size, "client is", "clients are")} slow, and far behind`;
   return slow.size === 0 ? [] : [warning("slow", "", text)];
 }

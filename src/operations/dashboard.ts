@@ -18,6 +18,7 @@ import { MOST_BYTES_WITHOUT_ACTIONS } from "./topics/seen.ts";
 import { TopicsRoute } from "./topics/route.ts";
 import { channelRow, owed } from "./channel_figures.ts";
 import type { OperationsCore } from "./core.ts";
+import { RecordsBehind } from "./records/behind.ts";
 
 const FRESH_MS = 1_000;
 
@@ -49,6 +50,7 @@ export interface DashboardDependencies {
 export class Dashboard {
   readonly collector: StatsCollector;
   readonly history: History;
+  readonly behind: RecordsBehind;
   /**
    * Undefined if nobody may see the topic tree: without `broker.operations.actions`, the link with
    * the token and the operator of `SAGUIN_USER`.
@@ -68,6 +70,7 @@ export class Dashboard {
     else if (deps.token || deps.environmentReads) {
       this.topics = new TopicsRoute(broker, deps.ingest, MOST_BYTES_WITHOUT_ACTIONS);
     }
+    this.behind = new RecordsBehind(broker);
     this.#losses = new RecentCounts(broker.context.clock);
     this.history = new History(broker.context, this.#mostLasting(), () => {
       this.changed();

@@ -185,6 +185,7 @@ Deno.test("05 17.24 the first hour ends with a line for each room, and the devic
   await t.step("the list of clients has those that are offline", async () => {
     await browser.click("nav a[href='#clients']");
     await browser.until("#clients-list tr", "^zigbee2mqttofflinedevice");
+    await browser.until("#clients-list h2 .badge", "^[0-9]+ offline$");
     await browser.screenshot(`${SHOTS}first-hour-clients-1280.png`);
     assert.deepEqual((await browser.heard()).complaints, []);
   });

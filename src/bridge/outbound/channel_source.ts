@@ -19,7 +19,7 @@ export class ChannelSource implements BridgeSource {
     this.lane = reader.lane;
     this.#others = takesAll ? undefined : new OtherRecords(rule, channel, () => reader.unread);
     const unwatch = channel.watch([rule.filter], () => reader.fill());
-    channel.bridgeReaders.add(rule.reader);
+    channel.bridgeReaders.set(rule.reader, reader);
     channel.otherReaders.add(reader);
     rule.streams.push(reader.stream);
     rule.closers.push(() => {

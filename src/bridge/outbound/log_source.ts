@@ -21,6 +21,7 @@ import type { Context } from "../../broker/context.ts";
 import { SentStream } from "./sent_stream.ts";
 import { Erasures } from "../../broker/erasures.ts";
 import { RemovedRecords } from "../../broker/channels/append/removed_records.ts";
+import type { ReaderTopics, Unread } from "../../broker/channels/append/unread.ts";
 
 /** The number of records that are read ahead, so that reading overlaps with sending. */
 const READ_AHEAD = 256;
@@ -165,6 +166,25 @@ export class LogSource implements BridgeSource {
   get lag(): number {
     return this.#open.length + this.#read.length + this.held.records +
       Math.max(0, this.log.channel.end - this.#cursor.at);
+  }
+
+  get backlog(): Unread {
+    const sending = this.#open.values().reduce((sum, { done }) => sum + Number(!done), 0);
+    return {
+      open: sending + this.#read.length + this.held.records,
+      from: this.unread,
+      done: this.#hidden,
+    };
+  }
+
+  get topics(): ReaderTopics {
+    const { rule } = this;
+    return {
+      filters: [rule.filter],
+      gets: (message) => rule.carries(message.topic) && rule.mayLeave(message),
+      // A refill passes over the records that the peer still has.
+      sure: this.stream.progress.loss === undefined,
+    };
   }
 
   get since(): Nanoseconds | undefined {

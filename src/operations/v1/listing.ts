@@ -168,17 +168,21 @@ export class Listing<T extends object = object> {
   }
 }
 
-/** The rows must come from memory, not from storage. */
+/**
+ * The rows must come from memory, not from storage.
+ * @param more returns further fields of the answer, after all rows were visited
+ */
 export async function list(
   query: URLSearchParams,
   shape: Shape,
   clock: Clock,
   rows: () => Iterable<object> | Promise<Iterable<object>>,
+  more?: () => object,
 ): Promise<HttpResponse> {
   const listing = new Listing(query, shape, clock);
   await visitAll(await rows(), clock, (row) => {
     listing.total++;
     if (listing.matches(row)) listing.keep(row);
   });
-  return listing.answer();
+  return listing.answer(more?.());
 }

@@ -23,7 +23,7 @@ import type { HttpRoute, OperationsCall } from "../router.ts";
 import { amqpQueueNamed, queueNamed } from "./actions.ts";
 import { alertsByRule, alertsFor } from "./alerts.ts";
 import { formerRows } from "./channels/former.ts";
-import { groupRowsWithWaits, memberRows } from "./channels/groups.ts";
+import { listedGroups, memberRows } from "./channels/groups.ts";
 import { previewSeek } from "./channels/seek_reader.ts";
 import { lossRow } from "./channels/position_lost.ts";
 import { refusalRows } from "./clients/refused.ts";
@@ -261,7 +261,7 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       figures: [],
       order: ["exchange", "destination", "routing_key"],
     }),
-    "overview/groups": of(() => groupRowsWithWaits(broker), {
+    "overview/groups": of(() => listedGroups(broker, dashboard.behind), {
       texts: ["group", "filter", "channel"],
       figures: ["connected", "lag_records", "lag_seconds", "inflight"],
       order: ["-lag_records", "group"],
@@ -287,8 +287,9 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       figures: ["bytes"],
       order: ["-bytes", "name"],
     }),
-    "sessions/list": ({ request: { query }, caller }) =>
-      list(
+    "sessions/list": ({ request: { query }, caller }) => {
+      let offline = 0;
+      return list(
         query,
         {
           texts: ["client_id", "user", "state", "remote", "listener"],
@@ -303,13 +304,21 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
           order: ["-online", "-state", "client_id"],
         },
         clock,
-        () =>
-          sessionRows(
+        async () => {
+          const rows = await sessionRows(
             broker,
+            dashboard.behind,
             query.get("offline") === "true",
             caller?.reads ?? (() => !caller?.ofEnvironment),
-          ),
-      ),
+          );
+          return Iterator.from(rows).map((row) => {
+            if (!row.online) offline++;
+            return row;
+          });
+        },
+        () => ({ offline }),
+      );
+    },
     "sessions/members": ({ request: { query } }) =>
       list(
         query,
@@ -326,7 +335,7 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       figures: ["channels", "blocked"],
       order: ["connection"],
     }),
-    "consumers/list": of(() => readerRows(broker, bridges?.() ?? []), {
+    "consumers/list": of(() => readerRows(broker, dashboard.behind, bridges?.() ?? []), {
       texts: ["reader", "channel"],
       figures: ["connected", "position", "behind", "missed"],
       order: ["-missed", "-behind", "reader"],

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { ScriptedPeer } from "../../bridge/peers.ts";
 import { Receiver } from "../../bridge/receiver.ts";
 import { left, pinged, subscribed, taken } from "../../support/clients.ts";
-import { ask } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import {
   HOUR,
@@ -50,7 +49,7 @@ export async function checkRemoval(
     refused: bridge(refusing, ["log/own/#"]),
     hook: receiver.webhook(filters),
   };
-  const http = { hostname: "127.0.0.1", port: freePort() };
+  const http = { port: freePort() };
   await using server = await Server.start({
     ...storage,
     broker: `http: {listen: {tcp: {address: "127.0.0.1:${http.port}"}}}`,
@@ -97,7 +96,7 @@ export async function checkRemoval(
   }
   await server.publish(...old(() => "log/own/a"), ...old((n) => `state/own/${n}`));
   const page = async (query: string) =>
-    JSON.parse((await ask(http, `/v1/channels/log/records?${query}`)).body);
+    (await fetch(`http://127.0.0.1:${http.port}/v1/channels/log/records?${query}`)).json();
   const { next: cursor } = await page("from=0&limit=1");
   const ofScan = await stalled("scan", "state/#");
   const inFlight = new Map<WireClient, number>();

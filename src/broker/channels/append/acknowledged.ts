@@ -109,6 +109,11 @@ export class Acknowledged {
     if (offset >= this.#end) this.#end = offset + 1;
   }
 
+  /** The ranges for which `covers` is true. */
+  get ahead(): OffsetRanges {
+    return this.#ahead.toReversed();
+  }
+
   countFrom(next: Offset): number {
     return this.#ahead.reduce((sum, [from, to]) => sum + Math.max(0, to - Math.max(from, next)), 0);
   }

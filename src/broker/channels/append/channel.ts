@@ -20,6 +20,7 @@ import { inBatches, type PositionedReader } from "./retention.ts";
 import { ageOf, fromMilliseconds } from "../../../platform/time/clock.ts";
 import { Outgoing } from "../../session/outgoing.ts";
 import { FEW_READERS, SENT_AT_ONCE } from "../../destination.ts";
+import type { BridgeReader } from "./unread.ts";
 
 /** The argument is undefined if the callback must read the new records from storage itself. */
 export type Watcher = (record: StoredRecord | undefined) => void;
@@ -53,11 +54,8 @@ export class AppendChannel {
   purged: OffsetRanges = [];
   /** The offsets that imports have filled. */
   imported: OffsetRanges = [];
-  /**
-   * The names under which currently configured bridge rules store their read positions in this
-   * channel.
-   */
-  readonly bridgeReaders = new Set<string>();
+  /** The configured bridge rules, by the names under which they store their read positions. */
+  readonly bridgeReaders = new Map<string, BridgeReader>();
   /** The readers that have a position and no session: consumer groups, bridge rules and webhooks. */
   readonly otherReaders = new Set<PositionedReader>();
   readonly unstoredListeners = new Set<(message: Message) => void>();

@@ -24,6 +24,7 @@ import { saveTo, StoredPosition } from "./stored_position.ts";
 import { sendUnstored } from "../unstored.ts";
 import { Outgoing } from "../../session/outgoing.ts";
 import { admit, type MessageSource, send } from "../../session/sending.ts";
+import type { Unread } from "./unread.ts";
 
 interface ConsumedChannel extends ReadChannel {
   readonly name: string;
@@ -126,6 +127,14 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   /** The lowest offset that the client has not acknowledged. */
   get position(): Offset {
     return this.#open.oldest ?? this.#next;
+  }
+
+  get backlog(): Unread {
+    return {
+      open: [...this.#open.offsets()].length,
+      from: this.#next,
+      done: this.#acknowledged.ahead,
+    };
   }
 
   get progress(): ReaderProgress {

@@ -43,6 +43,7 @@ import {
 } from "../../session/sending.ts";
 import { Erasures } from "../../erasures.ts";
 import { RemovedRecords } from "../append/removed_records.ts";
+import type { Unread } from "../append/unread.ts";
 
 /**
  * Reading ahead lets storage reads overlap with delivery. It also lets fast members continue while
@@ -196,6 +197,10 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       seconds: lagSeconds(stamp, this.context.clock),
       inFlight: this.#inFlight,
     };
+  }
+
+  get backlog(): Unread {
+    return { open: this.#open.size, from: this.#next, done: this.#acknowledged.ahead };
   }
 
   get progress(): ReaderProgress {

@@ -3,6 +3,8 @@ import type { GroupReader } from "../../../broker/channels/groups/reader.ts";
 import { HttpError } from "../../../listeners/http/message.ts";
 import { FirstFew } from "../../../storage/first_few.ts";
 import type { OperationsCore } from "../../core.ts";
+import type { Behind, RecordsBehind } from "../../records/behind.ts";
+import { visitAll } from "../listing.ts";
 
 /** Limits the route `groups` and each metric, because clients can create any number of groups. */
 const MOST_GROUPS = 1_000;
@@ -45,9 +47,26 @@ export function groups(broker: OperationsCore): GroupRows {
   return { groups: worst.values(), total, returned: Math.min(total, MOST_GROUPS) };
 }
 
-/** The page's list also says which groups wait for a right, which takes a look at their members. */
-export function groupRowsWithWaits(broker: OperationsCore): Iterable<GroupRow> {
-  return groupRows(broker, (reader) => ({ waits_for_right_at: reader.waitsForRightAt ?? null }));
+/** The page's list counts only each group's own records, and says which groups wait for a right. */
+export async function listedGroups(
+  broker: OperationsCore,
+  counts: RecordsBehind,
+): Promise<Iterable<GroupRow>> {
+  const backlogs = new Map<GroupReader, Behind>();
+  await visitAll(
+    broker.groups.readers(),
+    broker.context.clock,
+    (reader) => backlogs.set(reader, counts.ofGroup(reader)),
+  );
+  await counts.count(backlogs.values());
+  return groupRows(broker, (reader) => {
+    const { records, atMost } = backlogs.get(reader) ?? counts.ofGroup(reader);
+    return {
+      lag_records: records,
+      at_most: atMost || undefined,
+      waits_for_right_at: reader.waitsForRightAt ?? null,
+    };
+  });
 }
 
 /** @param name `<ShareName>/<filter>` */

@@ -6,17 +6,12 @@ import {
 import { Pace } from "../../../platform/async/pace.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 import type { AppendStore } from "../../../storage/contract.ts";
-import type { Message, Offset } from "../../../storage/record.ts";
+import type { Offset } from "../../../storage/record.ts";
 import { pagesOf, SEARCH_MS } from "../../records/log_search.ts";
+import type { ReaderTopics } from "../../../broker/channels/append/unread.ts";
 
-export interface CountedReader {
+export interface CountedReader extends ReaderTopics {
   readonly progress: ReaderProgress;
-  /** Undefined for all records. */
-  readonly filters: readonly string[] | undefined;
-  /** Decides on a record that matches the filters. */
-  gets(message: Message): boolean;
-  /** False if the reader may get fewer records than `gets` says. */
-  readonly sure: boolean;
 }
 
 interface MoveCounts {

@@ -4,15 +4,14 @@ import type { GroupReader } from "../../../broker/channels/groups/reader.ts";
 import { offsetOfTarget, seekSession } from "../../../broker/control/seek.ts";
 import { POSITIONS, seekTargetOf } from "../../../broker/control/seek_target.ts";
 import type { Session } from "../../../broker/session/session.ts";
-import { isPlain } from "../../../broker/subscribing/filter_admission.ts";
 import { HttpError, type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
 import { withoutStep } from "../../../platform/time/clock.ts";
 import { sessionReader, StorageFailure } from "../../../storage/contract.ts";
-import { MOST_FILTERS } from "../../../storage/index/selector.ts";
 import { clientOfReader, groupOfReader } from "../../../storage/readers.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { OperationsCore } from "../../core.ts";
 import { type CountedReader, countMove } from "./seek_counts.ts";
+import { filtersOn, topicsOfGroup, topicsOfSession } from "../../records/reader_topics.ts";
 
 interface ReaderSeek {
   readonly channel: string;
@@ -121,12 +120,6 @@ function sessionNamed(broker: OperationsCore, channel: AppendChannel, clientId: 
   throw new HttpError(404, NO_READER);
 }
 
-function filtersOn({ routes }: OperationsCore, channel: AppendChannel, session: Session): string[] {
-  return [...session.subscriptions.keys()].filter((filter) =>
-    isPlain(filter) && routes.touched(filter).includes(channel)
-  );
-}
-
 async function countedSession(
   broker: OperationsCore,
   channel: AppendChannel,
@@ -138,25 +131,9 @@ async function countedSession(
       { offset: channel.start },
     inFlight: [],
   };
-  const filters = filtersOn(broker, channel, session);
-  // What a session without a subscription gets depends on its next one.
-  if (filters.length === 0) return { progress, filters: undefined, gets: () => true, sure: false };
-  return {
-    progress,
-    filters: filters.length > MOST_FILTERS ? undefined : filters,
-    gets: (message) => session.grant(message) !== undefined,
-    sure: session.access?.rules.asked === undefined,
-  };
+  return { progress, ...topicsOfSession(broker, channel, session) };
 }
 
-function countedGroup({ progress, group, expiry }: GroupReader): CountedReader {
-  return {
-    progress,
-    filters: [group.filter],
-    gets: (message) => !expiry.isExpired(message, false),
-    // Such rights make a group pass over the records that no member may read.
-    sure: group.members.all.every(({ session: { access } }) =>
-      access?.rules.asked === undefined && !access?.rules.narrows
-    ),
-  };
+function countedGroup(reader: GroupReader): CountedReader {
+  return { progress: reader.progress, ...topicsOfGroup(reader) };
 }

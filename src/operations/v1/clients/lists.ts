@@ -10,9 +10,7 @@ import { visitAll } from "../listing.ts";
 import type { ConnectionFields, DisconnectFields } from "../../../broker/presence/reports.ts";
 import type { Session } from "../../../broker/session/session.ts";
 import type { OperationsCore } from "../../core.ts";
-
-/** A connected client with more pending messages than this counts as slow. */
-export const FAR_BEHIND = 1_000;
+import { type Behind, FAR_BEHIND, type RecordsBehind } from "../../records/behind.ts";
 
 export function isClogged(session: Session, { context }: OperationsCore): boolean {
   return session.link !== undefined &&
@@ -46,23 +44,29 @@ function* positions(broker: OperationsCore) {
 /**
  * A row is `forgettable` if an operator may delete that position with the action `forget-reader`.
  */
-export function readerRows(
+export async function readerRows(
   broker: OperationsCore,
+  counts: RecordsBehind,
   bridges: readonly BridgeRow[],
-): Iterable<object> {
+): Promise<Iterable<object>> {
   const fixed = new Set(bridges.flatMap(({ rules }) => rules.map(({ reader }) => reader)));
   fixed.add(GROUP_START);
   const groups = new Map(
     Iterator.from(broker.groups.readers())
       .map((each) => [`${each.channel.name} ${groupReader(each.group.name)}`, each]),
   );
-  return positions(broker).map(({ channel, standing: { reader, connected, session, ...own } }) => {
+  const rows = new Map<Behind, object>();
+  await visitAll(positions(broker), broker.context.clock, ({ channel, standing }) => {
+    const { reader, connected, session } = standing;
     const { name, store } = channel;
     const ofGroup = groups.get(`${name} ${reader}`);
-    // A group's stored position stays at its oldest open record, and so overstates its lag.
-    const lag = ofGroup?.lag;
-    const position = lag?.position ?? own.position;
-    return {
+    const position = ofGroup?.lag.position ?? standing.position;
+    const behind = ofGroup
+      ? counts.ofGroup(ofGroup)
+      : session
+      ? counts.ofSession(channel, session, position)
+      : counts.ofOther(channel, reader, position);
+    rows.set(behind, {
       reader,
       channel: name,
       connected,
@@ -71,10 +75,15 @@ export function readerRows(
       waits_for_right_at: (ofGroup ?? (session && channel.consumer(session)))?.waitsForRightAt ??
         null,
       position,
-      behind: lag?.records ?? store.next() - position,
       missed: Math.max(0, store.floor() - position),
-    };
+    });
   });
+  await counts.count(rows.keys());
+  return rows.entries().map(([{ records, atMost }, row]) => ({
+    ...row,
+    behind: records,
+    at_most: atMost || undefined,
+  }));
 }
 
 const MOST_FILTERS_SHOWN = 200;
@@ -131,21 +140,24 @@ function offlineClients({ presence }: OperationsCore, reads: (topic: string) => 
  */
 export async function sessionRows(
   broker: OperationsCore,
+  counts: RecordsBehind,
   withOffline: boolean,
   reads: (topic: string) => boolean,
-): Promise<Iterable<object>> {
+): Promise<Iterable<{ readonly online: boolean }>> {
   const absent = withOffline ? "offline" : "away";
   const offline = withOffline ? offlineClients(broker, reads) : undefined;
-  const behindOf = new Map<unknown, number>();
+  const behindOf = new Map<Session, Behind[]>();
   await visitAll(positions(broker), broker.context.clock, ({ channel, standing }) => {
     const { session, position, connected } = standing;
-    if (session?.link !== undefined && !connected) return;
-    behindOf.set(session, (behindOf.get(session) ?? 0) + channel.store.next() - position);
+    if (session === undefined || session.link !== undefined && !connected) return;
+    behindOf.getOrInsert(session, []).push(counts.ofSession(channel, session, position));
   });
+  await counts.count(behindOf.values().flatMap((each) => each));
   const sessions = [...broker.sessions.values()].values().map((session) => {
     const { clientId, user, link, subscriptions, outbox, lifetime } = session;
     const waiting = queuedFor(session);
-    const behind = behindOf.get(session) ?? 0;
+    const backlogs = behindOf.get(session) ?? [];
+    const behind = backlogs.reduce((sum, { records }) => sum + records, 0);
     const slow = behind > FAR_BEHIND || isClogged(session, broker);
     return {
       client_id: clientId,
@@ -162,6 +174,7 @@ export async function sessionRows(
       unacknowledged: outbox.window.size,
       waiting,
       behind,
+      at_most: backlogs.some(({ atMost }) => atMost) || undefined,
       disconnect_reason: offline?.get(clientId)?.change.reason,
     };
   });
@@ -177,5 +190,5 @@ export async function sessionRows(
       listener: "",
       disconnect_reason: change.reason,
     }));
-  return [sessions, others].values().flatMap<object>((rows) => rows);
+  return [sessions, others].values().flatMap<{ online: boolean }>((rows) => rows);
 }
