@@ -23,6 +23,7 @@ import { clientsView, refusedView } from "./views/clients.ts";
 import { firingCount } from "./views/alerts.ts";
 import { bridgesView } from "./views/bridges.ts";
 import { exchangesView } from "./views/exchanges.ts";
+import { gatewaysView } from "./views/gateways.ts";
 import { tablesView } from "./views/tables.ts";
 import { overviewView, remedyOf, storageView } from "./views/overview.ts";
 import { queuesView } from "./views/queues.ts";
@@ -34,6 +35,7 @@ const VIEWS = new Map<string, () => Content>(Object.entries({
   topics: topicsView,
   tables: tablesView,
   clients: clientsView,
+  gateways: gatewaysView,
   users: usersView,
   refused: refusedView,
   channels: channelsView,
@@ -50,7 +52,7 @@ const GONE_AFTER_MS = 8_000;
 function tab(name: string, current: string, problems: readonly Problem[] = []): Content {
   const worst = problems.find((problem) => remedyOf(problem)[0] === name);
   return (name !== "bridges" || state.me?.bridges) && (name !== "exchanges" || state.me?.amqp) &&
-    (name !== "users" || state.me?.users) &&
+    (name !== "users" || state.me?.users) && (name !== "gateways" || state.me?.gateways) &&
     h(
       "a",
       { href: `#${name}`, "aria-current": name === current && "page" },

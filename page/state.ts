@@ -25,6 +25,8 @@ export interface Me {
   readonly messages: boolean;
   readonly amqp: boolean;
   readonly bridges: boolean;
+  /** It is absent unless another saguin bridges to this broker. */
+  readonly gateways?: true;
   readonly tables: boolean;
   /** The names of the alert rules, and the column in which the file has them, if it has `alerts`. */
   readonly alert_rules?: { readonly names: readonly string[]; readonly column?: number };

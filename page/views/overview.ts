@@ -35,6 +35,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     tokens: ["refused"],
     presence: ["clients"],
     client_id: ["clients", { "clients.filter": name }],
+    duplicate_gateway: ["gateways"],
     reload: ["overview"],
     rule_unmatched: ["tables"],
     rule_flapping: ["tables"],

@@ -439,6 +439,7 @@ paths:
                   messages: {type: boolean}
                   amqp: {type: boolean}
                   bridges: {type: boolean}
+                  gateways: {type: boolean}
                   tables: {type: boolean}
                   link: {type: boolean}
                   config_file: {type: boolean}
@@ -838,6 +839,24 @@ paths:
       description: unacknowledged counts all messages in flight to a member, also those of its other subscriptions.
       parameters:
         - {name: group, in: query, required: true, description: "The subscription without $share/.", schema: {type: string}}
+        - {$ref: "#/components/parameters/filter"}
+        - {$ref: "#/components/parameters/sort"}
+        - {$ref: "#/components/parameters/page"}
+        - {$ref: "#/components/parameters/page_size"}
+      responses:
+        "200": {$ref: "#/components/responses/List"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/sessions/gateways:
+    get:
+      tags: [monitoring]
+      summary: Get a page of the saguins that bridge to this broker, with those in trouble first.
+      description: >-
+        A row has `client_id`, `user`, `state` (connected or down), `since_ms` (when that state began, in Unix milliseconds),
+        `since_exact` (false if the gateway may have left earlier), `trouble` (the first of duplicate, down, behind, problems and old
+        that applies, or null) and `version`. `lag_records`, `lag_seconds` and `problems` follow from the gateway's last report, and
+        are null without one. Beside `rows`, `troubles` counts all gateways by their trouble. The action forget-session removes a row.
+      parameters:
         - {$ref: "#/components/parameters/filter"}
         - {$ref: "#/components/parameters/sort"}
         - {$ref: "#/components/parameters/page"}

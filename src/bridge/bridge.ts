@@ -16,6 +16,7 @@ import {
 } from "./client/connection.ts";
 import type { Incoming, PeerAcknowledgement } from "./client/server_packets.ts";
 import { Healer } from "./heal/healer.ts";
+import { HealthReporter } from "./health.ts";
 import { Inbox } from "./inbound/inbox.ts";
 import { Screening } from "./inbound/screening.ts";
 import { PeerSubscriptions } from "./inbound/subscriptions.ts";
@@ -45,6 +46,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   readonly #status: BridgeLane;
   readonly #screening: Screening;
   readonly #losses = new LossCheck(this.deps, this.rules, () => this.outbox.pump());
+  #health = new HealthReporter(this.broker.peers);
   #announcing = false;
   /** Whether a saguin was last found at each address. */
   readonly #isSaguin = new Map<string, boolean>();
@@ -85,6 +87,11 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     await this.healer.load();
   }
 
+  override continueCounts(old: BridgeBase): void {
+    super.continueCounts(old);
+    if (old instanceof Bridge) this.#health = old.#health;
+  }
+
   #feedsLog(filter: string): boolean {
     return this.deps.settings.rules.some((rule) =>
       rule.direction !== "out" && intersects(rule.filter, filter) &&
@@ -120,6 +127,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.healer.tick();
     this.inbox.hearWaiting();
     super.tick();
+    this.#health.tick(this.rules);
   }
 
   #connect(
@@ -164,6 +172,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.healer.opened(connection, terms, moved);
     this.#losses.opened(terms.features.has("progress") ? this.healer.queries : undefined, peer);
     this.outbox.opened(connection, terms, moved);
+    this.#health.opened(terms.features.has("health") ? connection : undefined);
     this.#announce();
     this.tick();
   }
@@ -239,6 +248,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.subscriptions.lost();
     this.healer.lost();
     this.#losses.lost();
+    this.#health.lost();
     // A message that was set aside has its own retry delay. Reconnect soon for the other rules.
     const setAside = this.outbox.lost(loss);
     if (upMs >= STEADY_MS || carried || setAside) this.retry.reset();

@@ -450,6 +450,7 @@ export class Broker {
     await step("groups", () => this.groups.stop());
     await step("acknowledgements", () => this.context.drain.flush("departed"));
     await step("broadcasts", () => this.#broadcastLog.flush());
+    await step("gateways", () => this.peers.gateways.stop());
     const close = async (name: string, provider: Provider) => {
       try {
         await provider.close();

@@ -78,6 +78,7 @@ export class ClientRequests {
   }
 
   async disconnected(session: Session, link: ClientLink, how: DisconnectCause): Promise<void> {
+    this.parts.peers.gateways.disconnected(session.clientId, link);
     try {
       await Promise.all([
         this.parts.groups.flush(session),

@@ -187,6 +187,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     }
     switch (packet.type) {
       case PacketType.Publish:
+        if (this.dialect.consumes?.(packet)) return true;
         this.#publishes++;
         return this.pacing.stopping ||
           this.#requests!.publish(this.dialect.received?.(packet) ?? packet);
@@ -273,6 +274,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       expiry: claim.expiry,
     });
     claim.complete(this);
+    if (this.open) this.dialect.connected?.(claim.session, this);
     this.#broker.presence?.mqttConnected(claim.session, this);
     this.#broker.clients.connected(claim.session);
     // Handle no further packet until the state of the replaced session has been deleted.

@@ -1,4 +1,5 @@
-import type { BorrowedDelivery } from "../broker/session/link.ts";
+import type { BorrowedDelivery, ClientLink } from "../broker/session/link.ts";
+import type { Session } from "../broker/session/session.ts";
 import type { Headers } from "../storage/record.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type { ConnectPacket, InboundPacket, PublishPacket } from "./packet.ts";
@@ -17,6 +18,10 @@ export interface Dialect {
   ) => boolean;
   /** Returns the delivery with the properties that `deliver` would give it, for measuring. */
   readonly asSent: (delivery: BorrowedDelivery) => BorrowedDelivery;
+  /** Called when the connection has got its session. */
+  connected?(session: Session, link: ClientLink): void;
+  /** Handles a PUBLISH and returns true, if it belongs to an extension and is no message. */
+  consumes?(packet: PublishPacket): boolean;
   /** Returns a PUBLISH of the client with what the extensions say about it. */
   received?(packet: PublishPacket): PublishPacket;
   /** Called for each PUBACK, before the session hears of it. */

@@ -1,10 +1,9 @@
-import { existsSync } from "node:fs";
 import type { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { errorText } from "../platform/log/log.ts";
 import { IMPORTED_LINE_NOTES } from "../storage/notes.ts";
 import { importedOffsets, removeUnsavedNotes } from "../storage/notes/imported_lines.ts";
-import { channelFile } from "../storage/snapshot/file_names.ts";
+import { hasEarlierStore } from "./earlier_store.ts";
 
 /**
  * Tells the logs which of their records were imported. It also lets the repeat of a killed import into
@@ -16,14 +15,9 @@ export async function loadEarlierImports(
 ): Promise<void> {
   for (const channel of channels) {
     const { name, provider, store } = channel;
-    const settings = storage.providers.get(provider.name);
-    const folder = settings?.type === "memory" ? settings.snapshotDir : undefined;
-    const hasNotes = folder === undefined
-      ? provider.unopened?.includes(IMPORTED_LINE_NOTES)
-      : existsSync(`${folder}/${channelFile(IMPORTED_LINE_NOTES)}`);
-    if (!hasNotes) continue;
+    if (!hasEarlierStore(provider, storage, IMPORTED_LINE_NOTES)) continue;
     try {
-      if (folder !== undefined) await removeUnsavedNotes(provider, name, store.next());
+      if (provider.kind === "memory") await removeUnsavedNotes(provider, name, store.next());
       if (channel.kind === "append") {
         channel.imported = await importedOffsets(provider, channel.store);
       }

@@ -32,6 +32,10 @@ abstract class Listener implements Disposable {
     else socket.destroy();
   }).listen(this.port, "127.0.0.1");
 
+  get isListening(): boolean {
+    return this.#server.listening;
+  }
+
   protected abstract serve(socket: Socket): void;
 
   protected hold(socket: Socket): Socket {

@@ -24,6 +24,8 @@ export interface Plan extends BrokerOptions, Files {
   readonly actions?: boolean;
   /** The operator's scopes, as in a password file. */
   readonly scopes?: string;
+  /** Takes the place of the executable. */
+  readonly command?: readonly string[];
   readonly bridges?: Readonly<Record<string, object>>;
   /** Further top-level keys of the configuration. */
   readonly more?: string;
@@ -50,7 +52,8 @@ export class Site implements AsyncDisposable {
 
   static async start(plan: Plan = {}, place = temporaryPlace()): Promise<Site> {
     const operations = freePort();
-    return new Site(await BrokerProcess.start(text(plan, operations), place), operations);
+    const command = plan.command && (() => plan.command!);
+    return new Site(await BrokerProcess.start(text(plan, operations), place, command), operations);
   }
 
   get port(): number {

@@ -10,6 +10,7 @@ import { ShellBroker, typed } from "../support/shell_broker.ts";
 import { sleep, until } from "../support/wait.ts";
 
 const CENTRE_PORT = freePort();
+const PAGE_PORT = freePort();
 const PASSWORD = "of the office";
 
 /** A command that fails shows the logs of all brokers so far. */
@@ -24,6 +25,7 @@ class Machine implements AsyncDisposable {
   readonly port = freePort();
   readonly env = { PASSWORD, BACKUP: `${this.root}/backup.db`, MQTT_PORT: `${this.port}` };
   broker: ShellBroker | undefined;
+  hasPage = false;
 
   constructor(image?: Machine) {
     Deno.mkdirSync(this.etc, { recursive: true });
@@ -37,6 +39,7 @@ class Machine implements AsyncDisposable {
   #moved(text: string): string {
     return text.replaceAll(/ (?=\/(etc|var)\/)/g, ` ${this.root}`)
       .replace('":8883"', '"127.0.0.1:8883"').replace(/(?<=:|-p )8883/, `${CENTRE_PORT}`)
+      .replace(":9883", `:${PAGE_PORT}`)
       .replace("centre.example", "localhost");
   }
 
@@ -69,6 +72,7 @@ class Machine implements AsyncDisposable {
     await this.broker?.end();
     if (verb === "stop") return;
     const env = { SAGUIN_MQTT_PORT: `${this.port}`, SAGUIN_HTTP_PORT: `${freePort()}` };
+    if (this.hasPage) env.SAGUIN_HTTP_PORT = `${PAGE_PORT}`;
     const command = `${executable()} --config ${this.etc}/saguin.yaml`;
     this.broker = await ShellBroker.start(command, { cwd: this.root, env }, /broker is running/);
     brokers.push(this.broker);
@@ -93,12 +97,17 @@ class Machine implements AsyncDisposable {
 
 Deno.test("a fleet is set up, commanded, repaired and restored as the manual says", async () => {
   await using centre = new Machine();
+  centre.hasPage = true;
   const [centreFile, acl, addOffice, watch] = steps("The centre");
   const heading = "Make a self-signed CA and a certificate";
   await centre.type(example("rfcs/manual/certificates.md", heading, "sh"), "", centre.etc);
   centre.write("saguin.yaml", centreFile.replace("for: 5m", "for: 1s"));
   centre.write("acl.yaml", acl);
   await centre.type(addOffice, `${PASSWORD}\n`);
+  const [pageKeys, addOperator, listGateways] = steps("See how the gateways are doing");
+  const path = `${centre.etc}/saguin.yaml`;
+  Deno.writeTextFileSync(path, Deno.readTextFileSync(path).replace("broker:\n", pageKeys));
+  await centre.type(addOperator, `${PASSWORD}\n`);
 
   await using image = new Machine();
   const [gatewayFile, emptyImage] = steps("Prepare an image");
@@ -147,6 +156,11 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   assert.equal(await command("open"), "done\n");
   await assertRan(firstWorker, "open");
   await measure(first);
+  const listed = await until("the gateway's report", async () => {
+    const [row] = JSON.parse(await centre.type(listGateways)).rows;
+    return row.version !== null && row;
+  });
+  assert.partialDeepStrictEqual(listed, { client_id: "gw-north", state: "connected" });
   await first.broker!.end("SIGKILL");
   const firstAlert = (flags = "") =>
     centre.type(`${watch.trim()} -C 1 -W 20 ${flags}`, "", centre.etc);

@@ -91,6 +91,8 @@ const RETURN_CODES = new Map<number, number>([
 export class PeerConnection {
   /** Call `flush()` after adding a packet, so that it is sent. */
   readonly packets = new PacketWriter();
+  /** True if the peer has ended this connection because another one took its session. */
+  wasTakenOver = false;
   readonly #abort = new AbortController();
   #socket: SocketWriter | undefined;
   readonly #input: ServerPackets;
@@ -220,6 +222,7 @@ export class PeerConnection {
       this.events.published(this.#marksWills ? withWillMark(packet) : packet);
     } else if (!this.#open) this.#connack(packet);
     else if (packet.type === PacketType.Disconnect) {
+      this.wasTakenOver = packet.code === Reason.SessionTakenOver;
       this.end({ reason: `the peer hung up${packet.code ? ": " + refusalText(packet) : ""}` });
     } else if (packet.packetId !== 0) {
       if (this.#defining.size > 0) this.#confirmAlias(packet);

@@ -36,6 +36,7 @@ import {
   refusal,
   reply,
 } from "../control/request.ts";
+import type { Gateways } from "./gateways/gateways.ts";
 import type { ReceivedStreams } from "./progress.ts";
 import { areClaims } from "./progress_format.ts";
 
@@ -51,6 +52,7 @@ const MEASURING_ERROR_MS = 1_000;
 type ComparisonDependencies = Pick<ControlDependencies, "context" | "routes"> & {
   readonly reports: KnownReports;
   readonly streams: ReceivedStreams;
+  readonly gateways: Gateways;
 };
 type AnswerBody = Omit<ComparisonAnswer, "now">;
 type NumberedQuery = ComparisonQuery & TwoWayTerms & {
@@ -132,6 +134,7 @@ class Comparison {
   answer(asked: ComparisonQuery, request: ControlRequest): Promise<AnswerBody> {
     switch (asked.ask) {
       case "progress":
+        this.deps.gateways.claimed(request.session.clientId, request.link, asked.claims);
         return this.deps.streams.open(request, asked.claims).then((verdicts) => ({ verdicts }));
       case "sums":
         return this.#sums(asked.set);

@@ -9,6 +9,7 @@ import type { Routes } from "../routes.ts";
 import type { Channel } from "../channels/channel.ts";
 import { compare } from "./compare.ts";
 import { RecordedDeletions } from "./deletions.ts";
+import { Gateways } from "./gateways/gateways.ts";
 import { ReceivedStreams } from "./progress.ts";
 import { PeerPublisher } from "./publisher.ts";
 import { Receipts } from "./receipts.ts";
@@ -30,6 +31,9 @@ export class Peers {
   readonly reports: KnownReports;
   readonly streams: ReceivedStreams;
   readonly resends: Resends;
+  readonly gateways: Gateways;
+  /** Counts this broker's problems for its bridges' reports. The services around the core set it. */
+  countProblems = () => 0;
 
   /** @param roomIn tells how much of a provider may hold data that the broker can do without */
   constructor(
@@ -57,6 +61,8 @@ export class Peers {
     );
     this.resends = new Resends(providers.map(roomIn), context.log);
     this.streams = new ReceivedStreams(providers, this.resends, context.log);
+    const ofSessions = providers.find(({ name }) => name === configuration.session.storage)!;
+    this.gateways = new Gateways(roomIn(ofSessions), context);
     this.publisher = new PeerPublisher(context, destinations, this);
   }
 

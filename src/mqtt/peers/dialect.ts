@@ -1,11 +1,13 @@
 import { setsValue } from "../../broker/destination.ts";
 import { type BridgeFeatures, featuresHeader, featuresIn } from "../../broker/peers/features.ts";
+import { HEALTH_TOPIC } from "../../broker/peers/gateways/health_format.ts";
 import { forAnotherBroker } from "../../broker/peers/origin_times.ts";
 import type { Peers } from "../../broker/peers/peers.ts";
 import { placeLabel, REPLACED_LABEL } from "../../broker/peers/places.ts";
 import { greets, labelled } from "../../broker/peers/relays.ts";
 import { isExpired, isOnlyForNow } from "../../broker/session/delivery.ts";
-import type { BorrowedDelivery } from "../../broker/session/link.ts";
+import type { BorrowedDelivery, ClientLink } from "../../broker/session/link.ts";
+import type { Session } from "../../broker/session/session.ts";
 import { withWillMark } from "../../broker/will_mark.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Headers } from "../../storage/record.ts";
@@ -60,6 +62,17 @@ class PeerDialect implements Dialect {
     const labels = this.peers.relays.labels(delivery.message, this.features);
     const place = this.features.has("values") && placeLabel(this.peers.routes, delivery);
     return labelled(this.#forPeer(delivery, place), { ...labels, will: false });
+  }
+
+  connected(session: Session, link: ClientLink): void {
+    this.peers.gateways.connected(session, link, this.features);
+  }
+
+  /** A report needs no permission, because it changes only its sender's row in the list of gateways. */
+  consumes({ topic, qos, payload }: PublishPacket): boolean {
+    if (qos !== 0 || topic !== HEALTH_TOPIC || !this.features.has("health")) return false;
+    this.peers.gateways.reported(this.clientId, payload);
+    return true;
   }
 
   received(packet: PublishPacket): PublishPacket {

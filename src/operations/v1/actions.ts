@@ -216,7 +216,8 @@ function actionsOf(deps: DashboardDependencies): Record<ActionName, Action> {
     "disconnect": onOne("connected client", ["client_id"], (id) => broker.hangUp(id)),
     "forget-session": onOne("session", ["client_id"], async (id) => {
       const hadSession = await forgetSession(broker.sessions, id);
-      return broker.presence?.forget(id) || hadSession;
+      const wasGateway = await broker.peers.gateways.forget(id);
+      return broker.presence?.forget(id) || hadSession || wasGateway;
     }),
     "forget-reader": onOne(
       "reader",

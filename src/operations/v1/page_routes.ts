@@ -26,6 +26,7 @@ import { formerRows } from "./channels/former.ts";
 import { listedGroups, memberRows } from "./channels/groups.ts";
 import { previewSeek } from "./channels/seek_reader.ts";
 import { lossRow } from "./channels/position_lost.ts";
+import { listGateways } from "./clients/gateways.ts";
 import { refusalRows } from "./clients/refused.ts";
 import type { AmqpView } from "../views.ts";
 import { readerRows, sessionDetails, sessionRows } from "./clients/lists.ts";
@@ -114,6 +115,7 @@ export function pageAnswers(
           ? alertRules(settings())
           : undefined,
         bridges: bridges?.() !== undefined,
+        gateways: broker.peers.gateways.size > 0 || undefined,
         tables: ingest?.() !== undefined,
         users: configuration.auth?.users && usersFor(caller),
         link: dashboard.deps.token !== undefined,
@@ -330,6 +332,7 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
         clock,
         () => memberRows(broker, query.get("group") ?? ""),
       ),
+    "sessions/gateways": ({ request: { query } }) => listGateways(broker, query),
     "sessions/amqp": of(() => amqp?.connections() ?? [], {
       texts: ["connection", "client", "user"],
       figures: ["channels", "blocked"],

@@ -13,6 +13,7 @@ import { MqttListener } from "../../mqtt/listeners/listener.ts";
 import { ProblemList } from "../../operations/problems.ts";
 import { critical, type Doubt, type Problem } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
+import { KNOWN_GATEWAY } from "../../storage/notes/bridge_kinds.ts";
 import { VERSION } from "../../version.ts";
 import { AlertsSwitch } from "./alerts_switch.ts";
 import type { AmqpService } from "./amqp.ts";
@@ -21,6 +22,7 @@ import type { BoundAddresses } from "../banner.ts";
 import type { BridgeService } from "./bridges.ts";
 import { CertificateWatch } from "./certificates.ts";
 import type { ProcessContext } from "../context.ts";
+import { hasEarlierStore } from "../earlier_store.ts";
 import type { HttpService } from "./http.ts";
 import { Identities } from "../identities.ts";
 import type { IngestService } from "./ingest.ts";
@@ -148,6 +150,7 @@ export class Services {
     for (const recovery of this.recoveries.values()) yield* recovery.problems();
     if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);
     yield* problemsOf(this.#warnings);
+    yield* this.#broker?.peers.gateways.problems() ?? [];
     yield* this.#broker?.former.problems() ?? [];
     yield* this.features.ingest?.opened?.problems() ?? [];
   }
@@ -157,6 +160,12 @@ export class Services {
     const { operations, bridges, ingest, amqp } = this.features;
     this.#broker = broker;
     this.#problems = new ProblemList(broker, this.configuration, () => this.#ownProblems());
+    broker.peers.countProblems = () =>
+      this.#problems.read().filter(({ severity }) => severity !== "unknown").length;
+    const { session, storage } = this.configuration;
+    if (hasEarlierStore(providers.get(session.storage)!, storage, KNOWN_GATEWAY.store)) {
+      await broker.peers.gateways.load();
+    }
     await this.identities.join(broker);
     await operations?.join();
     await bridges?.join(broker);

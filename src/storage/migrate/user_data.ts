@@ -29,6 +29,7 @@ const OWN_STORES = [
   UNDATED_ROW_NOTES,
   TABLE_WILL_NOTES,
   "$bridge/deletions",
+  "$bridge/gateways",
   "$bridge/progress",
   "$bridge/receipts",
   "$bridge/reports",

@@ -1,4 +1,5 @@
 /** The notes of a bridge, and those of a broker that receives from one. */
+import { createHash } from "node:crypto";
 import { BRIDGE_NOTES } from "../notes.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { templateFault } from "../../topics/template.ts";
@@ -206,4 +207,27 @@ export const KNOWN_REPORTS = noteKind({
   topics: /^(in|row|erased)[/ ]/,
   shape: listOf(fields({ hash: text, ms: figure }, { id: text, from: text })),
   effect: "a value that comes over a bridge again is taken for new",
+});
+
+/** A client id may hold wildcards and slashes, and may be longer than a key of the database. */
+export function gatewayTopicOf({ clientId }: { readonly clientId: string }): string {
+  return createHash("sha256").update(clientId).digest("base64url").slice(0, 22);
+}
+
+const gatewayFields = fields(
+  { clientId: text, user: text, reports: flag, state: oneOf("connected", "down", "missed") },
+  { version: text, health: fields({ waiting: count, ageMs: figure, problems: count }) },
+);
+
+/**
+ * A saguin that bridges to this broker. Its state began at the note's timestamp, and `ageMs` is the age
+ * of its oldest waiting record at that time. `missed` means that it was down by then, and that the
+ * broker did not see it leave.
+ */
+export const KNOWN_GATEWAY = noteKind({
+  store: "$bridge/gateways",
+  topics: /^[\w-]{22}$/,
+  shape: gatewayFields,
+  belongs: (note, topic) => gatewayTopicOf(note) === topic,
+  effect: "the gateway is not listed until it connects again",
 });

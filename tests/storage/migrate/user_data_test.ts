@@ -61,6 +61,7 @@ const CASES: readonly (readonly [what: string, ChannelSnapshot, isData: boolean]
   ["a note about waiting births", value("$saguin/births", "waits/allowed"), false],
   ["a client's presence", value("$saguin/presence", "boiler"), true],
   ["a bridge's note", value("$saguin/bridges", "up/rules/list"), false],
+  ["the list of gateways", value("$bridge/gateways", "north"), false],
   ["an emptied channel", { ...EMPTY, name: "events", next: 9, floor: 9 }, true],
   ["a session's position", readBy("mqtt:pager"), true],
   ["a bridge's position before any message", readBy("bridge:up events/#"), false],

@@ -1,0 +1,159 @@
+/** What a centre's list of gateways shows and stores. */
+import assert from "node:assert/strict";
+import { memory } from "../../src/platform/memory/account.ts";
+import { VERSION } from "../../src/version.ts";
+import { cheapHash } from "../auth/cheap_hash.ts";
+import { DAY, HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
+import { until } from "../support/wait.ts";
+import { LIST, standIn, tell } from "./gateways.ts";
+
+const rows = async (centre: Server) => (await centre.answer(LIST)).rows;
+const commits = (centre: Server) => centre.broker.providers.get("store")!.statistics().commits;
+/** A note gets a new offset with each write. */
+const stored = (centre: Server, like = "") =>
+  centre.sql(
+    "SELECT offset FROM latest_values WHERE channel = '$bridge/gateways' " +
+      `AND CAST(payload AS TEXT) LIKE '%${like}%' ORDER BY offset`,
+  );
+
+async function untilStored(centre: Server, count: number, like = ""): Promise<void> {
+  await centre.time.pass(10 * SECOND);
+  await until(`${count} notes`, () => stored(centre, like).length === count);
+}
+
+for (const provider of ["sqlite", "memory"] as const) {
+  Deno.test(`D18.71 an absent gateway is listed until it is forgotten or expires (${provider})`, async () => {
+    await using centre = new Server({ provider, limits: "max_session_expiry: 1d" });
+    centre.configure({ snapshotDir: centre.place.directory });
+    await centre.start();
+    await centre.publish(["of/a/device", "1"]);
+    assert.equal((await centre.answer("me")).gateways, undefined);
+    using north = await standIn(centre, "north/#");
+    using south = await standIn(centre, "south");
+    await tell(south);
+    await tell(north, { waiting: 40, age: 100, problems: 2 });
+    await centre.time.pass(20 * SECOND);
+    const leftAt = centre.now;
+    await north.disconnect();
+    await centre.restart(HOUR);
+    assert.equal((await rows(centre)).length, 2);
+    assert.equal(await centre.act("forget-session", { client_id: "south" }), 200);
+    await centre.restart();
+    assert.deepEqual(await rows(centre), [{
+      client_id: "north/#",
+      user: "",
+      state: "down",
+      since_ms: leftAt,
+      since_exact: true,
+      trouble: "down",
+      version: VERSION,
+      lag_records: 40,
+      lag_seconds: 3_720,
+      problems: 2,
+    }]);
+    await centre.time.leap(DAY - HOUR);
+    assert.deepEqual(await rows(centre), []);
+    await until("the sweep", () => centre.broker.peers.gateways.size === 0);
+    if (provider === "sqlite") assert.deepEqual(stored(centre), []);
+  });
+}
+
+Deno.test("D18.71 a broker that takes over a running centre's data does not know when a gateway left", async () => {
+  await using centre = await Server.start();
+  using north = await standIn(centre, "north");
+  await tell(north);
+  await untilStored(centre, 1);
+  await using next = new Server();
+  centre.sql(`VACUUM INTO '${next.place.database}'`);
+  await next.restart(40 * DAY);
+  const row = { state: "down", since_ms: next.now, since_exact: false, version: VERSION };
+  assert.partialDeepStrictEqual(await rows(next), [row]);
+  await next.restart(HOUR);
+  assert.partialDeepStrictEqual(await rows(next), [row]);
+});
+
+Deno.test("D18.70 an unchanged or malformed report writes nothing", async () => {
+  await using centre = await Server.start();
+  using north = await standIn(centre, "north");
+  await tell(north, { waiting: 5, age: 60, of_a_later_release: [] });
+  await untilStored(centre, 1);
+  const [offset] = stored(centre);
+  await centre.time.pass(MINUTE);
+  await tell(north, { waiting: 5, age: 131 });
+  const figures = [-1, 1.5, "7", null, 1e300].map((waiting) => ({ waiting }));
+  for (
+    const bad of ["", "{", "null", "[]", { version: 5 }, { version: "x".repeat(600) }, ...figures]
+  ) {
+    await tell(north, bad);
+  }
+  // A change of north would be written no later than this one.
+  using south = await standIn(centre, "south");
+  await tell(south, { version: `\u202e${"x".repeat(400)}` });
+  await untilStored(centre, 2);
+  assert.equal(stored(centre, "north")[0], offset);
+  assert.partialDeepStrictEqual(await rows(centre), [
+    { lag_records: 5, lag_seconds: 140 },
+    { version: `\\u202e${"x".repeat(63)}` },
+  ]);
+});
+
+Deno.test("D18.71 5,000 gateways share a few commits, count as memory, and are paged", async () => {
+  await using centre = await Server.start();
+  const { gateways } = centre.broker.peers;
+  const link = {} as never;
+  const before = commits(centre);
+  for (let n = 0; n < 5_000; n++) {
+    gateways.connected({ clientId: `gw-${n}`, user: "" } as never, link, new Set(["health"]));
+  }
+  gateways.disconnected("gw-4321", link);
+  await untilStored(centre, 5_000);
+  assert.ok(commits(centre) - before < 20, `${commits(centre) - before} commits`);
+  assert.ok(memory.holdings().holders.find(({ name }) => name === "gateways")!.bytes > 1e6);
+  assert.partialDeepStrictEqual(
+    await centre.answer(`${LIST}?page_size=1&filter=gw-43`),
+    { total: 5_000, matched: 111, troubles: { down: 1 }, rows: [{ client_id: "gw-4321" }] },
+  );
+});
+
+Deno.test("D18.71 a gateway is served and listed while storage refuses its note", async () => {
+  await using centre = await Server.start();
+  centre.sql(
+    "CREATE TRIGGER refuse BEFORE INSERT ON latest_values WHEN new.channel = '$bridge/gateways' " +
+      "BEGIN SELECT RAISE(ABORT, 'no room'); END",
+  );
+  using north = await standIn(centre, "north");
+  await tell(north);
+  await centre.time.pass(SECOND);
+  await until("the warning", () => JSON.stringify(centre.log).includes("cannot keep the list"));
+  await tell(north, { problems: 1 });
+  assert.partialDeepStrictEqual(await rows(centre), [{ trouble: "problems" }]);
+  centre.sql("DROP TRIGGER refuse");
+  await centre.time.pass(MINUTE);
+  await untilStored(centre, 1, '"problems":1');
+});
+
+Deno.test("D18.71 the list leaves the last quarter of max_bytes to publishers", async () => {
+  await using centre = await Server.start({
+    providerKeys: "max_bytes: 4MiB",
+    limits: "max_message_size: 128KiB",
+    channels: "log: {type: append}",
+  });
+  for (let n = 0; n < 31; n++) await centre.publish(["log/a", new Uint8Array(100_000)]);
+  using north = await standIn(centre, "north");
+  await tell(north);
+  await centre.time.pass(SECOND);
+  await until("the warning", () => JSON.stringify(centre.log).includes("three quarters full"));
+  assert.deepEqual(stored(centre), []);
+  assert.equal((await rows(centre)).length, 1);
+});
+
+Deno.test("the list of gateways needs the scope of the clients' list", async () => {
+  await using centre = new Server();
+  const lines = ["sessions", "overview"].map((name) =>
+    `${name}:${cheapHash("secret")}:/v1/operations/${name}\n`
+  );
+  Deno.writeTextFileSync(`${centre.place.directory}/operators`, lines.join(""));
+  await centre.start();
+  assert.equal((await centre.request(LIST, "GET", "sessions")).status, 200);
+  assert.equal((await centre.request(LIST, "GET", "overview")).status, 403);
+});

@@ -1,0 +1,178 @@
+/** What real bridges report, and when. Each broker has a clock of its own, which the test moves. */
+import assert from "node:assert/strict";
+import { connect, type Socket } from "node:net";
+import { DuplicateSigns } from "../../src/broker/peers/gateways/duplicates.ts";
+import { VERSION } from "../../src/version.ts";
+import { DAY, MINUTE, SECOND, Server } from "../support/server.ts";
+import { until } from "../support/wait.ts";
+import { LIST } from "./gateways.ts";
+import { BadLink } from "./peers.ts";
+import { Ear, rule, to } from "./sites.ts";
+
+/** Without a disk, no problem depends on the machine's free space. */
+const BROKER = { provider: "memory", channels: "log: {type: append}" } as const;
+
+class TappedLink extends BadLink {
+  #sent = "";
+
+  protected override serve(near: Socket): void {
+    near.on("data", (bytes) => this.#sent += bytes);
+    super.serve(near);
+  }
+
+  get reports(): object[] {
+    return (this.#sent.match(/\{"version".*?\}/g) ?? []).map((each) => JSON.parse(each));
+  }
+}
+
+/** Only the gateway learns that a connection has ended. */
+class HalfOpenLink extends BadLink {
+  near!: Socket;
+
+  constructor(private readonly centre: Server) {
+    super(centre);
+  }
+
+  protected override serve(near: Socket): void {
+    this.near = near;
+    near.pipe(this.hold(connect(this.centre.port, "127.0.0.1")), { end: false }).pipe(near);
+  }
+}
+
+function bridgeTo(peer: { port: number }, filter = "log/#") {
+  const patient = { keep_alive: "65535s", publish_timeout: "10m" };
+  return { more: `bridges: ${JSON.stringify({ up: to(peer, [rule("out", filter)], patient) })}` };
+}
+
+function bridgeIs(gateway: Server, field: string, value: unknown) {
+  return until(
+    `${field} to be ${value}`,
+    async () => (await gateway.answer("bridges")).bridges[0][field] === value,
+  );
+}
+
+async function startGateway(peer: { port: number }, filter?: string): Promise<Server> {
+  if (peer instanceof BadLink) await until("the link", () => peer.isListening);
+  const gateway = await Server.start({ ...BROKER, ...bridgeTo(peer, filter) });
+  await bridgeIs(gateway, "state", "connected");
+  return gateway;
+}
+
+async function reconnect(gateway: Server): Promise<void> {
+  await bridgeIs(gateway, "state", "down");
+  gateway.time.passAtOnce(SECOND);
+  await bridgeIs(gateway, "state", "connected");
+}
+
+/** When this returns, all that the gateway had written before has crossed the link. */
+async function deliverReading(gateway: Server): Promise<void> {
+  await gateway.publish(["log/a", "1"]);
+  await bridgeIs(gateway, "lag_records", 0);
+}
+
+Deno.test("D18.70 an idle link carries nothing, and a reading in flight causes no report", async () => {
+  await using centre = await Server.start(BROKER);
+  using link = new TappedLink(centre);
+  await using gateway = await startGateway(link);
+  const { bytes } = link;
+  for (const { time } of [gateway, centre]) time.passAtOnce(10 * MINUTE);
+  await bridgeIs(gateway, "state", "connected");
+  assert.equal(link.bytes, bytes);
+  const resume = link.stall("down");
+  await gateway.publish(["log/a", "1"]);
+  await bridgeIs(gateway, "in_flight", 1);
+  gateway.time.passAtOnce(20 * SECOND);
+  resume();
+  await deliverReading(gateway);
+  assert.deepEqual(link.reports, [{ version: VERSION }]);
+});
+
+Deno.test("D18.70 a backlog is reported once while it only ages, whatever the clocks say", async () => {
+  await using centre = new Server(BROKER);
+  await centre.restart(400 * DAY);
+  using link = new TappedLink(centre);
+  await using gateway = await startGateway(link);
+  const resume = link.stall("down");
+  await gateway.publish(["log/a", "1"], ["log/b", "2"]);
+  await bridgeIs(gateway, "in_flight", 2);
+  gateway.time.passAtOnce(4 * MINUTE);
+  const row = async () => (await centre.answer(LIST)).rows[0];
+  await until("the report", async () => (await row()).trouble === "behind");
+  centre.time.passAtOnce(3 * MINUTE);
+  assert.partialDeepStrictEqual(await row(), { lag_records: 2, lag_seconds: 240, problems: 1 });
+  resume();
+  await bridgeIs(gateway, "lag_records", 0);
+  gateway.time.passAtOnce(MINUTE);
+  await until("the recovery", async () => (await row()).trouble === null);
+  assert.equal(link.reports.length, 3);
+});
+
+Deno.test("D18.70 neither new connections nor a reload bring a second report within a minute", async () => {
+  await using centre = await Server.start(BROKER);
+  using link = new TappedLink(centre);
+  await using gateway = await startGateway(link);
+  for (let n = 0; n < 3; n++) {
+    link.cut();
+    await reconnect(gateway);
+    gateway.time.passAtOnce(10 * SECOND);
+  }
+  const reloading = gateway.reload({ more: bridgeTo(link).more.replace("10m", "9m") });
+  await until("the new bridge", () => {
+    gateway.time.passAtOnce(5);
+    return JSON.stringify(gateway.log).includes("a reload changed a bridge");
+  });
+  await reloading;
+  await deliverReading(gateway);
+  assert.equal(link.reports.length, 1);
+  assert.equal((await centre.answer(LIST)).rows[0].version, VERSION);
+  gateway.time.passAtOnce(5 * MINUTE);
+  await deliverReading(gateway);
+  assert.equal(link.reports.length, 2);
+});
+
+for (const [sign, filter] of [["streams", "log/#"], ["reports", "plain/#"]]) {
+  Deno.test(`D18.72 two cards with one name raise an alert by their ${sign}`, async () => {
+    await using centre = await Server.start({ ...BROKER, alerts: "broker: true" });
+    using office = await Ear.at(centre, "$SYS/alerts/broker/duplicate_gateway/process", 0);
+    const nextAlert = async () =>
+      JSON.parse(new TextDecoder().decode((await office.next()).payload));
+    await using first = await startGateway(centre, filter);
+    await using second = await startGateway(centre, filter);
+    for (let n = 0; n < 8; n++) await reconnect(n % 2 ? second : first);
+    if (sign === "reports") second.time.passAtOnce(MINUTE);
+    await until("the row", async () => (await centre.answer(LIST)).troubles.duplicate === 1);
+    await centre.time.pass(70 * SECOND);
+    assert.match((await nextAlert()).text, /Several gateways use "gateway"/);
+    await centre.time.pass(30 * SECOND);
+    assert.equal((await nextAlert()).state, "resolved");
+  });
+}
+
+Deno.test("D18.72 one gateway that replaces its half-open connections, or reboots, is no duplicate", async () => {
+  await using centre = await Server.start(BROKER);
+  using link = new HalfOpenLink(centre);
+  await using gateway = await startGateway(link);
+  for (let n = 0; n < 14; n++) {
+    link.near.destroy();
+    await (n < 7 ? reconnect(gateway) : gateway.restart());
+    await bridgeIs(gateway, "state", "connected");
+    gateway.time.passAtOnce(MINUTE);
+    await deliverReading(gateway);
+  }
+  assert.equal((await centre.problems("client_id")).length, 1, "the centre has seen takeovers");
+  assert.deepEqual(await centre.problems("duplicate_gateway"), []);
+});
+
+Deno.test("D18.72 copies of one stream are told from a gateway that loses its last writes", () => {
+  const areProof = (...tops: number[]) => {
+    const signs = new DuplicateSigns();
+    for (const top of tops) {
+      signs.claimed({ id: "copied", top, settled: [], versions: [], base: 0 });
+      signs.disconnected(0);
+    }
+    return signs.areProof(0);
+  };
+  assert.ok(areProof(50, 10, 52, 11, 54, 12, 56, 13));
+  assert.ok(!areProof(10, 9, 20, 19, 30, 29, 40, 39));
+  assert.ok(!areProof(50, 51, 10, 11, 12, 12, 12, 12));
+});

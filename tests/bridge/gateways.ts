@@ -1,0 +1,21 @@
+/** Light stand-ins for gateways. */
+import { HEALTH_TOPIC } from "../../src/broker/peers/gateways/health_format.ts";
+import { VERSION } from "../../src/version.ts";
+import { WireClient } from "../support/wire.ts";
+
+export const LIST = "sessions/gateways";
+
+export function standIn({ port }: { port: number }, clientId: string, features = "health") {
+  const userProperties = [["bridge", "saguin"], ["bridge-features", features]];
+  return WireClient.connected(port, { clientId, properties: { userProperties } });
+}
+
+/** Returns when the centre has read the report. A text is sent as it is. */
+export async function tell(gateway: WireClient, report: object | string = {}): Promise<void> {
+  const payload = typeof report === "string"
+    ? report
+    : JSON.stringify({ version: VERSION, ...report });
+  await gateway.publish({ topic: HEALTH_TOPIC, payload, qos: 0 });
+  await gateway.pingreq();
+  await gateway.expect("pingresp");
+}

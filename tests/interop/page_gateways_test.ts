@@ -1,0 +1,42 @@
+/** A fleet on the page, in Chromium. Screenshots stay below run/operations. */
+import assert from "node:assert/strict";
+import { standIn, tell } from "../bridge/gateways.ts";
+import { PASSWORD, Plant } from "../operations/plant.ts";
+import { Browser } from "./browser.ts";
+import { assertFits } from "./page_width.ts";
+
+const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const MARKUP = "<img src=x onerror=alert(1)><b>1</b>";
+
+Deno.test("D18.71 down, behind and old gateways come first among 200, and a report is text", async () => {
+  await using plant = await Plant.open();
+  using open = new DisposableStack();
+  const reports: Record<number, object> = {
+    120: { waiting: 12, age: 90 },
+    150: { waiting: 41_000, age: 9_000, problems: 1 },
+    160: { version: MARKUP, problems: 2 },
+  };
+  for (let n = 0; n < 200; n++) {
+    const gateway = open.use(await standIn(plant, `gw-${n}`, n === 99 ? "progress" : "health"));
+    if (n !== 99) await tell(gateway, reports[n]);
+    if (n === 77 || n === 180) await gateway.disconnect();
+  }
+  await using browser = Browser.start();
+  Deno.mkdirSync(SHOTS, { recursive: true });
+  for (const [width, height] of [[375, 740], [1280, 900]]) {
+    await browser.open({ url: plant.url, width, height, user: "ada", password: PASSWORD });
+    await browser.click("nav a[href='#gateways']");
+    await browser.until("#gateways-list", "2 down · 2 behind · 1 with problems · 1 old");
+    await browser.screenshot(`${SHOTS}gateways-${width}.png`);
+    await assertFits(browser, width);
+  }
+  const first = async (cell: string) =>
+    (await browser.texts(`tbody ${cell}`)).slice(0, 7).join(" ");
+  assert.equal(await first("th"), "gw-180 gw-77 gw-150 gw-120 gw-160 gw-99 gw-0");
+  assert.equal(await first(".badge"), "down down behind behind problems old connected");
+  assert.ok((await browser.texts("tbody td")).includes(MARKUP));
+  assert.equal(await browser.evaluate("document.querySelectorAll('main img, main b').length"), 0);
+  await browser.click("tbody tr:first-child button.danger");
+  await browser.click("#confirm");
+  await browser.until("#gateways-list h2", "199");
+});
