@@ -53,7 +53,7 @@ Deno.test("D18.82 a slow centre answers every gateway within seconds", async () 
     await until("the commit", () => log.next() === end);
     centre.time.passAtOnce(SECOND);
   }
-  assert.ok(longestWait < 10, `a record waited ${longestWait} s`);
+  assert.ok(longestWait < 15, `a record waited ${longestWait} s`);
   for (const gateway of refilling) {
     for (let packetId = 1; packetId <= WINDOW; packetId++) await gateway.expectPuback(packetId);
   }

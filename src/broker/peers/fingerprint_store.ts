@@ -23,6 +23,8 @@ const MOST_BYTES = 64 * 1024 * 1024;
 const SENDER_BYTES = 256;
 /** Fewer would rewrite `older` more often, and more would enlarge every note of progress. */
 const MERGED_AT = 32;
+/** What the notes of so many lone records have carried in all. A backlog takes longer to reach it. */
+const CARRIED_LENGTH = MERGED_AT * (MERGED_AT + 1) / 2 * FINGERPRINT_LENGTH;
 
 export class FingerprintStore {
   bytes = 0;
@@ -131,6 +133,7 @@ export class SenderFingerprints implements CommitNote {
   #isQueued = false;
   #isForgotten = false;
   #countedBytes = 0;
+  #carriedLength = 0;
 
   constructor(readonly store: FingerprintStore, readonly name: string) {}
 
@@ -144,9 +147,16 @@ export class SenderFingerprints implements CommitNote {
     this.#countedBytes = bytes;
   }
 
+  /** Returns what a note of progress must carry. */
+  forProgress(): string | undefined {
+    this.#carriedLength += this.kept.newer.length;
+    return this.kept.newer || undefined;
+  }
+
   /** Call it just before a record is submitted, so that the note shares the record's commit. */
   saveIfDue(): void {
-    if (this.kept.newer.length >= MERGED_AT * FINGERPRINT_LENGTH) this.save();
+    if (this.kept.newer.length < MERGED_AT * FINGERPRINT_LENGTH) return;
+    if (!this.isStored || this.#carriedLength >= CARRIED_LENGTH) this.save();
   }
 
   /** The provider logs a failure, and the next `save` makes up for it. */
@@ -177,6 +187,7 @@ export class SenderFingerprints implements CommitNote {
   #merge(): void {
     const present = Math.max(MERGED_AT, this.kept.older.length / FINGERPRINT_LENGTH);
     this.kept.merge(present < this.most && !this.store.makeRoom() ? present : this.most);
+    this.#carriedLength = 0;
     this.count();
   }
 

@@ -7,7 +7,7 @@
 import type { Clock } from "../../platform/time/clock.ts";
 
 /** About so long a record waits for its answer. A bridge gives up after 20 s by default. */
-const WAIT_MS = 3_000;
+const WAIT_MS = 5_000;
 /** The bounds of all unanswered records. Fewer would fill no commit, and more only cost memory. */
 const FEWEST = 512;
 const MOST = 16_384;

@@ -223,7 +223,7 @@ class NoteInDatabase implements CommitNote {
     const home = this.fingerprints();
     const early = home ? marks.filter(({ resendable }) => resendable?.onlyHome === home) : [];
     for (const { resendable } of early) resendable!.addEarly();
-    const recent = home?.kept.newer || undefined;
+    const recent = home?.forProgress();
     return {
       row: notes.row(this.topic, { ...note, recent }) as NoteWrite["row"],
       end: (stored, noted) => {
