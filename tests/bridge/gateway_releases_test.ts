@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { hasHistory, releasedCommand } from "../compat/release.ts";
 import { sleep, until } from "../support/wait.ts";
-import { LIST } from "./gateways.ts";
+import { LIST, TappedLink } from "./gateways.ts";
 import { BadLink } from "./peers.ts";
 import { Ear, publish, rule, Site, to } from "./sites.ts";
 
@@ -31,10 +31,11 @@ for (const [version, commit] of [["0.4.0", "0ae012c6"], ["0.5.0", "391b364c"]]) 
       command: releasedCommand(commit),
       bridges: { up: to(oldLink, [rule("out", "log/#")], { client_id: "old" }) },
     });
+    using toOld = new TappedLink(old);
     await using today = await Site.start({
       bridges: {
         up: to(newLink, [rule("out", "log/#")], { client_id: "new" }),
-        toOld: to(old, [rule("out", "orders/#")]),
+        toOld: to(toOld, [rule("out", "orders/#")]),
       },
     });
     await Promise.all([old.bridge(), today.bridge()]);
@@ -45,7 +46,7 @@ for (const [version, commit] of [["0.4.0", "0ae012c6"], ["0.5.0", "391b364c"]]) 
     using atOld = await Ear.at(old, "orders/#");
     await publish(today, "orders/a=1");
     await atOld.upTo(["orders/a=1"]);
-    assert.deepEqual(JSON.parse(await old.get("/v1/operations/refused/list")).rows, []);
+    assert.deepEqual(toOld.reports, []);
 
     const listed = async () =>
       JSON.parse(await centre.get(`/v1/operations/${LIST}?filter=old`)).rows[0];

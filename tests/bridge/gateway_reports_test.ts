@@ -5,25 +5,12 @@ import { DuplicateSigns } from "../../src/broker/peers/gateways/duplicates.ts";
 import { VERSION } from "../../src/version.ts";
 import { DAY, MINUTE, SECOND, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
-import { LIST } from "./gateways.ts";
+import { LIST, TappedLink } from "./gateways.ts";
 import { BadLink } from "./peers.ts";
 import { Ear, rule, to } from "./sites.ts";
 
 /** Without a disk, no problem depends on the machine's free space. */
 const BROKER = { provider: "memory", channels: "log: {type: append}" } as const;
-
-class TappedLink extends BadLink {
-  #sent = "";
-
-  protected override serve(near: Socket): void {
-    near.on("data", (bytes) => this.#sent += bytes);
-    super.serve(near);
-  }
-
-  get reports(): object[] {
-    return (this.#sent.match(/\{"version".*?\}/g) ?? []).map((each) => JSON.parse(each));
-  }
-}
 
 /** Only the gateway learns that a connection has ended. */
 class HalfOpenLink extends BadLink {

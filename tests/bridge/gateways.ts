@@ -1,7 +1,9 @@
-/** Light stand-ins for gateways. */
+/** Light stand-ins for gateways, and a link that shows the reports of real ones. */
+import type { Socket } from "node:net";
 import { HEALTH_TOPIC } from "../../src/broker/peers/gateways/health_format.ts";
 import { VERSION } from "../../src/version.ts";
 import { WireClient } from "../support/wire.ts";
+import { BadLink } from "./peers.ts";
 
 export const LIST = "sessions/gateways";
 
@@ -18,4 +20,17 @@ export async function tell(gateway: WireClient, report: object | string = {}): P
   await gateway.publish({ topic: HEALTH_TOPIC, payload, qos: 0 });
   await gateway.pingreq();
   await gateway.expect("pingresp");
+}
+
+export class TappedLink extends BadLink {
+  #sent = "";
+
+  protected override serve(near: Socket): void {
+    near.on("data", (bytes) => this.#sent += bytes);
+    super.serve(near);
+  }
+
+  get reports(): object[] {
+    return (this.#sent.match(/\{"version".*?\}/g) ?? []).map((each) => JSON.parse(each));
+  }
 }
