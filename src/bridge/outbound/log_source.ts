@@ -95,6 +95,11 @@ export class LogSource implements BridgeSource {
   #reading = false;
   /** What was `purged` when the rule began. Its position stores these offsets as acknowledged. */
   #hidden: OffsetRanges;
+  /**
+   * The last run of queued records that were removed. The label of the next record covers them, or the
+   * peer would seem to have lost them after a restore.
+   */
+  #dropped: { readonly from: Offset; readonly to: Offset } | undefined;
 
   private constructor(
     private readonly rule: OutboundRule,
@@ -204,6 +209,7 @@ export class LogSource implements BridgeSource {
     await this.#position.seek(offset, () => {
       moving?.();
       this.#hidden = [];
+      this.#dropped = undefined;
       this.queuedTo = offset;
       this.lane.clear();
       this.held.clear();
@@ -287,14 +293,19 @@ export class LogSource implements BridgeSource {
     }
     const taken = { offset, topic, timestamp, bytes, done: false };
     this.#open.push(taken);
-    const span = offset + 1 - this.queuedTo;
+    let from = this.queuedTo;
+    const spanStart = () => from = this.#dropped?.to === from ? this.#dropped.from : from;
     this.queuedTo = offset + 1;
     const parcel: Parcel = {
       message,
       perishable: this.log.perishable,
       done: () => this.#done(taken, parcel),
-      dropIfRemoved,
-      step: () => this.stream.step(topic, offset, span, false),
+      dropIfRemoved: () => {
+        if (!dropIfRemoved()) return false;
+        this.#dropped = { from: spanStart(), to: offset + 1 };
+        return true;
+      },
+      step: () => this.stream.step(topic, offset, offset + 1 - spanStart(), false),
       takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
     };
     this.lane.add(parcel);
