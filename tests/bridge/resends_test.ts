@@ -43,6 +43,8 @@ async function pair() {
   return {
     centre,
     gateway,
+    link,
+    report,
     count,
     caughtUp,
     send,
@@ -106,6 +108,24 @@ Deno.test("D18.80 a centre that has forgotten all ids", async (context) => {
     assert.equal(sites.count("log/record"), 0);
     await sites.restartAfter(() => {});
     assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 1 }), 200);
+    await sites.caughtUp();
+    assert.equal(sites.count("log/record"), wanted);
+  });
+
+  await rule("also if the link loses them on the way", async () => {
+    const wanted = sites.count("log/record");
+    await centre.answer(`data?topic=${encodeURIComponent("log/record/#")}`, "DELETE");
+    await sites.restartAfter(() => {});
+    const pass = sites.link.stall("up");
+    assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 1 }), 200);
+    await until("records in flight", async () => (await sites.report()).in_flight > 0);
+    sites.link.cut();
+    pass();
+    await until("the next link", async () => {
+      const { connected, reconnects } = await sites.report();
+      if (!connected) gateway.time.passAtOnce(20);
+      return connected && reconnects > 0;
+    });
     await sites.caughtUp();
     assert.equal(sites.count("log/record"), wanted);
   });

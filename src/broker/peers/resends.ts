@@ -10,7 +10,7 @@ import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import { FingerprintStore, type SenderFingerprints } from "./fingerprint_store.ts";
 import { fingerprintOf } from "./fingerprints.ts";
-import { senderOf } from "./progress_format.ts";
+import { senderOf, StepKind } from "./progress_format.ts";
 import { receiptKey, type RelayedRequest } from "./relays.ts";
 
 const FEWEST_OF_SENDER = 512;
@@ -64,10 +64,12 @@ export class Resends {
     const sender = this.#links.get(clientId);
     const key = sender && receiptKey(request);
     if (sender === undefined || key === undefined) return undefined;
-    const { record, receivedMs } = request.arrival!;
+    const { record, receivedMs, step } = request.arrival!;
     sender.streams = record?.stream.count ?? sender.streams;
+    // A claim may leave out a held topic, whose records then only seem to be confirmed.
+    const isRetry = request.dup && step?.[3] !== StepKind.Next;
     // A rule that begins anew or has moved back sends on purpose, perhaps what was erased here.
-    const isReplay = record !== undefined && !request.dup && record.wasConfirmed;
+    const isReplay = record !== undefined && !isRetry && record.wasConfirmed;
     return new Resendable(sender, `${record?.place ?? receivedMs} ${key}`, isReplay);
   }
 }
