@@ -58,7 +58,6 @@ export class ClientRequests {
 
   /** Called when the listener has completed a claim. */
   connected(session: Session): void {
-    this.parts.peers.resends.connected(session);
     this.parts.withdrawals.connected(session);
   }
 

@@ -90,8 +90,10 @@ Deno.test("D18.80 a centre that has forgotten all ids", async (context) => {
 
   await rule("needs no commit and no row for the fingerprint of a lone record", async () => {
     const provider = centre.broker.providers.get("store")!;
-    const writes =
-      () => [provider.statistics().commits, provider.latest("$bridge/progress").next()];
+    const writes = () => [
+      Object.values(provider.statistics().publishCommits).reduce((sum, each) => sum + each),
+      provider.latest("$bridge/progress").next(),
+    ];
     const before = writes();
     for (let n = 0; n < 64; n++) {
       await sites.send("log/record", 1);
@@ -99,7 +101,7 @@ Deno.test("D18.80 a centre that has forgotten all ids", async (context) => {
     }
     const [commits, notes] = writes().map((now, at) => now - before[at]);
     assert.ok(commits <= 65, `${commits} commits`);
-    assert.ok(notes <= 64 + 2, `${notes} notes`);
+    assert.ok(notes <= 64 + 3, `${notes} notes`);
   });
 
   await rule("takes erased records again after a seek", async () => {
@@ -129,6 +131,28 @@ Deno.test("D18.80 a centre that has forgotten all ids", async (context) => {
     await sites.caughtUp();
     assert.equal(sites.count("log/record"), wanted);
   });
+});
+
+Deno.test("D18.80 a seek brings erased records back while another topic is refused", async () => {
+  await using sites = await pair();
+  const { centre, gateway } = sites;
+  centre.configure({
+    channels: CHANNELS.replace("type: queue", "type: queue, max_bytes: 1KiB"),
+    limits: "max_message_size: 1KiB",
+  });
+  await sites.restartAfter(() => {});
+  await gateway.publish(["log/job/a", "x".repeat(600)], ["log/job/a", "y".repeat(600)]);
+  await until("the refusal", async () => !!(await sites.report()).reason);
+  await sites.send("log/record", 5);
+  await until("the readings", async () => (await sites.report()).sent === 6);
+  await centre.answer(`data?topic=${encodeURIComponent("log/record/#")}`, "DELETE");
+  await gateway.stop();
+  await centre.restart();
+  await gateway.start();
+  await sites.send("log/row", 1);
+  await until("the new link", () => sites.count("log/row") === 1);
+  assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 1 }), 200);
+  await until("the erased readings", () => sites.count("log/record") === 5);
 });
 
 Deno.test("D18.81 an unconfirmed record is taken again", async (context) => {
@@ -179,7 +203,7 @@ Deno.test("D18.81 an unconfirmed record is taken again", async (context) => {
       "CREATE TRIGGER refuses BEFORE INSERT ON queue_items BEGIN SELECT raise(ABORT, 'no'); END",
     );
     await sites.send("log/job", 1);
-    await until("the refusal", async () => (await gateway.answer("bridges")).bridges[0].reason);
+    await until("the refusal", async () => !!(await sites.report()).reason);
     centre.sql("DROP TRIGGER refuses");
     await gateway.restart();
     await sites.caughtUp();

@@ -175,7 +175,7 @@ export class ArrivedRecord {
   }
 
   get wasConfirmed(): boolean {
-    return this.stream.link.wasConfirmed(this.record.offset);
+    return this.stream.link.wasConfirmed(this.record);
   }
 
   /** True if no database has had the record. Memory and connected subscribers then get it too. */

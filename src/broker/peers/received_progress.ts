@@ -162,9 +162,10 @@ export class StreamLink {
   }
 
   /** Returns true if the sender knew at its claim that the record had arrived. */
-  wasConfirmed(offset: Offset): boolean {
+  wasConfirmed(record: StreamRecord): boolean {
     const { settled, owed = [] } = this.claim;
-    return inRanges(settled, offset) && owed.every(([, from]) => offset < from);
+    return inRanges(settled, record.offset) &&
+      !owed.some(([key, from]) => record.offset >= from && key === record.key);
   }
 
   get isCurrent(): boolean {

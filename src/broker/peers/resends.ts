@@ -10,7 +10,7 @@ import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
 import { FingerprintStore, type SenderFingerprints } from "./fingerprint_store.ts";
 import { fingerprintOf } from "./fingerprints.ts";
-import { senderOf, StepKind } from "./progress_format.ts";
+import { senderOf } from "./progress_format.ts";
 import { receiptKey, type RelayedRequest } from "./relays.ts";
 
 const FEWEST_OF_SENDER = 512;
@@ -43,9 +43,8 @@ export class Resends {
     return () => store.get(sender);
   }
 
-  connected(session: Session): void {
-    const { clientId, link, lifetime, outbox } = session;
-    if (link === undefined || !lifetime.bridge) return;
+  connected(session: Session, link: ClientLink): void {
+    const { clientId, outbox } = session;
     this.#links.get(clientId)?.close();
     // A bridge has one `receive_maximum` for both directions.
     const window = outbox.window.receiveMaximum;
@@ -64,12 +63,10 @@ export class Resends {
     const sender = this.#links.get(clientId);
     const key = sender && receiptKey(request);
     if (sender === undefined || key === undefined) return undefined;
-    const { record, receivedMs, step } = request.arrival!;
+    const { record, receivedMs } = request.arrival!;
     sender.streams = record?.stream.count ?? sender.streams;
-    // A claim may leave out a held topic, whose records then only seem to be confirmed.
-    const isRetry = request.dup && step?.[3] !== StepKind.Next;
     // A rule that begins anew or has moved back sends on purpose, perhaps what was erased here.
-    const isReplay = record !== undefined && !isRetry && record.wasConfirmed;
+    const isReplay = record?.wasConfirmed === true;
     return new Resendable(sender, `${record?.place ?? receivedMs} ${key}`, isReplay);
   }
 }

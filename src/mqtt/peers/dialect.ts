@@ -66,6 +66,8 @@ class PeerDialect implements Dialect {
 
   connected(session: Session, link: ClientLink): void {
     this.peers.gateways.connected(session, link, this.features);
+    // Without the sender's claims, a seek could not be told from a resend.
+    if (this.features.has("progress")) this.peers.resends.connected(session, link);
   }
 
   /** A report needs no permission, because it changes only its sender's row in the list of gateways. */
