@@ -16,6 +16,8 @@ export interface ByteLink {
   writeSome?(bytes: Uint8Array): Promise<number>;
   /** The bytes that have arrived but cannot be read yet, because their TLS record is incomplete. */
   readonly arriving?: number;
+  /** True after `close`. Only the link of a socket has it. */
+  readonly closed?: boolean;
   /** Pending reads return null and pending writes reject. It is safe to call more than once. */
   close(): void;
 }

@@ -34,6 +34,10 @@ export class ConnLink implements ByteLink {
     return this.conn.write(bytes);
   }
 
+  get closed(): boolean {
+    return this.#closed;
+  }
+
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

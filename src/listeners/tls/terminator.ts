@@ -108,7 +108,8 @@ export class TlsTerminator {
       };
       const begin = () => beginHandshake(server, below);
       below.opened()
-        .then((opened) => opened ? handshakeDutyCycle.run(begin) : ended())
+        .then((opened) => opened && handshakeDutyCycle.begin(begin, () => link.closed === true))
+        .then((hasBegun) => hasBegun || ended())
         .catch((error) => refuse(errorText(error), undefined));
     });
   }
