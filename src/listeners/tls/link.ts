@@ -1,3 +1,4 @@
+import { Buffer } from "node:buffer";
 import type { TLSSocket } from "node:tls";
 import type { ByteLink } from "../byte_link.ts";
 import type { LinkDuplex } from "./link_duplex.ts";
@@ -7,13 +8,15 @@ import { freeEncryptedBlocks, LARGE_BYTES } from "./buffers.ts";
 const GOODBYE_MS = 1_000;
 
 export class TlsLink implements ByteLink {
-  /** Decrypted bytes that did not fit into the caller's buffer at the last read. */
+  /** Decrypted bytes that the caller has yet to read. They come from one read of the socket. */
   #rest: Uint8Array | undefined;
   #ended = false;
   #closed = false;
   /** Set at the first large write, because small writes leave nothing to free. */
   #freesBlocks = false;
-  #wake: (() => void) | undefined;
+  /** The buffer and the callback of the pending read. */
+  #into: Uint8Array | undefined;
+  #wake: ((count: number | null) => void) | undefined;
 
   constructor(private readonly socket: TLSSocket, private readonly below: LinkDuplex) {
     below.demand = false;
@@ -21,7 +24,11 @@ export class TlsLink implements ByteLink {
       this.#ended = true;
       this.#notify();
     };
-    socket.on("readable", () => this.#notify());
+    socket.on("data", (bytes: Uint8Array) => {
+      if (this.#closed) return;
+      this.#rest = this.#rest === undefined ? bytes : Buffer.concat([this.#rest, bytes]);
+      this.#notify();
+    });
     socket.on("end", end);
     socket.on("close", end);
     below.on("close", end);
@@ -29,32 +36,42 @@ export class TlsLink implements ByteLink {
     socket.on("error", end);
   }
 
-  async read(buffer: Uint8Array): Promise<number | null> {
-    for (;;) {
-      if (this.#closed) return null;
-      const bytes = this.#rest ?? this.socket.read() as Uint8Array | null;
-      if (bytes !== null) {
-        const count = Math.min(bytes.length, buffer.length);
-        buffer.set(bytes.subarray(0, count));
-        this.#rest = count < bytes.length ? bytes.subarray(count) : undefined;
-        this.below.arriving = 0;
-        return count;
-      }
-      if (this.#ended) return null;
-      const waited = new Promise<void>((resolve) => this.#wake = resolve);
-      this.below.demand = true;
-      await waited;
-      this.below.demand = false;
+  // Not async, because what waits for a device's next packet outlives V8's young generation.
+  read(buffer: Uint8Array): Promise<number | null> {
+    if (this.#rest !== undefined || this.#ended || this.#closed) {
+      return Promise.resolve(this.#take(buffer));
     }
+    return new Promise((resolve) => {
+      this.#into = buffer;
+      this.#wake = resolve;
+      this.below.demand = true;
+    });
+  }
+
+  #take(buffer: Uint8Array): number | null {
+    const bytes = this.#rest;
+    if (bytes === undefined) return null;
+    const fits = bytes.length <= buffer.length;
+    buffer.set(fits ? bytes : bytes.subarray(0, buffer.length));
+    this.#rest = fits ? undefined : bytes.subarray(buffer.length);
+    this.below.arriving = 0;
+    return Math.min(bytes.length, buffer.length);
   }
 
   get arriving(): number {
     return this.below.arriving;
   }
 
-  async write(bytes: Uint8Array): Promise<void> {
-    // Deno sends each short write as one TLS record.
-    const step = this.below.fragmentBytes ?? bytes.length;
+  write(bytes: Uint8Array): Promise<void> {
+    const { fragmentBytes } = this.below;
+    if (bytes.length === 0) return Promise.resolve();
+    return fragmentBytes === undefined
+      ? this.#write(bytes)
+      : this.#writeShort(bytes, fragmentBytes);
+  }
+
+  /** Deno sends each short write as one TLS record. */
+  async #writeShort(bytes: Uint8Array, step: number): Promise<void> {
     for (let at = 0; at < bytes.length; at += step) {
       await this.#write(bytes.subarray(at, at + step));
     }
@@ -100,7 +117,9 @@ export class TlsLink implements ByteLink {
 
   #notify(): void {
     const wake = this.#wake;
-    this.#wake = undefined;
-    wake?.();
+    if (wake === undefined) return;
+    this.below.demand = false;
+    wake(this.#take(this.#into!));
+    this.#wake = this.#into = undefined;
   }
 }

@@ -21,6 +21,7 @@ const LARGEST_BYTES = 16 * 1024;
  */
 export class LinkDuplex extends Duplex {
   #size = SMALLEST_BYTES;
+  #buffer: Buffer | undefined;
   #asked = false;
   #demand = true;
   #reading = false;
@@ -102,7 +103,7 @@ export class LinkDuplex extends Duplex {
     done(error);
   }
 
-  async #pull(): Promise<void> {
+  #pull(): void {
     if (!this.#asked || !this.#demand || this.#reading) return;
     this.#asked = false;
     const first = this.#first;
@@ -114,19 +115,22 @@ export class LinkDuplex extends Duplex {
       return;
     }
     this.#reading = true;
-    const bytes = new Uint8Array(this.#size);
-    const count = await this.link.read(bytes);
+    // The TLS layer has copied what is no longer in the stream's queue.
+    if (this.#buffer?.length !== this.#size || this.readableLength > 0) {
+      this.#buffer = Buffer.alloc(this.#size);
+    }
+    this.link.read(this.#buffer).then(this.#filled);
+  }
+
+  readonly #filled = (count: number | null): void => {
     this.#reading = false;
     if (this.destroyed) return;
-    if (count === null) {
-      this.push(null);
-      return;
-    }
+    if (count === null) return void this.push(null);
     this.arriving += count;
     if (count === this.#size) this.#size = Math.min(this.#size * 4, LARGEST_BYTES);
     else if (count * 16 < this.#size) this.#size = Math.max(SMALLEST_BYTES, this.#size / 4);
-    const read = Buffer.from(bytes.buffer, 0, count);
-    if (this.#shakingHands) await handshakeDutyCycle.run(() => this.destroyed || this.push(read));
+    const read = this.#buffer!.subarray(0, count);
+    if (this.#shakingHands) void handshakeDutyCycle.run(() => this.destroyed || this.push(read));
     else this.push(read);
-  }
+  };
 }
