@@ -41,6 +41,10 @@ export class Intake {
     this.#answered++;
   }
 
+  unansweredOf(connection: object): number {
+    return this.#unanswered.get(connection) ?? 0;
+  }
+
   hasItsShare(connection: object): boolean {
     if (this.#total < FEWEST || this.#senders === 1) return false;
     this.#age();

@@ -28,6 +28,7 @@ import { Publisher } from "../publishing/publish.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { noteShutOut } from "../refusals/refusing.ts";
 import { channelOf, type Route } from "../routes.ts";
+import { BacklogCommits } from "./backlog_commits.ts";
 import { Intake } from "./intake.ts";
 import { withOriginTimes } from "./origin_times.ts";
 import type { Peers } from "./peers.ts";
@@ -48,6 +49,7 @@ export class PeerPublisher extends Publisher {
   /** The last message of each topic that waits until it, or one before it, has been looked up. */
   readonly #lookingUp = new TurnoverMap<string, Promise<void>>();
   readonly #intake = new Intake(this.context.clock);
+  readonly #commits = new BacklogCommits();
 
   constructor(context: Context, destinations: Destinations, private readonly peers: Peers) {
     super(context, destinations);
@@ -119,6 +121,7 @@ export class PeerPublisher extends Publisher {
           const answering = { user, address, silentAtQos0, waitsForRoom, joint, markIn, answered };
           if (newer === undefined) {
             backpressure = super.publish(relayed, clientId, answering, 0, rules);
+            this.#commits.waits(callback, this.#intake.unansweredOf(callback), arrival.homes);
           }
           newer?.answerOlder((refusal) =>
             refusal === undefined
@@ -127,6 +130,7 @@ export class PeerPublisher extends Publisher {
           );
         }),
     );
+    this.#commits.waits(callback, this.#intake.unansweredOf(callback));
     if (!this.#intake.hasItsShare(callback)) return backpressure;
     return { overloaded: backpressure.overloaded, fanOut: backpressure.fanOut, hasItsShare: true };
   }
@@ -271,6 +275,7 @@ export class PeerPublisher extends Publisher {
     const sessions = channel === undefined && message.qos === 2 ? others.at(0) : undefined;
     if (channel === undefined && message.retain) others.push(this.homeOf(retained));
     const homes = [...others, ...homesOf(accepted)];
+    request!.arrival!.homes = homes;
     const isRepeat = record !== undefined && !record.isNew;
     const having = isRepeat ? homes.filter((each) => !record.isMissingIn(each)) : [];
     if (isRepeat && having.length === homes.length) {

@@ -19,7 +19,7 @@
 import { createHash } from "node:crypto";
 import type { Configuration } from "../../config/configuration.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
-import type { AppendStore } from "../../storage/contract.ts";
+import type { AppendStore, Provider } from "../../storage/contract.ts";
 import type { BorrowedMessage, Headers, QoS } from "../../storage/record.ts";
 import { newestRecords } from "../../storage/newest_records.ts";
 import type { Refusal } from "../refusals/reason.ts";
@@ -95,6 +95,8 @@ export interface Arrival {
   snapshot?: boolean;
   readonly step?: StreamStep;
   record?: ArrivedRecord | undefined;
+  /** The providers that store the message, once it has been accepted. */
+  homes?: readonly Provider[];
   resendable?: Resendable | undefined;
 }
 
