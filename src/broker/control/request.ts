@@ -89,7 +89,7 @@ export interface Reply {
  * Sends a reply at QoS 0 directly to the requesting connection. No other client gets it, and it is
  * never stored. Returns false if it exceeds the client's Maximum Packet Size.
  */
-export function reply({ link }: ControlRequest, reply: Reply): boolean {
+export function reply({ link }: Pick<ControlRequest, "link">, reply: Reply): boolean {
   const { topic, payload, correlationData, labels } = reply;
   const message: Message = {
     messageId: "",

@@ -80,16 +80,22 @@ export class ReceivedStreams {
         return { sender, ...findStream(claim, this.#stores, stored, kept) };
       }
       const notes = this.#notesOf(sender, claim.id, stored);
-      const report = (report: VersionReport) => {
-        if (this.#links.get(clientId)?.streams !== streams) return;
-        const payload = utf8(`${at} ${report.join(" ")}`);
-        reply(request, { topic: PROGRESS_TOPIC, payload, correlationData: undefined });
-      };
+      const report = this.#reporter(clientId, streams, at);
       const progress = notes.map(({ progress }) => progress);
       const linked = new StreamLink(claim, progress, salvages, report);
       streams[at] = { id: claim.id, count: claims.length, link: linked, notes };
       return { sender, ...linked.verdict };
     });
+  }
+
+  /** The result outlives the connection, so it must keep neither that nor the query in memory. */
+  #reporter(clientId: string, streams: readonly unknown[], at: number) {
+    return (report: VersionReport) => {
+      const current = this.#links.get(clientId);
+      if (current?.streams !== streams) return;
+      const payload = utf8(`${at} ${report.join(" ")}`);
+      reply(current, { topic: PROGRESS_TOPIC, payload, correlationData: undefined });
+    };
   }
 
   /**

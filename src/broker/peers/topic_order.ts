@@ -1,6 +1,7 @@
 import { Reason, type Refusal } from "../refusals/reason.ts";
 import { JointWrite, SINGLY_AFTER_FAILURE } from "../publishing/joint_write.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
+import { RecentNumbers } from "./recent_numbers.ts";
 
 export interface SequenceNumbers {
   readonly own: number;
@@ -12,12 +13,6 @@ export interface SequenceNumbers {
 }
 
 type RefusalCallback = (refusal: Refusal | undefined) => void;
-
-/**
- * How many stored sequence numbers a connection remembers. If a message's predecessor is not among
- * them, the broker refuses the message, and the bridge resends it.
- */
-const KNOWN = 1_024;
 
 export const OUT_OF_TURN: Refusal = {
   code: Reason.ImplementationSpecificError,
@@ -45,7 +40,8 @@ interface OpenTurn extends SequenceNumbers {
  * The messages that have waited for one commit are stored in the next, as one joint write.
  */
 export class TopicOrder {
-  readonly #stored = new Float64Array(KNOWN);
+  /** A message whose predecessor has been forgotten is refused, and the bridge resends it. */
+  readonly #stored = new RecentNumbers();
   /** By sequence number. The connection's in-flight limit bounds the size of the map. */
   readonly #open = new TurnoverMap<number, OpenTurn>();
   /** How many more messages are stored singly. */
@@ -62,15 +58,12 @@ export class TopicOrder {
     const turn = { own, after, topic, way, answer, store, followers: [] };
     const before = this.#open.get(after);
     this.#open.set(own, turn);
-    if (before === undefined) this.#proceed(turn);
+    if (before === undefined) this.#proceed(turn, after === 0 || this.#stored.has(after));
     else before.followers.push(turn);
   }
 
-  #proceed(first: OpenTurn): void {
-    const { after } = first;
-    if (after !== 0 && this.#stored[after % KNOWN] !== after) {
-      return this.#decided(first, OUT_OF_TURN);
-    }
+  #proceed(first: OpenTurn, isInTurn: boolean): void {
+    if (!isInTurn) return this.#decided(first, OUT_OF_TURN);
     if (this.#singly > 0) this.#singly--;
     if (this.#singly > 0 || joinable(first) === undefined) return this.#store(first);
     const joint = new JointWrite(() => this.#singly = SINGLY_AFTER_FAILURE);
@@ -96,13 +89,13 @@ export class TopicOrder {
 
   #decided(turn: OpenTurn, refusal: Refusal | undefined): void {
     this.#open.delete(turn.own);
-    if (refusal === undefined) this.#stored[turn.own % KNOWN] = turn.own;
+    if (refusal === undefined) this.#stored.add(turn.own);
     turn.answer(refusal);
     for (const follower of turn.followers) {
       const { joinedTo, early } = follower;
       follower.joinedTo = undefined;
       // The record is delivered right after its answer, so the next record waits for a microtask.
-      if (joinedTo === undefined) queueMicrotask(() => this.#proceed(follower));
+      if (joinedTo === undefined) queueMicrotask(() => this.#proceed(follower, !refusal));
       else if (early !== undefined) {
         queueMicrotask(() => this.#decided(follower, refusal ? OUT_OF_TURN : early.refusal));
       }
