@@ -508,3 +508,16 @@ Deno.test("one full group waits at the writer, but never before a session's writ
   while (rig.running) await rig.commit();
   assert.deepEqual(rig.settled, Array.from({ length: published }, (_, i) => `${i + 1}@${i + 1}`));
 });
+
+Deno.test("with a commit interval, the sessions of a returning fleet share a commit", async () => {
+  const rig = new Rig({ kind: "interval", intervalMs: 250, maxRecords: 128 });
+  const writes = Array.from({ length: 65 }, (_, n) => rig.write("answering", `gateway${n}`));
+  await turn();
+  await rig.commit();
+  await rig.commit();
+  const groups = rig.requests.map((each) =>
+    each.ask === "write" && [each.writes.length, each.yields]
+  );
+  assert.deepEqual(groups, [[64, false], [1, false]]);
+  await Promise.all(writes);
+});

@@ -27,6 +27,11 @@ import { WaitingEntries } from "./waiting_entries.ts";
 
 const ENTRIES_PER_GROUP = 256;
 const JOB_WRITES_PER_GROUP = 64;
+/**
+ * Publishes that accept a commit interval can also wait for so many writes of sessions. If those gave
+ * way, a busy broker would store one for each batch of publishes, and a returning fleet would time out.
+ */
+const SESSION_WRITES_WITH_INTERVAL = 64;
 
 /**
  * Says how to schedule a write that is not a publish:
@@ -524,8 +529,10 @@ export class WriteQueue {
   }
 
   #runSessionTurn(): void {
-    const { group, priority } = this.sessions.next(this.options.groupSizes?.writes)!;
-    this.#askWrites(group, true, (left) => this.sessions.putBack(left, priority));
+    const yields = this.#interval === undefined;
+    const most = yields ? this.options.groupSizes?.writes : SESSION_WRITES_WITH_INTERVAL;
+    const { group, priority } = this.sessions.next(most)!;
+    this.#askWrites(group, yields, (left) => this.sessions.putBack(left, priority));
   }
 
   #askWrites(
