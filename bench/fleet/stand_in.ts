@@ -12,6 +12,7 @@ import {
 import type { Incoming, PeerAcknowledgement } from "../../src/bridge/client/server_packets.ts";
 import { BridgeContext } from "../../src/bridge/context.ts";
 import { PeerQueries } from "../../src/bridge/heal/queries.ts";
+import { HealthReporter } from "../../src/bridge/health.ts";
 import { retainedText } from "../../src/bridge/notes.ts";
 import { Retry } from "../../src/bridge/retry.ts";
 import type { Context } from "../../src/broker/context.ts";
@@ -94,6 +95,7 @@ export class StandIn implements Gateway, ConnectionEvents {
   readonly #log = { position: 1, stored: 1, queuedTo: 1, floor: 1, end: 1, held: [] };
   readonly #progress: SentProgress;
   readonly #retry: Retry;
+  readonly #health: HealthReporter;
   readonly #trail: string;
 
   constructor(
@@ -103,6 +105,7 @@ export class StandIn implements Gateway, ConnectionEvents {
     private readonly seen: Observations,
   ) {
     this.#retry = new Retry(settings, context.timers, () => this.connect());
+    this.#health = new HealthReporter({ context, countProblems: () => 0 });
     this.#trail = shortHash(name).slice(0, 10);
     const terms = {
       name: shortHash("readings"),
@@ -137,6 +140,7 @@ export class StandIn implements Gateway, ConnectionEvents {
     const text = retainedText(`sites/${this.name}/${topic}`, payload);
     const message = { ...text, retain: false, messageId: ids.messageId() };
     this.#unsent.push({ offset: this.#log.end++, message, takenAt: Date.now() });
+    this.#health.tick([]);
     this.drained();
   }
 
@@ -145,6 +149,7 @@ export class StandIn implements Gateway, ConnectionEvents {
     const filters = this.settings.rules.filter(({ direction }) => direction === "in")
       .map(({ filter }) => filter);
     this.#awaited = 3;
+    this.#health.opened(terms.features.has("health") ? connection : undefined);
     connection.send(subscribePacket(5, SUBSCRIBE_ID, filters, () => 1));
     this.#queries = new PeerQueries(new BridgeContext(this.settings, this.context), connection);
     this.#ask(this.#queries, terms).catch((error) => connection.end({ reason: error.message }));
@@ -225,13 +230,15 @@ export class StandIn implements Gateway, ConnectionEvents {
     this.seen.commanded();
   }
 
-  ended({ reason }: ConnectionLoss): void {
+  ended(loss: ConnectionLoss): void {
+    const reason = loss.reason.replace(/ 127\.0\.0\.1:\d+|;.*/g, "").slice(0, 40);
     if (this.#queries !== undefined) this.seen.dropped++;
     this.seen.losses.set(reason, (this.seen.losses.get(reason) ?? 0) + 1);
     this.#queries?.close();
     this.#queries = undefined;
     this.#window = 0;
     this.#awaited = Infinity;
+    this.#health.lost();
     this.#progress.unlinked();
     this.#unsent.unshift([...this.#flights.values()]);
     this.#flights.clear();

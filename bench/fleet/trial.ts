@@ -16,6 +16,7 @@ import { Observations, type StandIn, standIns } from "./stand_in.ts";
 
 const MIB = 2 ** 20;
 const LONGEST_WAIT_MS = 600_000;
+const TELL_EVERY_MS = 30_000;
 /** A fleet is installed bit by bit. Only after the kill do all its gateways connect at once. */
 const JOINING_AT_ONCE = 100;
 /** Each gateway adds so many of the readings that are stored beforehand in one turn. */
@@ -111,12 +112,12 @@ export class Trial implements AsyncDisposable {
     seen.losses.clear();
     seen.dropped -= this.names.length;
     process.launch();
-    await this.#caughtUp();
+    await this.#until("all gateways to be up", () => this.#standIns.every(({ isUp }) => isUp));
     await this.#caughtUp();
     figures.set("s until all are back", ((performance.now() - killedAt) / 1_000).toFixed(1));
     figures.set("  processor s", (sum(threadMicros(process.pid)) / 1e6).toFixed(1));
     for (const [reason, count] of seen.losses) {
-      figures.set(`  ${reason.replace(/ 127\.0\.0\.1:\d+|;.*/g, "")}`, whole(count));
+      figures.set(`  ${reason}`, whole(count));
     }
   }
 
@@ -155,10 +156,14 @@ export class Trial implements AsyncDisposable {
   }
 
   async #until(what: string, isDone: () => boolean): Promise<void> {
-    for (const end = performance.now() + LONGEST_WAIT_MS; !isDone(); await sleep(20)) {
-      if (performance.now() < end) continue;
-      const said = [...this.#seen.losses, ...this.centre.process.lines.slice(-20)];
-      throw new Error(`waited in vain for ${what}:\n${said.join("\n")}`);
+    const began = performance.now();
+    for (let toldAt = began; !isDone(); await sleep(20)) {
+      if (performance.now() - toldAt < TELL_EVERY_MS) continue;
+      toldAt = performance.now();
+      const up = this.#standIns.filter(({ isUp }) => isUp).length;
+      const losses = [...this.#seen.losses].map(([reason, count]) => `${count} ${reason}`);
+      console.error([`waiting for ${what}: ${up} are up`, ...losses].join("; "));
+      assert(toldAt - began < LONGEST_WAIT_MS, this.centre.process.lines.slice(-20).join("\n"));
     }
   }
 
