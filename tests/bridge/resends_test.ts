@@ -91,7 +91,7 @@ Deno.test("D18.80 a centre that has forgotten all ids", async (context) => {
   await rule("needs no commit and no row for the fingerprint of a lone record", async () => {
     const provider = centre.broker.providers.get("store")!;
     const writes = () => [
-      Object.values(provider.statistics().publishCommits).reduce((sum, each) => sum + each),
+      Object.values(provider.statistics().file!.publishCommits).reduce((sum, each) => sum + each),
       provider.latest("$bridge/progress").next(),
     ];
     const before = writes();
