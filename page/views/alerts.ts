@@ -100,7 +100,9 @@ function foldedLine({ rule, firing, first }: FiringRule): Content {
       { "aria-expanded": String(isOpen), onclick },
       badge("firing", "bad"),
       h("span", null, `${some(firing, "alert")} of `, first.table ? `rule ${rule}` : "the broker"),
-      first.topic !== "" && h("span.quiet", null, "the newest began ", ago(first.since)),
+      first.topic === ""
+        ? h("span.quiet", null, "one message has counted several of them")
+        : h("span.quiet", null, "the newest began ", ago(first.since)),
     ),
     isOpen && h("ul", null, linesOfRule(rule)),
   );

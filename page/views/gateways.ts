@@ -32,7 +32,13 @@ function stateBadge({ trouble }: GatewayRow): Content {
 
 /** A 0 from before a gateway went down would claim that all is well there. */
 function reported({ state }: GatewayRow, value: number | null): string {
-  return value === null || value === 0 && state === "down" ? "–" : count(value);
+  if (state === "down") return value ? `was ${count(value)}` : "–";
+  return value === null ? "–" : count(value);
+}
+
+function why({ trouble, problems }: GatewayRow): Content {
+  const hasCause = trouble === "behind" && !!problems;
+  return trouble && TROUBLES[trouble] + (hasCause ? `. ${TROUBLES.problems}` : "");
 }
 
 const GATEWAYS: List<GatewayRow> = {
@@ -45,7 +51,7 @@ const GATEWAYS: List<GatewayRow> = {
   columns: [
     words("client_id", "Gateway"),
     words("trouble", "State", { on: "phone", width: "narrow", show: stateBadge }),
-    words(undefined, "Why", { on: "details", show: ({ trouble }) => trouble && TROUBLES[trouble] }),
+    words(undefined, "Why", { on: "details", show: why }),
     words("since_ms", "Since", {
       show: (row) => [
         row.state === "down" ? "left " : "connected ",
@@ -70,7 +76,8 @@ const GATEWAYS: List<GatewayRow> = {
       body: { client_id },
       question: `Forget the gateway ${client_id}?`,
       consequence: "It leaves this list until it connects again. Its session is deleted for " +
-        "good, with its positions in channels and the messages that wait for it.",
+        "good, with its positions in channels and the messages that wait for it. Its " +
+        "password stays valid, and its alerts stay until you dismiss them.",
       done: () => `${client_id} was forgotten.`,
     }),
 };
