@@ -69,6 +69,7 @@ export class TopicValues {
   async *scan(filter: string, deletions: boolean): AsyncGenerator<Message> {
     const channels = this.routes.touched(filter).filter((each) => each.kind === "latest");
     for (const store of [this.retained, ...channels.map((each) => each.store)]) {
+      if (store.mayMatch?.(filter) === false) continue;
       for await (const message of messagesOf(store, filter, deletions)) {
         if (this.kindOf(message.topic) === "none" || this.#storeOf(message.topic) !== store) {
           continue;
