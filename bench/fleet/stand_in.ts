@@ -231,7 +231,7 @@ export class StandIn implements Gateway, ConnectionEvents {
   }
 
   ended(loss: ConnectionLoss): void {
-    const reason = loss.reason.replace(/ 127\.0\.0\.1:\d+|;.*/g, "").slice(0, 40);
+    const reason = loss.reason.replace(/ 127\.0\.0\.1:\d+|;.*/g, "");
     if (this.#queries !== undefined) this.seen.dropped++;
     this.seen.losses.set(reason, (this.seen.losses.get(reason) ?? 0) + 1);
     this.#queries?.close();
