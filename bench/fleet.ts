@@ -3,7 +3,7 @@
  * each sends a reading every five seconds. The bench fails unless each reading is stored once.
  *
  *     deno run -A bench/fleet.ts --gateways 5000
- *     deno run -A bench/fleet.ts --beside /usr/bin/saguin,old/fleet.md
+ *     deno run -A bench/fleet.ts --beside EXECUTABLE,MANUAL
  *     deno run -A bench/fleet.ts --gateways 20 --real --only readings
  *
  * `--beside` runs another executable at the same time, with its own manual if one follows the comma.
