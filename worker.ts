@@ -28,7 +28,7 @@ if (isStorageWorker(role)) {
 } else if (role === SALVAGE_WORKER) {
   const scope = globalThis as unknown as Worker;
   scope.onmessage = async ({ data }) => {
-    const { answerSalvage } = await import("./src/storage/recovery/worker.ts");
+    const { answerSalvage } = await import("./src/storage/damage/recovery/worker.ts");
     await answerSalvage(data, (news) => scope.postMessage(news));
   };
 } else if (role === READING_WORKER) {

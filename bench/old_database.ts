@@ -7,8 +7,8 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { parseArgs } from "node:util";
-import { checkDatabase } from "../src/storage/check/check_database.ts";
-import { checkFilePages } from "../src/storage/check/file_pages.ts";
+import { checkDatabase } from "../src/storage/damage/check/check_database.ts";
+import { checkFilePages } from "../src/storage/damage/check/file_pages.ts";
 import { BrokerProcess, configurationText } from "../tests/support/broker_process.ts";
 import { openDatabase } from "../tests/support/database.ts";
 import { freePort } from "../tests/support/ports.ts";

@@ -53,7 +53,7 @@ export const IMPORTED_AT_START = [
   "src/server/warnings/for_check.ts",
   "src/storage/backup/worker.ts",
   "src/storage/postgresql/postgresql_provider.ts",
-  "src/storage/recovery/worker.ts",
+  "src/storage/damage/recovery/worker.ts",
   "src/storage/sqlite/workers/worker.ts",
 ];
 

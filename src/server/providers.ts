@@ -13,7 +13,7 @@ import type { MemoryProvider } from "../storage/memory/provider.ts";
 import type { PostgresqlProvider } from "../storage/postgresql/postgresql_provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
 import type { SqliteProvider, SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
-import type { Recovery } from "../storage/recovery/recovery.ts";
+import type { Recovery } from "../storage/damage/recovery/recovery.ts";
 
 /** The classes of the providers that a configuration uses. The others' code is not loaded. */
 interface ProviderTypes {

@@ -4,12 +4,12 @@ import type { Configuration, ProviderConfiguration } from "../config/configurati
 import { behindLinks } from "../platform/files.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
 import { SALVAGE_WORKER } from "../storage/backup/names.ts";
-import { obstacleAtStart, readHistory } from "../storage/recovery/history.ts";
-import { Recovery, SalvageInterrupted } from "../storage/recovery/recovery.ts";
-import type { RecoveryRequest, SalvageNews } from "../storage/recovery/worker.ts";
-import { rightAgainstReset, type RightAtRisk } from "../storage/salvage/report.ts";
+import { obstacleAtStart, readHistory } from "../storage/damage/recovery/history.ts";
+import { Recovery, SalvageInterrupted } from "../storage/damage/recovery/recovery.ts";
+import type { RecoveryRequest, SalvageNews } from "../storage/damage/recovery/worker.ts";
+import { rightAgainstReset, type RightAtRisk } from "../storage/damage/salvage/report.ts";
 import { showsDamage } from "../storage/sqlite/damage.ts";
-import { isEmptied } from "../storage/sqlite/log_file.ts";
+import { isEmptied } from "../storage/damage/log_file.ts";
 import { openLeavingNoFile, pragma } from "../storage/sqlite/workers/connection.ts";
 import { inUse } from "./places.ts";
 import type { Services } from "./services/services.ts";

@@ -24,7 +24,7 @@ import { placeTemporaryFiles } from "./temporary_files.ts";
 import { loadEarlierImports } from "./earlier_imports.ts";
 import { findFormerChannels } from "./warnings/former_channels.ts";
 import { settingWarnings } from "./warnings/settings.ts";
-import { SalvageInterrupted } from "../storage/recovery/recovery.ts";
+import { SalvageInterrupted } from "../storage/damage/recovery/recovery.ts";
 import { makeRecoveries } from "./recoveries.ts";
 
 /**

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { FingerprintStore } from "../../src/broker/peers/fingerprint_store.ts";
 import { fingerprintOf, Fingerprints, recordHash } from "../../src/broker/peers/fingerprints.ts";
 import { OptionalSpace } from "../../src/broker/publishing/optional_space.ts";
-import { salvage } from "../../src/storage/salvage/salvage.ts";
+import { salvage } from "../../src/storage/damage/salvage/salvage.ts";
 import { pagesOf } from "../support/database.ts";
 import { rulesOf, type Sent, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";

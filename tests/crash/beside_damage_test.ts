@@ -1,6 +1,6 @@
 /** What goes on working in a SQLite file with a damaged page among its old records. */
 import assert from "node:assert/strict";
-import { salvage } from "../../src/storage/salvage/salvage.ts";
+import { salvage } from "../../src/storage/damage/salvage/salvage.ts";
 import { Ear, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
 import { fill } from "../http/records/reading.ts";
 import { openDatabase, zeroPage } from "../support/database.ts";

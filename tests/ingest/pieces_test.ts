@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { serialize } from "node:v8";
 import { EVERY_ROW } from "../../src/ingest/maintenance/removal.ts";
-import { checkDatabase } from "../../src/storage/check/check_database.ts";
+import { checkDatabase } from "../../src/storage/damage/check/check_database.ts";
 import { SqliteIngest } from "../../src/storage/sqlite/loop/ingest_store.ts";
 import { buildIndexes } from "../../src/storage/sqlite/tables/index_building.ts";
 import { readIngested } from "../../src/storage/sqlite/tables/query.ts";

@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { DatabaseSync } from "node:sqlite";
 import * as fc from "fast-check";
-import type { SalvageReport } from "../../src/storage/salvage/report.ts";
+import type { SalvageReport } from "../../src/storage/damage/salvage/report.ts";
 import { enlarge, salvaged, stored } from "../storage/salvage/support.ts";
 import { BrokerProcess, runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { CAMPAIGN } from "../support/campaign.ts";

@@ -1,11 +1,11 @@
 /** What a start does with a write-ahead log that is unfinished, damaged, or another database's. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { Recovery, type RecoveryOptions } from "../../src/storage/recovery/recovery.ts";
-import { commitSwap, prepareSwap, settleSwap } from "../../src/storage/recovery/swap.ts";
-import { DamagedFile, warnOfDamagedLog } from "../../src/storage/salvage/damaged_file.ts";
-import { foldAdoptedLog, hasForeignLog } from "../../src/storage/sqlite/foreign_log.ts";
-import { isEmptied } from "../../src/storage/sqlite/log_file.ts";
+import { Recovery, type RecoveryOptions } from "../../src/storage/damage/recovery/recovery.ts";
+import { commitSwap, prepareSwap, settleSwap } from "../../src/storage/damage/recovery/swap.ts";
+import { DamagedFile, warnOfDamagedLog } from "../../src/storage/damage/salvage/damaged_file.ts";
+import { foldAdoptedLog, hasForeignLog } from "../../src/storage/damage/foreign_log.ts";
+import { isEmptied } from "../../src/storage/damage/log_file.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { openDatabase } from "../support/database.ts";
 import { Server } from "../support/server.ts";

@@ -1,6 +1,6 @@
 /** What a write-ahead log shows after a crash, and after damage. SQLite writes it and reads it back. */
 import assert from "node:assert/strict";
-import { warnOfDamagedLog } from "../../src/storage/salvage/damaged_file.ts";
+import { warnOfDamagedLog } from "../../src/storage/damage/salvage/damaged_file.ts";
 import { RecordingLog } from "../broker/rig.ts";
 import { openDatabase } from "../support/database.ts";
 import { inDirectory } from "./migrate/support.ts";

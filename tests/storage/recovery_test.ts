@@ -4,8 +4,8 @@ import {
   Recovery,
   type RecoveryOptions,
   SalvageInterrupted,
-} from "../../src/storage/recovery/recovery.ts";
-import { settleSwap } from "../../src/storage/recovery/swap.ts";
+} from "../../src/storage/damage/recovery/recovery.ts";
+import { settleSwap } from "../../src/storage/damage/recovery/swap.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { inDirectory } from "./migrate/support.ts";
 

@@ -1,12 +1,12 @@
 /** `--check-storage` changes nothing, and can run while a broker uses the storage. */
 import { visible } from "../../platform/text/visible.ts";
-import { checkDatabase } from "../../storage/check/check_database.ts";
-import { checkSnapshots } from "../../storage/check/check_snapshots.ts";
-import type { CheckedCounts, CheckReport } from "../../storage/check/report.ts";
+import { checkDatabase } from "../../storage/damage/check/check_database.ts";
+import { checkSnapshots } from "../../storage/damage/check/check_snapshots.ts";
+import type { CheckedCounts, CheckReport } from "../../storage/damage/check/report.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Target } from "../../storage/postgresql/connection.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
-import { refuseForeignLog } from "../../storage/sqlite/foreign_log.ts";
+import { refuseForeignLog } from "../../storage/damage/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";

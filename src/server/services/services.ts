@@ -34,7 +34,7 @@ import { type Prepare, reloadListener, reloadLogLevel } from "../reload/reload.t
 import { reloadBridges } from "../reload/bridges.ts";
 import { reloadChannels, reloadIngest } from "../reload/data.ts";
 import { problemsOf, type SettingWarning } from "../warnings/settings.ts";
-import type { Recovery } from "../../storage/recovery/recovery.ts";
+import type { Recovery } from "../../storage/damage/recovery/recovery.ts";
 
 /** How long connections have to receive their last packet when the broker stops. */
 const GOODBYE_MS = 2_000;

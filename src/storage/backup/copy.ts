@@ -4,9 +4,9 @@ import { dirname } from "node:path/posix";
 import { DatabaseSync } from "node:sqlite";
 import { inheritOwner } from "../../platform/file_owner.ts";
 import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.ts";
-import { checkDatabase } from "../check/check_database.ts";
-import { checkFilePages } from "../check/file_pages.ts";
-import type { CheckedCounts, CheckReport } from "../check/report.ts";
+import { checkDatabase } from "../damage/check/check_database.ts";
+import { checkFilePages } from "../damage/check/file_pages.ts";
+import type { CheckedCounts, CheckReport } from "../damage/check/report.ts";
 import {
   BESIDE_DATABASE,
   existingDatabase,

@@ -5,7 +5,7 @@
  * The transaction keeps checkpoints from writing any page into the database that is not also in the
  * write-ahead log. A copy of the log therefore repairs whatever changes in the database meanwhile.
  */
-import { FRAME, frameBytesOf, LOG, saltsOf } from "../sqlite/log_file.ts";
+import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/log_file.ts";
 import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
 
 /**

@@ -8,7 +8,7 @@ import type { Target } from "../postgresql/connection.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
 import { isSnapshotFile } from "../snapshot/file_names.ts";
 import { advisedText } from "../sqlite/damage.ts";
-import { neverHadLog } from "../sqlite/log_file.ts";
+import { neverHadLog } from "../damage/log_file.ts";
 import { SqliteStoredData } from "../sqlite/stored_data.ts";
 import {
   firstReadFailure,

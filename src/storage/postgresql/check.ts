@@ -7,17 +7,22 @@ import { IN_BROADCAST_LOG } from "../in_flight.ts";
 import { quoted } from "../../config/ingest/names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
-import { type CheckedChannel, OffsetCheck } from "../check/entries.ts";
-import { NoteCheck } from "../check/notes.ts";
-import { FAULT, type Fault, faultSql, IN_LOG, none } from "../check/faults.ts";
+import { type CheckedChannel, OffsetCheck } from "../damage/check/entries.ts";
+import { NoteCheck } from "../damage/check/notes.ts";
+import { FAULT, type Fault, faultSql, IN_LOG, none } from "../damage/check/faults.ts";
 import {
   type CheckedCounts,
   CheckFindings,
   type CheckReport,
   countChannels,
-} from "../check/report.ts";
-import { type CountedBucket, RollupCheck, rollupScans, STORED_ROLLUPS } from "../check/rollups.ts";
-import { checkReference, referenceIn, referencesSql } from "../check/shared_payloads.ts";
+} from "../damage/check/report.ts";
+import {
+  type CountedBucket,
+  RollupCheck,
+  rollupScans,
+  STORED_ROLLUPS,
+} from "../damage/check/rollups.ts";
+import { checkReference, referenceIn, referencesSql } from "../damage/check/shared_payloads.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
 import { BRIDGE_NOTES } from "../notes.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";

@@ -8,7 +8,7 @@ import { quoted } from "../../config/ingest/names.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { columnsOf as storedColumns, isIngestTable } from "../check/ingest_tables.ts";
+import { columnsOf as storedColumns, isIngestTable } from "../damage/check/ingest_tables.ts";
 import { errorOf } from "../database/writes/outcomes.ts";
 import { isReadOnly, sqliteCode } from "./result_codes.ts";
 import { copyRows, SESSION_TABLES } from "../migrate/upgraded_tables.ts";
@@ -22,8 +22,8 @@ import { ceilingOf, contentsOf, isEmpty, upgradeAndLoad } from "./workers/openin
 import { createSchema, SCHEMA_VERSION, schemaVersion } from "./workers/schema.ts";
 import { cached, iterate } from "./workers/statements.ts";
 import { hasTable, openPart } from "./workers/upgrade.ts";
-import { refuseForeignLog } from "./foreign_log.ts";
-import { refuseEmptied } from "./log_file.ts";
+import { refuseForeignLog } from "../damage/foreign_log.ts";
+import { refuseEmptied } from "../damage/log_file.ts";
 
 const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 

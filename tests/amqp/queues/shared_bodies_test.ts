@@ -1,7 +1,7 @@
 /** A body that goes to several queues is stored and held once. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { checkAmqpTables } from "../../../src/storage/check/amqp_tables.ts";
+import { checkAmqpTables } from "../../../src/storage/damage/check/amqp_tables.ts";
 import { FrameWriter } from "../../../src/amqp/wire/frame_writer.ts";
 import { LARGEST_PAGE_BYTES } from "../../../src/platform/page_pool.ts";
 import * as amqp from "../support/amqp_bytes.ts";

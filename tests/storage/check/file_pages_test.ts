@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import * as fc from "fast-check";
-import { checkFilePages } from "../../../src/storage/check/file_pages.ts";
+import { checkFilePages } from "../../../src/storage/damage/check/file_pages.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { openDatabase } from "../../support/database.ts";

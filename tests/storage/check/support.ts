@@ -1,6 +1,6 @@
 /** The checker as tests ask it: everything it says, in order. */
-import { checkDatabase } from "../../../src/storage/check/check_database.ts";
-import { checkSnapshots } from "../../../src/storage/check/check_snapshots.ts";
+import { checkDatabase } from "../../../src/storage/damage/check/check_database.ts";
+import { checkSnapshots } from "../../../src/storage/damage/check/check_snapshots.ts";
 import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 
 export interface Said {

@@ -5,7 +5,7 @@ import { dirname } from "node:path";
 import { gunzipSync } from "node:zlib";
 import * as fc from "fast-check";
 import { systemClock } from "../../../src/platform/time/clock.ts";
-import { checkSnapshots } from "../../../src/storage/check/check_snapshots.ts";
+import { checkSnapshots } from "../../../src/storage/damage/check/check_snapshots.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import { MemoryProvider } from "../../../src/storage/memory/provider.ts";
 import { retainedText, storeRows } from "../../../src/storage/notes.ts";

@@ -1,7 +1,7 @@
 /** What a salvage says of those who needed the lost records. */
 import assert from "node:assert/strict";
-import { describeNeeds } from "../../../src/storage/salvage/report.ts";
-import { answerSalvage, type SalvageNews } from "../../../src/storage/recovery/worker.ts";
+import { describeNeeds } from "../../../src/storage/damage/salvage/report.ts";
+import { answerSalvage, type SalvageNews } from "../../../src/storage/damage/recovery/worker.ts";
 import { addChecksumColumns } from "../../../src/storage/sqlite/checksums/columns.ts";
 import { positionChecksum } from "../../../src/storage/sqlite/checksums/positions.ts";
 import { runToEnd } from "../../support/broker_process.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
-import { describeLosses } from "../../../src/storage/salvage/report.ts";
+import { describeLosses } from "../../../src/storage/damage/salvage/report.ts";
 import { BrokerProcess, executable, runToEnd } from "../../support/broker_process.ts";
 import { openDatabase, zeroPage } from "../../support/database.ts";
 import { sleep } from "../../support/wait.ts";

@@ -1,6 +1,6 @@
 import { rmSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
-import { salvage } from "../../../src/storage/salvage/salvage.ts";
+import { salvage } from "../../../src/storage/damage/salvage/salvage.ts";
 import { type Place, temporaryPlace } from "../../support/broker_process.ts";
 import { openDatabase } from "../../support/database.ts";
 

@@ -1,7 +1,7 @@
 /** The ingest tables of a sqlite provider: what a payload becomes, columns, indexes, removal, checks. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { checkDatabase } from "../../../src/storage/check/check_database.ts";
+import { checkDatabase } from "../../../src/storage/damage/check/check_database.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import type { IngestTable } from "../../../src/storage/ingest.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";

@@ -1,7 +1,7 @@
 /** What a power cut leaves of the write-ahead log: a stretch of it from its beginning. */
 import assert from "node:assert/strict";
 import type { StoreSpec } from "../../../src/storage/contract.ts";
-import { warnOfDamagedLog } from "../../../src/storage/salvage/damaged_file.ts";
+import { warnOfDamagedLog } from "../../../src/storage/damage/salvage/damaged_file.ts";
 import { expectNoDamage } from "../../support/damage_reports.ts";
 import { check } from "../check/support.ts";
 import { Dice } from "../conformance/random_steps.ts";

@@ -3,7 +3,7 @@
  * which release 0.4.0 ignores, and drops or keeps together with what it covers.
  */
 import type { DatabaseSync } from "node:sqlite";
-import type { Fault } from "../../check/faults.ts";
+import type { Fault } from "../../damage/check/faults.ts";
 import { textChecksum } from "./checksum.ts";
 
 /** SQL can test for these after `defineSessionTests`. */

@@ -29,7 +29,7 @@ import {
   nameOfSubscription,
   nameOfWill,
 } from "./sessions.ts";
-import { faultSql } from "../../check/faults.ts";
+import { faultSql } from "../../damage/check/faults.ts";
 import { positionChecksum } from "./positions.ts";
 import { quoted } from "../../../config/ingest/names.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";

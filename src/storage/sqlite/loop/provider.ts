@@ -32,11 +32,11 @@ import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
 import { SALVAGE_ADVICE } from "../damage.ts";
-import { warnOfDamagedLog } from "../../salvage/damaged_file.ts";
-import { setLogAside, settleSwap } from "../../recovery/swap.ts";
-import { foldAdoptedLog, hasForeignLog } from "../foreign_log.ts";
+import { warnOfDamagedLog } from "../../damage/salvage/damaged_file.ts";
+import { setLogAside, settleSwap } from "../../damage/recovery/swap.ts";
+import { foldAdoptedLog, hasForeignLog } from "../../damage/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../unfinished.ts";
-import type { Recovery } from "../../recovery/recovery.ts";
+import type { Recovery } from "../../damage/recovery/recovery.ts";
 import { ChecksumFailures } from "./failed_checksums.ts";
 
 /**

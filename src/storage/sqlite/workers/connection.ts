@@ -8,7 +8,7 @@ import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
 import { PAGE_SIZE } from "../page_size.ts";
 import { cached } from "./statements.ts";
 import { unlessLocked } from "../../../platform/locked_files.ts";
-import { refuseEmptied } from "../log_file.ts";
+import { refuseEmptied } from "../../damage/log_file.ts";
 import { advisedText, reportDamage, showsDamage } from "../damage.ts";
 
 /** How long a statement waits when another program holds a lock. */

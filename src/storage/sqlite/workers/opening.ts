@@ -23,7 +23,7 @@ import { checkAtStart } from "./start_check.ts";
 import { iterate } from "./statements.ts";
 import { unlessDamaged } from "../damage.ts";
 import { demandCounters } from "./counters.ts";
-import { refuseEmptied } from "../log_file.ts";
+import { refuseEmptied } from "../../damage/log_file.ts";
 import { restorePositions } from "../checksums/positions.ts";
 import { addChecksumColumns } from "../checksums/columns.ts";
 

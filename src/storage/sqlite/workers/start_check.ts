@@ -4,7 +4,7 @@
  * channels are left out, since their offsets show a loss.
  */
 import { DatabaseSync } from "node:sqlite";
-import { FAULT, type Fault, faultSql, garbledArguments } from "../../check/faults.ts";
+import { FAULT, type Fault, faultSql, garbledArguments } from "../../damage/check/faults.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
 import { sqliteCode } from "../result_codes.ts";
 import { addChecksumColumns, GUARDED_TABLES } from "../checksums/columns.ts";

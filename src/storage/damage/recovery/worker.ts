@@ -1,0 +1,99 @@
+/** Salvages or checks on a thread, so that the process still takes signals and renews its leases. */
+import { dirname } from "node:path/posix";
+import { inheritOwner } from "../../../platform/file_owner.ts";
+import { errorText } from "../../../platform/log/log.ts";
+import { checkDatabase } from "../check/check_database.ts";
+import { NothingReadable } from "../salvage/damaged_file.ts";
+import {
+  describeLosses,
+  describeNeeds,
+  rightAgainstReset,
+  type RightAtRisk,
+  RISKS,
+} from "../salvage/report.ts";
+import { salvage } from "../salvage/salvage.ts";
+
+/** An alert must fit into a message. The folder of the damaged file gets the whole list. */
+const MOST_RANGES = 20;
+const LONGEST_TEXT = 1_500;
+const MOST_READERS = 5;
+const LONGEST_NEEDS = 750;
+
+const ALL_LOST = "nothing could be read, so all its data is lost and it has begun empty";
+
+interface SalvageRequest {
+  readonly path: string;
+  readonly target: string;
+  /** The stored rights that the configuration relies on. */
+  readonly rights: readonly RightAtRisk[];
+  /** True if an empty database may take the place of one of which nothing can be read. */
+  readonly resets: boolean;
+}
+
+/** Without a target, the database is only checked. */
+export type RecoveryRequest = SalvageRequest | { readonly path: string };
+
+/** `lost` ends a salvage, and is empty after a check that has found nothing. */
+export type SalvageNews =
+  | { readonly step: string }
+  | { readonly lost: string }
+  | { readonly error: string };
+
+export async function answerSalvage(
+  request: RecoveryRequest,
+  tell: (news: SalvageNews) => void,
+): Promise<void> {
+  const step = (step: string) => tell({ step });
+  try {
+    if ("target" in request) return tell({ lost: await salvageOrReset(request, step) });
+    checkDatabase(request.path, {
+      finding(sentence) {
+        throw new Error(sentence);
+      },
+      // The start gets over a garbled note by itself, so it is no reason for a salvage.
+      survivable() {},
+      note() {},
+      progress: (part) => step(`checking ${part}`),
+    });
+    tell({ lost: "" });
+  } catch (error) {
+    tell({ error: errorText(error) });
+  }
+}
+
+/** Returns a text that says what was lost. */
+async function salvageOrReset(
+  { path, target, rights, resets }: SalvageRequest,
+  step: (text: string) => void,
+): Promise<string> {
+  try {
+    const found = await salvage(path, target, {
+      copied: (bytes, total) => step(`copied ${bytes} of ${total} bytes`),
+      checking: (part) => step(`checking ${part}`),
+    });
+    const report = { ...found, rights: found.rights.filter((right) => rights.includes(right)) };
+    const lines = describeLosses(report, MOST_RANGES);
+    if (report.rights.length > 0) throw new Error(lines[0]);
+    listLosses(target, [...describeLosses(report), ...describeNeeds(report)]);
+    const needs = shortened(describeNeeds(report, MOST_READERS), LONGEST_NEEDS);
+    return shortened(lines, LONGEST_TEXT) + (needs && `; ${needs}`);
+  } catch (error) {
+    if (!resets || !(error instanceof NothingReadable)) throw error;
+    const right = rightAgainstReset(rights);
+    if (right !== undefined) throw new Error(`${RISKS[right]}; ${error.message}`);
+    Deno.writeFileSync(target, new Uint8Array(), { createNew: true, mode: 0o600 });
+    listLosses(target, [ALL_LOST, error.why]);
+    return ALL_LOST;
+  }
+}
+
+function shortened(lines: readonly string[], most: number): string {
+  const text = lines.join("; ");
+  return text.length > most ? `${text.slice(0, most)}...` : text;
+}
+
+function listLosses(target: string, lines: readonly string[]): void {
+  const list = `${dirname(target)}/lost.txt`;
+  Deno.writeTextFileSync(list, lines.join("\n") + "\n", { createNew: true });
+  inheritOwner(list);
+}
