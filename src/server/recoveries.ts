@@ -16,6 +16,7 @@ import type { Services } from "./services/services.ts";
 import type { Signals } from "./signals.ts";
 import { editSchema } from "../storage/sqlite/tables/index_list.ts";
 import { SELECT_USERS } from "../storage/notes.ts";
+import { FileSystemFailure } from "../storage/damage/blocks.ts";
 
 const PROGRESS_EVERY_MS = 5_000;
 
@@ -42,7 +43,7 @@ export function makeRecoveries(
       log,
       timers,
       salvage: (target) => run({ path, target, rights, resets }),
-      isSound: () => run({ path }).then(() => true, falseUnlessInterrupted),
+      isSound: () => run({ path }).then(() => true, falseIfDamaged),
       wouldReset: () => resets && canReset(path, rights),
       foresee: () => foresee(path, rights),
       restart: (why) => stop.fail(why),
@@ -67,8 +68,8 @@ export function wouldSalvage(
 }
 
 /** The salvage that follows a failed check reports what is wrong. */
-function falseUnlessInterrupted(error: unknown): false {
-  if (error instanceof SalvageInterrupted) throw error;
+function falseIfDamaged(error: unknown): false {
+  if (error instanceof SalvageInterrupted || error instanceof FileSystemFailure) throw error;
   return false;
 }
 
@@ -122,12 +123,14 @@ function runOn(
     stop.requested.then(() => reject(new SalvageInterrupted()));
     worker.onerror = (event) => {
       event.preventDefault();
-      reject(new Error(event.message));
+      // A check whose thread cannot load its code has found nothing.
+      reject(new ("target" in request ? Error : FileSystemFailure)(event.message));
     };
     worker.onmessage = ({ data }: MessageEvent<SalvageNews>) => {
       if ("lost" in data) resolve(data.lost);
-      else if ("error" in data) reject(new Error(data.error));
-      else if (performance.now() - saidAt >= PROGRESS_EVERY_MS) {
+      else if ("error" in data) {
+        reject(new (data.isOfFileSystem ? FileSystemFailure : Error)(data.error));
+      } else if (performance.now() - saidAt >= PROGRESS_EVERY_MS) {
         saidAt = performance.now();
         log.info("the salvage goes on", { path: request.path, step: data.step });
       }

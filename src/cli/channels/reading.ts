@@ -7,6 +7,7 @@ import type { Target } from "../../storage/postgresql/connection.ts";
 import { moment } from "../../storage/snapshot/file_header.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";
 import { ProgressLine } from "../storage/progress_line.ts";
+import { namingUnreadableFile } from "../storage/file_error.ts";
 
 class OutputFailed extends Error {}
 
@@ -51,7 +52,11 @@ export async function readChannels(
     }
     const why = sourceError(error);
     if (why === undefined) throw error;
-    streams.note(`${typeof place === "string" ? place : `schema ${place.schema}`}: ${why}`);
+    streams.note(
+      typeof place === "string"
+        ? `${place}: ${namingUnreadableFile(place, why)}`
+        : `schema ${place.schema}: ${why}`,
+    );
     return 1;
   } finally {
     line.clear();

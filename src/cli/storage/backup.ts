@@ -13,13 +13,20 @@ import { describeLosses, describeNeeds } from "../../storage/damage/salvage/repo
 import { salvage } from "../../storage/damage/salvage/salvage.ts";
 import type { CheckStreams } from "./check_storage.ts";
 import { counted } from "../counted.ts";
-import { isFileError } from "./file_error.ts";
+import { isFileError, namingUnreadableFile } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
 
 export interface BackupCommand {
   readonly kind: keyof typeof OUTCOMES;
   readonly from: string;
   readonly to: string;
+}
+
+interface CommandSummary extends CopySummary {
+  readonly setAside?: string;
+  readonly losses?: readonly string[];
+  readonly needs?: readonly string[];
+  readonly unreadable?: readonly string[];
 }
 
 const OUTCOMES = {
@@ -57,11 +64,11 @@ export async function backupCommand(
   try {
     // The backup's own thread cannot ask this.
     refuseForeignLog(from);
-    const summary: CopySummary & { setAside?: string; losses?: string[]; needs?: string[] } =
-      kind === "backup"
-        ? await new RunningBackup(on.spawn!, from, to, progress).made
-        : await (kind === "restore" ? restore : salvageStopped)(from, to, progress);
+    const summary: CommandSummary = kind === "backup"
+      ? await new RunningBackup(on.spawn!, from, to, progress).made
+      : await (kind === "restore" ? restore : salvageStopped)(from, to, progress);
     line.clear();
+    for (const why of summary.unreadable ?? []) on.stderr(`saguin: ${visible(why)}\n`);
     for (const loss of summary.losses ?? []) on.stdout(`${visible(loss)}\n`);
     const says = [
       `${OUTCOMES[kind].done} and checked`,
@@ -93,7 +100,9 @@ export async function backupCommand(
     const expected = isFileError(error) || error instanceof StorageFailure ||
       (error instanceof Error && error.constructor === Error);
     if (!expected) throw error;
-    on.stderr(`saguin: ${OUTCOMES[kind].failed}: ${visible(error.message)}\n`);
+    // A salvage gets past bad blocks, so they are not why it has failed.
+    const why = kind === "salvage" ? error.message : namingUnreadableFile(from, error.message);
+    on.stderr(`saguin: ${OUTCOMES[kind].failed}: ${visible(why)}\n`);
     return 1;
   }
 }
@@ -102,7 +111,7 @@ async function salvageStopped(
   from: string,
   to: string,
   progress: CopyProgress,
-): Promise<CopySummary & { losses: string[]; needs: string[] }> {
+): Promise<CommandSummary> {
   sourceDatabase(from);
   const lock = ProviderLock.takeToRead(`${behindLinks(from)}.lock`, from);
   try {

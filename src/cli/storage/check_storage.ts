@@ -1,6 +1,5 @@
 /** `--check-storage` changes nothing, and can run while a broker uses the storage. */
 import { visible } from "../../platform/text/visible.ts";
-import { checkDatabase } from "../../storage/damage/check/check_database.ts";
 import { checkSnapshots } from "../../storage/damage/check/check_snapshots.ts";
 import type { CheckedCounts, CheckReport } from "../../storage/damage/check/report.ts";
 import { StorageFailure } from "../../storage/contract.ts";
@@ -11,6 +10,7 @@ import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
+import { checkPatiently } from "../../storage/damage/check/lasting_findings.ts";
 
 export interface CheckStreams {
   readonly stdout: (text: string) => void;
@@ -70,5 +70,5 @@ async function check(path: string | Target, report: CheckReport): Promise<Checke
   }
   if (isDirectory) return await checkSnapshots(new FileDirectory(path), report);
   refuseForeignLog(path);
-  return checkDatabase(path, report);
+  return checkPatiently(path, report);
 }

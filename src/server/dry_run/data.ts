@@ -21,6 +21,8 @@ import { openStored } from "../../storage/open_stored.ts";
 import { StorageDamaged } from "../../storage/sqlite/damage.ts";
 import { wouldSalvage } from "../recoveries.ts";
 import { SELECT_USERS } from "../../storage/notes.ts";
+import { repeatingAfterPause } from "../../storage/damage/second_read.ts";
+import { UnreadableBlock } from "../../storage/damage/blocks.ts";
 
 export interface StorageDryRun {
   /** The errors with which a start would fail, at most one for each provider. */
@@ -54,7 +56,7 @@ export async function dryRunStorage(
     let provider = configuration.storage.providers.get(name)!;
     try {
       if (quick && provider.type === "postgresql") provider = await withinReach(provider);
-      await dryRun(configuration, provider, running);
+      await repeatingAfterPause(() => dryRun(configuration, provider, running));
       result.passed.push(provider);
       if (running === undefined && provider.type === "memory" && provider.snapshotDir) {
         result.unread.push(`provider ${name}: what a running broker has in memory`);
@@ -72,7 +74,7 @@ export async function dryRunStorage(
 }
 
 function isDamage(error: unknown, provider: ProviderConfiguration): boolean {
-  return error instanceof StorageDamaged ||
+  return error instanceof StorageDamaged || error instanceof UnreadableBlock ||
     provider.type === "sqlite" && isEmptied(behindLinks(provider.filePath));
 }
 

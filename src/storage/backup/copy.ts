@@ -21,6 +21,7 @@ import { schemaFault } from "../sqlite/workers/schema.ts";
 import { PARTIAL } from "../unfinished.ts";
 import { copyFiles } from "./files_copy.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
+import { repeatingAfterPause } from "../damage/second_read.ts";
 
 const MIB = 1024 * 1024;
 
@@ -146,14 +147,10 @@ function lockPartial(partial: string): Deno.FsFile {
 async function copyPages(source: string, partial: string, progress: CopyProgress): Promise<void> {
   const real = behindLinks(source);
   const requireSpace = spaceCheck(real, dirname(partial));
-  const database = progress.inBroker ? openInPlace(real) : openToInspect(source);
+  const { database, total } = await repeatingAfterPause(() =>
+    beginReading(progress.inBroker ? openInPlace(real) : openToInspect(source), source)
+  );
   try {
-    database.prepare("BEGIN").run();
-    const fault = schemaFault(database);
-    if (fault === "new") throw refusal(`${source} is empty; name a database of saguin`);
-    if (fault !== undefined) throw refusal(`${source}: ${fault}`);
-    const pageSize = Number(pragma(database, "page_size").page_size);
-    const total = Number(pragma(database, "page_count").page_count) * pageSize;
     requireSpace(total);
     progress.copied(0, total);
     if (progress.copyFiles === undefined) {
@@ -169,6 +166,24 @@ async function copyPages(source: string, partial: string, progress: CopyProgress
     progress.copied(total, total);
   } finally {
     database.close();
+  }
+}
+
+/** Begins a read transaction and returns the size in bytes, or closes the database and throws. */
+function beginReading(
+  database: DatabaseSync,
+  source: string,
+): { database: DatabaseSync; total: number } {
+  try {
+    database.prepare("BEGIN").run();
+    const fault = schemaFault(database);
+    if (fault === "new") throw refusal(`${source} is empty; name a database of saguin`);
+    if (fault !== undefined) throw refusal(`${source}: ${fault}`);
+    const pageSize = Number(pragma(database, "page_size").page_size);
+    return { database, total: Number(pragma(database, "page_count").page_count) * pageSize };
+  } catch (error) {
+    database.close();
+    throw error;
   }
 }
 

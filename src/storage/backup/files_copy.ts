@@ -7,6 +7,8 @@
  */
 import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/log_file.ts";
 import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
+import { readFailure } from "../damage/blocks.ts";
+import { repeatingAfterPause } from "../damage/second_read.ts";
 
 /**
  * Writes `target` and its `-wal` file, which SQLite applies when it opens `target`.
@@ -22,7 +24,7 @@ export async function copyFiles(
   while (!await copyLog(`${source}-wal`, `${target}-wal`, () => copied(0))) copied(0);
   using copy = await Deno.open(target, { write: true });
   for (let at = 0;;) {
-    const step = await read(at);
+    const step = await readTwice(source, at, read);
     if (step.length === 0) return;
     await append(copy, step);
     at += step.length;
@@ -38,7 +40,7 @@ async function copyLog(source: string, target: string, stepped: () => void): Pro
   using log = await Deno.open(source).catch(unlessMissing);
   if (log === undefined) return true;
   await Deno.remove(target).catch(unlessMissing);
-  const readHeader = () => readAt(log, 0, new Uint8Array(LOG.headerBytes));
+  const readHeader = () => readAt(log, source, 0, new Uint8Array(LOG.headerBytes));
   // Later frames are not needed, and a busy broker might add them faster than they are copied.
   const { size } = await log.stat();
   const header = await readHeader();
@@ -48,7 +50,7 @@ async function copyLog(source: string, target: string, stepped: () => void): Pro
   const frameBytes = frameBytesOf(header);
   const buffer = new Uint8Array(STEP_BYTES - STEP_BYTES % frameBytes);
   for (let at = LOG.headerBytes; at < size; at += buffer.length) {
-    const step = await readAt(log, at, buffer);
+    const step = await readAt(log, source, at, buffer);
     // The rest of the file is left from an earlier round of the log.
     if (step.length < frameBytes || saltsOf(step, FRAME) !== saltsOf(header, LOG)) break;
     await append(copy, step);
@@ -59,15 +61,33 @@ async function copyLog(source: string, target: string, stepped: () => void): Pro
 }
 
 /** Returns the part of `buffer` that was filled. */
-async function readAt(file: Deno.FsFile, at: number, buffer: Uint8Array): Promise<Uint8Array> {
-  await file.seek(at, Deno.SeekMode.Start);
+async function readAt(
+  file: Deno.FsFile,
+  path: string,
+  at: number,
+  buffer: Uint8Array,
+): Promise<Uint8Array> {
   let length = 0;
   while (length < buffer.length) {
-    const count = await file.read(buffer.subarray(length));
+    const count = await readTwice(path, at + length, async (from) => {
+      await file.seek(from, Deno.SeekMode.Start);
+      return await file.read(buffer.subarray(length));
+    });
     if (count === null) break;
     length += count;
   }
   return buffer.subarray(0, length);
+}
+
+/** @throws UnreadableBlock or FileSystemFailure if the read fails again after a pause */
+function readTwice<T>(path: string, at: number, read: (at: number) => T | Promise<T>): Promise<T> {
+  return repeatingAfterPause(async () => {
+    try {
+      return await read(at);
+    } catch (error) {
+      throw readFailure(path, at, error);
+    }
+  });
 }
 
 async function append(file: Deno.FsFile, bytes: Uint8Array): Promise<void> {

@@ -2,13 +2,14 @@
  * Runs one backup on a thread and watches its progress. This side copies the files, so the thread is
  * free to end its read transaction even while a write to the target hangs.
  */
-import { errorText } from "../../platform/log/log.ts";
 import { threadCollectors } from "../../platform/memory/garbage.ts";
 import type { CopyProgress } from "./copy.ts";
 import { copyFiles } from "./files_copy.ts";
 import type { BackupNews, BackupRequest, MadeBackup } from "./worker.ts";
 import { lastingReader } from "./lasting_reader.ts";
 import { BACKUP_WORKER } from "./names.ts";
+import { advisedText } from "../sqlite/damage.ts";
+import { UnreadableBlock } from "../damage/blocks.ts";
 
 /** A sleeping NAS needs up to half of this to wake. */
 const STALL_MS = 30_000;
@@ -21,7 +22,7 @@ export class RunningBackup {
   readonly made: Promise<MadeBackup>;
   /** True while the thread or a write is under way. That can outlast `made` on a hung disk. */
   busy = true;
-  /** True if the backup has failed, and SQLite finds damage in the database itself. */
+  /** True if the backup has failed, and the database itself is damaged. */
   sourceDamaged = false;
   /** Resolves when the thread has finished reading the database. */
   readonly read: Promise<void>;
@@ -73,7 +74,10 @@ export class RunningBackup {
   #hear(news: BackupNews): void {
     if ("collected" in news) return this.#collected.resolve();
     if ("copy" in news) {
-      this.#copying = this.#copy(...news.copy).then(() => null, errorText)
+      this.#copying = this.#copy(...news.copy).then(() => null, (error) => {
+        this.sourceDamaged = error instanceof UnreadableBlock;
+        return advisedText(error);
+      })
         .then((answer) => this.#worker.postMessage(answer));
       return;
     }
@@ -87,7 +91,7 @@ export class RunningBackup {
     this.#stopCollecting();
     this.#worker.terminate();
     Promise.resolve(this.#copying).then(() => this.busy = false);
-    this.sourceDamaged = "error" in news && news.sourceDamaged === true;
+    this.sourceDamaged ||= "error" in news && news.sourceDamaged === true;
     if ("error" in news) this.#outcome.reject(new Error(news.error));
     else this.#outcome.resolve(news.made);
   }

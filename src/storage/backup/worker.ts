@@ -1,5 +1,5 @@
 /** Makes one backup on a worker thread. The thread that started it copies the files. */
-import { behindLinks, removeIfThere } from "../../platform/files.ts";
+import { removeIfThere } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { collectGarbage } from "../../platform/memory/garbage.ts";
 import {
@@ -11,8 +11,9 @@ import {
 } from "./copy.ts";
 import { backupName, backupsAmong } from "./names.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../sqlite/damage.ts";
-import { openInPlace, pragma } from "../sqlite/workers/connection.ts";
 import { PARTIAL } from "../unfinished.ts";
+import { failsCheck } from "../damage/check/lasting_findings.ts";
+import { pauseThread } from "../damage/second_read.ts";
 
 interface ScheduledTarget {
   readonly provider: string;
@@ -86,12 +87,9 @@ export async function answerBackup(
 /** Asks SQLite about the source itself, because a bad copy can be the fault of the backup's disk. */
 function hasDamage(path: string, check: CopyCheck): boolean {
   const name = check === "pages" ? "quick_check" : "integrity_check";
-  try {
-    using database = openInPlace(behindLinks(path));
-    return pragma(database, `${name}(1)`)[name] !== "ok";
-  } catch (error) {
-    return showsDamage(error);
-  }
+  if (!failsCheck(path, name)) return false;
+  pauseThread();
+  return failsCheck(path, name);
 }
 
 /** Old backups are removed only if the new one succeeds. */

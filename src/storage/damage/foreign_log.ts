@@ -12,12 +12,14 @@ import {
   pragma,
   sizeOf,
 } from "../sqlite/workers/connection.ts";
+import { demandReadable, UnreadableBlock } from "./blocks.ts";
 
 /**
  * Returns true if a log that is not empty lies beside `path`, and is not that database's. SQLite
  * would delete it if the database is missing, and otherwise apply it. Even if no commit is left in
  * it, SQLite would go on using it, and never note that in the database's header. Call this only on
  * the main thread, which knows the files that must not be opened.
+ * @throws UnreadableBlock if that hides the answer
  */
 export function hasForeignLog(path: string): boolean {
   try {
@@ -38,7 +40,11 @@ export function hasForeignLog(path: string): boolean {
 function hasAdoptedLog(path: string): boolean {
   const log = `${path}-wal`;
   const isWrittenSince = Number(Deno.statSync(log).mtime) > lastChangeOf(path);
-  return (isWrittenSince || holdsHeaderOfCopy(log)) && fitsItsLog(path);
+  if (!isWrittenSince && !holdsHeaderOfCopy(log)) return false;
+  if (fitsItsLog(path)) return true;
+  // SQLite's check also fails if a read does.
+  for (const file of [path, log]) demandReadable(file);
+  return fitsItsLog(path);
 }
 
 /** A copy can keep its source's `mtime`, and the runtime gives `ctime` only in whole seconds. */
@@ -76,18 +82,25 @@ export function foldAdoptedLog(path: string): void {
 }
 
 /** Whoever opens the database next reports these errors, if they matter. */
-function isLeftToSqlite(error: unknown): boolean {
+export function isLeftToSqlite(error: unknown): boolean {
   const { NotFound, PermissionDenied, IsADirectory, NotADirectory } = Deno.errors;
   return [NotFound, PermissionDenied, IsADirectory, NotADirectory].some((kind) =>
     error instanceof kind
-  ) ||
-    Object(error).code === "EIO";
+  );
 }
 
 /** @throws StorageFailure if reading the database would mix it with another one's commits */
 export function refuseForeignLog(name: string): void {
   const path = behindLinks(name);
-  if (!hasForeignLog(path)) return;
+  const ask = () => {
+    try {
+      return hasForeignLog(path);
+    } catch (error) {
+      if (!(error instanceof UnreadableBlock)) throw error;
+    }
+  };
+  // A block that fails twice is left to the caller, which may be a check or a salvage.
+  if (!(ask() ?? ask())) return;
   throw new StorageFailure(
     "failed",
     `${path}-wal belongs to another database; start the broker, which sets it aside`,

@@ -1,5 +1,6 @@
 /** Reads a write-ahead log outside SQLite, which holds no lock on that file. */
 import { StorageFailure } from "../contract.ts";
+import { BlockFile, UnreadableBlock } from "./blocks.ts";
 
 /** The header of a write-ahead log has the page size, and salts that each of its frames repeats. */
 export const LOG = { headerBytes: 32, pageSizeAt: 8, saltsAt: 16, checksumAt: 24 };
@@ -39,6 +40,8 @@ export function isEmptied(path: string): boolean {
     return Deno.statSync(path).size <= 1 && hasCommit(`${path}-wal`);
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return false;
+    // The block may hold a commit.
+    if (error instanceof UnreadableBlock) return true;
     throw error;
   }
 }
@@ -48,26 +51,26 @@ export function isEmptied(path: string): boolean {
  * the changed header before it creates a log. This process must have no connection to the database.
  */
 export function neverHadLog(path: string): boolean {
-  using file = Deno.openSync(path);
+  using file = new BlockFile(path);
   return deniesLog(file, 0);
 }
 
 /** Returns true if a log holds a first page which says, like a backup's, that there is no log. */
 export function holdsHeaderOfCopy(path: string): boolean {
-  using log = Deno.openSync(path);
+  using log = new BlockFile(path);
   return framesOf(log, 0).some(({ at, header, isOfThisLog }) =>
     isOfThisLog && numberAt(header, 0) === 1 && deniesLog(log, at + FRAME.headerBytes)
   );
 }
 
-function deniesLog(file: Deno.FsFile, at: number): boolean {
+function deniesLog(file: BlockFile, at: number): boolean {
   const header = bytesOf(file, at, DATABASE.usesLogAt + 2);
   return new TextDecoder().decode(header).startsWith(DATABASE.magic) &&
     header.subarray(DATABASE.usesLogAt).every((byte) => byte === 1);
 }
 
 function hasCommit(path: string): boolean {
-  using log = Deno.openSync(path);
+  using log = new BlockFile(path);
   return framesOf(log, 0).some(({ commits }) => commits);
 }
 
@@ -79,7 +82,7 @@ export type IgnoredCommits = "none" | "unfinished" | "lost";
 
 /** @param validFrames the number of frames that SQLite has accepted */
 export function ignoredCommits(path: string, validFrames: number): IgnoredCommits {
-  using log = Deno.openSync(path);
+  using log = new BlockFile(path);
   const header = bytesOf(log, 0, LOG.headerBytes);
   if (validFrames === 0 && !isLogHeader(header)) return "lost";
   let ignored: IgnoredCommits = "none";
@@ -95,6 +98,23 @@ export function ignoredCommits(path: string, validFrames: number): IgnoredCommit
   return ignored;
 }
 
+/** Returns true if a frame of an earlier round shows that the log ends before the byte `end`. */
+export function endsBefore(path: string, end: number): boolean {
+  using log = new BlockFile(path);
+  return framesOf(log, 0).some(({ at, isOfThisLog }) =>
+    !isOfThisLog && at + FRAME.headerBytes <= end
+  );
+}
+
+/** Shortens a log to so many frames. The caller must hold SQLite's write lock. */
+export function cutLog(path: string, frames: number, pageSize: number): void {
+  using log = Deno.openSync(path, { write: true });
+  const length = LOG.headerBytes + frames * (FRAME.headerBytes + pageSize);
+  if (log.statSync().size <= length) return;
+  log.truncateSync(length);
+  log.syncSync();
+}
+
 interface LogFrame {
   readonly at: number;
   readonly header: Uint8Array;
@@ -103,10 +123,10 @@ interface LogFrame {
   readonly commits: boolean;
 }
 
-function* framesOf(log: Deno.FsFile, skipped: number): Generator<LogFrame> {
+function* framesOf(log: BlockFile, skipped: number): Generator<LogFrame> {
   const start = bytesOf(log, 0, LOG.headerBytes);
   const length = frameBytesOf(start);
-  const { size } = log.statSync();
+  const { size } = log;
   if (length < PAGE_BYTES.least || length > FRAME.headerBytes + PAGE_BYTES.most) return;
   for (let at = LOG.headerBytes + skipped * length; at + length <= size; at += length) {
     const header = bytesOf(log, at, FRAME.headerBytes);
@@ -151,9 +171,6 @@ function numberAt(bytes: Uint8Array, at: number): number {
 }
 
 /** What lies beyond the file's end reads as zeros. */
-function bytesOf(file: Deno.FsFile, at: number, length: number): Uint8Array {
-  const bytes = new Uint8Array(length);
-  file.seekSync(at, Deno.SeekMode.Start);
-  file.readSync(bytes);
-  return bytes;
+function bytesOf(file: BlockFile, at: number, length: number): Uint8Array {
+  return file.read(at, new Uint8Array(length));
 }

@@ -4,10 +4,13 @@ import { StorageFailure } from "../contract.ts";
 import {
   isDamaged,
   isFailedRead,
+  mayPass,
   SQLITE_CORRUPT,
   SQLITE_NOTADB,
   sqliteCode,
+  suggestsFailedRead,
 } from "./result_codes.ts";
+import { pauseThread } from "../damage/second_read.ts";
 
 export const SALVAGE_ADVICE = "saguin --salvage DAMAGED NEW copies what can still be read";
 
@@ -16,15 +19,17 @@ export class StorageDamaged extends StorageFailure {
   constructor(readonly reason: string) {
     super("failed", `${reason}; ${SALVAGE_ADVICE}`);
   }
+
+  get mayPass(): boolean {
+    return suggestsFailedRead(this.reason);
+  }
 }
 
 /** Damage that SQLite does not notice. It has SQLite's code, so that it takes the same path. */
 export class BrokenInvariant extends Error {
   readonly errcode = SQLITE_CORRUPT;
+  readonly mayPass = false;
 }
-
-/** A file system gets this long to recover, for example from a lack of memory. */
-const BEFORE_SECOND_READ_MS = 200;
 
 let listener: ((error: string) => void) | undefined;
 
@@ -46,18 +51,17 @@ export function onFirstDamage(tell: (error: string) => void): void {
 
 /**
  * A storage thread calls this with every error that it survives. Only damage is passed on.
- * @param isSecondTry a failed read is damage only if it was repeated
+ * @param isSecondTry what may be a failed read is damage only if it was repeated
  */
 export function reportDamage(error: unknown, isSecondTry = false): void {
-  if (!showsDamage(error) || isFailedRead(error) && !isSecondTry) return;
+  if (!showsDamage(error) || mayPass(error) && !isSecondTry) return;
   listener?.(errorText(error));
   listener = undefined;
 }
 
 /** Blocks a storage thread, unless it has reported damage already. */
 export function pauseBeforeSecondRead(): void {
-  if (listener === undefined) return;
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BEFORE_SECOND_READ_MS);
+  if (listener !== undefined) pauseThread();
 }
 
 /** Runs `work` again if a read fails, and reports a second failure as damage. */
@@ -65,7 +69,7 @@ export function repeatingFailedRead<T>(work: () => T): T {
   try {
     return work();
   } catch (error) {
-    if (!isFailedRead(error)) throw error;
+    if (!mayPass(error)) throw error;
   }
   pauseBeforeSecondRead();
   try {
@@ -77,16 +81,19 @@ export function repeatingFailedRead<T>(work: () => T): T {
 }
 
 /**
- * Runs `work`. If that meets damage, reports it and runs `instead`. SQLite refuses to commit a
- * transaction that has met damage. A failed read is thrown, because it has ended the transaction,
- * and may pass.
+ * Runs `work`. If that meets damage, also at a second try, reports it and runs `instead`. A read that
+ * SQLite itself calls failed is thrown, because it has ended the transaction.
+ * Do not call it within a transaction that writes, since SQLite lets none go on that has met damage.
  */
 export function unlessDamaged<T>(work: () => T, instead: (error: unknown) => T): T {
-  try {
-    return work();
-  } catch (error) {
-    if (!isDamaged(error) || isFailedRead(error)) throw error;
-    reportDamage(error);
-    return instead(error);
+  for (let isSecondTry = false;; isSecondTry = true) {
+    try {
+      return work();
+    } catch (error) {
+      if (!isDamaged(error) || isFailedRead(error)) throw error;
+      reportDamage(error, isSecondTry);
+      if (isSecondTry || !mayPass(error)) return instead(error);
+    }
+    pauseBeforeSecondRead();
   }
 }

@@ -31,6 +31,8 @@ export interface OpenWriter {
   readonly publishWaits: SharedArrayBuffer;
   /** If the check of a start finds damage, the answer is its text, and the file is not opened. */
   readonly checks?: boolean;
+  /** True to cut off what SQLite ignores at the end of the log, once the database is open. */
+  readonly dropsIgnoredCommits?: boolean;
   readonly amqp?: boolean;
   readonly ingest?: readonly IngestTable[];
 }

@@ -10,11 +10,13 @@ export const SQLITE_TOOBIG = 18;
 export const SQLITE_CONSTRAINT = 19;
 export const SQLITE_MISMATCH = 20;
 export const SQLITE_NOTADB = 26;
-/**
- * SQLite takes EIO for damage. It gives this extended code to other failed reads, such as the EBADMSG
- * of a file system that has found a wrong checksum.
- */
-const SQLITE_IOERR_READ = 266;
+/** A read has failed with any error but EIO, ENXIO and ERANGE, such as EBADMSG. */
+export const SQLITE_IOERR_READ = 266;
+/** A read has failed with one of those three. A running statement reports SQLITE_CORRUPT instead. */
+const SQLITE_IOERR_CORRUPTFS = 8458;
+
+/** What SQLite says after a failed read, in an error or in a finding of its checks. */
+const WORDS_OF_FAILED_READ = /disk image is malformed|disk I\/O error|to get (the )?page/;
 
 /** Returns the primary result code of a SQLite error, or undefined for other errors. */
 export function sqliteCode(error: unknown): number | undefined {
@@ -28,8 +30,22 @@ export function isDamaged(error: unknown): boolean {
 
 /** The file system has failed a read. That may be a bad block, or may pass. */
 export function isFailedRead(error: unknown): boolean {
-  return Object(error).errcode === SQLITE_IOERR_READ ||
+  return [SQLITE_IOERR_READ, SQLITE_IOERR_CORRUPTFS].includes(Object(error).errcode) ||
     error instanceof Error && isFailedRead(error.cause);
+}
+
+/**
+ * Returns true if a failed read may be behind an error, so that a second try may work. An error of
+ * the broker's own can give the answer in a field of this name.
+ */
+export function mayPass(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  return Object(error).mayPass ?? (isDamaged(error) || mayPass(error.cause));
+}
+
+/** Like `mayPass`, for an error of which only the text has come from another thread. */
+export function suggestsFailedRead(text: string): boolean {
+  return WORDS_OF_FAILED_READ.test(text);
 }
 
 export function isReadOnly(error: unknown): boolean {

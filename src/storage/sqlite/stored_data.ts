@@ -24,6 +24,7 @@ import { cached, iterate } from "./workers/statements.ts";
 import { hasTable, openPart } from "./workers/upgrade.ts";
 import { refuseForeignLog } from "../damage/foreign_log.ts";
 import { refuseEmptied } from "../damage/log_file.ts";
+import { repeatingAfterPause } from "../damage/second_read.ts";
 
 const COPIED_TABLES = ["meta", "channels", "saguin_parts", "saguin_rollups"];
 
@@ -57,8 +58,8 @@ export class SqliteStoredData implements StoredData {
 
   select(sql: string, ...values: (string | number | bigint)[]): Promise<unknown[][]> {
     const text = values.length === 0 ? sql : sql.replace(/\$(?=\d)/g, "?");
-    return Promise.resolve(
-      cached(this.#database, text, "bigint arrays").all(...values) as unknown as unknown[][],
+    return repeatingAfterPause(() =>
+      cached(this.#database, text, "bigint arrays").all(...values) as unknown as unknown[][]
     );
   }
 

@@ -54,6 +54,7 @@ export function checkDatabase(
     const code = sqliteCode(error);
     const tooLarge = (error as { code?: unknown }).code === "ERR_OUT_OF_RANGE";
     if (code === undefined && !tooLarge) throw error;
+    report.failed?.(error);
     const says = code === SQLITE_NOTADB
       ? "is not a SQLite database"
       : `cannot be read to its end: ${(error as Error).message}`;

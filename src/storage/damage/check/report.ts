@@ -7,6 +7,8 @@
  * - `note` reports a lesser problem, as a warning. The broker can still start.
  */
 export interface CheckReport {
+  /** Hears of an error that ends the check, before that becomes a finding. */
+  failed?(error: unknown): void;
   finding(sentence: string): void;
   survivable?(sentence: string): void;
   note(sentence: string): void;

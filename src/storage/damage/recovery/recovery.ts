@@ -22,6 +22,9 @@ import {
   writeHistory,
 } from "./history.ts";
 import { commitSwap, nextKeptFolder, prepareSwap, settleSwap } from "./swap.ts";
+import { FileSystemFailure } from "../blocks.ts";
+import { repeatingAfterPause } from "../second_read.ts";
+import { suggestsFailedRead } from "../../sqlite/result_codes.ts";
 
 /** After so much running time the counts begin again, and the alert may end. */
 const REMEMBERED_MS = 86_400_000;
@@ -59,7 +62,11 @@ export class Recovery {
   #remembered: SalvageHistory | undefined;
   #isOpen = false;
   #sawDamage = false;
+  /** True if only SQLite has reported that damage, in the words that it also has for a failed read. */
+  #mayHavePassed = false;
   #hasTried = false;
+  /** What has kept this start from checking or salvaging the file. */
+  #fileSystemFailure: FileSystemFailure | undefined;
   /** Why the damaged file is still in use. */
   #obstacle: string | undefined;
 
@@ -93,21 +100,22 @@ export class Recovery {
       return;
     }
     if (ignored === "lost") this.#saveOrWarn({ sinceLostCommitsMs: 0 });
-    if (ignored !== "none") this.#orWarn(() => keepDamagedLog(path));
-    if (this.#history.damaged !== NO_INODE && await this.#isSoundAfterAll()) {
-      const { provider, log } = this.options;
-      log.info("a database that was damaged now passes its check", { provider, path });
-      this.#saveOrWarn({ damaged: NO_INODE, failure: "" });
+    if (ignored !== "none") {
+      await repeatingAfterPause(() => keepDamagedLog(path)).catch((error) => this.#warn(error));
     }
-    const isKnownDamaged = this.#history.damaged !== NO_INODE ||
+    if (this.#history.damaged !== NO_INODE && !this.#sawDamage) {
+      // Lost commits fail no check.
+      await this.#clearIfSound(lookAt(path + KEPT_LOG) !== undefined);
+    }
+    const isKnownDamaged = this.#sawDamage || this.#history.damaged !== NO_INODE ||
       (isEmptied(path) && this.#wouldReset());
     if (isKnownDamaged) await this.salvageOnce();
     try {
       await attempt();
     } catch (error) {
       if (!this.#sawDamage) throw error;
-      const isReplaced = await this.salvageOnce();
-      if (!isReplaced) throw error;
+      const isSound = await this.salvageOnce();
+      if (!isSound) throw this.#fileSystemFailure ?? error;
       await attempt();
     }
     this.#isOpen = true;
@@ -115,23 +123,49 @@ export class Recovery {
     this.#reviewLater();
   }
 
-  /** Returns true if the file was replaced. Call it within `open`, while no connection has the file. */
+  /**
+   * Returns true if the file was replaced, or has turned out to be sound. Call it within `open`, while
+   * no connection has the file.
+   */
   async salvageOnce(): Promise<boolean> {
     if (this.options.keeps || this.#hasTried) return false;
+    if (this.#mayHavePassed && await this.#clearIfSound()) return true;
+    if (this.#fileSystemFailure !== undefined) return false;
     this.#hasTried = true;
     return await this.#salvage();
   }
 
-  /** Somebody may have copied a sound database over the one in which damage was met. */
-  async #isSoundAfterAll(): Promise<boolean> {
-    const { path, isSound } = this.options;
+  /**
+   * Forgets the damage and returns true if the file passes its check. The disk may have been away,
+   * or somebody may have copied a sound database over the damaged one.
+   */
+  async #clearIfSound(hasLostCommits = false): Promise<boolean> {
+    const { provider, path, log, isSound } = this.options;
     // An empty file passes for a new database.
     if (sizeOf(path) <= 1) return false;
-    // Lost commits fail no check. And a large file that stays in use must not delay every start.
-    const staysDamaged = lookAt(path + KEPT_LOG) !== undefined ||
+    // A large file that stays in use must not delay every start.
+    const staysDamaged = hasLostCommits ||
       sizeOf(path) > QUICKLY_CHECKED_BYTES && this.#obstacleAtStart() !== undefined;
-    if (staysDamaged && !neverHadLog(path)) return false;
-    return await isSound?.() ?? false;
+    try {
+      if (staysDamaged && !await repeatingAfterPause(() => neverHadLog(path))) return false;
+      if (!await isSound?.()) return false;
+    } catch (error) {
+      if (!(error instanceof FileSystemFailure)) throw error;
+      this.#leaveToNextStart(error);
+      return false;
+    }
+    log.info("a database that was damaged now passes its check", { provider, path });
+    if (this.#history.damaged !== NO_INODE) this.#saveOrWarn({ damaged: NO_INODE, failure: "" });
+    this.#sawDamage = false;
+    return true;
+  }
+
+  /** Nothing is counted, or a disk that is away for some starts would use up all salvages. */
+  #leaveToNextStart(failure: FileSystemFailure, counts: Partial<SalvageHistory> = {}): void {
+    this.#fileSystemFailure = failure;
+    this.#hasTried = true;
+    this.#saveOrWarn({ ...counts, failure: failure.message });
+    this.#leaveDamaged(failure.message);
   }
 
   #wouldReset(): boolean {
@@ -142,7 +176,8 @@ export class Recovery {
     return obstacleAtStart(this.options.path, this.#history, this.#wouldReset());
   }
 
-  foundDamage(): void {
+  foundDamage(error = ""): void {
+    this.#mayHavePassed = suggestsFailedRead(error);
     this.#sawDamage = true;
     if (this.#isOpen) this.#restartIfUseful();
   }
@@ -176,7 +211,7 @@ export class Recovery {
   /** Returns true if the file was replaced. */
   async #salvage(): Promise<boolean> {
     const { provider, path, log } = this.options;
-    const { reports, salvages } = this.#history;
+    const { reports, salvages, attempts } = this.#history;
     const hasBegun = this.#begin(() => this.#obstacleAtStart());
     if (!hasBegun) return false;
     log.info("a damaged database is being salvaged", { provider, path });
@@ -190,6 +225,10 @@ export class Recovery {
     } catch (error) {
       if (error instanceof SalvageInterrupted) throw error;
       settleSwap(path);
+      if (error instanceof FileSystemFailure) {
+        this.#leaveToNextStart(error, { reports, attempts });
+        return false;
+      }
       this.#saveOrWarn({ reports, salvages: salvages + 1, failure: errorText(error) });
       this.#leaveDamaged(errorText(error));
       return false;
@@ -278,9 +317,13 @@ export class Recovery {
     try {
       remember();
     } catch (error) {
-      const { provider, log } = this.options;
-      log.warn("cannot write the history of salvages", { provider, error: errorText(error) });
+      this.#warn(error);
     }
+  }
+
+  #warn(error: unknown): void {
+    const { provider, log } = this.options;
+    log.warn("cannot write the history of salvages", { provider, error: errorText(error) });
   }
 }
 

@@ -2,7 +2,6 @@
 import { dirname } from "node:path/posix";
 import { inheritOwner } from "../../../platform/file_owner.ts";
 import { errorText } from "../../../platform/log/log.ts";
-import { checkDatabase } from "../check/check_database.ts";
 import { NothingReadable } from "../salvage/damaged_file.ts";
 import {
   describeLosses,
@@ -12,6 +11,12 @@ import {
   RISKS,
 } from "../salvage/report.ts";
 import { salvage } from "../salvage/salvage.ts";
+import { checkPatiently, failsCheck } from "../check/lasting_findings.ts";
+import { demandDisk, diskFailure } from "../disk.ts";
+import { FileSystemFailure } from "../blocks.ts";
+import { showsDamage } from "../../sqlite/damage.ts";
+import { isDatabaseDiskFailure } from "../../migrate/disk_failures.ts";
+import { SQLITE_BUSY, sqliteCode } from "../../sqlite/result_codes.ts";
 
 /** An alert must fit into a message. The folder of the damaged file gets the whole list. */
 const MOST_RANGES = 20;
@@ -37,7 +42,7 @@ export type RecoveryRequest = SalvageRequest | { readonly path: string };
 export type SalvageNews =
   | { readonly step: string }
   | { readonly lost: string }
-  | { readonly error: string };
+  | { readonly error: string; readonly isOfFileSystem?: boolean };
 
 export async function answerSalvage(
   request: RecoveryRequest,
@@ -45,20 +50,51 @@ export async function answerSalvage(
 ): Promise<void> {
   const step = (step: string) => tell({ step });
   try {
+    demandDisk(request.path);
     if ("target" in request) return tell({ lost: await salvageOrReset(request, step) });
-    checkDatabase(request.path, {
+    demandSound(request.path, step);
+    tell({ lost: "" });
+  } catch (thrown) {
+    const error = diskFailure(request.path) ?? thrown;
+    tell({
+      error: errorText(error),
+      ...error instanceof FileSystemFailure && { isOfFileSystem: true },
+    });
+  }
+}
+
+class Unsound extends Error {}
+
+/** @throws FileSystemFailure if the check cannot be made, and any other error for damage */
+function demandSound(path: string, step: (text: string) => void): void {
+  try {
+    checkPatiently(path, {
       finding(sentence) {
-        throw new Error(sentence);
+        throw new Unsound(sentence);
+      },
+      failed(error) {
+        if (preventsCheck(error)) throw error;
       },
       // The start gets over a garbled note by itself, so it is no reason for a salvage.
       survivable() {},
       note() {},
       progress: (part) => step(`checking ${part}`),
+    }, () => {
+      demandDisk(path);
+      if (failsCheck(path, "quick_check")) throw new Unsound("a page is damaged");
     });
-    tell({ lost: "" });
   } catch (error) {
-    tell({ error: errorText(error) });
+    throw preventsCheck(error) ? FileSystemFailure.ofRead(path, error) : error;
   }
+}
+
+/** The runtime gives no code to a file that SQLite cannot open. */
+function preventsCheck(error: unknown): boolean {
+  if (error instanceof Unsound || error instanceof FileSystemFailure || showsDamage(error)) {
+    return false;
+  }
+  return isDatabaseDiskFailure(error) || sqliteCode(error) === SQLITE_BUSY ||
+    /\(os error \d+\)|unable to open database/.test(errorText(error));
 }
 
 /** Returns a text that says what was lost. */
@@ -74,13 +110,14 @@ async function salvageOrReset(
     const report = { ...found, rights: found.rights.filter((right) => rights.includes(right)) };
     const lines = describeLosses(report, MOST_RANGES);
     if (report.rights.length > 0) throw new Error(lines[0]);
-    listLosses(target, [...describeLosses(report), ...describeNeeds(report)]);
+    listLosses(target, [...describeLosses(report), ...describeNeeds(report), ...report.unreadable]);
     const needs = shortened(describeNeeds(report, MOST_READERS), LONGEST_NEEDS);
     return shortened(lines, LONGEST_TEXT) + (needs && `; ${needs}`);
   } catch (error) {
     if (!resets || !(error instanceof NothingReadable)) throw error;
     const right = rightAgainstReset(rights);
     if (right !== undefined) throw new Error(`${RISKS[right]}; ${error.message}`);
+    demandDisk(path);
     Deno.writeFileSync(target, new Uint8Array(), { createNew: true, mode: 0o600 });
     listLosses(target, [ALL_LOST, error.why]);
     return ALL_LOST;

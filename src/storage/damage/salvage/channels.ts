@@ -11,7 +11,6 @@ import { FIRST_OFFSET, type Offset } from "../../record.ts";
 import { FURTHEST_READER, LOG_BYTES } from "../../sqlite/workers/missing_records.ts";
 import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema.ts";
 import { cached, iterate } from "../../sqlite/workers/statements.ts";
-import { unlessUnreadable } from "./key_ranges.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
 import { insertWithChecksum } from "../../sqlite/checksums/tables.ts";
@@ -85,7 +84,9 @@ function removeStrays({ file, target, losses }: Salvaging): void {
     const indexed = `SELECT 1 FROM ${table} WHERE channel = ? AND offset = ?`;
     target.function("saguin_is_stray", (channel, offset) => {
       // An index that cannot be read speaks against no row.
-      const isStray = unlessUnreadable(() => !cached(file.database, indexed).get(channel, offset));
+      const isStray = file.unlessUnreadable(() =>
+        !cached(file.database, indexed).get(channel, offset)
+      );
       return isStray ? 1 : 0;
     });
     const { changes } = target.prepare(

@@ -18,9 +18,10 @@ import {
   NothingReadable,
   type SchemaObject,
 } from "./damaged_file.ts";
-import { isUnreadable, RangeReader, unlessUnreadable } from "./key_ranges.ts";
+import { RangeReader, type RangeSource } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";
 import { addChecksumColumns, GUARDED_TABLES } from "../../sqlite/checksums/columns.ts";
+import { FailedReads, isUnreadable } from "./failed_reads.ts";
 
 const AMQP_TABLE = /^(amqp_(exchange|queue|bind|msg)$|saguin_amqp_)/;
 
@@ -40,9 +41,11 @@ export class SalvagedSchema {
     private readonly target: DatabaseSync,
     private readonly losses: Losses,
   ) {
-    const { objects, whole } = objectsOf(file.database);
-    if (objects.length === 0) throw new NothingReadable("the list of tables is lost");
-    const fault = unlessUnreadable(() => partFault(file.database, AMQP_TABLES));
+    const { objects, whole } = objectsOf(file);
+    if (objects.length === 0) {
+      throw new NothingReadable(["the list of tables is lost", ...file.unreadable].join("; "));
+    }
+    const fault = file.unlessUnreadable(() => partFault(file.database, AMQP_TABLES));
     if (fault !== undefined) throw refusal(fault);
     createOldestTables(target);
     if (file.version > OLDEST_SCHEMA) upgradeSchema(target, OLDEST_SCHEMA, undefined);
@@ -51,7 +54,7 @@ export class SalvagedSchema {
       runSteps(target, AMQP_TABLES.steps, 1, undefined);
     }
     addChecksumColumns(target, GUARDED_TABLES);
-    const own = objectsOf(target).objects;
+    const own = objectsOf({ database: target, failedReads: new FailedReads() }).objects;
     this.ownTables = new Set(own.map(({ table }) => table));
     this.whole = whole;
     const ownSql = new Map(own.map(({ name, sql }) => [name, sql ?? undefined]));
@@ -125,11 +128,11 @@ function isVirtual({ type, root }: SchemaObject): boolean {
   return type === "table" && root === 0n;
 }
 
-function objectsOf(database: DatabaseSync): { objects: SchemaObject[]; whole: boolean } {
+function objectsOf(file: RangeSource): { objects: SchemaObject[]; whole: boolean } {
   const found = new Map<unknown, SchemaObject>();
   const rest = ["type", "name", "tbl_name", "rootpage", "sql"];
   const rows = { from: "sqlite_schema", key: ["rowid"], rest };
-  const whole = new RangeReader(database, rows, (row) => {
+  const whole = new RangeReader(file, rows, (row) => {
     const [id, type, name, table, root, sql] = row;
     const isSound = typeof name === "string" && typeof table === "string" &&
       typeof root === "bigint" &&

@@ -1,7 +1,8 @@
 /** Reads a damaged table or index by ranges of its key. Behind each damage it tries further keys. */
-import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
-import { isDamaged, SQLITE_ERROR, SQLITE_TOOBIG, sqliteCode } from "../../sqlite/result_codes.ts";
+import type { SQLOutputValue } from "node:sqlite";
+import type { DamagedFile } from "./damaged_file.ts";
 import { cached } from "../../sqlite/workers/statements.ts";
+import { fails } from "./failed_reads.ts";
 
 export type RowCells = SQLOutputValue[];
 
@@ -12,14 +13,13 @@ interface KeyedRows {
   readonly rest: readonly string[];
 }
 
+export type RangeSource = Pick<DamagedFile, "database" | "failedReads">;
+
 interface RangeEnd {
   readonly ended: boolean;
   /** The key of the last row that was taken. */
   readonly last?: RowCells;
 }
-
-/** SQLite's codes for a table that it could not define, and for a wild length. */
-const UNREADABLE = [SQLITE_ERROR, SQLITE_TOOBIG];
 
 /** So many keys are tried one by one. The steps then grow, so a lost range costs its logarithm. */
 const SINGLE_STEPS = 256;
@@ -35,18 +35,6 @@ const OPEN_END: RowCells = [];
 /** What `saguin_take` returns. A query ends with its first result, so only a failure gives one. */
 const SCAN = { goOn: 0, stop: 1 };
 
-export function isUnreadable(error: unknown): boolean {
-  return isDamaged(error) || UNREADABLE.includes(sqliteCode(error)!);
-}
-
-export function unlessUnreadable<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (!isUnreadable(error)) throw error;
-  }
-}
-
 /** A connection can use only its newest reader. */
 export class RangeReader {
   readonly #select: string;
@@ -55,17 +43,20 @@ export class RangeReader {
   #whole = true;
   #taken: RowCells | undefined;
   #failure: unknown;
+  #hasRead = false;
+  #failuresInRow = 0;
 
   /** @param take may get a row twice. It returns true if the row is sound and new. */
   constructor(
-    private readonly database: DatabaseSync,
+    private readonly file: RangeSource,
     { from, key, rest }: KeyedRows,
     take: (row: RowCells) => boolean,
   ) {
     this.#key = key;
     this.#select = `SELECT 1 FROM ${from} WHERE saguin_take(${[...key, ...rest]})`;
     // Unlike a result, a function's argument keeps the text after a NUL.
-    database.function("saguin_take", { varargs: true, useBigIntArguments: true }, (...row) => {
+    file.database.function("saguin_take", { varargs: true, useBigIntArguments: true }, (...row) => {
+      this.#hasRead = true;
       try {
         if (take(row)) this.#taken = row;
         else this.#whole = false;
@@ -79,7 +70,11 @@ export class RangeReader {
 
   /** Returns true if one pass gave all rows, and all were taken. */
   readAll(): boolean {
-    if (!unlessUnreadable(() => this.database.prepare(this.#select))) return false;
+    const prepare = () => this.file.database.prepare(this.#select);
+    if (fails(prepare)) {
+      this.file.failedReads.add(prepare);
+      return false;
+    }
     let reached = OPEN_END;
     let tries = keysBeyond([0n], 1);
     for (let at: RowCells | undefined = OPEN_END; at !== undefined; at = tries.next().value) {
@@ -137,12 +132,29 @@ export class RangeReader {
 
   #run(clauses: string, values: RowCells): RangeEnd {
     const sql = `${this.#select} ${clauses}`;
-    const ended = unlessUnreadable(() => !cached(this.database, sql).get(...values)) ?? false;
+    this.#hasRead = false;
+    const ended = !fails(() => cached(this.file.database, sql).get(...values));
     if (this.#failure !== undefined) throw this.#failure;
+    if (ended || this.#hasRead) this.#failuresInRow = 0;
+    else this.#remember(sql, values);
     const last = this.#taken?.slice(0, this.#key.length);
     this.#taken = undefined;
     this.#whole &&= ended;
     return { ended, last };
+  }
+
+  /** One damaged page fails thousands of tries, so only the 1st, 2nd, 4th and so on are repeated. */
+  #remember(sql: string, values: RowCells): void {
+    if (!Number.isInteger(Math.log2(++this.#failuresInRow))) return;
+    const { database, failedReads } = this.file;
+    failedReads.add(() => {
+      database.function(
+        "saguin_take",
+        { varargs: true, useBigIntArguments: true },
+        () => SCAN.stop,
+      );
+      cached(database, sql).get(...values);
+    });
   }
 }
 

@@ -1,13 +1,15 @@
 /**
  * SQLite does not notice damage in the last overflow page of a long row. So each damaged last page is
- * matched with one row whose blob ends in the same bytes.
+ * matched with one row whose blob ends in the same bytes. That is a guess, so it spares the rows that
+ * have a checksum.
  */
 import { Buffer } from "node:buffer";
 import { quoted } from "../../../config/ingest/names.ts";
 import { checkedRows } from "../check/each_row.ts";
-import { iterate } from "../../sqlite/workers/statements.ts";
-import { bytesAt, type DamagedFile } from "./damaged_file.ts";
-import { type RowCells, unlessUnreadable } from "./key_ranges.ts";
+import { cached, iterate } from "../../sqlite/workers/statements.ts";
+import { type DamagedFile } from "./damaged_file.ts";
+import { type RowCells } from "./key_ranges.ts";
+import { bodyChecksumOf, MESSAGE_TABLES } from "../../sqlite/checksums/columns.ts";
 
 /** An overflow page begins with the number of the next one, which is 0 in the last. */
 const LINK_BYTES = 4;
@@ -35,9 +37,25 @@ export class LongRowEnds {
     const blob = row.findLast((cell) => cell instanceof Uint8Array);
     if (blob === undefined || blob.length < this.file.pageSize / 2) return false;
     if (this.#damagedRows.has(row[0])) return true;
+    if (this.#hasChecksum(row)) return false;
     const isDamaged = this.#matchDamagedPage(row, blob);
     if (isDamaged) this.#damagedRows.add(row[0]);
     return isDamaged;
+  }
+
+  /** Such a row is tested after the copy. A checksum ends its row, so it shares the last page's fate. */
+  #hasChecksum(row: RowCells): boolean {
+    const { file, table } = this;
+    const cell = (name: string) => row[this.columns.indexOf(name)];
+    if (table === "saguin_amqp_body") {
+      const select = `SELECT ${bodyChecksumOf("?")} AS sum`;
+      const id = cell("id");
+      return Boolean(
+        file.unlessUnreadable(() => cached(file.database, select, "bigints").get(id)!.sum),
+      );
+    }
+    if (table === "latest_values" && cell("checksum_offset") !== cell("offset")) return false;
+    return MESSAGE_TABLES.some((name) => name === table) && Boolean(cell("checksum"));
   }
 
   #matchDamagedPage(row: RowCells, blob: Uint8Array): boolean {
@@ -67,7 +85,7 @@ export class LongRowEnds {
     const select =
       `SELECT substr(${column}, ${-2 * pageSize}) AS tail FROM ${quoted(this.table)} ` +
       `WHERE typeof(${column}) = 'blob' AND length(${column}) >= ${pageSize / 2}`;
-    return unlessUnreadable(() => {
+    return this.file.unlessUnreadable(() => {
       let allFit = true;
       for (const { tail } of iterate<{ tail: Uint8Array }>(database, select, [])) {
         if (fitsZeroedPage(tail, zeroed)) continue;
@@ -99,7 +117,8 @@ function damagedEnds(file: DamagedFile, table: string): DamagedEnds {
   const logged = new Set(file.frames().map((frame) => frame.readUint32BE()));
   const examineLastPage = ([, page, used]: RowCells) => {
     if (!page || logged.has(Number(page))) return;
-    const bytes = bytesAt(file.path, (Number(page) - 1) * file.pageSize, file.pageSize);
+    const bytes = file.page(Number(page));
+    if (bytes === undefined) return;
     const sample = bytes.subarray(LINK_BYTES, LINK_BYTES + SAMPLE_BYTES);
     const linksOn = bytes.readUint32BE() !== 0;
     if (linksOn) ends.samples.push(Buffer.from(sample));

@@ -39,6 +39,8 @@ export interface SalvageReport extends CopySummary {
   readonly lostRows: readonly TableLoss[];
   /** Sentences on the losses that cannot be counted. */
   readonly uncounted: readonly string[];
+  /** A sentence for each file of which the disk cannot read some blocks. */
+  readonly unreadable: readonly string[];
 }
 
 export class Losses {

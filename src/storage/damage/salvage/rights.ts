@@ -5,7 +5,6 @@
 import { TOKEN_KEY_NOTES, USER_NOTES } from "../../notes.ts";
 import { hasTable } from "../../sqlite/workers/upgrade.ts";
 import { type DamagedFile, KEPT_LOG } from "./damaged_file.ts";
-import { unlessUnreadable } from "./key_ranges.ts";
 import type { RightAtRisk } from "./report.ts";
 import { MISSING, type Salvaging } from "./table_copy.ts";
 
@@ -46,7 +45,7 @@ function areUsersAtRisk({ file, target, losses }: Salvaging): boolean {
     return counter !== undefined || !neverAny || mayBeInLostCommits(file, USER_NOTES);
   }
   if (neverAny && !target.prepare(`SELECT 1 ${USERS}`).get()) return false;
-  const indexed = unlessUnreadable(() => file.database.prepare(select).get()!.users);
+  const indexed = file.unlessUnreadable(() => file.database.prepare(select).get()!.users);
   if (indexed !== undefined) return indexed !== kept;
   return losses.unsure.has("latest_values") || losses.channels.has(USER_NOTES);
 }

@@ -9,7 +9,7 @@ import {
   sqliteCode,
 } from "../../sqlite/result_codes.ts";
 import { cached } from "../../sqlite/workers/statements.ts";
-import { type RowCells, unlessUnreadable } from "./key_ranges.ts";
+import { type RowCells } from "./key_ranges.ts";
 import { RowTest } from "./sound_rows.ts";
 import type { Salvaging } from "./table_copy.ts";
 
@@ -92,7 +92,9 @@ export class RowCopier {
       this.salvaging.file.database,
       `SELECT CAST(${column} AS BLOB) b FROM ${this.#quotedTable} ${this.#byKey}`,
     );
-    return unlessUnreadable(() => select.get(...this.#keyOf(row))?.b as Uint8Array);
+    return this.salvaging.file.unlessUnreadable(() =>
+      select.get(...this.#keyOf(row))?.b as Uint8Array
+    );
   }
 
   #restore(row: RowCells, { column, bytes }: RawText): void {

@@ -5,7 +5,7 @@ import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { collectGarbage } from "../../../platform/memory/garbage.ts";
 import { backUp, type CopyProgress } from "../../backup/copy.ts";
-import { isDamaged, SQLITE_NOTADB, sqliteCode } from "../../sqlite/result_codes.ts";
+import { isDamaged, mayPass, SQLITE_NOTADB, sqliteCode } from "../../sqlite/result_codes.ts";
 import { AMQP_TABLES } from "../../sqlite/workers/amqp_schema.ts";
 import { pragma } from "../../sqlite/workers/connection.ts";
 import { OLDEST_SCHEMA, upgradeSchema } from "../../sqlite/workers/schema.ts";
@@ -24,6 +24,12 @@ import { raiseSequences } from "./sequences.ts";
 import { copyTable, CREATE_MISSING, MISSING, type Salvaging } from "./table_copy.ts";
 import { MESSAGE_TABLES } from "../../sqlite/checksums/columns.ts";
 import { failedMessages } from "../../sqlite/checksums/tables.ts";
+import { FailureHasPassed } from "./failed_reads.ts";
+import { pauseThread } from "../second_read.ts";
+import { FileSystemFailure, UnreadableBlock } from "../blocks.ts";
+
+/** A salvage begins again if a failed read turns out to have passed. */
+const MOST_TRIES = 3;
 
 const CACHE_KIB = 16 * 1024;
 /** After so many bytes, progress is reported and the rows' buffers are freed. */
@@ -42,16 +48,45 @@ export async function salvage(
   target: string,
   progress: CopyProgress,
 ): Promise<SalvageReport> {
+  let wasNothingReadable = false;
+  for (let tries = 1;; tries++) {
+    try {
+      return await tryToSalvage(damaged, target, progress, tries >= MOST_TRIES);
+    } catch (error) {
+      if (error instanceof NothingReadable) {
+        // This can lead to a reset, so it must be found twice.
+        if (wasNothingReadable) throw error;
+        wasNothingReadable = true;
+      } else {
+        const isOfRead = error instanceof FailureHasPassed || error instanceof FileSystemFailure ||
+          mayPass(error);
+        if (!isOfRead || tries >= MOST_TRIES) throw error;
+      }
+    }
+    pauseThread();
+  }
+}
+
+async function tryToSalvage(
+  damaged: string,
+  target: string,
+  progress: CopyProgress,
+  isLastTry: boolean,
+): Promise<SalvageReport> {
   const losses = new Losses();
+  let unreadable: string[] = [];
   let rights: RightAtRisk[] = [];
   const summary = await backUp(damaged, target, progress, "full", (partial) => {
     inheritOwner(partial);
-    using file = new DamagedFile(behindLinks(damaged), partial + PARTIAL);
+    using file = new DamagedFile(behindLinks(damaged), partial + PARTIAL, isLastTry);
+    unreadable = file.unreadable;
     try {
       file.open();
     } catch (error) {
+      if (error instanceof UnreadableBlock) throw error;
       if (!isDamaged(error) && sqliteCode(error) !== SQLITE_NOTADB) throw error;
-      throw new NothingReadable(`${damaged}: ${errorText(error)}`, error);
+      file.demandWorkingDisk();
+      throw new NothingReadable(unreadable[0] ?? `${damaged}: ${errorText(error)}`, error);
     }
     using database = new DatabaseSync(partial, { enableForeignKeyConstraints: false });
     pragma(database, `page_size=${file.pageSize}`);
@@ -60,12 +95,14 @@ export async function salvage(
     const salvaging = { file, target: database, losses, copied: counting(progress, file.bytes) };
     progress.copied(0, file.bytes);
     rights = atomically(database, () => fill(salvaging));
+    file.confirmFailedReads();
     progress.copied(file.bytes, file.bytes);
   });
   return {
     ...summary,
     entries: summary.entries! - losses.placeholders,
     rights,
+    unreadable,
     ...losses.summary(),
   };
 }

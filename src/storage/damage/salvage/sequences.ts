@@ -19,7 +19,7 @@ export function raiseSequences(salvaging: Salvaging): void {
 function copySequences({ file, target }: Salvaging): boolean {
   const insert = target.prepare("INSERT INTO sqlite_sequence VALUES (?, ?)");
   const rows = { from: "sqlite_sequence", key: ["rowid"], rest: ["name", "seq"] };
-  return new RangeReader(file.database, rows, ([, name, last]) => {
+  return new RangeReader(file, rows, ([, name, last]) => {
     if (typeof name !== "string" || typeof last !== "bigint") return false;
     insert.run(name, last);
     return true;

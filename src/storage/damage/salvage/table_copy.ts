@@ -3,7 +3,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import { cached, iterate } from "../../sqlite/workers/statements.ts";
 import type { DamagedFile } from "./damaged_file.ts";
-import { RangeReader, type RowCells, unlessUnreadable } from "./key_ranges.ts";
+import { RangeReader, type RowCells } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";
 import { type CopiedColumns, RowCopier } from "./row_copy.ts";
 
@@ -33,7 +33,7 @@ export function copyTable(salvaging: Salvaging, table: string, isOwn: boolean): 
     key: columns.key.map(quoted),
     rest: columns.rest.map(quoted),
   };
-  const newReader = () => new RangeReader(file.database, rows, (row) => copier.copy(row));
+  const newReader = () => new RangeReader(file, rows, (row) => copier.copy(row));
   const whole = newReader().readAll();
 
   const indexes = hasRowid ? fullIndexesOf(file, table) : [];
@@ -66,7 +66,7 @@ function columnsToCopy(
   hasRowid: boolean,
 ): CopiedColumns {
   const select = "SELECT name FROM pragma_table_info(?)";
-  const old = unlessUnreadable(() => namesOf(file.database, select, table)) ?? [];
+  const old = file.unlessUnreadable(() => namesOf(file.database, select, table)) ?? [];
   const key = hasRowid ? ["_rowid_"] : namesOf(target, `${select} WHERE pk ORDER BY pk`, table);
   const rest = namesOf(target, select, table)
     .filter((column) => old.includes(column) && !key.includes(column));
@@ -76,13 +76,14 @@ function columnsToCopy(
 /** Returns the indexes that have an entry for each row. */
 function fullIndexesOf(file: DamagedFile, table: string): string[] {
   const select = "SELECT name FROM pragma_index_list(?) WHERE NOT partial ORDER BY seq DESC";
-  return unlessUnreadable(() => namesOf(file.database, select, table)) ?? [];
+  return file.unlessUnreadable(() => namesOf(file.database, select, table)) ?? [];
 }
 
 /** Returns false if the index cannot be read that far. */
 function hasMoreEntries(file: DamagedFile, table: string, index: string, count: number): boolean {
   const select = `SELECT 1 FROM ${quoted(table)} INDEXED BY ${quoted(index)} LIMIT 1 OFFSET ?`;
-  return unlessUnreadable(() => cached(file.database, select).get(BigInt(count))) !== undefined;
+  return file.unlessUnreadable(() => cached(file.database, select).get(BigInt(count))) !==
+    undefined;
 }
 
 /**
@@ -116,7 +117,7 @@ function noteMissingFromIndex(
   const from = `${quoted(table)} INDEXED BY ${quoted(index)}`;
   const entries = { from, key: columns.map(quoted), rest: ["_rowid_"] };
   let copied = 0;
-  const whole = new RangeReader(file.database, entries, (entry) => {
+  const whole = new RangeReader(file, entries, (entry) => {
     const id = entry.at(-1)!;
     if (has.get(id)) copied++;
     else note.run(table, id, entry[0], entry[1]);

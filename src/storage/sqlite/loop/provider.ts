@@ -13,6 +13,7 @@ import {
   type ProviderStatistics,
   StorageClosed,
   StorageFailure,
+  StorageHeld,
   type StoreSpec,
 } from "../../contract.ts";
 import { ProviderLock } from "../../lock.ts";
@@ -31,13 +32,13 @@ import { WriteQueue } from "../../database/writes/queue.ts";
 import type { IngestStore, IngestTable } from "../../ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
-import { SALVAGE_ADVICE } from "../damage.ts";
-import { warnOfDamagedLog } from "../../damage/salvage/damaged_file.ts";
+import { SALVAGE_ADVICE, StorageDamaged } from "../damage.ts";
 import { setLogAside, settleSwap } from "../../damage/recovery/swap.ts";
-import { foldAdoptedLog, hasForeignLog } from "../../damage/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../unfinished.ts";
 import type { Recovery } from "../../damage/recovery/recovery.ts";
 import { ChecksumFailures } from "./failed_checksums.ts";
+import { firstLook } from "../../damage/first_look.ts";
+import { diskFailure, DiskGone } from "../../damage/disk.ts";
 
 /**
  * An index usually keeps the new entries of one device together on one page. A transaction writes
@@ -149,6 +150,22 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   }
 
   async open(specs: readonly StoreSpec[]): Promise<void> {
+    const { filePath } = this.options;
+    try {
+      await this.#lockAndOpen(specs);
+    } catch (error) {
+      if (error instanceof DiskGone || error instanceof StorageHeld || isLocked(filePath)) {
+        throw error;
+      }
+      // Any step can be the first to meet a disk that is gone, and each has its own words for that.
+      const gone = diskFailure(filePath);
+      if (gone === undefined) throw error;
+      if (error instanceof StorageDamaged) throw gone;
+      throw new StorageFailure("failed", `${errorText(error)}; ${gone.message}`, { cause: error });
+    }
+  }
+
+  async #lockAndOpen(specs: readonly StoreSpec[]): Promise<void> {
     const { filePath, name, recovery, log } = this.options;
     const lock = this.#awaitedLock ?? ProviderLock.take(filePath + ".lock", name);
     try {
@@ -158,11 +175,25 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       }
       settleSwap(filePath);
       refuseUnfinishedDatabase(filePath);
-      if (hasForeignLog(filePath)) this.#setForeignLogAside();
-      const ignored = warnOfDamagedLog(filePath, name, log);
-      if (ignored !== "lost") foldAdoptedLog(filePath);
-      if (recovery === undefined) await this.#openLocked(specs, lock);
-      else await recovery.open(() => this.#openLocked(specs, lock), ignored);
+      const { ignored, damage, mayOpen } = await firstLook(
+        filePath,
+        name,
+        log,
+        () => this.#setForeignLogAside(),
+      );
+      if (damage !== undefined) this.foundDamage(damage.reason);
+      const inode = inodeAt(filePath);
+      const attempt = async () => {
+        if (damage === undefined || inodeAt(filePath) !== inode) {
+          return await this.#openLocked(specs, lock, ignored === "lost");
+        }
+        if (!mayOpen) throw damage;
+        // SQLite opens the database if the bad block lies behind the end of the log.
+        await this.#openLocked(specs, lock, true).catch((error) => {
+          throw error instanceof StorageDamaged ? damage : error;
+        });
+      };
+      await (recovery === undefined ? attempt() : recovery.open(attempt, ignored));
     } catch (error) {
       lock.abandon();
       throw error;
@@ -180,7 +211,11 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     });
   }
 
-  async #openLocked(specs: readonly StoreSpec[], lock: ProviderLock): Promise<void> {
+  async #openLocked(
+    specs: readonly StoreSpec[],
+    lock: ProviderLock,
+    dropsIgnoredCommits: boolean,
+  ): Promise<void> {
     const { filePath, name } = this.options;
     this.damaged = false;
     try {
@@ -199,6 +234,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         lowSpace: available < LOW_SPACE_BYTES,
         lockTimeoutMs: this.options.lockTimeoutMs,
         publishWaits,
+        dropsIgnoredCommits,
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
       });
@@ -238,7 +274,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     this.damaged = true;
     const { name: provider, filePath: path, log } = this.options;
     log.error("a database is damaged", { provider, path, error, advice: SALVAGE_ADVICE });
-    this.options.recovery?.foundDamage();
+    this.options.recovery?.foundDamage(error);
   }
 
   async flush(): Promise<void> {

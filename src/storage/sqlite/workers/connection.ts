@@ -2,7 +2,7 @@ import { DatabaseSync, type DatabaseSyncOptions, type StatementSync } from "node
 import { behindLinks, inodeAt } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../platform/temporary_folder.ts";
-import { isReadOnly, sqliteCode } from "../result_codes.ts";
+import { isReadOnly, SQLITE_IOERR_READ, sqliteCode, suggestsFailedRead } from "../result_codes.ts";
 import type { Failure } from "../../database/messages.ts";
 import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
 import { PAGE_SIZE } from "../page_size.ts";
@@ -10,6 +10,7 @@ import { cached } from "./statements.ts";
 import { unlessLocked } from "../../../platform/locked_files.ts";
 import { refuseEmptied } from "../../damage/log_file.ts";
 import { advisedText, reportDamage, showsDamage } from "../damage.ts";
+import { demandReadable, isOfBadSector } from "../../damage/blocks.ts";
 
 /** How long a statement waits when another program holds a lock. */
 export const BUSY_TIMEOUT_MS = 5000;
@@ -72,7 +73,13 @@ export function failureOf(error: unknown, filePath: string): Failure {
  * See section 9 of https://sqlite.org/wal.html.
  */
 export function openWaiting(filePath: string, options: DatabaseSyncOptions = {}): DatabaseSync {
-  return new DatabaseSync(filePath, { ...options, timeout: BUSY_TIMEOUT_MS });
+  try {
+    return new DatabaseSync(filePath, { timeout: BUSY_TIMEOUT_MS, ...options });
+  } catch (error) {
+    // SQLite reads the file's header here, and the runtime drops the code of that failure.
+    if (suggestsFailedRead(errorText(error))) Object(error).errcode ??= SQLITE_IOERR_READ;
+    throw error;
+  }
 }
 
 /**
@@ -168,10 +175,14 @@ export function openCopy(
     firstReadFailure(database);
     return database;
   } catch (error) {
-    throw new Deno.errors.InvalidData(
+    const mayPass = isOfBadSector(error);
+    // The error of a copy does not say which of its two files has failed.
+    if (mayPass) { for (const side of ["", "-wal"]) demandReadable(filePath + side); }
+    const failure = new Deno.errors.InvalidData(
       `${why}, and a copy to read cannot be made: ${errorText(error)}; ` +
         "set TMPDIR to a folder with room for it",
     );
+    throw Object.assign(failure, { mayPass });
   } finally {
     if (folder !== undefined) Deno.removeSync(folder, { recursive: true });
   }
@@ -238,9 +249,14 @@ export function sizeOf(path: string): number {
 
 export function openForCheckpoints(filePath: string, files?: readonly OpenedFile[]): DatabaseSync {
   const database = openAgain(filePath, files);
-  pragma(database, "synchronous=NORMAL");
-  pragma(database, "wal_autocheckpoint=0");
-  return database;
+  try {
+    pragma(database, "synchronous=NORMAL");
+    pragma(database, "wal_autocheckpoint=0");
+    return database;
+  } catch (error) {
+    database.close();
+    throw error;
+  }
 }
 
 /**

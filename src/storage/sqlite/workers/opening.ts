@@ -23,7 +23,7 @@ import { checkAtStart } from "./start_check.ts";
 import { iterate } from "./statements.ts";
 import { unlessDamaged } from "../damage.ts";
 import { demandCounters } from "./counters.ts";
-import { refuseEmptied } from "../../damage/log_file.ts";
+import { cutLog, refuseEmptied } from "../../damage/log_file.ts";
 import { restorePositions } from "../checksums/positions.ts";
 import { addChecksumColumns } from "../checksums/columns.ts";
 
@@ -80,6 +80,21 @@ export function openStore(request: OpenWriter, say: Say): OpenedStore {
     }
     throw error;
   }
+}
+
+/**
+ * SQLite goes on writing at the broken place of a log, with the same salts. So the commits behind it
+ * would look newly lost after each later kill. A checkpoint would need room, and wait for readers.
+ */
+export function dropIgnoredCommits(database: DatabaseSync, filePath: string): void {
+  const version = () => pragma(database, "data_version").data_version;
+  const before = version();
+  const pageSize = Number(pragma(database, "page_size").page_size);
+  const frames = Number(pragma(database, "wal_checkpoint(NOOP)").log);
+  atomically(database, () => {
+    // SQLite counts the frames only outside a transaction, so another program may have added some.
+    if (frames >= 0 && version() === before) cutLog(`${filePath}-wal`, frames, pageSize);
+  });
 }
 
 function restoreGarbledPositions(database: DatabaseSync, say: Say): number {

@@ -72,7 +72,10 @@ export function* iterate<Row = Record<string, SQLOutputValue>>(
   if (reachedEnd) return;
   // `get` throws the error that the iterator dropped, if it happens again.
   prepare(database, `${inOrder(select)} LIMIT 1 OFFSET ${count}`, form).get(...values);
-  throw Object.assign(new Error(`a read failed after ${count} rows`), { errcode: SQLITE_IOERR });
+  throw Object.assign(new Error(`a read failed after ${count} rows`), {
+    errcode: SQLITE_IOERR,
+    mayPass: true,
+  });
 }
 
 /** Extends a SELECT so that SQLite sets `reachedEnd` after the last row. */

@@ -9,6 +9,8 @@ import type { PublishAnswer } from "../../database/messages.ts";
 import { bufferCollector, collectGarbage } from "../../../platform/memory/garbage.ts";
 import { onFirstDamage } from "../damage.ts";
 import { onFailedChecksum } from "../checksums/rows.ts";
+import { whyUnreadable } from "../../damage/blocks.ts";
+import { suggestsFailedRead } from "../result_codes.ts";
 
 /**
  * How long the writer thread blocks while it waits for the next batch of publishes in shared
@@ -33,7 +35,12 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const scope = globalThis as unknown as WorkerScope;
   const role = roleOf(scope.name);
   const say: Say = (said, fields) => scope.postMessage({ said, fields });
-  onFirstDamage((damage) => scope.postMessage({ damage }));
+  let filePath = "";
+  onFirstDamage((error) => {
+    // SQLite does not say which file has failed. Only the log can be opened without losing locks.
+    const ofLog = suggestsFailedRead(error) && whyUnreadable(`${filePath}-wal`);
+    scope.postMessage({ damage: ofLog ? `${error}: ${ofLog}` : error });
+  });
   onFailedChecksum((failedChecksum) => scope.postMessage({ failedChecksum }));
   const part = role === "writer"
     ? new SqliteWriter(undefined, say)
@@ -47,6 +54,7 @@ export function runStorageWorker(early: readonly MessageEvent[] = []): void {
   const collectBuffers = bufferCollector();
   const answerTo = ({ data }: MessageEvent) => {
     received++;
+    if (data.ask === "open") filePath = data.filePath;
     const answer = data.ask === "collect" ? { value: collectGarbage() } : handle(data);
     const publish = data.ask === "publish";
     // A garbage collection needs the event loop. After a single other request, such as a write of

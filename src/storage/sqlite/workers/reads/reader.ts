@@ -26,7 +26,7 @@ export class SqliteReader {
         return this.#reads.read(request.read);
       case "open":
         this.#filePath = request.filePath;
-        this.#database = openForReading(request.filePath, request.files);
+        this.#database ??= openForReading(request.filePath, request.files);
         this.#reads = new SqliteReads(this.#database, this.#channels);
         return this.#run({ ask: "addNames", channels: request.channels });
       case "addNames":
@@ -34,6 +34,7 @@ export class SqliteReader {
         return undefined;
       case "close":
         this.#database?.close();
+        this.#database = undefined;
         return undefined;
     }
   }

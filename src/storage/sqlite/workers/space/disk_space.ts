@@ -6,7 +6,7 @@ import { type FreeSpace, freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../
 import { BUSY_TIMEOUT_MS, isFull, LOG_KEPT_BYTES, pragma, sizeOf } from "../connection.ts";
 import { ReserveFile } from "./reserve_file.ts";
 import type { SqliteTransactions } from "../writes/transactions.ts";
-import { reportDamage } from "../../damage.ts";
+import { repeatingFailedRead, reportDamage } from "../../damage.ts";
 
 const KIB = 1024;
 
@@ -226,7 +226,7 @@ export class DiskSpace {
   withReserve<T>(checkpoint: () => T): T {
     for (;;) {
       try {
-        return checkpoint();
+        return repeatingFailedRead(checkpoint);
       } catch (error) {
         if (!isFull(error) || !this.#reserve.release()) throw error;
       }
@@ -235,7 +235,7 @@ export class DiskSpace {
 
   #guarded<T>(work: () => T): T | undefined {
     try {
-      return work();
+      return repeatingFailedRead(work);
     } catch (error) {
       reportDamage(error);
       // A disk that stays full is reported by the write that it refuses.

@@ -2,9 +2,10 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { BROADCAST_LOG, type StoreKind, type StoreSpec } from "../../../contract.ts";
 import { segmentOf } from "../../../index/segment.ts";
 import { FIRST_OFFSET, type Offset } from "../../../record.ts";
-import { unlessDamaged } from "../../damage.ts";
+import { reportDamage, unlessDamaged } from "../../damage.ts";
 import { FormingSegments, SqliteSegments } from "../segments.ts";
 import { SUMMARY_SQL, ValueRanges } from "../reads/value_ranges.ts";
+import { isDamaged, isFailedRead, mayPass } from "../../result_codes.ts";
 
 /** Ends a transaction that can be repeated, because a channel's index is left out from now on. */
 export const INDEX_GIVEN_UP = new Error("the index of a channel has met damage");
@@ -131,7 +132,7 @@ export class StoredChannels {
   }
 
   /** Call it just before the commit. */
-  write(): void {
+  write(isSecondTry = false): void {
     for (const channel of this.#changed) {
       channel.assertInvariants();
       const { next, floor, bytes, committed } = channel;
@@ -140,10 +141,15 @@ export class StoredChannels {
       if (next === committed.next && floor === committed.floor && rowBytes === rowHad) continue;
       this.#update.get(next, floor, rowBytes, channel.name);
       if (!channel.segmented) continue;
-      unlessDamaged(() => this.#writeSegments(channel), () => {
+      try {
+        this.#writeSegments(channel);
+      } catch (error) {
+        // SQLite lets no transaction go on that has met damage, so the caller makes the second try.
+        if (!isDamaged(error) || isFailedRead(error) || mayPass(error) && !isSecondTry) throw error;
+        reportDamage(error, true);
         channel.indexDamaged = true;
         throw INDEX_GIVEN_UP;
-      });
+      }
     }
   }
 

@@ -31,11 +31,17 @@ import type { Opened, OpenWriter, Say, WriterRequest } from "../../file_messages
 import { IngestRows } from "../../tables/rows.ts";
 import { createIngestTables } from "../../tables/schema.ts";
 import { LogRoom } from "../space/log_room.ts";
-import { addStores, indexRecords, type OpenedStore, openStore } from "../opening.ts";
+import {
+  addStores,
+  dropIgnoredCommits,
+  indexRecords,
+  type OpenedStore,
+  openStore,
+} from "../opening.ts";
 import { type Pack, Unpacker } from "../../../database/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "../reads/reads.ts";
-import { isDamaged, isFailedRead } from "../../result_codes.ts";
+import { isDamaged, isFailedRead, mayPass } from "../../result_codes.ts";
 import { pauseBeforeSecondRead, repeatingFailedRead, reportDamage } from "../../damage.ts";
 import { DamagedRemoval, type Removal } from "./damaged_removals.ts";
 import { WriteRefused } from "./refused.ts";
@@ -158,6 +164,7 @@ export class SqliteWriter {
 
   /** @throws if the request is malformed or a transaction cannot be ended, which is fatal */
   handle(request: WriterRequest): PublishAnswer | WriteAnswer | WorkerReply {
+    this.#repeatsRead = false;
     switch (request.ask) {
       case "publish":
         return this.#withEvicted(this.#publish(request));
@@ -166,7 +173,7 @@ export class SqliteWriter {
       case "read":
         return this.#attemptTwice(() => this.#read(request.read));
       case "resetLog":
-        return this.#attempt(() => this.#resetLog());
+        return this.#attemptTwice(() => this.#resetLog());
       case "measureDisk":
         return this.#attempt(() => this.#disk.adjust());
       case "addStores":
@@ -263,6 +270,7 @@ export class SqliteWriter {
     this.#writes = new Writes(database, channels, this.#rows);
     this.#logRoom = new LogRoom(database, channels);
     this.#reads = new SqliteReads(database, request.stores.map((store) => store.channel));
+    if (request.dropsIgnoredCommits) dropIgnoredCommits(database, request.filePath);
     this.#publishWaits = new Int32Array(request.publishWaits);
     return opened;
   }
@@ -379,7 +387,7 @@ export class SqliteWriter {
   }
 
   #commit(touched: Set<StoredChannel>, bytes = 0): void {
-    this.#channels.write();
+    this.#channels.write(this.#repeatsRead);
     this.#transactions.commit();
     this.#repeatsRead = false;
     this.#channels.keep(touched);
@@ -398,7 +406,7 @@ export class SqliteWriter {
     const { committing, boundInForce } = this.#transactions;
     this.#rollback();
     if (this.#repeatsRead) reportDamage(error, true);
-    this.#repeatsRead = !this.#repeatsRead && isFailedRead(error);
+    this.#repeatsRead = !this.#repeatsRead && mayPass(error);
     if (this.#repeatsRead) pauseBeforeSecondRead();
     if (!isFull(error) && error !== STARVED) {
       const passed = error === INDEX_GIVEN_UP || this.#repeatsRead;
@@ -420,7 +428,8 @@ export class SqliteWriter {
    */
   #couldReach(bound: number | undefined, bytes: number): boolean {
     if (bound === undefined) return false;
-    const left = (bound - Number(pragma(this.#database, "page_count").page_count)) * this.#pageSize;
+    const pages = repeatingFailedRead(() => pragma(this.#database, "page_count").page_count);
+    const left = (bound - Number(pages)) * this.#pageSize;
     return left <= NEAR_BOUND_BYTES + (bytes < Infinity ? 4 * bytes : 0);
   }
 
@@ -434,7 +443,7 @@ export class SqliteWriter {
   #rollback(): void {
     this.#rows.drop();
     this.#channels.revert();
-    this.#transactions.rollback();
+    repeatingFailedRead(() => this.#transactions.rollback());
   }
 
   #write({ writes, yields }: WriteGroup): WriteAnswer {
@@ -465,7 +474,8 @@ export class SqliteWriter {
       this.#transactions.begin();
     } catch (error) {
       // No single write is at fault: another program holds the lock, or the file cannot be written.
-      return all(this.#fail(error));
+      const fault = this.#fail(error);
+      return fault.passed ? this.#together(writes, yields, first, touched, attempts) : all(fault);
     }
     const outcomes: OperationOutcome[] = [];
     const began = yields ? this.now() : 0;
@@ -541,7 +551,12 @@ export class SqliteWriter {
     if (--this.#untilMeasure > 0 && this.#unmeasuredBytes < BYTES_PER_MEASURE) return undefined;
     this.#unmeasuredBytes = 0;
     this.#untilMeasure = TRANSACTIONS_PER_MEASURE;
-    return this.#sizes();
+    try {
+      return repeatingFailedRead(() => this.#sizes());
+    } catch (error) {
+      // The transaction is committed, so it must neither fail nor be repeated.
+      if (!mayPass(error)) throw error;
+    }
   }
 
   #sizes(): Sizes {
