@@ -138,8 +138,9 @@ campaign: bin/saguin peers
 	$(SIDE_BY_SIDE) $(filter-out $(SWEEP),$(sort $(CAMPAIGNS) $(filter tests/crash/%,$(LONG_TESTS)))); \
 	status=$$?; $(MAKE) --no-print-directory sweep && exit $$status
 
-# Damages each page of a gateway's database in three ways, and counts the outcomes.
-# Some pages alone: make sweep PAGES=57:flip,positions
+# Damages each page of a gateway's database in three ways, fails the reads of each block of it and its
+# log in two, and counts the outcomes.
+# Some pages alone: make sweep PAGES=57:flip,positions,wal1:lasting
 PAGES := all
 sweep: bin/saguin
 	SAGUIN_PAGES='$(PAGES)' $(DENO) $(TEST) $(SWEEP)

@@ -48,6 +48,8 @@ export interface Fleet extends AsyncDisposable {
   readonly ledger: readonly Entry[];
   /** The gateway's file after its first start, and before each round. */
   readonly earlier: readonly Uint8Array[];
+  /** What a kill would have left. The log has the last round, and behind it frames of older ones. */
+  readonly killed: { readonly file: Uint8Array; readonly log: Uint8Array };
   /** Gives the stopped gateway this file and no other, and the stopped centre its file of before. */
   reset(file?: Uint8Array): void;
 }
@@ -68,8 +70,10 @@ export async function filledFleet(): Promise<Fleet> {
     await subscribed(client, filter);
     await left(client);
   }
+  let beforeLog = 0;
   for (let round = 0; round < ROUNDS; round++) {
     earlier.push(checkpointed(gateway.database));
+    beforeLog = ledger.length;
     await publishRound(gateway.port, round, ledger);
     await enqueueRound(ports.amqp, round, ledger);
     if (round > 0) continue;
@@ -78,6 +82,8 @@ export async function filledFleet(): Promise<Fleet> {
     await until("the bridge to store its position", () => hasBridged(gateway.database));
     assert.equal((await centre.stop()).code, 0);
   }
+  for (const entry of ledger.slice(beforeLog)) entry.isInLog = true;
+  const [file, log] = ["", "-wal"].map((suffix) => Deno.readFileSync(gateway.database + suffix));
   assert.equal((await gateway.stop()).code, 0);
 
   const [ofGateway, ofCentre] = [gateway, centre].map(({ database }) => checkpointed(database));
@@ -88,6 +94,7 @@ export async function filledFleet(): Promise<Fleet> {
     ports,
     ledger,
     earlier,
+    killed: { file, log },
     reset(file = ofGateway) {
       replaceFiles(gateway, file);
       replaceFiles(centre, ofCentre);

@@ -30,6 +30,8 @@ export interface Entry extends Message {
   readonly offset?: number;
   /** Set for a Will or an unreleased QoS 2 publish, which a session holds until it is published. */
   readonly heldBy?: string;
+  /** True if the killed gateway has it only in its log. */
+  isInLog?: boolean;
 }
 
 export interface Arrival extends Message {

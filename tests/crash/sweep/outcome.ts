@@ -6,6 +6,7 @@ import type { Run } from "./supervisor.ts";
 /** Each outcome, and whether it is allowed. A trial gets the last one that applies. */
 export const OUTCOMES = {
   "nothing lost": true,
+  "nothing lost, no read failed": true,
   "nothing lost, damage reported": true,
   "loss reported": true,
   "refuses for a stated reason": true,
@@ -13,6 +14,7 @@ export const OUTCOMES = {
   "undetectable: older page of values, jobs or queued messages": true,
   "silent loss of other data": false,
   "silent loss of records": false,
+  "passing error taken for damage": false,
   "stuck": false,
   "wrong message": false,
 } as const;
@@ -53,6 +55,11 @@ export function verdictOf(trial: Trial, run: Run, sound: readonly Arrival[]): Ve
   const wrongMessages = wrong.filter(({ outlet }) => outlet !== "rows");
   if (wrongMessages.length > 0) return verdict("wrong message", wrongMessages);
   if (run.state === "stuck") return { outcome: "stuck", detail: run.why! };
+  if (trial.damage === "passing") {
+    const alarm = run.why ?? run.problems[0] ??
+      run.log.find((line) => /damaged|-wal|level=ERROR/.test(line));
+    if (alarm !== undefined) return { outcome: "passing error taken for damage", detail: alarm };
+  }
   if (run.state === "refuses") return { outcome: "refuses for a stated reason", detail: run.why! };
 
   const missing = missingOf(run);
@@ -62,6 +69,7 @@ export function verdictOf(trial: Trial, run: Run, sound: readonly Arrival[]): Ve
   const changed = [...wrong, ...silent];
   if (changed.length > 0) return verdict(undetected(trial, changed), changed);
   if (missing.length > 0) return verdict("loss reported", missing);
+  if (run.hasReadFailed === false) return { outcome: "nothing lost, no read failed", detail: "" };
   const outcome = run.problems.length > 0 ? "nothing lost, damage reported" : "nothing lost";
   return { outcome, detail: "" };
 }
@@ -73,7 +81,7 @@ function isRecord({ outlet }: Arrival): boolean {
 /** Only damage in the data's own pages counts as undetectable. */
 function undetected({ damage, owner }: Trial, changed: readonly Arrival[]): Outcome {
   const areAll = (...outlets: Outlet[]) => changed.every(({ outlet }) => outlets.includes(outlet));
-  if (damage !== "zeros" && owner.startsWith("meters") && areAll("rows")) {
+  if (["previous", "flip"].includes(damage) && owner.startsWith("meters") && areAll("rows")) {
     return "undetectable: changed table rows";
   }
   // The messages that wait for sessions are rows of `records`.
@@ -104,6 +112,7 @@ function isReported(entry: Entry, { problems }: Run): boolean {
   const { outlet, offset, heldBy } = entry;
   return problems.flatMap((text) => text.split(/; (?!cannot tell)/)).some((part) => {
     if (part.includes("all its data is lost")) return true;
+    if (part.includes("last commits") && entry.isInLog) return true;
     if (part.includes("whether whole tables") && !isRecord(entry)) return true;
     if (heldBy !== undefined && OF_HELD.test(part)) return true;
     if (!SUBJECTS[outlet].test(part) || part.includes("counters are lost")) return false;

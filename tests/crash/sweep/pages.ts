@@ -1,19 +1,24 @@
 /** The pages of a database, and what a card can do to one of them. */
+import type { ReadFault } from "../../support/bad_disk.ts";
 import { openDatabase } from "../../support/database.ts";
 import { Random } from "../../support/random.ts";
 
-export const DAMAGES = ["zeros", "previous", "flip"] as const;
+export const PAGE_DAMAGES = ["zeros", "previous", "flip"] as const;
+export const DAMAGES = [...PAGE_DAMAGES, "lasting", "passing"] as const;
 export type Damage = typeof DAMAGES[number];
 
-/** A database in which one page is damaged. */
+/** A database in which one page or block is damaged. */
 export interface Trial {
-  readonly page: number;
-  /** The page's table or index, or `free`. */
+  /** A page's number, or a block such as `wal3`. */
+  readonly page: number | string;
+  /** The page's table or index, or `free`. For a block it is the file. */
   readonly owner: string;
-  readonly pagetype: PageUse["pagetype"];
+  readonly pagetype?: PageUse["pagetype"];
   readonly damage: Damage;
   readonly name: string;
   file(): Uint8Array;
+  readonly log?: Uint8Array;
+  readonly fault?: ReadFault & { readonly suffix: string };
 }
 
 interface PageUse {
@@ -87,8 +92,8 @@ function textAround(bytes: Uint8Array, at: number): string {
 }
 
 /**
- * Returns the trials that `choice` names. It is a list with commas of `all`, a page's number, or a
- * table or index. Each may be followed by a colon and one damage.
+ * Returns the trials that `choice` names. It is a list with commas of `all`, a page's number, a
+ * table or index, a block or a file. Each may be followed by a colon and one damage.
  */
 export function chosenTrials(trials: readonly Trial[], choice: string): Trial[] {
   const chosen = choice.split(",").flatMap((part) => {

@@ -1,8 +1,10 @@
 /** Runs a gateway as its service does, which starts it again after each failure. */
 import type { BrokerProcess } from "../../support/broker_process.ts";
 import { Clients } from "./clients.ts";
+import type { Trial } from "./pages.ts";
 import type { Fleet } from "./fleet.ts";
 import type { Arrival, Entry } from "./ledger.ts";
+import { BadDisk } from "../../support/bad_disk.ts";
 
 /** The broker gives up after three salvages, and each can take two starts. */
 const MOST_STARTS = 8;
@@ -29,15 +31,21 @@ export interface Run extends End {
   readonly problems: readonly string[];
   /** The gateway's warnings, errors and stack traces. */
   readonly log: readonly string[];
+  /** Undefined unless a read was meant to fail. */
+  readonly hasReadFailed?: boolean;
 }
 
 /** These follow from clients that are away, and say nothing about storage. */
 const ORDINARY_PROBLEMS = ["no_worker", "no_consumer", "disk"];
 
-/** Runs the fleet with `file` as the gateway's database, or with the sound one. */
-export async function supervised(fleet: Fleet, file?: Uint8Array): Promise<Run> {
+/** Runs the fleet with the gateway's files of a trial, or with the sound ones. */
+export async function supervised(fleet: Fleet, trial?: Trial): Promise<Run> {
   const { gateway, centre } = fleet;
-  fleet.reset(file);
+  const { log, fault } = trial ?? {};
+  fleet.reset(trial?.file());
+  if (log !== undefined) Deno.writeFileSync(`${gateway.database}-wal`, log, { mode: 0o600 });
+  using disk = fault && new BadDisk();
+  gateway.command = disk?.failing(gateway.database + fault!.suffix, fault!);
   try {
     await centre.startAgain();
     await using clients = await Clients.of(fleet);
@@ -45,7 +53,14 @@ export async function supervised(fleet: Fleet, file?: Uint8Array): Promise<Run> 
     const end = await restarting(gateway, () => serve(gateway, clients, problems));
     const { ledger, arrivals } = clients;
     const log = gateway.lines.filter((line) => / level=(WARN|ERROR) |^error|^\s+at /.test(line));
-    return { ...end, ledger, arrivals, problems: [...problems], log };
+    return {
+      ...end,
+      ledger,
+      arrivals,
+      problems: [...problems],
+      log,
+      hasReadFailed: disk?.hasFailed,
+    };
   } finally {
     await Promise.all([gateway.kill(), centre.kill()]);
   }

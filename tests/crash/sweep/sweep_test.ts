@@ -1,33 +1,30 @@
 /**
- * Damages one page of a gateway's file at a time, and runs the gateway against its centre.
+ * Damages one page or block of a gateway's files at a time, and runs the gateway against its centre.
  *
  * `make sweep` tries all pages, and `make sweep PAGES=57:flip,positions` the chosen ones. Any other
  * run tries a sample. The seed decides the flipped bits and the sample.
  */
 import assert from "node:assert/strict";
-import { temporaryPlace } from "../../support/broker_process.ts";
 import { type Random, seeded } from "../../support/random.ts";
-import { filledFleet } from "./fleet.ts";
-import { isWrong, missingOf, type Outcome, OUTCOMES, verdictOf } from "./outcome.ts";
-import { chosenTrials, DAMAGES, damagesIn, type Trial, trialsOf } from "./pages.ts";
-import { supervised } from "./supervisor.ts";
+import { OUTCOMES } from "./outcome.ts";
+import { chosenTrials, DAMAGES, damagesIn, PAGE_DAMAGES, type Trial } from "./pages.ts";
+import { type Result, sweep } from "./sweep.ts";
 
 const PAGES = Deno.env.get("SAGUIN_PAGES");
 
-interface Result extends Trial {
-  readonly outcome: Outcome;
-}
-
 /**
- * Takes each damage once in the backlog and once elsewhere. Zeros elsewhere are left out to save time,
- * since SQLite notices them itself.
+ * Takes each error of a block once, and each damage of a page once in the backlog and once elsewhere.
+ * Zeros elsewhere are left out to save time, since SQLite notices them itself.
  *
  * The older pages of records have reached their readers, so their loss would prove nothing. A flip
  * goes to an overflow page, where it changes a payload that only the checksum guards.
  */
 function sample(trials: readonly Trial[], random: Random): Trial[] {
   const isOfBacklog = ({ owner }: Trial) => /records|channels/.test(owner);
-  return DAMAGES.flatMap((damage) => {
+  const ofBlocks = ["lasting", "passing"].map((kind) =>
+    trials.filter(({ damage }) => damage === kind)
+  );
+  return PAGE_DAMAGES.flatMap((damage) => {
     const alike = trials.filter((trial) => trial.damage === damage);
     const type = damage === "flip" ? "overflow" : "leaf";
     const records = alike.filter(({ owner, pagetype }) => owner === "records" && pagetype === type);
@@ -36,7 +33,8 @@ function sample(trials: readonly Trial[], random: Random): Trial[] {
       : records.slice(records.length >> 1);
     return [backlog, alike.filter((trial) => !isOfBacklog(trial))]
       .map((part) => random.pick(part));
-  }).filter((trial) => trial.damage !== "zeros" || isOfBacklog(trial));
+  }).filter((trial) => trial.damage !== "zeros" || isOfBacklog(trial))
+    .concat(ofBlocks.flatMap((alike) => alike.length > 0 ? random.pick(alike) : []));
 }
 
 function countsOf(results: readonly Result[]): string {
@@ -54,37 +52,6 @@ function countsOf(results: readonly Result[]): string {
     ),
     counted(results, "trials"),
   ].join("\n");
-}
-
-/** Fills a gateway, and runs the trials that `choose` takes from all that its file has. */
-async function sweep(seed: number, choose: (all: Trial[]) => Trial[]): Promise<Result[]> {
-  await using fleet = await filledFleet();
-  const trials = choose(trialsOf(fleet.gateway.database, fleet.earlier, seed));
-
-  const sound = await supervised(fleet);
-  assert.deepEqual([sound.state, sound.why, sound.problems], ["serves", undefined, []]);
-  assert.deepEqual(missingOf(sound), []);
-  assert.deepEqual(sound.arrivals.filter((one) => isWrong(one, sound.ledger, [])), []);
-
-  const results = [];
-  for (const trial of trials) {
-    const run = await supervised(fleet, trial.file());
-    const { outcome, detail } = verdictOf(trial, run, sound.arrivals);
-    results.push({ ...trial, outcome });
-    const evidence = [...run.problems];
-    if (!OUTCOMES[outcome]) evidence.push(...run.log.slice(0, 12), `The file is ${kept(trial)}`);
-    console.log(
-      [`${trial.name}: ${outcome}${detail && `: ${detail}`}`, ...evidence].join("\n    "),
-    );
-  }
-  return results;
-}
-
-/** Ids and times differ from run to run, so only the file itself repeats a trial exactly. */
-function kept({ page, damage, file }: Trial): string {
-  const path = `${temporaryPlace().directory}/${page}-${damage}.db`;
-  Deno.writeFileSync(path, file());
-  return path;
 }
 
 /** Each damage has a gateway of its own, so that they can run side by side. */
