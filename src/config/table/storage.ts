@@ -199,7 +199,7 @@ export const STORAGE_KEYS = [
     kind: word("an answer to damage", "keep", "salvage", "salvage_or_reset"),
     default: "keep",
     only: SQLITE,
-    doc: "What the broker does with a [damaged database](storage.md#a-damaged-database). `keep` " +
+    doc: "What the broker does with a [damaged database](damage.md). `keep` " +
       "leaves the file for you to repair. `salvage` replaces it with a copy of what can still be " +
       "read. A running broker stops for that, so a service manager must restart it. " +
       "`salvage_or_reset` does the same, and starts empty if nothing can be read.",
