@@ -2,7 +2,13 @@ import { DatabaseSync, type DatabaseSyncOptions, type StatementSync } from "node
 import { behindLinks, inodeAt } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../platform/temporary_folder.ts";
-import { isReadOnly, SQLITE_IOERR_READ, sqliteCode, suggestsFailedRead } from "../result_codes.ts";
+import {
+  isFailedRead,
+  isReadOnly,
+  SQLITE_IOERR_READ,
+  sqliteCode,
+  suggestsFailedRead,
+} from "../result_codes.ts";
 import type { Failure } from "../../database/messages.ts";
 import { demandSameFiles, type OpenedFile } from "../file_identity.ts";
 import { PAGE_SIZE } from "../page_size.ts";
@@ -60,10 +66,11 @@ export function failureOf(error: unknown, filePath: string): Failure {
   reportDamage(error);
   const full = isFull(error);
   const text = advisedText(error);
+  const why = isFailedRead(error) ? "; a read fails, so the file or its disk is damaged" : "";
   return {
     kind: full ? "full" : "failed",
     text: full ? `storage ${filePath}: no room left` : `storage ${filePath}: ${text}`,
-    ...showsDamage(error) && { damage: `storage ${filePath}: ${errorText(error)}` },
+    ...showsDamage(error) && { damage: `storage ${filePath}: ${errorText(error)}${why}` },
   };
 }
 
