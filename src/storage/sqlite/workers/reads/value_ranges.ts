@@ -6,6 +6,7 @@ import type { Offset } from "../../../record.ts";
 import { parseProperties } from "../../../database/message_text.ts";
 import type { RangesAnswer, Sought } from "../../../database/messages.ts";
 import type { Unpacker } from "../../../database/packing.ts";
+import { repeatingFailedRead } from "../../damage.ts";
 import { boundOf, EXPIRY_SQL, IN_RANGE } from "./values.ts";
 
 /**
@@ -79,7 +80,9 @@ export class ValueRanges {
     for (const range of this.#crowded) {
       this.#crowded.delete(range);
       let at = this.#find(range.start);
-      for (let left = RANGES_AN_ANSWER; left > 0 && this.#summarize(at); left--) at++;
+      // The caller cannot repeat a failed read, because the range is off the list by then.
+      const summarize = () => repeatingFailedRead(() => this.#summarize(at));
+      for (let left = RANGES_AN_ANSWER; left > 0 && summarize(); left--) at++;
     }
   }
 
