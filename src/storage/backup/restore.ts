@@ -2,6 +2,7 @@
 import { basename, dirname } from "node:path/posix";
 import { demandOwner, makeOwnedFolder } from "../../platform/file_owner.ts";
 import { behindLinks, syncDirectory } from "../../platform/files.ts";
+import { isOfBadSector } from "../damage/blocks.ts";
 import { ProviderLock } from "../lock.ts";
 import { BESIDE_DATABASE, lookAt, refusal, sourceDatabase } from "../migrate/places.ts";
 import { copyChecked, type CopyProgress, type CopySummary } from "./copy.ts";
@@ -61,7 +62,13 @@ export async function restore(
 function isText(path: string): boolean {
   using file = Deno.openSync(path);
   const start = new Uint8Array(TEXT_SAMPLE_BYTES);
-  const length = file.readSync(start) ?? 0;
+  let length = 0;
+  try {
+    length = file.readSync(start) ?? 0;
+  } catch (error) {
+    // A restore is the remedy for such a file, and keeps it.
+    if (!isOfBadSector(error)) throw error;
+  }
   // The lowest character in a text is the tab.
   return length > 0 && start.subarray(0, length).every((byte) => byte >= 0x09);
 }
