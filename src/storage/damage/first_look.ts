@@ -6,7 +6,7 @@ import { BLOCK_BYTES, demandReadable } from "./blocks.ts";
 import { demandDisk } from "./disk.ts";
 import { foldAdoptedLog, hasForeignLog, isLeftToSqlite } from "./foreign_log.ts";
 import type { IgnoredCommits } from "./log_file.ts";
-import { warnOfDamagedLog } from "./salvage/damaged_file.ts";
+import { warnOfDamagedLog, warnOfUnreadableLog } from "./salvage/damaged_file.ts";
 import { BEFORE_SECOND_READ_MS, repeatingAfterPause } from "./second_read.ts";
 
 /** One of these blocks can cost all data or all commits, and no client waits yet. */
@@ -49,7 +49,11 @@ export async function firstLook(
     if (!isDamaged(error)) throw error;
     demandDisk(path);
     const damage = new StorageDamaged(`storage ${path} is damaged: ${errorText(error)}`);
-    return { ignored: "none", damage, mayOpen };
+    return {
+      ignored: mayOpen ? warnOfUnreadableLog(path, provider, log) : "none",
+      damage,
+      mayOpen,
+    };
   }
 }
 

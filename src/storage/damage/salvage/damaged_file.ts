@@ -24,8 +24,16 @@ import {
 import { editSchema } from "../../sqlite/tables/index_list.ts";
 import { openWaiting, pragma, sizeOf } from "../../sqlite/workers/connection.ts";
 import { schemaFault, schemaVersion } from "../../sqlite/workers/schema.ts";
-import { BLOCK_BYTES, BlockFile, demandReadable, FileSystemFailure } from "../blocks.ts";
+import {
+  BLOCK_BYTES,
+  BlockFile,
+  demandReadable,
+  failingBlocks,
+  FileSystemFailure,
+  UnreadableBlock,
+} from "../blocks.ts";
 import { BadBlocks, demandSomeBlock } from "../disk.ts";
+import { BEFORE_SECOND_READ_MS } from "../second_read.ts";
 import { FailedReads, fails, FailureHasPassed } from "./failed_reads.ts";
 import { isFailedRead, mayPass } from "../../sqlite/result_codes.ts";
 import { freeSpaceOf } from "../../sqlite/free_space.ts";
@@ -253,7 +261,7 @@ export function addToSchema(database: DatabaseSync, objects: readonly SchemaObje
   });
 }
 
-function bytesAt(path: string, at: number, length: number, bad?: BadBlocks): Buffer {
+function bytesAt(path: string, at: number, length: number, bad?: Pick<BadBlocks, "has">): Buffer {
   using file = new BlockFile(path);
   const bytes = Buffer.alloc(length);
   readAt(file, at, bytes, bad);
@@ -261,7 +269,12 @@ function bytesAt(path: string, at: number, length: number, bad?: BadBlocks): Buf
 }
 
 /** The blocks that are known to be bad become zeros, and any other failure is thrown. */
-function readAt(file: BlockFile, at: number, bytes: Uint8Array, bad?: BadBlocks): void {
+function readAt(
+  file: BlockFile,
+  at: number,
+  bytes: Uint8Array,
+  bad?: Pick<BadBlocks, "has">,
+): void {
   bytes.fill(0);
   for (let done = 0; done < bytes.length;) {
     const end = done + BLOCK_BYTES - (at + done) % BLOCK_BYTES;
@@ -280,7 +293,7 @@ function linked(from: string, to: string): boolean {
   }
 }
 
-function copyReadable(from: string, to: string, bad?: BadBlocks): void {
+function copyReadable(from: string, to: string, bad?: Pick<BadBlocks, "has">): void {
   using source = new BlockFile(from);
   using copy = Deno.openSync(to, { createNew: true, write: true, mode: 0o600 });
   inheritOwner(to);
@@ -315,6 +328,24 @@ export function warnOfDamagedLog(path: string, provider: string, log: Log): Igno
   return ignored;
 }
 
+/** Like `warnOfDamagedLog`, for a log with a bad block. SQLite may stop at other damage before it. */
+export function warnOfUnreadableLog(path: string, provider: string, log: Log): IgnoredCommits {
+  try {
+    return warnOfDamagedLog(path, provider, log);
+  } catch (error) {
+    if (!showsDamage(error)) throw error;
+    // SQLite itself has met the block, so it does not open the database, and a salvage reports.
+    if (!(error instanceof UnreadableBlock)) return "none";
+    try {
+      if (endsBefore(error.path, error.at)) return "none";
+    } catch (again) {
+      if (!(again instanceof UnreadableBlock)) throw again;
+    }
+  }
+  log.warn("the last commits of a -wal file are lost", { provider, path });
+  return "lost";
+}
+
 /** Another program can keep the index of a killed broker, which lacks an unacknowledged commit. */
 function isIndexRebuilt(path: string): boolean {
   return inIndex(path, SHM_COMMITS_AT) === 0;
@@ -332,9 +363,17 @@ function inIndex(path: string, at: number): number | undefined {
   }
 }
 
-export function keepDamagedLog(path: string): void {
+/** Only a block that fails again after a pause becomes zeros. Any other failure is thrown. */
+export async function keepDamagedLog(path: string): Promise<void> {
+  const blockOf = (at: number) => Math.floor(at / BLOCK_BYTES);
+  const failing = () => new Set(failingBlocks(`${path}-wal`).map(({ at }) => blockOf(at)));
+  let bad = failing();
+  if (bad.size > 0) {
+    await new Promise((resolve) => setTimeout(resolve, BEFORE_SECOND_READ_MS));
+    bad = bad.intersection(failing());
+  }
   removeIfThere(path + KEPT_LOG);
-  copyReadable(`${path}-wal`, path + KEPT_LOG);
+  copyReadable(`${path}-wal`, path + KEPT_LOG, { has: (at) => bad.has(blockOf(at)) });
   using copy = Deno.openSync(path + KEPT_LOG);
   copy.syncSync();
   syncDirectory(dirname(path));
