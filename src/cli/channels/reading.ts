@@ -11,6 +11,13 @@ import { namingUnreadableFile } from "../storage/file_error.ts";
 
 class OutputFailed extends Error {}
 
+function failureOfFile(path: string, why: string): string {
+  const text = namingUnreadableFile(path, why);
+  const namesFile = text !== why ||
+    ["", "-wal"].some((side) => why.startsWith(`${path}${side} cannot be read`));
+  return namesFile ? text : `${path}: ${text}`;
+}
+
 export interface ReadingStreams {
   /** Waits for a slow reader. If it fails, the command ends. */
   write(text: string): void;
@@ -53,9 +60,7 @@ export async function readChannels(
     const why = sourceError(error);
     if (why === undefined) throw error;
     streams.note(
-      typeof place === "string"
-        ? `${place}: ${namingUnreadableFile(place, why)}`
-        : `schema ${place.schema}: ${why}`,
+      typeof place === "string" ? failureOfFile(place, why) : `schema ${place.schema}: ${why}`,
     );
     return 1;
   } finally {

@@ -7,7 +7,7 @@
  */
 import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/log_file.ts";
 import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
-import { readFailure } from "../damage/blocks.ts";
+import { BLOCK_BYTES, readFailure } from "../damage/blocks.ts";
 import { repeatingAfterPause } from "../damage/second_read.ts";
 
 /**
@@ -68,10 +68,16 @@ async function readAt(
   buffer: Uint8Array,
 ): Promise<Uint8Array> {
   let length = 0;
+  let hasFailed = false;
   while (length < buffer.length) {
     const count = await readTwice(path, at + length, async (from) => {
       await file.seek(from, Deno.SeekMode.Start);
-      return await file.read(buffer.subarray(length));
+      // A long read that fails does not tell which of its blocks is bad.
+      const end = hasFailed ? length + BLOCK_BYTES - from % BLOCK_BYTES : undefined;
+      return await file.read(buffer.subarray(length, end)).catch((error) => {
+        hasFailed = true;
+        throw error;
+      });
     });
     if (count === null) break;
     length += count;

@@ -3,6 +3,7 @@
  * the whole process. The runtime's asynchronous calls each close a duplicate, and a thread closes
  * its files when it ends. So a small thread reads synchronously, and lasts as long as the process.
  */
+import { BLOCK_BYTES } from "../damage/blocks.ts";
 import { identityOf } from "../sqlite/file_identity.ts";
 
 export const READING_WORKER = "saguin-copy";
@@ -59,7 +60,30 @@ export function answerReads(scope: Worker): void {
   };
 }
 
+/** Ends before a bad block, also where that fails a long read whole. So an error is about `at`. */
 export function readStep(file: Deno.FsFile, at: number, buffer: Uint8Array): Uint8Array {
+  try {
+    return readOnce(file, at, buffer);
+  } catch {
+    return readByBlocks(file, at, buffer);
+  }
+}
+
+function readByBlocks(file: Deno.FsFile, at: number, buffer: Uint8Array): Uint8Array {
+  let done = 0;
+  try {
+    while (done < buffer.length) {
+      const { length } = readOnce(file, at + done, buffer.subarray(done, done + BLOCK_BYTES));
+      if (length === 0) break;
+      done += length;
+    }
+  } catch (error) {
+    if (done === 0) throw error;
+  }
+  return buffer.subarray(0, done);
+}
+
+function readOnce(file: Deno.FsFile, at: number, buffer: Uint8Array): Uint8Array {
   file.seekSync(at, Deno.SeekMode.Start);
   return buffer.subarray(0, file.readSync(buffer) ?? 0);
 }
