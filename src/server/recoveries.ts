@@ -119,14 +119,16 @@ function runOn(
   stop: Signals,
 ): Promise<string> {
   let saidAt = performance.now();
+  let hasBegun = false;
   return new Promise<string>((resolve, reject) => {
     stop.requested.then(() => reject(new SalvageInterrupted()));
     worker.onerror = (event) => {
       event.preventDefault();
-      // A check whose thread cannot load its code has found nothing.
-      reject(new ("target" in request ? Error : FileSystemFailure)(event.message));
+      // A check whose thread cannot load its code has found nothing. A later crash may be of damage.
+      reject(new (hasBegun || "target" in request ? Error : FileSystemFailure)(event.message));
     };
     worker.onmessage = ({ data }: MessageEvent<SalvageNews>) => {
+      hasBegun = true;
       if ("lost" in data) resolve(data.lost);
       else if ("error" in data) {
         reject(new (data.isOfFileSystem ? FileSystemFailure : Error)(data.error));

@@ -50,6 +50,7 @@ export async function answerSalvage(
 ): Promise<void> {
   const step = (step: string) => tell({ step });
   try {
+    if (!("target" in request)) step("checking the disk");
     demandDisk(request.path);
     if ("target" in request) return tell({ lost: await salvageOrReset(request, step) });
     demandSound(request.path, step);
