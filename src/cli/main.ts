@@ -36,7 +36,7 @@ import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
 import { takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce } from "../platform/async/steps.ts";
 import { CannotListen } from "../listeners/cannot_listen.ts";
-import { SALVAGE_ADVICE, StorageDamaged } from "../storage/sqlite/damage.ts";
+import { StorageDamaged } from "../storage/sqlite/damage.ts";
 
 export interface Dependencies {
   /**
@@ -248,7 +248,7 @@ async function checkConfig(
     for (const sentence of start?.warnings ?? []) on.stderr(`warning: ${visible(sentence)}\n`);
     for (const error of start?.refusals ?? []) {
       on.stderr(`warning: the broker will not start: ${failure(error)}\n`);
-      if (error instanceof StorageDamaged) on.stderr(`${SALVAGE_ADVICE}.\n`);
+      if (error instanceof StorageDamaged) on.stderr(`${error.advice}.\n`);
     }
     fails = Boolean(strict && start?.refusals.length);
     summary = `${visible(file)}: ${fails ? "the broker will not start" : "ok"}\n` +
@@ -381,7 +381,7 @@ async function run(
       if (thrown instanceof StorageDamaged) {
         on.stderr(
           "The file is damaged. saguin --check-storage FILE checks it, and " +
-            `saguin --restore BACKUP FILE replaces it.\n${SALVAGE_ADVICE}.\n`,
+            `saguin --restore BACKUP FILE replaces it.\n${thrown.advice}.\n`,
         );
       }
     }

@@ -132,6 +132,8 @@ function runOn(
       if ("lost" in data) resolve(data.lost);
       else if ("error" in data) {
         reject(new (data.isOfFileSystem ? FileSystemFailure : Error)(data.error));
+      } else if ("unreadable" in data) {
+        log.warn("a salvage has met a bad sector", { path: request.path, error: data.unreadable });
       } else if (performance.now() - saidAt >= PROGRESS_EVERY_MS) {
         saidAt = performance.now();
         log.info("the salvage goes on", { path: request.path, step: data.step });

@@ -16,8 +16,8 @@ export const SALVAGE_ADVICE = "saguin --salvage DAMAGED NEW copies what can stil
 
 export class StorageDamaged extends StorageFailure {
   /** @param reason the message without the advice */
-  constructor(readonly reason: string) {
-    super("failed", `${reason}; ${SALVAGE_ADVICE}`);
+  constructor(readonly reason: string, readonly advice = SALVAGE_ADVICE) {
+    super("failed", `${reason}; ${advice}`);
   }
 
   get mayPass(): boolean {

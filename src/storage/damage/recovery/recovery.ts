@@ -9,8 +9,9 @@ import { errorText, type Log } from "../../../platform/log/log.ts";
 import { type Problem, warning } from "../../../platform/problem.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
 import { lookAt } from "../../migrate/places.ts";
-import { keepDamagedLog, KEPT_LOG } from "../salvage/damaged_file.ts";
+import { keepDamagedLog, KEPT_LOG, RESTORE_ADVICE } from "../salvage/damaged_file.ts";
 import { type IgnoredCommits, isEmptied, neverHadLog } from "../log_file.ts";
+import { StorageDamaged } from "../../sqlite/damage.ts";
 import { sizeOf } from "../../sqlite/workers/connection.ts";
 import {
   type LossReport,
@@ -115,7 +116,7 @@ export class Recovery {
     } catch (error) {
       if (!this.#sawDamage) throw error;
       const isSound = await this.salvageOnce();
-      if (!isSound) throw this.#fileSystemFailure ?? error;
+      if (!isSound) throw this.#fileSystemFailure ?? this.#advised(error);
       await attempt();
     }
     this.#isOpen = true;
@@ -166,6 +167,18 @@ export class Recovery {
     this.#hasTried = true;
     this.#saveOrWarn({ ...counts, failure: failure.message });
     this.#leaveDamaged(failure.message);
+  }
+
+  /** What to do instead, if this start has learnt that a salvage by hand would not help. */
+  get advice(): string | undefined {
+    if (this.#fileSystemFailure !== undefined) {
+      return "the file may be sound, so check the disk and its mount, and start again";
+    }
+    return this.#obstacle?.includes(RESTORE_ADVICE) ? RESTORE_ADVICE : undefined;
+  }
+
+  #advised(error: unknown): unknown {
+    return error instanceof StorageDamaged ? new StorageDamaged(error.reason, this.advice) : error;
   }
 
   #wouldReset(): boolean {

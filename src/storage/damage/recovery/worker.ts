@@ -2,7 +2,7 @@
 import { dirname } from "node:path/posix";
 import { inheritOwner } from "../../../platform/file_owner.ts";
 import { errorText } from "../../../platform/log/log.ts";
-import { NothingReadable } from "../salvage/damaged_file.ts";
+import { NothingReadable, RESTORE_ADVICE } from "../salvage/damaged_file.ts";
 import {
   describeLosses,
   describeNeeds,
@@ -10,7 +10,7 @@ import {
   type RightAtRisk,
   RISKS,
 } from "../salvage/report.ts";
-import { salvage } from "../salvage/salvage.ts";
+import { type FileFindings, salvage } from "../salvage/salvage.ts";
 import { checkPatiently, failsCheck } from "../check/lasting_findings.ts";
 import { demandDisk, diskFailure } from "../disk.ts";
 import { FileSystemFailure } from "../blocks.ts";
@@ -41,6 +41,7 @@ export type RecoveryRequest = SalvageRequest | { readonly path: string };
 /** `lost` ends a salvage, and is empty after a check that has found nothing. */
 export type SalvageNews =
   | { readonly step: string }
+  | { readonly unreadable: string }
   | { readonly lost: string }
   | { readonly error: string; readonly isOfFileSystem?: boolean };
 
@@ -52,7 +53,7 @@ export async function answerSalvage(
   try {
     if (!("target" in request)) step("checking the disk");
     demandDisk(request.path);
-    if ("target" in request) return tell({ lost: await salvageOrReset(request, step) });
+    if ("target" in request) return tell({ lost: await salvageOrReset(request, tell) });
     demandSound(request.path, step);
     tell({ lost: "" });
   } catch (thrown) {
@@ -101,27 +102,40 @@ function preventsCheck(error: unknown): boolean {
 /** Returns a text that says what was lost. */
 async function salvageOrReset(
   { path, target, rights, resets }: SalvageRequest,
-  step: (text: string) => void,
+  tell: (news: SalvageNews) => void,
 ): Promise<string> {
+  const step = (step: string) => tell({ step });
+  let files: FileFindings | undefined;
   try {
     const found = await salvage(path, target, {
       copied: (bytes, total) => step(`copied ${bytes} of ${total} bytes`),
       checking: (part) => step(`checking ${part}`),
+      examined: (findings) => files = findings,
     });
     const report = { ...found, rights: found.rights.filter((right) => rights.includes(right)) };
     const lines = describeLosses(report, MOST_RANGES);
     if (report.rights.length > 0) throw new Error(lines[0]);
+    if (rights.includes("users") && files?.lostCommits) {
+      // The salvage has seen no sign of users, but the damaged part may have held all of them.
+      if (files.lacksStartOfLog) throw new Error(RISKS.users);
+      lines.push("check the run-time users, since the lost commits may have added some");
+    }
     listLosses(target, [...describeLosses(report), ...describeNeeds(report), ...report.unreadable]);
     const needs = shortened(describeNeeds(report, MOST_READERS), LONGEST_NEEDS);
     return shortened(lines, LONGEST_TEXT) + (needs && `; ${needs}`);
   } catch (error) {
     if (!resets || !(error instanceof NothingReadable)) throw error;
     const right = rightAgainstReset(rights);
-    if (right !== undefined) throw new Error(`${RISKS[right]}; ${error.message}`);
+    // With the cause too, the remedy would not fit into a field of the log.
+    if (right !== undefined) {
+      throw new Error(`${RISKS[right]}; nothing can be read; ${RESTORE_ADVICE}`);
+    }
     demandDisk(path);
     Deno.writeFileSync(target, new Uint8Array(), { createNew: true, mode: 0o600 });
     listLosses(target, [ALL_LOST, error.why]);
     return ALL_LOST;
+  } finally {
+    for (const unreadable of files?.unreadable ?? []) tell({ unreadable });
   }
 }
 

@@ -55,11 +55,12 @@ const SHM_IS_BUILT_AT = 12;
 /** The suffix of the copy that `keepDamagedLog` makes. */
 export const KEPT_LOG = ".damaged-wal";
 
+export const RESTORE_ADVICE =
+  "restore a backup, or move the database's files away to start without their data";
+
 export class NothingReadable extends StorageFailure {
   constructor(readonly why: string, cause?: unknown) {
-    const advice =
-      "restore a backup, or move the database's files away to start without their data";
-    super("failed", `nothing can be read: ${why}; ${advice}`, { cause });
+    super("failed", `nothing can be read: ${why}; ${RESTORE_ADVICE}`, { cause });
   }
 }
 
@@ -97,6 +98,11 @@ export class DamagedFile {
   /** A sentence for each file that has bad blocks. */
   get unreadable(): string[] {
     return Object.values(this.#bad).flatMap(({ sentences }) => sentences);
+  }
+
+  /** True if the log has frames, and its first block is bad. */
+  get lacksStartOfLog(): boolean {
+    return this.#bad["-wal"].has(0) && sizeOf(`${this.source}-wal`) > LOG.headerBytes;
   }
 
   open(): void {

@@ -35,6 +35,13 @@ const CACHE_KIB = 16 * 1024;
 /** After so many bytes, progress is reported and the rows' buffers are freed. */
 const STEP_BYTES = 16 * 1024 * 1024;
 
+export type FileFindings = Pick<DamagedFile, "unreadable" | "lostCommits" | "lacksStartOfLog">;
+
+interface SalvageProgress extends CopyProgress {
+  /** Each try calls it, also if the files then turn out to hold nothing. */
+  examined?(findings: FileFindings): void;
+}
+
 /**
  * Writes the new file `target` as a backup is written: private, checked, and under its name only
  * when it is complete. It blocks the thread. The caller must hold the provider's lock, and have no
@@ -46,7 +53,7 @@ const STEP_BYTES = 16 * 1024 * 1024;
 export async function salvage(
   damaged: string,
   target: string,
-  progress: CopyProgress,
+  progress: SalvageProgress,
 ): Promise<SalvageReport> {
   let wasNothingReadable = false;
   for (let tries = 1;; tries++) {
@@ -70,7 +77,7 @@ export async function salvage(
 async function tryToSalvage(
   damaged: string,
   target: string,
-  progress: CopyProgress,
+  progress: SalvageProgress,
   isLastTry: boolean,
 ): Promise<SalvageReport> {
   const losses = new Losses();
@@ -87,6 +94,8 @@ async function tryToSalvage(
       if (!isDamaged(error) && sqliteCode(error) !== SQLITE_NOTADB) throw error;
       file.demandWorkingDisk();
       throw new NothingReadable(unreadable[0] ?? `${damaged}: ${errorText(error)}`, error);
+    } finally {
+      progress.examined?.(file);
     }
     using database = new DatabaseSync(partial, { enableForeignKeyConstraints: false });
     pragma(database, `page_size=${file.pageSize}`);

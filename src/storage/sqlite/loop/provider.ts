@@ -273,7 +273,8 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     if (this.damaged) return;
     this.damaged = true;
     const { name: provider, filePath: path, log } = this.options;
-    log.error("a database is damaged", { provider, path, error, advice: SALVAGE_ADVICE });
+    const advice = this.options.recovery?.advice ?? SALVAGE_ADVICE;
+    log.error("a database is damaged", { provider, path, error, advice });
     this.options.recovery?.foundDamage(error);
   }
 
