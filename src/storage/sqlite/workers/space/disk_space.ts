@@ -161,10 +161,11 @@ export class DiskSpace {
    * @param share how much of the disk space set aside for emergencies the transaction may use
    */
   recover(noSpace: boolean, share: ReserveShare): boolean {
+    // A second try must compare with the same values as the first.
+    const pages = this.#publishPages;
+    const free = this.#free;
+    const starved = this.starved;
     return this.#guarded(() => {
-      const pages = this.#publishPages;
-      const free = this.#free;
-      const starved = this.starved;
       if (noSpace) this.#learnDenied();
       this.#measure();
       const worthwhile = noSpace || this.#growth() > 0 || this.#logIsOversized();
