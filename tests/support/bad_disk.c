@@ -36,7 +36,7 @@ static int fails(void) {
 /* As in the kernel, a read that begins before the bad range is short, and the next one fails. */
 static ssize_t read_at(int file, void *bytes, size_t length, off_t at) {
   long good = before_bad(file, length, at);
-  if (good == 0 && fails()) return -1;
+  if ((good == 0 || (good > 0 && setting("BAD_WHOLE"))) && fails()) return -1;
   if (good > 0) length = good;
   return syscall(at < 0 ? SYS_read : SYS_pread64, file, bytes, length, at);
 }

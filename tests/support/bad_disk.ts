@@ -19,6 +19,8 @@ export interface ReadFault {
   readonly times?: number;
   /** True if no read fails before `begin` is called. */
   readonly waits?: boolean;
+  /** True if a read that begins before the bad block fails too, instead of being short. */
+  readonly failsWhole?: boolean;
   /** No file whose path begins so can be written. */
   readonly unwritable?: string;
 }
@@ -48,9 +50,9 @@ export class BadDisk {
     const from = at - at % BLOCK;
     const end = from + blocks * BLOCK;
     const all = { inode, device, from, end, errno, skip, times, unwritable, counter, unwritten };
-    const variables = Object.entries(all).map(([name, value]) =>
-      `BAD_${name.toUpperCase()}=${value}`
-    );
+    const variables = Object.entries({ ...all, whole: fault.failsWhole ? 1 : 0 }).map((
+      [name, value],
+    ) => `BAD_${name.toUpperCase()}=${value}`);
     return ["env", `LD_PRELOAD=${this.#folder}/disk.so`, ...variables, executable()];
   }
 
