@@ -1,6 +1,6 @@
 /** A centre whose storage is slow, while many gateways send their backlogs. */
 import assert from "node:assert/strict";
-import { Intake } from "../../src/broker/peers/intake.ts";
+import { BridgeIntake } from "../../src/broker/peers/intake.ts";
 import type { PublishEntry } from "../../src/storage/contract.ts";
 import { SECOND, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -60,7 +60,7 @@ Deno.test("D18.82 a slow centre answers every gateway within seconds", async () 
 });
 
 Deno.test("D18.82 neither a lone bridge nor the bridges of a fast centre are held back", () => {
-  const intake = new Intake({ monotonic: () => 0 });
+  const intake = new BridgeIntake({ monotonic: () => 0 });
   const isHeld = (connection: object, records: number) =>
     numbered(records, String).some(() => {
       intake.arrived(connection);

@@ -14,7 +14,7 @@ const MOST = 16_384;
 /** Each commit writes a note for each of its senders, so smaller shares would slow the broker. */
 const SMALLEST_SHARE = 4;
 
-export class Intake {
+export class BridgeIntake {
   #total = 0;
   /** The connections that have unanswered records. */
   #senders = 0;

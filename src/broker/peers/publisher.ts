@@ -29,7 +29,7 @@ import type { Refusal } from "../refusals/reason.ts";
 import { noteShutOut } from "../refusals/refusing.ts";
 import { channelOf, type Route } from "../routes.ts";
 import { BacklogCommits } from "./backlog_commits.ts";
-import { Intake } from "./intake.ts";
+import { BridgeIntake } from "./intake.ts";
 import { withOriginTimes } from "./origin_times.ts";
 import type { Peers } from "./peers.ts";
 import { type Arrival, arrivalOf, isRenamed, receiptKey, type RelayedRequest } from "./relays.ts";
@@ -48,7 +48,7 @@ export class PeerPublisher extends Publisher {
   tables: Copying | undefined;
   /** The last message of each topic that waits until it, or one before it, has been looked up. */
   readonly #lookingUp = new TurnoverMap<string, Promise<void>>();
-  readonly #intake = new Intake(this.context.clock);
+  readonly #intake = new BridgeIntake(this.context.clock);
   readonly #commits = new BacklogCommits();
 
   constructor(context: Context, destinations: Destinations, private readonly peers: Peers) {
