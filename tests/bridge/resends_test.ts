@@ -214,7 +214,8 @@ Deno.test("D18.81 an unconfirmed record is taken again", async (context) => {
 Deno.test("a full store forgets the sender that has been away for longest, and no connected one", async () => {
   await using centre = await Server.start();
   const room = new OptionalSpace(centre.broker.providers.get("store")!, 16 * 700, centre.time);
-  const store = new FingerprintStore(room, assert.ifError);
+  const warnings: string[] = [];
+  const store = new FingerprintStore(room, (error) => warnings.push(error.message));
   await store.open();
   const [, second, third] = ["a", "b", "c"].map((name) => store.admit(name)!);
   assert.equal(store.admit("d"), undefined);
@@ -227,6 +228,7 @@ Deno.test("a full store forgets the sender that has been away for longest, and n
   store.admit("d");
   assert.deepEqual([..."abcd"].filter((name) => store.get(name)), [..."abd"]);
   await until("the removal of the note", () => stored() === 0);
+  assert.deepEqual(warnings, ["the gateways' last records fill their 700 bytes"]);
 });
 
 Deno.test("fingerprints name the newest records of earlier connections, and no others", () => {

@@ -34,6 +34,7 @@ export class FingerprintStore {
   /** The one that has been away for longest comes first. */
   readonly #absent = new Set<SenderFingerprints>();
   #salvageId = "";
+  #wasFull = false;
   #opening: Promise<void> | undefined;
 
   /** @param room undefined for the records that reach no database, and are forgotten at a restart */
@@ -114,6 +115,10 @@ export class FingerprintStore {
   /** Forgets absent senders while the store is full. Returns false if it may not grow. */
   makeRoom(): boolean {
     const most = Math.min(MOST_BYTES, this.room?.reserve ?? Infinity);
+    if (this.bytes >= most && !this.#wasFull) {
+      this.#wasFull = true;
+      this.failed(new Error(`the gateways' last records fill their ${Math.floor(most)} bytes`));
+    }
     for (const sender of this.#absent) {
       if (this.bytes < most) break;
       this.#absent.delete(sender);
