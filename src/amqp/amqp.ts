@@ -13,6 +13,7 @@ import type { Access } from "./connection/login.ts";
 import { Publishing } from "./publishing/publishing.ts";
 import { JobQueue } from "./queues/job_queue.ts";
 import { recover } from "./recovery.ts";
+import { channelMark, markUndelivered, type StopMarks } from "./undelivered.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import type { Presence } from "../broker/presence/presence.ts";
@@ -36,7 +37,7 @@ export class Amqp {
   private constructor(
     private readonly configuration: AmqpConfiguration,
     private readonly context: Context,
-    provider: Provider,
+    private readonly provider: Provider,
     private readonly broker: BrokerDependencies,
   ) {
     const { drain, timers, log, ids, clock, limits } = context;
@@ -56,7 +57,6 @@ export class Amqp {
       },
     );
     const host = this.host = this.hosts.default;
-    this.offerQueueChannels();
     this.#publishing.set(host, new Publishing(host, new ToMqtt(host, publisher, limits)));
     if (configuration.crossing) publisher.copying.push(new FromMqtt(host, publisher));
   }
@@ -69,7 +69,13 @@ export class Amqp {
     broker: BrokerDependencies,
   ): Promise<Amqp> {
     const amqp = new Amqp(configuration, context, provider, broker);
-    const { queues, messages, orphans } = await recover(amqp.hosts);
+    const marks = new Map<Provider, StopMarks>();
+    const ofJobs = broker.channels.flatMap((each) => each.kind === "queue" ? [each.provider] : []);
+    for (const each of new Set([provider, ...ofJobs])) {
+      marks.set(each, await each.readStopMarks?.());
+    }
+    amqp.offerQueueChannels(marks);
+    const { queues, messages, orphans } = await recover(amqp.hosts, marks.get(provider));
     context.log.info("AMQP recovered what is stored", {
       queues,
       messages,
@@ -80,11 +86,12 @@ export class Amqp {
   }
 
   /** Shows every `queue` channel to AMQP clients. A reload can add new ones. */
-  offerQueueChannels(): void {
+  offerQueueChannels(marks?: ReadonlyMap<Provider, StopMarks>): void {
     const { host } = this;
     for (const channel of this.broker.channels) {
       if (channel.kind !== "queue" || host.jobQueues.has(channel.name)) continue;
-      host.jobQueues.set(channel.name, new JobQueue(channel, host));
+      const undeliveredFrom = marks?.get(channel.provider)?.get(channelMark(channel.name));
+      host.jobQueues.set(channel.name, new JobQueue(channel, host, undeliveredFrom));
     }
   }
 
@@ -152,5 +159,10 @@ export class Amqp {
   /** Stores pending acknowledgements. Call it after connections close and before storage does. */
   stop(): Promise<void> {
     return this.hosts.stop();
+  }
+
+  /** Call it when no AMQP consumer and no MQTT worker is left, and before storage closes. */
+  markUndelivered(): Promise<void> {
+    return markUndelivered(this.hosts, this.provider);
   }
 }

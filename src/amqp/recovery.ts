@@ -9,6 +9,7 @@ import { splitName } from "./hosts/names.ts";
 import { QueueEntry } from "./queues/entry.ts";
 import type { AmqpQueue } from "./queues/queue.ts";
 import { applyRights } from "./revocation.ts";
+import { queueMark, type StopMarks } from "./undelivered.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 import { WireFault } from "./wire/fault.ts";
 import { readerOf } from "./wire/reader.ts";
@@ -24,7 +25,7 @@ export interface Recovered {
 }
 
 /** It runs before any listener opens. */
-export async function recover(hosts: VirtualHosts): Promise<Recovered> {
+export async function recover(hosts: VirtualHosts, marks: StopMarks): Promise<Recovered> {
   const stored = await hosts.default.store.load();
   restoreDefinitions(hosts, stored.definitions);
   const place = (uniqueName: string) => {
@@ -79,7 +80,7 @@ export async function recover(hosts: VirtualHosts): Promise<Recovered> {
     host.addBinding({ ...binding, exchange, destination, args, suspended: false, routedUpTo });
   }
   for (const host of hosts.all()) applyRights(host);
-  await recoverMessages(hosts.default, byId);
+  await recoverMessages(hosts.default, byId, marks);
   let messages = 0;
   for (const queue of byId.values()) {
     messages += queue.messageCount;
@@ -124,7 +125,11 @@ function restoreDefinitions(hosts: VirtualHosts, definitions: readonly StoredDef
 }
 
 /** Restores only the metadata. The contents are loaded on demand. */
-async function recoverMessages(host: VirtualHost, byId: Map<number, AmqpQueue>): Promise<void> {
+async function recoverMessages(
+  host: VirtualHost,
+  byId: Map<number, AmqpQueue>,
+  marks: StopMarks,
+): Promise<void> {
   const now = host.clock.monotonic();
   const wallMs = toMilliseconds(host.clock.wall());
   let after = { queue: 0, seq: 0 };
@@ -138,6 +143,7 @@ async function recoverMessages(host: VirtualHost, byId: Map<number, AmqpQueue>):
       // An enqueue time in the future means that the clock is behind, and counts as now.
       if (ttlMs >= 0) entry.expiresAt = now + ttlMs - Math.max(0, wallMs - enqueuedMs);
       if (queue.policy.quorum) entry.deliveryCount = deliveries;
+      entry.redelivered = seq < (marks?.get(queueMark(id, priority)) ?? Infinity);
       queue.restore(entry);
     }
     if (index.length < INDEX_PAGE * INDEX_NUMBERS) return;

@@ -22,6 +22,7 @@ import {
 import { type FormerBinding, FormerBindings, isOnTopics } from "./former_bindings.ts";
 import { AmqpPermissions, REPLY_PREFIX } from "./permissions.ts";
 import { DeadLetters } from "./publishing/dead_letters.ts";
+import type { JobQueue } from "./queues/job_queue.ts";
 import { AmqpQueue, type QueueHost, type QueueOptions } from "./queues/queue.ts";
 import type { Residence } from "./queues/residence.ts";
 import type { ObjectKind } from "./reply.ts";
@@ -124,7 +125,7 @@ export class VirtualHost implements QueueHost {
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, AmqpQueue>();
   /** The `queue` channels. If an AMQP queue has the same name, consumers get the job queue. */
-  readonly jobQueues = new Map<string, ConsumerSource>();
+  readonly jobQueues = new Map<string, JobQueue>();
   /** The reason why each binding is suspended. */
   readonly suspendedBindings = new Map<Binding, string>();
   /** The queues for direct reply-to. Clients can publish to them, but not bind, purge or delete. */

@@ -444,13 +444,15 @@ export class Broker {
   /**
    * Call it after every connection has closed.
    * Returns false if a provider could not store everything, which has been logged.
+   * @param lastWrites runs when all else is stored, so it takes no room that a promise needs
    */
-  async close(step = PATIENTLY): Promise<boolean> {
+  async close(step = PATIENTLY, lastWrites?: () => unknown): Promise<boolean> {
     let whole = true;
     await step("groups", () => this.groups.stop());
     await step("acknowledgements", () => this.context.drain.flush("departed"));
     await step("broadcasts", () => this.#broadcastLog.flush());
     await step("gateways", () => this.peers.gateways.stop());
+    await lastWrites?.();
     const close = async (name: string, provider: Provider) => {
       try {
         await provider.close();

@@ -128,7 +128,7 @@ export async function startBroker(
       await findFormerChannels(broker, configuration);
       if (configuration.pidFile !== undefined) writePidFile(configuration.pidFile);
     } catch (error) {
-      await broker.close();
+      await broker.close(undefined, () => amqp?.markUndelivered());
       throw error;
     }
     await limitMemory(broker, spawn);
@@ -167,7 +167,11 @@ export async function startBroker(
     await tried;
     const steps = new StopSteps(log);
     await services.stop(steps.run);
-    const allStored = await broker.close(steps.run) && steps.complete;
+    const markCleanStop = async () => {
+      // A step that was given up may have left a consumer connected.
+      if (code === STOPPED && steps.complete) await amqp?.markUndelivered();
+    };
+    const allStored = await broker.close(steps.run, markCleanStop) && steps.complete;
     if (configuration.pidFile !== undefined) removePidFile(configuration.pidFile);
     log.flush();
     log.info("the broker has stopped");

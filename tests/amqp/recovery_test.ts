@@ -102,14 +102,29 @@ Deno.test("T6 an acknowledgement is stored within ack_commit_interval, or before
   await until("the row to go", () => rows().length === 1);
 });
 
-Deno.test("A58 redelivered is true after a restart even for what was never delivered", async () => {
+Deno.test("A58 after clean stops, only a message that a consumer has had is redelivered", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
-  await confirmed(client, amqp.publish(1, "", "q", "a", PERSISTENT));
+  await confirmed(client, ...["a", "b"].map((body) => amqp.publish(1, "", "q", body, PERSISTENT)));
+  await client.get("q");
+  await house.restart();
   await house.restart();
   using other = await house.client();
-  assert.equal((await other.get("q")).redelivered, true);
+  assert.deepEqual((await all(other, "q")).map((each) => each.redelivered), [true, false]);
+});
+
+Deno.test("A58 a garbled stop mark is ignored", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await house.client();
+  await client.declare("q", { durable: true });
+  await confirmed(client, ...["a", "b"].map((body) => amqp.publish(1, "", "q", body, PERSISTENT)));
+  await client.get("q");
+  await house.amqp.markUndelivered();
+  house.execute("UPDATE positions SET reader = replace(reader, ' 2 amqp', ' 0 amqp')");
+  await using after = await house.killed();
+  using other = await after.client();
+  assert.deepEqual((await all(other, "q")).map((each) => each.redelivered), [true, true]);
 });
 
 Deno.test("A42 a smaller bound costs nothing that is stored", async () => {

@@ -200,7 +200,7 @@ export class House implements AsyncDisposable {
     this.ingest?.stop();
     await this.broker.stopSessions();
     await this.#listener.drain(500);
-    await this.broker.close();
+    await this.broker.close(undefined, () => this.amqp?.markUndelivered());
     this.#storageTimers.stop();
     this.time.stop();
   }

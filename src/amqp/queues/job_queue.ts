@@ -3,6 +3,7 @@ import type { Worker, WorkerState } from "../../broker/channels/queue/worker.ts"
 import { HeldJobs, JobOrder, type LeasedJob } from "../../broker/channels/queue/held_jobs.ts";
 import { withoutAmqpProperties } from "../../broker/channels/queue/delivery.ts";
 import { restoreJobProperties } from "../crossing/job_properties.ts";
+import type { Provider } from "../../storage/contract.ts";
 import { utf8Length } from "../../storage/record.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { AmqpCounters } from "../counters.ts";
@@ -82,6 +83,7 @@ export class JobQueue implements ConsumerSource {
   /** An older job may have been delivered before the restart, so it is marked as redelivered. */
   readonly #firstNewOffset: number;
 
+  /** @param undeliveredFrom what the method of that name returned at the last stop, if known */
   constructor(
     private readonly channel: QueueChannel,
     private readonly host: {
@@ -90,8 +92,9 @@ export class JobQueue implements ConsumerSource {
       readonly responseTopics: ResponseTopics;
       readonly settings: { readonly requeueCountsAttempt: boolean };
     },
+    undeliveredFrom = Infinity,
   ) {
-    this.#firstNewOffset = channel.store.next();
+    this.#firstNewOffset = Math.min(undeliveredFrom, channel.store.next());
     this.shared = refuse(
       Reply.AccessRefused,
       `'${channel.name}' is a queue channel, whose jobs MQTT workers take too: no consumer can have ` +
@@ -101,6 +104,17 @@ export class JobQueue implements ConsumerSource {
 
   get name(): string {
     return this.channel.name;
+  }
+
+  get provider(): Provider {
+    return this.channel.provider;
+  }
+
+  /** Returns the offset from which on no worker has had a job, or undefined if no such job waits. */
+  undeliveredFrom(): number | undefined {
+    const { store, highestDelivered } = this.channel;
+    const from = Math.max(this.#firstNewOffset, highestDelivered + 1);
+    return store.depth() > 0 && from < store.next() ? from : undefined;
   }
 
   get messageCount(): number {
@@ -116,7 +130,7 @@ export class JobQueue implements ConsumerSource {
   }
 
   flushed(): Promise<void> | undefined {
-    return this.channel.provider.flushes?.all();
+    return this.provider.flushes?.all();
   }
 
   get unackedCount(): number {

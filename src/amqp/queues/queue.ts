@@ -90,6 +90,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
   readonly #pending = { count: 0, bytes: 0 };
   /** No message that is being published has a lower sequence number. */
   #pendingFrom = 0;
+  /** For each priority, no stored message from this sequence number on has been delivered. */
+  readonly #undeliveredFrom: number[] = [];
   readonly #ready: ReadyEntries;
   readonly #expiry: Expiry;
   readonly #ring: Ring;
@@ -316,7 +318,8 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
 
   /** Adds a message that was found in storage at the start. Its content is loaded when needed. */
   restore(entry: QueueEntry): void {
-    entry.redelivered = entry.restored = true;
+    if (entry.redelivered) this.#noteDelivery(entry);
+    entry.restored = true;
     entry.state = "ready";
     this.#ready.push(entry);
     this.#expiry.watch(entry);
@@ -431,7 +434,22 @@ export class AmqpQueue implements ConsumerSource, QueueOptions {
     const entry = this.#shift();
     entry.state = "out";
     this.unackedCount++;
+    if (entry.durable) this.#noteDelivery(entry);
     return entry;
+  }
+
+  #noteDelivery({ priority, seq }: QueueEntry): void {
+    this.#undeliveredFrom[priority] = Math.max(this.#undeliveredFrom[priority] ?? 0, seq + 1);
+  }
+
+  /** Has an entry for each priority at which stored messages wait for their first delivery. */
+  undeliveredFrom(): Map<number, number> {
+    const found = new Map<number, number>();
+    for (const { durable, priority, seq } of this.#ready) {
+      const from = this.#undeliveredFrom[priority] ?? 0;
+      if (durable && seq >= from) found.set(priority, from);
+    }
+    return found;
   }
 
   #load(): Promise<void> {

@@ -162,6 +162,10 @@ export class AmqpService {
     return provider !== undefined && provider.type !== "memory" ? provider.acknowledge : "";
   }
 
+  markUndelivered(): Promise<void> {
+    return this.#amqp!.markUndelivered();
+  }
+
   stopAccepting(): void {
     for (const listener of this.#listeners) listener.stopAccepting();
   }

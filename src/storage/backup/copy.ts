@@ -7,6 +7,7 @@ import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.
 import { checkDatabase } from "../damage/check/check_database.ts";
 import { checkFilePages } from "../damage/check/file_pages.ts";
 import type { CheckedCounts, CheckReport } from "../damage/check/report.ts";
+import { STOP_MARKS } from "../database/stop_marks.ts";
 import {
   BESIDE_DATABASE,
   existingDatabase,
@@ -109,6 +110,7 @@ export async function copyChecked(
     progress.checking("the copy");
     leaveWalMode(partial);
     const counts = check(source, partial, progress, kind);
+    removeStopMarks(partial);
     file.syncSync();
     install(partial);
     removeIfThere(partial + LOCK);
@@ -212,6 +214,13 @@ function leaveWalMode(path: string): void {
   } finally {
     database.close();
   }
+}
+
+/** By the time that a copy is used, a broker may have run on its source. */
+function removeStopMarks(path: string): void {
+  using database = new DatabaseSync(path);
+  pragma(database, "journal_mode=MEMORY");
+  database.prepare("DELETE FROM positions WHERE channel = ?").run(STOP_MARKS);
 }
 
 /** Throws at the first damage found. */

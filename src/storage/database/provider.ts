@@ -28,7 +28,13 @@ import { type AnyStore, channelsOfStores, type StoredChannelSummary } from "../u
 import { applyCounters, ChannelState } from "./channel_state.ts";
 import type { AddedStores, OpenedContents, StoredHold } from "./messages.ts";
 import { Restamping } from "./restamping.ts";
-import { pullBackPositions, recoverHolds, sweepPositions } from "./start_sweeps.ts";
+import {
+  positionsOfStopMarks,
+  pullBackPositions,
+  recoverHolds,
+  sweepPositions,
+} from "./start_sweeps.ts";
+import { STOP_MARKS, stopMarkOf, stopMarkPosition } from "./stop_marks.ts";
 import { DatabaseAmqp } from "./stores/amqp_store.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import { DatabaseJobs } from "./stores/jobs.ts";
@@ -122,6 +128,8 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   protected abstract loadStores(stores: readonly StoreSpec[]): Promise<AddedStores>;
   /** Returns the store for all ingest tables, old and new. */
   protected abstract loadTables(tables: readonly IngestTable[]): Promise<IngestStore>;
+  /** Makes the completed writes durable, whatever `acknowledge` says. It is for the start. */
+  protected abstract secureWrites(): Promise<unknown>;
 
   addStores(specs: readonly StoreSpec[]): Promise<void> {
     return this.#additions.run(() => this.#addStores(specs));
@@ -303,13 +311,26 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     }
   }
 
+  async writeStopMarks(marks: ReadonlyMap<string, number>): Promise<void> {
+    await this.addStores([{ channel: STOP_MARKS, kind: "append" }]);
+    const store = this.append(STOP_MARKS);
+    await Promise.all(
+      [...marks].map((mark) => store.savePosition(stopMarkPosition(...mark), "departed")),
+    );
+  }
+
+  async readStopMarks(): Promise<ReadonlyMap<string, number>> {
+    const positions = await positionsOfStopMarks(this.opened().reads);
+    return new Map(positions.map(stopMarkOf).filter((mark) => mark !== undefined));
+  }
+
   async sweepPositions(
     held: (clientId: string) => boolean,
     now: Nanoseconds,
     maxExpiry = Infinity,
   ): Promise<number> {
     await this.#pullBack(this.opened().stores.values());
-    return await sweepPositions(this.opened(), held, now, maxExpiry);
+    return await sweepPositions(this.opened(), held, now, maxExpiry, () => this.secureWrites());
   }
 
   recoverHolds(

@@ -1,5 +1,6 @@
 import { amqpWriteRelieves } from "./amqp_messages.ts";
 import { FIRST_OF_ENTRY, RowKind, type Write } from "./messages.ts";
+import { stopMarkOf } from "./stop_marks.ts";
 
 /** The field `extra` of a serialized `Set` row that may use the reserved space. */
 export const USES_RESERVE = 1;
@@ -52,6 +53,7 @@ export function mayUseReserve(write: Write): boolean {
 
 /** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
 export function mayEvict(write: Write): boolean {
+  if (write.op === "savePosition") return stopMarkOf(write.position) === undefined;
   return write.op !== "beginSession" || write.room !== "free";
 }
 

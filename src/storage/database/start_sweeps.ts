@@ -5,6 +5,7 @@ import { readerEnded } from "../readers.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import type { ChannelPosition, StoredHold } from "./messages.ts";
 import type { ReadPool } from "./read_pool.ts";
+import { STOP_MARKS } from "./stop_marks.ts";
 import type { WriteQueue } from "./writes/queue.ts";
 
 const ROWS_PER_DROP = 500;
@@ -15,22 +16,39 @@ interface SweepDependencies {
   readonly stores: ReadonlyMap<string, unknown>;
 }
 
-/** Returns the number deleted. */
+export async function positionsOfStopMarks(reads: ReadPool): Promise<ChannelPosition[]> {
+  const found: ChannelPosition[] = [];
+  for (;;) {
+    const after = [STOP_MARKS, found.at(-1)?.reader ?? ""] as const;
+    const page = await reads.read<ChannelPosition[]>({ op: "sessionPositions", after });
+    found.push(...page.filter(({ channel }) => channel === STOP_MARKS));
+    if (page.at(-1)?.channel !== STOP_MARKS) return found;
+  }
+}
+
+/**
+ * Returns the number deleted.
+ * @param secure is called at the end if stop marks were among them
+ */
 export async function sweepPositions(
   { reads, writes, stores }: SweepDependencies,
   held: (clientId: string) => boolean,
   now: Nanoseconds,
   maxExpiry: number,
+  secure: () => Promise<unknown>,
 ): Promise<number> {
   let dropped = 0;
+  let hadMarks = false;
   let after: readonly [string, string] = ["", ""];
   for (;;) {
     const page = await reads.read<ChannelPosition[]>({ op: "sessionPositions", after });
-    if (page.length === 0) return dropped;
+    if (page.length === 0) break;
+    hadMarks ||= page.some(({ channel }) => channel === STOP_MARKS);
     const last = page[page.length - 1];
     after = [last.channel, last.reader];
     // Cursors in the broadcast log are deleted together with their session, not here.
     const ended = page.filter((row) =>
+      row.channel === STOP_MARKS ||
       row.channel !== BROADCAST_LOG && readerEnded(row, held, now, maxExpiry)
     );
     for (let at = 0; at < ended.length; at += ROWS_PER_DROP) {
@@ -42,6 +60,8 @@ export async function sweepPositions(
       if (store instanceof DatabaseAppend) store.positions.delete(reader);
     }
   }
+  if (hadMarks) await secure();
+  return dropped;
 }
 
 export async function recoverHolds(

@@ -11,6 +11,7 @@ import {
   type StorageImage,
   type StoreKind,
 } from "../contract.ts";
+import { STOP_MARKS } from "../database/stop_marks.ts";
 import { sqliteCode } from "../sqlite/result_codes.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../record.ts";
 import { withoutSessionCursors } from "../readers.ts";
@@ -241,7 +242,8 @@ export class DatabaseExport implements StorageExport {
       floor,
       records: kind === "queue" ? nothing : entries as Listed<StoredRecord>,
       jobs: kind === "queue" ? entries as Listed<Job> : nothing,
-      positions: kind === "append" ? this.#positions(channel) : [],
+      // A memory provider would not delete stop marks when it runs.
+      positions: kind === "append" && name !== STOP_MARKS ? this.#positions(channel) : [],
       holds: listed(this.#countOf("held_publishes", name), () => this.#holds(name)),
     };
   }

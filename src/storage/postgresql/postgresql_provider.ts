@@ -260,6 +260,16 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
     };
   }
 
+  /** A stop does not wait for a server that is known to be gone. */
+  override async writeStopMarks(marks: ReadonlyMap<string, number>): Promise<void> {
+    if (!this.#ownership!.seeking) return await super.writeStopMarks(marks);
+    throw storageFailure(new Error("the server does not answer"), this.#place);
+  }
+
+  protected secureWrites(): Promise<void> {
+    return this.#betweenBatches(() => this.opened().writer.deps.transactions.flush());
+  }
+
   protected loadStores(specs: readonly StoreSpec[]): Promise<AddedStores> {
     const { transactions, segments } = this.opened().writer.deps;
     return this.#betweenBatches(async () => {

@@ -132,6 +132,12 @@ export class PostgresqlTransactions implements Runner {
     );
   }
 
+  /** Waits until all earlier commits are on the server's disk. */
+  async flush(): Promise<void> {
+    if (this.acknowledge !== "committed") return;
+    await this.sendRepeatable([["SELECT set_config('synchronous_commit', 'local', true)"]]);
+  }
+
   #mark(): Statement {
     const { owner, mark } = this.ownership;
     return [this.#fence, owner, mark, mark + 1];

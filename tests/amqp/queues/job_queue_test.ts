@@ -345,3 +345,14 @@ Deno.test("A58 a job from before a crash is marked redelivered, and a new job is
   const jobs = [await other.get("jobs"), await other.get("jobs")];
   assert.deepEqual(jobs.map((job) => job.redelivered), [true, false]);
 });
+
+Deno.test("A58 after a clean stop, the job that an MQTT worker has had is redelivered, and the next is not", async () => {
+  await using house = await AmqpHouse.open({ channels: JOBS });
+  await put(house, 2);
+  using taker = await worker(house, "taker");
+  await taker.expect("publish");
+  await house.restart();
+  using client = await house.client();
+  const jobs = [await client.get("jobs"), await client.get("jobs")];
+  assert.deepEqual(jobs.map((job) => job.redelivered), [true, false]);
+});

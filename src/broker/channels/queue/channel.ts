@@ -61,6 +61,8 @@ export class QueueChannel implements WorkerEvents {
   published = 0;
   /** The number of jobs that were published with the RETAIN flag, which a queue ignores. */
   retainIgnored = 0;
+  /** The highest offset that a worker has got since the start, or 0. */
+  highestDelivered: Offset = 0;
   readonly statistics: QueueStatistics;
   readonly moves: DeadLetterMoves;
   readonly unresolved: UnresolvedDeadLetters;
@@ -218,7 +220,7 @@ export class QueueChannel implements WorkerEvents {
       if (offer === undefined) return undefined;
       if (!this.moves.isOverdue(offer.message)) {
         const held = this.#lease(offer, worker);
-        this.#outcomes.step("offered a job", held);
+        this.#delivered(held);
         return held;
       }
       if (!await this.moves.moveOffered(offer)) {
@@ -252,7 +254,7 @@ export class QueueChannel implements WorkerEvents {
     const held = this.#lease(offer, worker);
     if (worker.send(held, bytes)) {
       this.#workers.put(worker, worker.full ? "busy" : "idle");
-      this.#outcomes.step("offered a job", held);
+      this.#delivered(held);
       return true;
     }
     this.#endDelivery(held);
@@ -260,6 +262,11 @@ export class QueueChannel implements WorkerEvents {
     this.context.counters.delivered--;
     this.#workers.put(worker, "away");
     return false;
+  }
+
+  #delivered(held: LeasedJob): void {
+    this.highestDelivered = Math.max(this.highestDelivered, held.offer.offset);
+    this.#outcomes.step("offered a job", held);
   }
 
   #lease(offer: Offer, worker: Worker): LeasedJob {

@@ -282,6 +282,12 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     await this.opened().flusher.all();
   }
 
+  /** The checkpoint also keeps the writes if the log is lost. A reader of the file can prevent it. */
+  protected async secureWrites(): Promise<void> {
+    await this.flush();
+    await new Promise((resolve) => this.opened().writes.resetLog(resolve));
+  }
+
   protected async loadStores(stores: readonly StoreSpec[]): Promise<AddedStores> {
     const added = await this.#threads.ask(this.opened().writer, { ask: "addStores", stores });
     const names = stores.map(({ channel }) => channel);
