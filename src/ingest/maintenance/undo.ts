@@ -103,8 +103,12 @@ export async function forgetPasses(
   const isOnlyById = !filter && among.size <= 1 &&
     conditions.every(({ column }) => column === "_id");
   if (!isOnlyById) return;
+  // A run that found only duplicates has an empty range, such as 6-5, which its undo names exactly.
+  const asked = conditions.map(({ is, value }) => is + value).join();
+  const isUndone = (ids: readonly [number, number]) =>
+    coverageOf(conditions, ids) === "whole" || asked === `>=${ids[0]},<=${ids[1]}`;
   for await (const { items, keep } of passesIn(provider, table)) {
-    await keep(items.filter(({ ids = [0, Infinity] }) => coverageOf(conditions, ids) !== "whole"));
+    await keep(items.filter(({ ids = [0, Infinity] }) => !isUndone(ids)));
   }
 }
 
