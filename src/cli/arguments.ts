@@ -68,6 +68,7 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
   const given = new Map<string, { readonly flag: Flag; readonly value: string | undefined }>();
   const operands: string[] = [];
   const repeated: string[] = [];
+  const timeColumns: string[] = [];
   for (const token of tokens) {
     if (token.kind === "positional") operands.push(token.value);
     if (token.kind !== "option") continue;
@@ -75,6 +76,7 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
     if (flag === undefined) return { refusal: unknownFlag(argv[token.index].split("=", 1)[0]) };
     const says = `--${flag.name}`;
     if (flag.name === "column" || flag.name === "filter") repeated.push(token.value ?? "");
+    else if (flag.name === "time-column") timeColumns.push(token.value ?? "");
     else if (given.has(flag.name)) return { refusal: `${says} is given twice; give it once` };
     // With --from-mosquitto, --output takes a directory, which may be written as
     // --output=DIRECTORY.
@@ -87,7 +89,7 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
     }
     given.set(flag.name, { flag, value: token.value });
   }
-  return command(given, operands, repeated);
+  return command(given, operands, repeated, timeColumns);
 }
 
 /** @param repeated the values of `--column` or `--filter`; no command takes both */
@@ -95,6 +97,7 @@ function command(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
   repeated: readonly string[],
+  timeColumns: readonly string[],
 ): Command | { readonly refusal: string } {
   // After --health or --import, --config only names the file.
   const commands = [...given.values()].filter(({ flag }) =>
@@ -111,7 +114,7 @@ function command(
       return { refusal: `--${flag.name} goes with ${goes} only` };
     }
   }
-  if (chosen === "import") return readImport(given, operands, repeated);
+  if (chosen === "import") return readImport(given, operands, repeated, timeColumns);
   if (chosen === "channels" || chosen === "export") {
     const isUrl = (text: string) =>
       isPostgresqlUrl(text) || given.has("schema") || given.has("password-file");

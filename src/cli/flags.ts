@@ -182,7 +182,7 @@ export const FLAGS: readonly Flag[] = [
     operands: "NAME",
     command: false,
     with: ["import"],
-    doc: "the CSV column with the time",
+    doc: "the CSV column with the time; twice for date and time of day",
   },
   {
     name: "time-zone",

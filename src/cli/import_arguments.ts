@@ -26,6 +26,7 @@ export function readImport(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
   mappings: readonly string[],
+  timeColumns: readonly string[],
 ): ImportCommand | ChannelImportCommand | { readonly refusal: string } {
   for (const { flag: { name, operands }, value } of given.values()) {
     if (operands === "") continue;
@@ -69,10 +70,21 @@ export function readImport(
     }
     columns.set(heading, name.toLowerCase());
   }
+  if (timeColumns.some((it) => !it || it.startsWith("--"))) {
+    return { refusal: "--time-column needs a value; write --time-column NAME" };
+  }
+  // The pair that a refusal suggests may be added to a command that already names the date.
+  const [timeColumn, clockColumn] = timeColumns.slice(-2);
+  if (timeColumns.slice(0, -2).some((it) => it !== timeColumn)) {
+    return {
+      refusal: "--time-column is given too often; give it for the date and the time of day",
+    };
+  }
   const flags = {
     columns: columns.size > 0 ? [...columns] : undefined,
     topic: of("topic"),
-    timeColumn: of("time-column"),
+    timeColumn,
+    clockColumn,
     timeZone,
     dateOrder: of("date-order") as ImportFlags["dateOrder"],
     decimal: of("decimal") as ImportFlags["decimal"],

@@ -5,10 +5,12 @@ import { isAbbreviated } from "./abbreviations.ts";
 import { bracketsOf, type Documents, isNumeric } from "./documents.ts";
 import { type CsvHeader, HeaderReader, headingsOf } from "./header.ts";
 import { differInOffset, offsetIn } from "./heading_offset.ts";
-import { NumberReader, splitUnit } from "./numbers.ts";
+import { isAmbiguous, NumberReader, splitUnit } from "./numbers.ts";
 import { cited, type ImportFlags, ImportStopped, type LineFormat } from "./reading.ts";
 import type { FileHeading, FileReading, ImportRemark } from "./reading.ts";
+import { headerFault, ONLY_A_HEADER, timeFormFault } from "./refusals.ts";
 import { CellSurvey } from "./survey.ts";
+import { RepeatedDates, writtenTime } from "./time_of_day.ts";
 import { TimeReader } from "./times.ts";
 import { tagName, type Topics } from "./topics.ts";
 
@@ -18,6 +20,15 @@ const DELIMITERS = [",", ";", "\t", "|"];
 const NO_NUMBER = /^(null|none|nan|#?n\/?a|\\N|[-–])$/i;
 
 const SERIAL_DAY = /^[2-7]\d{4}([.,]\d+)?$/;
+
+/** A number such as `1.234` that a column needs, and where it is. */
+interface AmbiguousCell {
+  readonly line: number;
+  readonly header: CsvHeader;
+  readonly width: number;
+  readonly name: string;
+  readonly cell: string;
+}
 
 export class CsvLines implements LineFormat {
   readonly quotes = /"/g;
@@ -29,6 +40,9 @@ export class CsvLines implements LineFormat {
   #times!: TimeReader;
   readonly #otherTimes = new Map<string, TimeReader>();
   #numbers!: NumberReader;
+  /** The first ambiguous number of each kind. Only the end of the survey tells which can be read. */
+  readonly #ambiguous = new Map<string, AmbiguousCell>();
+  readonly #dates = new RepeatedDates();
   /** The first time that ends in letters, such as CST, and its last cell alone. */
   #abbreviated: string[] | undefined;
   /** How many more times end in such letters than do not. */
@@ -65,6 +79,14 @@ export class CsvLines implements LineFormat {
     return false;
   }
 
+  /** Says what to do about a file in which `prepare` has found no header. */
+  whyNoHeader(sample: readonly string[]): string {
+    const lines = sample.filter((line) => /^\s*[^#\s]/.test(line)).slice(0, 2);
+    this.#delimiter = DELIMITERS.findLast((it) => lines[0]?.includes(it)) ?? ",";
+    const rows = lines.map((line) => this.#cells(line) ?? []);
+    return headerFault(rows, this.#delimiter, this.flags, this.documents.valueColumns);
+  }
+
   #learn({ names, keys, time, fields }: CsvHeader, rows: readonly string[][]): void {
     const { documents, flags } = this;
     const hasColumn = keys.includes("_field") || fields.some((i) => documents.columnOf(names[i]));
@@ -95,7 +117,7 @@ export class CsvLines implements LineFormat {
     this.#numbers = new NumberReader(flags.decimal, this.#delimiter === ";" ? "comma" : "point");
     const numeric = fields.filter((i) => isNumeric(documents.columnOf(names[i])));
     for (const cells of rows) {
-      for (const i of numeric) this.#numbers.learn(splitUnit(cells[i] ?? "")[0]);
+      for (const i of numeric) this.#numbers.learn(splitUnit(cells[i] ?? "")[0], true);
     }
   }
 
@@ -103,8 +125,12 @@ export class CsvLines implements LineFormat {
   async survey(batches: AsyncIterable<string[]>, topics: Topics): Promise<FileHeading[]> {
     let header = this.#first;
     const found = new Map<string, FileHeading>();
+    let line = 0;
+    let hasRows = false;
     for await (const lines of batches) {
-      for (const cells of lines.map((line) => this.#cells(line) ?? [])) {
+      for (const text of lines) {
+        const cells = this.#cells(text) ?? [];
+        line++;
         const next = /^\d/.test(cells[header.time[0]] ?? "")
           ? undefined
           : this.#headers.read(cells);
@@ -112,18 +138,30 @@ export class CsvLines implements LineFormat {
           header = next;
           this.#begin(next);
           for (const heading of headingsOf(next)) found.set(heading.name, heading);
-        } else if (found.size > 0 && /\d/.test(cells[header.time[0]] ?? "")) {
-          this.#surveyLine(header, cells, topics);
+        } else if (found.size > 0) {
+          const isRow = /\d/.test(cells[header.time[0]] ?? "");
+          hasRows ||= isRow || text[0] !== "#" && /[^\s",;|]/.test(text);
+          const isTaken = isRow && this.#surveyLine(header, cells, topics);
+          if (isRow || text[0] !== "#") this.#surveyNumbers(line, header, cells, isTaken);
           const name = cells[header.keys.indexOf("_field")];
-          if (name && cells[0] !== "#datatype") found.set(name, { name });
+          if (isRow && name && cells[0] !== "#datatype") found.set(name, { name });
         }
       }
     }
+    if (!hasRows) throw new ImportStopped(ONLY_A_HEADER);
     for (const times of [this.#times, ...this.#otherTimes.values()]) times.endLearning();
     this.#survey.checkUnits();
     // A footer or a few such lines are left out like other bad lines, and stop nothing.
     if (this.#abbreviated && this.#abbreviatedLead > 0) {
       this.#times.requireZoneFor(this.#abbreviated);
+    }
+    const { names, time } = this.#first;
+    this.#dates.check(time.length === 1 && this.flags.timeColumn || names[time[0]]);
+    for (const { line, header, width, name, cell } of this.#ambiguous.values()) {
+      const doubt = this.#numbers.doubt(this.#survey.withoutUnit(name, cell));
+      if (doubt && this.#isWideEnough(header, width)) {
+        throw new ImportStopped(`line ${line}: ${doubt}`);
+      }
     }
     return [...found.values()];
   }
@@ -135,17 +173,22 @@ export class CsvLines implements LineFormat {
     for (const it of headings) this.documents.reserveForTime(it, fields.map((i) => names[i]));
   }
 
-  #surveyLine(header: CsvHeader, cells: readonly string[], topics: Topics): void {
+  /** Returns true if the table takes the line's topic. */
+  #surveyLine(header: CsvHeader, cells: readonly string[], topics: Topics): boolean {
     const { names, keys, time, tags, fields } = header;
     this.#survey.line(cells.length);
     const series = tagsOf(header, cells);
-    const written = time.map((i) => cells[i]).join(" ");
+    const written = writtenTime(header, cells);
     this.#times.learn(written, series);
-    if (cells.findLastIndex(Boolean) >= names.length) return;
+    if (cells.findLastIndex(Boolean) >= names.length) return false;
     for (const i of tags) {
       if (this.topicNames.includes(keys[i])) this.#survey.fills(keys[i], names[i], cells[i]);
     }
-    const isTaken = topics.takes(topics.of(series));
+    const topic = topics.of(series);
+    const isTaken = topics.takes(topic);
+    if (isTaken && this.flags.clockColumn === undefined) {
+      this.#dates.add(topic!, written, header, cells);
+    }
     if (isTaken && isAbbreviated(written)) {
       this.#abbreviated ??= [written, cells[time.at(-1)!]];
       this.#abbreviatedLead++;
@@ -156,8 +199,39 @@ export class CsvLines implements LineFormat {
       if (column.type === "TIMESTAMP") this.#timesOf(names[i]).learn(cells[i], series);
       if (!isTaken) continue;
       this.#survey.fills(column.name, names[i], cells[i]);
-      if (isNumeric(column)) this.#survey.number(names[i], cells[i]);
     }
+    return isTaken;
+  }
+
+  #surveyNumbers(
+    line: number,
+    header: CsvHeader,
+    cells: readonly string[],
+    isTaken: boolean,
+  ): void {
+    const { names, keys, fields } = header;
+    if (cells.findLastIndex(Boolean) >= names.length) return;
+    const survey = (name: string, cell: string, mayHaveUnit: boolean) => {
+      if (!isNumeric(this.documents.columnOf(name))) return this.#numbers.learnOther(cell);
+      const [number, unit] = splitUnit(cell);
+      if (isTaken && mayHaveUnit) this.#survey.number(name, unit);
+      if (this.flags.decimal) return;
+      if (!isAmbiguous(number)) {
+        return isTaken ? this.#numbers.learn(number) : this.#numbers.learnOther(cell);
+      }
+      const kind = `${number.at(-4)}${cells.length}${unit && ` ${name}`}`;
+      if (this.#ambiguous.has(kind)) return;
+      const times = [writtenTime(header, cells), cells[header.time.at(-1)!] ?? ""];
+      if (!times.some((it) => this.#times.isTime(it))) return;
+      this.#ambiguous.set(kind, { line, header, width: cells.length, name, cell });
+    };
+    for (const i of fields) if (cells[i]) survey(names[i], cells[i], true);
+    if (!keys.includes("_field")) return;
+    survey(cells[keys.indexOf("_field")] ?? "", cells[keys.indexOf("_value")] ?? "", false);
+  }
+
+  isInRepeatedHour(at: number): boolean {
+    return this.#times.isInRepeatedHour(at);
   }
 
   read(line: string): FileReading | string | undefined {
@@ -192,17 +266,24 @@ export class CsvLines implements LineFormat {
     return (data[0] ?? []).map((cell) => cell.trim());
   }
 
+  /** Home Assistant writes the cells of attributes only for the entities that have them. */
+  #isWideEnough({ names, keys, time }: CsvHeader, width: number): boolean {
+    return width >= names.length || time.every((i) => i < width) &&
+        (keys[time[0]] === "last_changed" || this.#survey.usualWidths.has(width));
+  }
+
   #reading(header: CsvHeader, cells: readonly string[]): FileReading | string {
     const { names, keys } = header;
     const isShort = cells.length < names.length;
-    // Home Assistant writes the cells of attributes only for the entities that have them.
-    const mayBeShort = header.time.every((i) => i < cells.length) &&
-      (keys[header.time[0]] === "last_changed" || this.#survey.usualWidths.has(cells.length));
-    if (isShort && !mayBeShort || cells.findLastIndex(Boolean) >= names.length) {
+    if (!this.#isWideEnough(header, cells.length) || cells.findLastIndex(Boolean) >= names.length) {
       return `the header has ${names.length} cells, and this line has ${cells.length}`;
     }
     const tags = tagsOf(header, cells, this.remark);
-    const time = header.time.map((i) => cells[i]).join(" ");
+    const [, clock] = header.time;
+    if (this.flags.clockColumn && clock !== undefined && !/^\w/.test(cells[clock])) {
+      return `it has no time of day such as 14:00 under ${cited(names[clock])}`;
+    }
+    const time = writtenTime(header, cells);
     const at = this.#times.read(time, tags) ??
       (header.time.length > 1 ? this.#times.read(cells[header.time[1]], tags) : null);
     if (at === null) return this.#whyNoTime(header, cells, time);
@@ -237,7 +318,8 @@ export class CsvLines implements LineFormat {
       this.#times.heading = heading;
       return `it is a further header, whose time is ${cited(heading)}`;
     }
-    return this.#times.zoneFault(time) ?? this.#times.zoneFault(cells[header.time.at(-1)!]) ??
+    return timeFormFault(time) ?? this.#times.zoneFault(time) ??
+      this.#times.zoneFault(cells[header.time.at(-1)!]) ??
       `${cited(time)} is no time such as 2026-07-01T12:00:00Z`;
   }
 

@@ -1,6 +1,6 @@
 /** Says which cells of a CSV file's header give the time, the tags and the fields. */
 import { bracketsOf, type Documents, keyOf } from "./documents.ts";
-import { cited, type FileHeading, type ImportFlags, ImportStopped } from "./reading.ts";
+import { cited, type FileHeading, type ImportFlags, ImportStopped, MIDNIGHT } from "./reading.ts";
 import { tagName } from "./topics.ts";
 
 /** The usual names of the column with the time. The earliest one that a header has counts. */
@@ -24,6 +24,8 @@ export interface CsvHeader {
 export class HeaderReader {
   /** The heading of the time of day, if the file has its dates in another column. */
   #clock: string | undefined;
+  /** The two `--time-column` flags name the time of day first. */
+  #isClockFirst = false;
   readonly #timeNames: readonly string[];
 
   constructor(
@@ -80,6 +82,12 @@ export class HeaderReader {
   learnClock({ names, time: [date], fields }: CsvHeader, rows: readonly string[][]): void {
     const { documents } = this;
     const dated = rows.filter((cells) => /^\d/.test(cells[date] ?? ""));
+    if (this.flags.clockColumn !== undefined) {
+      this.#isClockFirst = 2 * dated.filter((it) =>
+            TIME_OF_DAY.test(it[date])
+          ).length > dated.length;
+      return;
+    }
     if (dated.some((cells) => cells[date].includes(":"))) return;
     // "Start [time]" fits the same column as "Start [date]", and is no value for it.
     const columnsOfTime = [undefined, documents.columnOf(names[date]), ...documents.timeColumns];
@@ -113,12 +121,15 @@ export class HeaderReader {
   #timeOf(names: readonly string[], keys: readonly string[]): number[] | undefined {
     const key = this.#timeNames.find((name) => keys.includes(name));
     if (key === undefined) return undefined;
-    const { timeColumn } = this.flags;
-    const written = names.includes(timeColumn!)
-      ? names.indexOf(timeColumn!)
-      : names.findIndex((it) => it.toLowerCase() === timeColumn?.toLowerCase());
-    const main = written >= 0 ? written : keys.indexOf(key);
+    const { timeColumn, clockColumn } = this.flags;
+    const main = positionOf(timeColumn, names) ?? keys.indexOf(key);
     const others = (key: string) => [...keys.keys()].filter((i) => i !== main && keys[i] === key);
+    if (clockColumn === MIDNIGHT) return [main];
+    if (clockColumn !== undefined) {
+      const second = positionOf(clockColumn, names.with(main, "")) ?? others(keyOf(clockColumn))[0];
+      if (second === undefined) return clockColumn === timeColumn ? [main] : undefined;
+      return this.#isClockFirst ? [second, main] : [main, second];
+    }
     const dates = key === "time" ? others("date") : [];
     if (dates.length > 0) return [partnerOf(main, dates, names) ?? dates[0], main];
     if (this.#clock === undefined) return [main];
@@ -126,6 +137,14 @@ export class HeaderReader {
     const clock = clocks.find((i) => names[i] === this.#clock) ?? clocks[0];
     return clock === undefined ? [main] : [main, clock];
   }
+}
+
+/** Ignores case only if no heading is written exactly so. */
+function positionOf(heading: string | undefined, names: readonly string[]): number | undefined {
+  const at = names.includes(heading!)
+    ? names.indexOf(heading!)
+    : names.findIndex((it) => it.toLowerCase() === heading?.toLowerCase());
+  return at < 0 ? undefined : at;
 }
 
 /** Returns "end time" for "end date", and undefined for a key that names no date. */

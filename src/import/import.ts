@@ -27,8 +27,9 @@ import { headingText, rowText } from "./preview.ts";
 import { cited, type ImportFlags, ImportStopped } from "./reading.ts";
 import type { FileHeading, FileReading, LineFormat } from "./reading.ts";
 import { type ImportedRow, Repeats } from "./repeats.ts";
-import type { ImportReport } from "./report.ts";
+import { ImportReport } from "./report.ts";
 import { reachBack } from "./rollups.ts";
+import { SameTimes } from "./same_times.ts";
 import { COMPACT_HOUR } from "./times.ts";
 import { namesIn, templatesOfLevels, Topics } from "./topics.ts";
 
@@ -45,6 +46,7 @@ export class TableImport {
   readonly #tests: readonly (ValidityTest | undefined)[];
   #format: LineFormat = LINE_PROTOCOL;
   #topics!: Topics;
+  #sameTimes!: SameTimes;
   #headings: FileHeading[] | undefined;
   #hash = "";
   #flags: ImportFlags = {};
@@ -82,12 +84,8 @@ export class TableImport {
       // Tags fill the table's levels only where --column asks for it.
       if (templates[1] === written[1]) templates.length = 1;
       if (flags.columns) this.#headings = await headingsOfPoints(file.lines());
-    } else {
-      throw new ImportStopped(
-        `it is neither line protocol nor CSV with a column ${cited(timeColumn ?? "time")}; ` +
-          "if its header has another name for the time, add --time-column NAME",
-      );
-    }
+    } else throw new ImportStopped(csv.whyNoHeader(sample));
+    this.#sameTimes = new SameTimes(this.#documents, this.#format);
     this.#topics = new Topics({ templates, filters });
     for (const [heading] of flags.columns ?? []) {
       const names = this.#headings!.map(({ name }) => name);
@@ -114,6 +112,7 @@ export class TableImport {
       }
       report.progress(`${report.stored} rows read`);
     }
+    report.sameTimes = this.#sameTimes.warnings();
   }
 
   async run(provider: Provider): Promise<void> {
@@ -150,8 +149,7 @@ export class TableImport {
       for await (const batch of file.readings(this.#format)) {
         for (const [line, read] of batch) {
           if (typeof read === "string") report.bad(line, read);
-          else if (earlier.advance(line, read)) report.earlier++;
-          else {
+          else if (this.#isNew(line, read, earlier)) {
             const row = this.#rowOf(line, read);
             if (row === undefined) continue;
             characters += row.doc.length + row.topic.length;
@@ -168,7 +166,55 @@ export class TableImport {
       await committing;
     }
     report.earlier = Math.min(report.earlier, earlier.lines);
+    report.sameTimes = this.#sameTimes.warnings();
     report.advice = earlier.advice(this.#pass);
+  }
+
+  /** Returns false if an earlier run has dealt with the line, and reports what became of it. */
+  #isNew(line: number, reading: FileReading, earlier: EarlierPasses): boolean {
+    const fault = this.#faultOf(reading);
+    const topic = earlier.advance(line, reading, fault === undefined);
+    if (topic === undefined) return true;
+    if (fault) this.report.bad(line, fault);
+    else {
+      this.report.earlier++;
+      this.#sameTimes.add(line, topic, reading);
+    }
+    return false;
+  }
+
+  #earlier(passes: readonly ImportPass[], ofOtherFiles: readonly ImportPass[]): EarlierPasses {
+    if (this.#format instanceof CsvLines) {
+      this.#format.topicNames.push(...namesIn(passes.flatMap(({ templates }) => templates)));
+    }
+    const { name } = this.table;
+    return new EarlierPasses(
+      passes,
+      ofOtherFiles,
+      this.#flags,
+      name,
+      this.#topics,
+      this.#documents,
+    );
+  }
+
+  /** Judges the earlier runs before a row is stored. Reading changes a reader, so this has its own. */
+  async #checkAhead(
+    passes: readonly ImportPass[],
+    ofOtherFiles: readonly ImportPass[],
+  ): Promise<void> {
+    const { file, table, report: { now, progress } } = this;
+    const silent = new ImportReport(table, this.#filters, now, () => {}, progress);
+    const trial = new TableImport(file, table, this.routes, silent);
+    await trial.examine(this.#flags);
+    const earlier = trial.#earlier(passes, ofOtherFiles);
+    for await (const batch of file.readings(trial.#format)) {
+      for (const [line, read] of batch) {
+        if (typeof read !== "string") earlier.advance(line, read, !this.#faultOf(read));
+      }
+      progress(`${Math.floor(file.done * 100)}% compared with the earlier import`);
+    }
+    earlier.check(Infinity);
   }
 
   async #resume(provider: Provider) {
@@ -183,20 +229,12 @@ export class TableImport {
     const isFirstImport = oldest === Infinity;
     const files = await Array.fromAsync(passesIn(provider, table.name));
     const passes = files.find(({ topic }) => topic === key)?.items ?? [];
-    if (this.#format instanceof CsvLines) {
-      this.#format.topicNames.push(...namesIn(passes.flatMap(({ templates }) => templates)));
-    }
     const repeats = new Repeats(store, table, this.#documents);
     const index = store.tables.findIndex(({ name }) => name === table.name);
     const passRow = () => notes.row(key, [...passes, this.#pass!]);
-    const earlier = new EarlierPasses(
-      passes,
-      files.flatMap(({ topic, items }) => topic === key ? [] : items),
-      this.#flags,
-      table.name,
-      this.#topics,
-      this.#documents,
-    );
+    const others = files.flatMap(({ topic, items }) => topic === key ? [] : items);
+    const earlier = this.#earlier(passes, others);
+    if (earlier.mayHaveGaps) await this.#checkAhead(passes, others);
     return {
       earlier,
       commit: async (read: readonly ImportedRow[], line: number, checksum: number) => {
@@ -236,23 +274,27 @@ export class TableImport {
     };
   }
 
+  /** Returns why a reading cannot be stored under any topic. */
+  #faultOf({ at, fields }: FileReading): string | undefined {
+    if (fields.size === 0) return "it has no value";
+    if (at < FIRST_VALID_TIME) return "its time lies before 1975";
+    if (at <= this.report.now + MOST_AHEAD_MS) return undefined;
+    const hint = COMPACT_HOUR.test(`${at / 1000}`) ? "; for YYYYMMDDHH, add --date-order ymd" : "";
+    return `its time lies in the future${hint}`;
+  }
+
   /** Returns undefined if the line is left out, and reports why. */
   #rowOf(line: number, reading: FileReading): ImportedRow | undefined {
     const { report } = this;
     const { at, tags, fields } = reading;
     const topic = this.#topics.of(tags);
     const fault = topic && topicFault(topic);
+    const unfit = this.#faultOf(reading);
     if (topic === undefined) report.withoutTopic(line, reading);
     else if (fault) report.bad(line, `${cited(topic)} is no topic: ${fault}`);
     else if (!this.#topics.takes(topic)) report.otherTopic(line, topic);
-    else if (fields.size === 0) report.bad(line, "it has no value");
-    else if (at < FIRST_VALID_TIME) report.bad(line, "its time lies before 1975");
-    else if (at > report.now + MOST_AHEAD_MS) {
-      const hint = COMPACT_HOUR.test(`${at / 1000}`)
-        ? "; for YYYYMMDDHH, add --date-order ymd"
-        : "";
-      report.bad(line, `its time lies in the future${hint}`);
-    } else {
+    else if (unfit) report.bad(line, unfit);
+    else {
       const doc = this.#documents.of(reading);
       const invalid = this.#tests[this.#filters.findIndex((filter) => matches(filter, topic))]
         ?.invalidated(doc);
@@ -265,7 +307,7 @@ export class TableImport {
           this.#documents.testedPathOf(tag) !== undefined;
         if (!isUsed && !this.#documents.columnOfTag(tag)) report.unusedTag(tag);
       }
-      report.row(line, `${at} ${topic} ${this.#documents.seriesOf(reading)}`);
+      this.#sameTimes.add(line, topic, reading);
       return { topic, at, doc: invalid ?? doc, fields };
     }
   }

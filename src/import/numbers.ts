@@ -29,9 +29,26 @@ export function splitUnit(cell: string): [number: string, unit: string | undefin
   return [number, unit];
 }
 
+export function isAmbiguous(written: string): boolean {
+  return AMBIGUOUS.test(written.replace("−", "-"));
+}
+
+/** Returns the decimal mark of a number that can be read in one way only. */
+function provenMark(written: string): DecimalMark | undefined {
+  if (!/[.,]/.test(written)) return undefined;
+  const text = written.replace("−", "-");
+  const point = FORMS.point.test(text);
+  if (point === FORMS.comma.test(text) || !/\d/.test(text)) return undefined;
+  return point ? "point" : "comma";
+}
+
 export class NumberReader {
-  /** The marks of the file's numbers that can be read in one way only. */
+  /** The marks that the numbers of the table's columns prove, in the whole file. */
   readonly #seen = new Set<DecimalMark>();
+  /** Those of them that the first lines prove. */
+  readonly #seenEarly = new Set<DecimalMark>();
+  /** The first other cell that speaks against the usual mark. */
+  #objection: string | undefined;
 
   /** @param usual the mark that goes with the file's delimiter */
   constructor(
@@ -39,11 +56,41 @@ export class NumberReader {
     private readonly usual: DecimalMark,
   ) {}
 
-  learn(written: string): void {
-    const text = written.replace("−", "-");
-    const point = FORMS.point.test(text);
-    const comma = FORMS.comma.test(text);
-    if (point !== comma && /\d/.test(text)) this.#seen.add(point ? "point" : "comma");
+  /** Takes a number for a numeric column of the table. */
+  learn(written: string, isEarly = false): void {
+    const mark = provenMark(written);
+    if (mark === undefined) return;
+    this.#seen.add(mark);
+    if (isEarly) this.#seenEarly.add(mark);
+  }
+
+  /** Takes any other cell. It may be an address or a version, so it can only stop the import. */
+  learnOther(cell: string): void {
+    if (this.#seen.size > 0 || this.#objection !== undefined || !/[.,]/.test(cell)) return;
+    if (FORMS[this.usual].test(cell)) return;
+    if ((provenMark(splitUnit(cell)[0]) ?? this.usual) !== this.usual) this.#objection = cell;
+  }
+
+  /** Returns why a column cannot take this number without `--decimal`, or undefined if it can. */
+  doubt(text: string): string | undefined {
+    if (!isAmbiguous(text)) return undefined;
+    const isDecimal = this.#isDecimal(text.includes(",") ? "comma" : "point", this.#seen);
+    if (isDecimal && (this.#seen.size > 0 || this.#objection === undefined)) return undefined;
+    const reason = isDecimal ? `, since the file also has ${cited(this.#objection!)}` : "";
+    return `${cited(text)} may have decimals or thousands${reason}; ` +
+      "add --decimal comma or --decimal point";
+  }
+
+  #isDecimal(mark: DecimalMark, seen: ReadonlySet<DecimalMark>): boolean {
+    return seen.size === 0 ? mark === this.usual : seen.size === 1 && seen.has(mark);
+  }
+
+  /**
+   * A field without a column cannot stop the import, so one stray cell far down must not change its
+   * type in every row. The first lines decide, unless all proof in the file is against them.
+   */
+  #staysText(mark: DecimalMark): boolean {
+    return !this.#isDecimal(mark, this.#seenEarly) || this.#seen.size > 0 && !this.#seen.has(mark);
   }
 
   /**
@@ -60,15 +107,9 @@ export class NumberReader {
       mark = isPoint ? "point" : "comma";
     } else if (mark === undefined) {
       mark = text.includes(",") ? "comma" : "point";
-      const isDecimal = this.#seen.size === 0
-        ? mark === this.usual
-        : this.#seen.size === 1 && this.#seen.has(mark);
-      if (!isDecimal && !needed) return undefined;
-      if (!isDecimal) {
-        throw new ImportStopped(
-          `${cited(text)} may have decimals or thousands; add --decimal comma or --decimal point`,
-        );
-      }
+      if (!needed && this.#staysText(mark)) return undefined;
+      const doubt = needed && this.doubt(text);
+      if (doubt) throw new ImportStopped(doubt);
     }
     if (!FORMS[mark].test(text)) return undefined;
     const grouping = mark === "point" ? /[,\s'’]/g : /[.\s'’]/g;

@@ -2,34 +2,38 @@
 import type { ImportPass } from "../ingest/maintenance/imported.ts";
 import { IMPORTED_ID } from "../storage/ingest.ts";
 import type { Documents } from "./documents.ts";
-import { cited, type FileReading, type ImportFlags, ImportStopped } from "./reading.ts";
-import { Topics } from "./topics.ts";
+import { cited, type FileReading, type ImportFlags, ImportStopped, shellWord } from "./reading.ts";
+import { type TopicChoice, Topics } from "./topics.ts";
 
 export class EarlierPasses {
   /** The flags of this run, but for `--topic`, which may differ. */
   readonly flags: string;
   /** Covers the readings so far. Other flags do no harm if they lead to the same readings. */
   checksum = 0;
-  readonly #rules: { pass: ImportPass; topics: Topics }[];
+  /** `storable` counts the lines of a pass that this run would store. */
+  readonly #rules: { pass: ImportPass; topics: Topics; storable: number }[];
+  readonly #lastLine: number;
   readonly #unchecked: Set<ImportPass>;
   #otherTopic: string | undefined;
 
   constructor(
     private readonly all: readonly ImportPass[],
     private readonly ofOtherFiles: readonly ImportPass[],
-    { timeColumn, timeZone, dateOrder, decimal, columns = [] }: ImportFlags,
+    { timeColumn, clockColumn, timeZone, dateOrder, decimal, columns = [] }: ImportFlags,
     private readonly table: string,
     private readonly topics: Topics,
     private readonly documents: Documents,
   ) {
     this.flags = [
       timeColumn && `--time-column '${timeColumn}'`,
+      clockColumn && `--time-column ${shellWord(clockColumn)}`,
       timeZone && `--time-zone ${timeZone}`,
       dateOrder && `--date-order ${dateOrder}`,
       decimal && `--decimal ${decimal}`,
       ...columns.map(([heading, name]) => `--column '${name}=${heading}'`),
     ].filter(Boolean).join(" ");
-    this.#rules = all.map((pass) => ({ pass, topics: new Topics(pass) }));
+    this.#rules = all.map((pass) => ({ pass, topics: new Topics(pass), storable: 0 }));
+    this.#lastLine = Math.max(0, ...all.map(({ line }) => line));
     this.#unchecked = new Set(all.filter(({ read }) => read && read.flags !== this.flags));
   }
 
@@ -38,17 +42,32 @@ export class EarlierPasses {
     return this.all.reduce((sum, { read }) => sum + (read?.lines ?? Infinity), 0);
   }
 
-  /** Must be given every reading in order. Returns true if an earlier run has dealt with it. */
-  advance(line: number, { at, tags, fields, isShort }: FileReading): boolean {
+  /** True if this run may add lines between theirs, which is before `check` can judge them. */
+  get mayHaveGaps(): boolean {
+    const ruleOf = ({ templates, filters }: TopicChoice) => JSON.stringify([templates, filters]);
+    return this.all.some((pass) => pass.read && ruleOf(pass) !== ruleOf(this.topics.rule));
+  }
+
+  /**
+   * Must be given every reading in order. Returns its topic if an earlier run has dealt with it.
+   * @param isStorable false if its time or its lack of values keeps it out of the table
+   */
+  advance(
+    line: number,
+    { at, tags, fields, isShort }: FileReading,
+    isStorable: boolean,
+  ): string | undefined {
     this.#add(line, "", `${at}`);
     for (const [tag, text] of tags) this.#add(line, this.documents.columnOfTag(tag)?.name, text);
     for (const [name, json] of fields) this.#add(line, this.documents.columnOf(name)?.name, json);
-    this.check(line);
-    const topic = this.#rules.find(({ pass, topics }) =>
+    const rule = this.#rules.find(({ pass, topics }) =>
       line <= pass.line && (pass.read || !isShort) && topics.takes(topics.of(tags))
-    )?.topics.of(tags);
+    );
+    if (rule && isStorable) rule.storable++;
+    this.check(line);
+    const topic = rule?.topics.of(tags);
     if (topic && topic !== (this.topics.of(tags) ?? topic)) this.#otherTopic ??= topic;
-    return topic !== undefined;
+    return topic;
   }
 
   /** Ignores order and quotes, since `--topic` turns a field into a tag. The hash is FNV-1a. */
@@ -59,7 +78,7 @@ export class EarlierPasses {
     this.checksum = (this.checksum + hash) | 0;
   }
 
-  /** @throws ImportStopped if a run that ended by `line` has read the file otherwise */
+  /** @throws ImportStopped if a run that ended by `line` has read the file otherwise, or less of it */
   check(line: number): void {
     for (const pass of this.#unchecked) {
       if (line < pass.line) continue;
@@ -73,6 +92,19 @@ export class EarlierPasses {
           "To store its lines a second time, add an empty line to it",
       );
     }
+    if (line < this.#lastLine) return;
+    // A note has only the number of stored lines, so the missing ones cannot simply be added.
+    let missing = 0;
+    for (const { pass, storable } of this.#rules) {
+      missing += storable - (pass.read?.lines ?? storable);
+    }
+    if (missing <= 0) return;
+    throw new ImportStopped(
+      `an earlier import left out ${missing} of its first ${this.#lastLine} lines, which can be ` +
+        "stored now and are still missing. Unless you have imported them from another file, " +
+        "take this one back, and then import it again. " +
+        `To take the file back, ${this.#undo(this.all)}`,
+    );
   }
 
   /** Returns the sentences that end the summary. */
@@ -81,7 +113,8 @@ export class EarlierPasses {
     return [
       this.#otherTopic && `The earlier rows keep other topics, such as ${cited(this.#otherTopic)}.`,
       this.lines === Infinity &&
-      "The earlier import did not note its flags. With others, it has stored other or fewer rows.",
+      "The earlier import did not note its flags. With others, it has stored other or fewer rows. " +
+        "Lines that it could not read are still missing.",
       passes.some(({ ids }) => !ids || ids[0] <= ids[1]) &&
       `To take the file back, ${this.#undo(passes)}`,
     ].filter((text) => typeof text === "string");

@@ -6,10 +6,15 @@ export type DateOrder = typeof DATE_ORDERS[number];
 /** Counts something that the summary must tell. The first example of each kind is shown. */
 export type ImportRemark = (what: string, example: string) => void;
 
+/** As the second `--time-column`, this says that no column has the time of day. */
+export const MIDNIGHT = "midnight";
+
 /** The flags that say how to read a file. */
 export interface ImportFlags {
   readonly topic?: string;
   readonly timeColumn?: string;
+  /** The second `--time-column`: the heading of the time of day, or `MIDNIGHT`. */
+  readonly clockColumn?: string;
   readonly timeZone?: string;
   readonly dateOrder?: DateOrder;
   readonly decimal?: "comma" | "point";
@@ -45,10 +50,17 @@ export interface LineFormat {
    * @throws ImportStopped
    */
   read(line: string): FileReading | string | undefined;
+  /** Returns true if the file's clock shows the time of this moment twice in autumn. */
+  isInRepeatedHour?(at: number): boolean;
 }
 
 /** The import cannot go on until the user has done what the message says. */
 export class ImportStopped extends Error {}
+
+/** Quotes the value of a flag, so that it can be typed as it stands. */
+export function shellWord(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`;
+}
 
 /** Quotes a text from the file for a message. */
 export function cited(text: string): string {

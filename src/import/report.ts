@@ -1,5 +1,4 @@
 /** Counts what becomes of a file's lines, and tells the user. */
-import { crc32 } from "node:zlib";
 import type { IngestTableConfiguration } from "../config/configuration.ts";
 import { writeDuration } from "../config/values/units.ts";
 import { cited, type FileReading, type ImportRemark } from "./reading.ts";
@@ -7,9 +6,6 @@ import type { ImportedRow } from "./repeats.ts";
 
 const MOST_BAD_LINES = 100;
 const MOST_NAMES = 20;
-
-/** Each row is compared with this many of the first. A warning takes a tenth as many matches. */
-const COMPARED_ROWS = 10_000;
 
 /** The lines of one kind: how many there are, and what the first one is. */
 interface LineCount {
@@ -21,6 +17,8 @@ export class ImportReport {
   stored = 0;
   /** The lines that an earlier import of the file has stored. */
   earlier = 0;
+  /** The warnings about rows that share their topic and time. */
+  sameTimes: readonly string[] = [];
   advice: readonly string[] = [];
   #repeats = 0;
   #bad = 0;
@@ -29,8 +27,6 @@ export class ImportReport {
   #newest = -Infinity;
   readonly #withoutTopic: LineCount = { count: 0 };
   readonly #otherTopic: LineCount = { count: 0 };
-  readonly #sameTime: LineCount = { count: 0 };
-  readonly #firstRows = new Set<number>();
   readonly #remarks = new Map<string, LineCount>();
   readonly #unusedTags = new Set<string>();
   readonly #withoutColumn = new Set<string>();
@@ -62,14 +58,6 @@ export class ImportReport {
   otherTopic(line: number, topic: string): void {
     this.#otherTopic.count++;
     this.#otherTopic.first ??= `${cited(topic)} in line ${line}`;
-  }
-
-  row(line: number, timeAndSeries: string): void {
-    const hash = crc32(timeAndSeries);
-    if (this.#firstRows.has(hash)) {
-      this.#sameTime.count++;
-      this.#sameTime.first ??= `line ${line}`;
-    } else if (this.#firstRows.size < COMPARED_ROWS) this.#firstRows.add(hash);
   }
 
   misfit(line: number, field: string, json: string): void {
@@ -122,12 +110,6 @@ export class ImportReport {
         `Lines whose topic does not match ${this.filters.join(" or ")}, left out`,
         `, such as ${this.#otherTopic.first}. To take them, add a route or --topic`,
       ],
-      [
-        this.#sameTime.count * 10 >= this.#firstRows.size ? this.#sameTime.count : 0,
-        "Rows with the topic, device and time of an earlier one",
-        ` or more, such as ${this.#sameTime.first}. If a column has the hour, write it as 14:00 ` +
-        "after the date. If one names the series, use it as in --topic 'home/{NAME}'",
-      ],
     ];
     const tags = [...this.#unusedTags].join(", ");
     // A repeat must not claim that the stored rows were read as this run reads them.
@@ -137,6 +119,7 @@ export class ImportReport {
     return [
       `${verb} ${stored} ${stored === 1 ? "row" : "rows"} into ${name}${span}.`,
       ...counts.flatMap(([count, what, more = ""]) => count ? `${what}: ${count}${more}.` : []),
+      ...this.sameTimes,
       ...remarks.map(([what, it]) => `${what}: ${it.count}, such as ${it.first}.`),
       ...tags ? [`Tags in neither the topic nor a column, not stored: ${tags}.`] : [],
       ...others ? [`Fields without a column, kept in doc: ${others}.`] : [],

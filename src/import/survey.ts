@@ -1,7 +1,7 @@
 /** Learns from all lines of a CSV file what a single line does not show. */
 import { bracketsOf } from "./documents.ts";
 import { splitUnit } from "./numbers.ts";
-import { cited, type ImportRemark, ImportStopped } from "./reading.ts";
+import { cited, type ImportRemark, ImportStopped, shellWord } from "./reading.ts";
 
 /** A number of cells is usual if it recurs within this many lines. A lone short line may be torn. */
 const NEARBY_LINES = 10;
@@ -41,8 +41,7 @@ export class CellSurvey {
     this.remark(`Changes between headings that share ${column}`, example);
   }
 
-  number(heading: string, cell: string): void {
-    const [, unit] = splitUnit(cell);
+  number(heading: string, unit: string | undefined): void {
     const units = this.#units.get(heading) ?? new Set();
     if (unit === "" || unit && units.size < MOST_UNITS) this.#units.set(heading, units.add(unit));
   }
@@ -70,6 +69,6 @@ export class CellSurvey {
 function conflict(column: string, first: string, second: string): ImportStopped {
   return new ImportStopped(
     `${cited(first)} and ${cited(second)} would both fill ${column}; ` +
-      `choose one, as in --column '${column}=${first}'`,
+      `choose one, as in --column ${shellWord(`${column}=${first}`)}`,
   );
 }

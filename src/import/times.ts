@@ -20,6 +20,12 @@ const COMPACT = /^(20\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?$/;
 /** 2020010100 is also a Unix time of 2034, so it needs `--date-order ymd`. */
 export const COMPACT_HOUR = /^(19\d\d|20\d\d)(0\d|1[0-2])([0-3]\d)([0-2]\d)$/;
 
+/** The hour of `24:00`, also as a column's format or a compact time writes it. */
+const END_OF_DAY =
+  /(?<=^(?=24:)|[T\s_]|,(?=24:)|^20\d{6}(?=\d+$))24(?=[:.]?00([:.]?00([.,]0+)?)?(?![\d:.,]| ?[AP]M\b))/i;
+
+const HOUR_MS = 3_600_000;
+
 /** Reads a Unix time in any unit. Nanoseconds are cut and not rounded, so they stay in their day. */
 export function timeOfDigits(digits: string): number | null {
   return timeOfNumber(Number(/^\d{19}$/.test(digits) ? digits.slice(0, -6) : digits), undefined);
@@ -81,10 +87,8 @@ export class TimeReader {
       // A later line may show the order of the dates. If none does, the next pass stops here.
       if (!(error instanceof ImportStopped)) throw error;
     }
-    if (this.flags.dateOrder || /^\d{4}/.test(text) || this.#formatted(text, "UTC") !== null) {
-      return;
-    }
-    if (split && this.#formatted(split[0], "UTC") !== null) return;
+    if (this.flags.dateOrder || /^\d{4}/.test(text)) return;
+    if (this.#fitsFormat(text) || split && this.#fitsFormat(split[0])) return;
     const { date, clock } = partsOf(text) ?? {};
     if (date === undefined || /^\D/.test(text)) return;
     const isNew = date[0] !== this.#date?.[0];
@@ -110,7 +114,7 @@ export class TimeReader {
     if (this.#interval !== undefined) {
       throw new ImportStopped(
         `its times are intervals, such as ${cited(this.#interval)}; ` +
-          "keep only their starts or their ends",
+          `keep only their starts or their ends, as in ${cited(this.#interval.slice(0, -6))}`,
       );
     }
     this.#isLearning = false;
@@ -182,13 +186,56 @@ export class TimeReader {
     return `${start}, which ${this.#zone.name} does not use; give --time-zone a zone that does`;
   }
 
+  /** Returns true if `text` is a time, even if it still needs a zone or an order for its date. */
+  isTime(text: string): boolean {
+    try {
+      return this.#read(splitAbbreviation(text)?.[0] ?? text, () => 0) !== null;
+    } catch (error) {
+      if (error instanceof ImportStopped) return true;
+      throw error;
+    }
+  }
+
+  /** The hour's end counts too, since a meter that stamps the ends of intervals writes it twice. */
+  isInRepeatedHour(at: number): boolean {
+    const zone = this.#zone;
+    return zone !== undefined &&
+      zone.offsetAt(at - HOUR_MS - 1).ms > zone.offsetAt(at + HOUR_MS).ms;
+  }
+
   #looksLikeTime(text: string): boolean {
-    return partsOf(text) !== undefined || COMPACT.test(text) ||
-      this.#formatted(text, "UTC") !== null;
+    return partsOf(text) !== undefined || COMPACT.test(text) || this.#fitsFormat(text);
+  }
+
+  #fitsFormat(text: string): boolean {
+    return this.column.format !== undefined &&
+      this.#formatted(this.#startOfDay(text) ?? text, "UTC") !== null;
+  }
+
+  /** Returns the text with `00:00` in place of `24:00`, or undefined if it has another time. */
+  #startOfDay(text: string): string | undefined {
+    if (!text.includes("24")) return undefined;
+    if (this.column.unit !== undefined && /^[\d.,]+$/.test(text)) return undefined;
+    if (this.flags.dateOrder === "ymd" && COMPACT_HOUR.exec(text)?.[4] === "24") {
+      return `${text.slice(0, -2)}00`;
+    }
+    return END_OF_DAY.test(text) ? text.replace(END_OF_DAY, "00") : undefined;
   }
 
   /** @param place gives the moment of a local time */
   #read(text: string, place: (local: number) => number | null): number | null {
+    const start = this.#startOfDay(text);
+    if (start === undefined) return this.#parse(text, place);
+    // The day is added to the local time, since it may have 23 or 25 hours.
+    let isLocal = false;
+    const at = this.#parse(start, (local) => {
+      isLocal = true;
+      return place(local + DAY_MS);
+    });
+    return at === null || isLocal ? at : at + DAY_MS;
+  }
+
+  #parse(text: string, place: (local: number) => number | null): number | null {
     const { unit } = this.column;
     const zoned = this.#formatted(text, undefined);
     if (zoned !== null) return zoned;
@@ -295,7 +342,8 @@ export class TimeReader {
 
 /** Splits a time into its date as written, and the rest as ISO 8601 writes it. */
 function partsOf(written: string): { date: RegExpExecArray; clock: string } | undefined {
-  const text = written.toUpperCase().replace(/\s+/g, " ");
+  const text = written.toUpperCase().replace(/\s+/g, " ")
+    .replace(/^(20\d\d)(\d\d)(\d\d)(?= \d\d?:)/, "$1-$2-$3");
   const date = DATE.exec(text);
   const clock = date && CLOCK.exec(text.slice(date[0].length));
   if (!clock) return undefined;

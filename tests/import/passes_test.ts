@@ -21,8 +21,8 @@ const NOON = Date.UTC(2025, 6, 1, 12);
 const HEADER = "entity_id,state,last_changed,mode\n";
 const csvOf = (lines: number, at = NOON) => HEADER + `a,1,${at},x\n`.repeat(lines);
 
-async function openSite() {
-  const ingest = accepted(load(`${LEAST}ingest: {routes: [${ROUTE}]}`)).ingest!;
+async function openSite(route = ROUTE) {
+  const ingest = accepted(load(`${LEAST}ingest: {routes: [${route}]}`)).ingest!;
   const [table] = ingest.tables;
   const house = await openProvider({ ingest: [table] });
   const { provider } = house;
@@ -37,8 +37,8 @@ async function openSite() {
     table,
     fileOf,
     counts: () => house.rows("SELECT state_count AS n FROM days").map(({ n }) => n),
-    async imports(text: string, flags: object = { topic: TOPIC }) {
-      const report = new ImportReport(table, ["ha/+"], Date.now(), () => {}, () => {});
+    async imports(text: string, flags: object = { topic: TOPIC }, now = Date.now()) {
+      const report = new ImportReport(table, ["ha/+"], now, () => {}, () => {});
       const work = new TableImport(fileOf(text), table, ingest.routes, report);
       await work.examine(flags);
       await work.run(provider);
@@ -147,3 +147,63 @@ for (const ids of ["1-5", "6-10"]) {
     assert.equal(site.rows("SELECT 1 FROM t").length, 5);
   });
 }
+
+/** A run at `NOON` leaves this time out, as an older version does with one that it cannot read. */
+const AHEAD = NOON + 30 * 24 * 3_600_000;
+
+for (const isInterrupted of [false, true]) {
+  Deno.test(`N45 a repeat stops for lines that were left out, interrupted: ${isInterrupted}`, async () => {
+    await using site = await openSite();
+    const text = csvOf(1_001).replace("\n", `\na,1,${AHEAD},x\na,,${NOON},\n`);
+    const makeRoom = site.fullAt(isInterrupted ? 1_000 : Infinity);
+    const first = site.imports(text, undefined, NOON);
+    await (isInterrupted ? assert.rejects(first, /full/) : first);
+    makeRoom();
+    const { message } = await site.imports(text).catch((error) => error);
+    assert.match(message, /left out 1 of its first \d+ lines.*still missing/);
+    assert.equal(site.rows("SELECT 1 FROM t").length, isInterrupted ? 1_000 : 1_001);
+    await site.undo(message);
+    assert.match(await site.imports(text), /Imported 1002 rows/);
+    assert.match(await site.imports(text), /Imported 0 rows[^]*Bad lines, left out: 1\./);
+  });
+}
+
+Deno.test("N45 a file whose rows were all duplicates can be taken back too", async () => {
+  await using site = await openSite(ROUTE.replace("table: t,", "table: t, unique: [state],"));
+  const text = csvOf(1).replace("\n", `\na,2,${AHEAD},x\n`);
+  await site.imports(csvOf(1));
+  await site.imports(text, undefined, NOON);
+  await site.undo((await site.imports(text).catch((error) => error)).message);
+  assert.match(await site.imports(text), /Imported 1 row /);
+  assert.equal(site.rows("SELECT 1 FROM t").length, 2);
+});
+
+Deno.test("N45 another --topic stores nothing before it stops for missing lines", async () => {
+  await using site = await openSite();
+  const text = `time,state,entity_id,topic\n${`${NOON},2,b,\n`.repeat(1_001)}` +
+    `${AHEAD},1,a,ha/a\n${NOON},1,a,ha/a\n`;
+  await site.imports(text, {}, NOON);
+  await assert.rejects(site.imports(text), /left out 1 of/);
+  assert.equal(site.rows("SELECT 1 FROM t").length, 1);
+});
+
+Deno.test("N44 an ambiguous number in the last line stops the import before its first row", async () => {
+  await using site = await openSite();
+  await assert.rejects(
+    site.imports(`${csvOf(4_000)}a,"1,230",${NOON},x\n`),
+    /line 4002: .*--decimal/,
+  );
+  assert.deepEqual(site.rows("SELECT 1 FROM t"), []);
+});
+
+Deno.test("a resumed import names a line that repeats a row of its first run", async () => {
+  await using site = await openSite();
+  const rows = Array.from({ length: 1_001 }, (_, n) => `a,1,${NOON + n % 1_000},x\n`);
+  const makeRoom = site.fullAt(1_000);
+  await assert.rejects(site.imports(HEADER + rows.join("")), /full/);
+  makeRoom();
+  assert.match(
+    await site.imports(HEADER + rows.join("")),
+    /earlier one: 1 or more, such as line 1002/,
+  );
+});
