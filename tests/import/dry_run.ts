@@ -11,7 +11,13 @@ export const NOON = "2025-07-01T12:00:00Z";
 export const HALL = ["--topic=home/hall", "--time-zone=UTC"];
 export const BERLIN = ["--topic=home/hall", "--time-zone=Europe/Berlin"];
 
-export async function read(lines: string[], flags = HALL, columns = "temp: REAL", keys = "") {
+export async function read(
+  lines: string[],
+  flags = HALL,
+  columns = "temp: REAL",
+  keys = "",
+  version = { ImportFile, ImportReport, TableImport },
+) {
   const route = `{filter: home/+, table: t, levels: {room: 2}, columns: {${columns}}, ${keys}}`;
   const { tables: [table], routes } = accepted(load(`${LEAST}ingest: {routes: [${route}]}`))
     .ingest!;
@@ -19,7 +25,7 @@ export async function read(lines: string[], flags = HALL, columns = "temp: REAL"
   assert.ok("flags" in command, JSON.stringify(command));
   const said: string[] = [];
   const rows: ImportedRow[] = [];
-  const report = new class extends ImportReport {
+  const report = new class extends version.ImportReport {
     override committed(fresh: readonly ImportedRow[], repeats: number) {
       rows.push(...fresh);
       super.committed(fresh, repeats);
@@ -28,7 +34,7 @@ export async function read(lines: string[], flags = HALL, columns = "temp: REAL"
   const path = Deno.makeTempFileSync();
   try {
     Deno.writeTextFileSync(path, `${lines.join("\n")}\n`);
-    const work = new TableImport(new ImportFile(path), table, routes, report);
+    const work = new version.TableImport(new version.ImportFile(path), table, routes, report);
     await work.examine(command.flags);
     await work.dryRun((text) => said.push(text));
   } finally {
