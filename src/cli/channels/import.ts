@@ -6,6 +6,7 @@ import { ImportStopped } from "../../import/reading.ts";
 import { RecordAdmission } from "../../import/records/admission.ts";
 import { ImportBatches } from "../../import/records/batches.ts";
 import { RecordFile } from "../../import/records/file.ts";
+import { findKnownLines } from "../../import/records/known_lines.ts";
 import { placeRecipients } from "../../import/records/positions.ts";
 import { ImportRecipients } from "../../import/records/recipients.ts";
 import type { EarlierRecords } from "../../import/records/retention.ts";
@@ -102,14 +103,16 @@ class ChannelImport {
       const readers = earlier.data === undefined ? [] : await readersOf(earlier.data, earlier);
       const groups = readers.flatMap(({ kind, name }) => kind === "group" ? name : []);
       const recipients = new ImportRecipients(configuration, channel, subscriptions, groups);
-      const batches = new ImportBatches(this.file, channel, inspectedTarget(data, earlier), false);
+      const target = inspectedTarget(data, earlier);
+      const known = await findKnownLines(this.file, channel, target, this.#showing("compared"));
+      const batches = new ImportBatches(this.file, channel, target, known, false);
       for await (const { messages } of batches.all(this.#showing("tried"))) {
         summary.add(messages);
         recipients.add(messages);
       }
       demandRoom(channel, earlier.bytes, summary.bytes);
       return [
-        ...summary.outcome("Would import", batches.counts),
+        ...summary.outcome("Would import", batches),
         ...summary.records === 0 ? [] : recipients.sentences(),
         ...await summary.consequences(earlier),
       ];
@@ -129,7 +132,7 @@ class ChannelImport {
         this.progress("saving");
       },
     );
-    const outcome = summary.outcome("Imported", stored.counts);
+    const outcome = summary.outcome("Imported", stored.batches);
     try {
       const after = (data?: ChannelData) => summary.consequences({ ...stored.earlier, data });
       return [...outcome, ...await this.#inspecting(channel.storage, after)];
@@ -149,10 +152,11 @@ class ChannelImport {
     const next = store.next();
     const bytes = store.kind === "latest" ? 0 : store.bytes();
     const target = openTarget(provider, channel);
+    const known = await findKnownLines(file, channel, target, this.#showing("compared"));
     if (bytes + file.bytes > maxBytesOf(channel)) {
       // The file fits after all if enough of it is stored already.
       let added = 0;
-      const tried = new ImportBatches(file, channel, target, false);
+      const tried = new ImportBatches(file, channel, target, known, false);
       for await (const { messages } of tried.all(this.#showing("measured"))) {
         for (const message of messages) added += recordSize(message);
       }
@@ -161,7 +165,7 @@ class ChannelImport {
     // A kill after a drop can leave a memory provider's notes of an earlier channel of this name.
     if (next === FIRST_OFFSET) await forgetChannelNotes(provider, channel.name);
     await removeUnsavedNotes(provider, channel.name, next);
-    const batches = new ImportBatches(file, channel, target, true);
+    const batches = new ImportBatches(file, channel, target, known, true);
     for await (const batch of batches.all(this.#showing("imported"))) {
       await placeRecipients(provider, channel, recipients.add(batch.messages), next);
       await storeBatch(provider, channel, batch);
@@ -169,7 +173,7 @@ class ChannelImport {
     }
     await provider.flush?.();
     const earlier = { name: channel.name, kind: channel.type, floor, next, bytes };
-    return { counts: batches.counts, earlier };
+    return { batches, earlier };
   }
 
   #subscriptions(): Promise<[clientId: string, filter: string][]> {

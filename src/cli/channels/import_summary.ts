@@ -45,15 +45,14 @@ export class ImportSummary {
     }
   }
 
-  outcome(verb: string, { repeated, outdated }: ImportBatches["counts"]): string[] {
+  outcome(verb: string, { counts: { repeated, outdated }, known }: ImportBatches): string[] {
     const records = (count: number) => counted(count, "record", "records");
     const range = this.#times &&
       `: ${this.bytes} bytes, from ${this.#times.map(moment).join(" to ")}`;
     const sentences = [`${verb} ${records(this.records)} into ${this.channel.name}${range ?? ""}.`];
     if (repeated > 0) {
-      sentences.push(
-        `Skipped ${records(repeated)} that an earlier import of this file has stored.`,
-      );
+      const earlier = known.isSameFile ? "an earlier import of this file" : "an earlier import";
+      sentences.push(`Skipped ${records(repeated)} that ${earlier} has stored.`);
     }
     if (outdated > 0) {
       sentences.push(`Skipped ${records(outdated)}, because the same or a newer value stays.`);

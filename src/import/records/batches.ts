@@ -4,9 +4,10 @@ import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { randomIds } from "../../platform/ids.ts";
 import { systemClock as clock, toMilliseconds } from "../../platform/time/clock.ts";
 import { type Message, type Offset, recordSize } from "../../storage/record.ts";
+import { ImportStopped } from "../reading.ts";
 import type { RecordFile } from "./file.ts";
-import { ImportLedger, type LinesNote } from "./ledger.ts";
-import { identityOf } from "./line.ts";
+import type { KnownLines } from "./known_lines.ts";
+import { ImportLedger, LineHashes, type LinesNote } from "./ledger.ts";
 import type { ImportTarget } from "./target.ts";
 
 const BATCH_LINES = 1_000;
@@ -33,7 +34,7 @@ interface ComparedValue {
 export class ImportBatches {
   /** The lines that were read, that an earlier import has stored, and whose values are not newer. */
   readonly counts = { read: 0, repeated: 0, outdated: 0 };
-  readonly #ledger: ImportLedger;
+  readonly #ledger = new ImportLedger();
   readonly #ids = randomIds();
   /** The values of the batches that the target does not show. */
   readonly #unstored = new Map<string, ComparedValue>();
@@ -44,24 +45,27 @@ export class ImportBatches {
     private readonly file: RecordFile,
     private readonly channel: ChannelConfiguration,
     private readonly target: ImportTarget,
+    readonly known: KnownLines,
     private readonly isStored: boolean,
   ) {
-    this.#ledger = new ImportLedger(channel.name, target, file.wholeHash);
     this.#next = target.next;
   }
 
   async *all(progress: (read: number) => void): AsyncGenerator<ImportBatch> {
+    const { flags, fileHash } = this.known;
+    const hashes = new LineHashes(this.channel.name, this.file.wholeHash);
     let messages: Message[] = [];
     let bytes = 0;
     for await (const piece of this.file.pieces()) {
       for (const line of piece) {
         const { message } = line;
         this.counts.read++;
-        const isKnown = this.#ledger.advance(identityOf(line));
-        if (typeof isKnown === "boolean" ? isKnown : await isKnown) {
+        hashes.advance(line);
+        if (flags[hashes.index]) {
           this.counts.repeated++;
           continue;
         }
+        this.#ledger.add(hashes);
         messages.push(this.#completed(message));
         bytes += recordSize(message);
         if (messages.length < BATCH_LINES && bytes < BATCH_BYTES) continue;
@@ -70,6 +74,9 @@ export class ImportBatches {
         bytes = 0;
       }
       progress(this.counts.read);
+    }
+    if (fileHash !== undefined && fileHash !== hashes.ofFile()) {
+      throw new ImportStopped("it has changed during the import");
     }
     if (messages.length > 0) yield await this.#batchOf(messages);
   }

@@ -1,10 +1,10 @@
-/** Reads a file of records twice: first to check every line, and then to store them. */
+/** Reads a file of records in passes: first to check every line, and then to compare and store them. */
 import { type Buffer, isUtf8 } from "node:buffer";
 import { createHash, type Hash } from "node:crypto";
 import { ImportFile } from "../file.ts";
 import { ImportStopped } from "../reading.ts";
 import type { RecordAdmission } from "./admission.ts";
-import { identityOf, readRecordLine, type RecordLine } from "./line.ts";
+import { identityOf, placeOf, PlaceRange, readRecordLine, type RecordLine } from "./line.ts";
 import { recordSize } from "../../storage/record.ts";
 
 const MOST_NAMED = 20;
@@ -16,9 +16,10 @@ const NOT_UTF8 = "\ud800";
 const ID_BYTES = 36;
 
 export class RecordFile {
-  /** Both are known after `check`. */
+  /** These three are known after `check`. */
   records = 0;
   bytes = 0;
+  readonly places = new PlaceRange();
   /**
    * The hash of all records, if the first has neither an id nor a time. Another file may well begin
    * with the same line, so such a file is known again only as a whole.
@@ -38,6 +39,7 @@ export class RecordFile {
       for (const [number, line] of lines) {
         if (typeof line !== "string") {
           const { messageId, timestamp } = line.message;
+          this.places.add(placeOf(line, this.records));
           if (this.records++ === 0 && !messageId && !timestamp) whole = createHash("sha256");
           whole?.update(identityOf(line));
           this.bytes += recordSize(line.message) + (messageId ? 0 : ID_BYTES);

@@ -1,95 +1,97 @@
 /**
- * Knows which lines of a file an earlier import has stored.
+ * Makes the notes by which a later import knows the lines that this one has stored.
  *
- * A line is known by its record and all records before it. So two equal records are two lines, while
- * a file that was rewritten, cut short or continued has the same lines at its beginning. Each batch is
- * stored with a note. The note is found by the hash of the file up to the batch's first line, and has
- * a checksum of each line's record, its mark.
+ * An exported line is known by its offset and its record, in whatever file it stands. Any other line
+ * is known by its record and all records before it. So two equal handwritten records are two lines,
+ * while a file that was rewritten, cut short or continued has the same lines at its beginning.
  */
-import { createHash } from "node:crypto";
+import { createHash, hash } from "node:crypto";
 import { crc32 } from "node:zlib";
-import { ERASED_TOPIC } from "../../storage/erased.ts";
-import { IMPORTED_LINES, MARK_LENGTH } from "../../storage/notes/broker_kinds.ts";
-import { type NoteOf, parseNote } from "../../storage/notes/kind.ts";
+import {
+  type IMPORTED_LINES,
+  LINE_DIGEST_LENGTH,
+  MARK_LENGTH,
+} from "../../storage/notes/broker_kinds.ts";
+import type { NoteOf } from "../../storage/notes/kind.ts";
 import type { Message, Offset } from "../../storage/record.ts";
-import { ImportStopped } from "../reading.ts";
-import type { ImportTarget } from "./target.ts";
+import { identityOf, isExported, placeOf, type RecordLine } from "./line.ts";
 
-export type LinesNote = readonly [topic: string, note: NoteOf<typeof IMPORTED_LINES>];
+export type NotedLines = NoteOf<typeof IMPORTED_LINES>;
+export type LinesNote = readonly [topic: string, note: NotedLines];
 
-export class ImportLedger {
-  readonly #hash = createHash("sha256");
-  #mark = "";
-  /** The marks of the earlier batch that the file has followed so far, and the place in them. */
-  #known = "";
-  #at = 0;
-  #isNew = false;
-  #batch: { readonly topic: string; marks: string } | undefined;
+/** The hashes of the line at which a pass over the file stands. */
+export class LineHashes {
+  /** Counts from 0, and leaves out empty lines. */
+  index = -1;
+  place = 0;
+  readonly #file = createHash("sha256");
+  #identity = "";
+  #isExported = false;
 
   /** @param wholeHash as in `RecordFile` */
-  constructor(
-    private readonly channel: string,
-    private readonly target: ImportTarget,
-    wholeHash: string,
-  ) {
-    this.#hash.update(wholeHash);
+  constructor(private readonly channel: string, wholeHash: string) {
+    this.#file.update(wholeHash);
   }
 
-  /** Must be given every line in order. Returns true if an earlier import has dealt with it. */
-  advance(identity: string): boolean | Promise<boolean> {
-    this.#hash.update(identity);
-    this.#mark = crc32(identity).toString(16).padStart(MARK_LENGTH, "0");
-    if (this.#isNew) return this.#add();
-    if (!this.#known.startsWith(this.#mark, this.#at)) return this.#lookUp();
-    this.#at += MARK_LENGTH;
-    return true;
+  /** Must be given every line in order. */
+  advance(line: RecordLine): void {
+    this.#identity = identityOf(line);
+    this.#file.update(this.#identity);
+    this.#isExported = isExported(line);
+    this.place = placeOf(line, ++this.index);
+  }
+
+  digest(): string {
+    const whole = this.#isExported ? hash("sha256", this.#identity, "base64url") : this.ofFile();
+    return whole.slice(0, LINE_DIGEST_LENGTH);
+  }
+
+  mark(): string {
+    return crc32(this.#identity).toString(16).padStart(MARK_LENGTH, "0");
+  }
+
+  /** The hash of this line and all before it. */
+  ofFile(): string {
+    return this.#file.copy().digest("base64url");
+  }
+
+  /** The topic of the note of a batch that begins with this line. */
+  topic(): string {
+    return `${encodeURIComponent(this.channel)}/${this.ofFile()}`;
+  }
+}
+
+export class ImportLedger {
+  #topic = "";
+  #marks = "";
+  #digests = "";
+  #places: number[] = [];
+
+  add(line: LineHashes): void {
+    this.#topic ||= line.topic();
+    this.#marks += line.mark();
+    this.#digests += line.digest();
+    this.#places.push(line.place);
   }
 
   /**
-   * Returns the note for the new lines since the last call.
+   * Returns the note for the lines since the last call.
    * @param end the channel's next offset after the batch
    * @param last the batch's last record or job
    */
   note(end: Offset, last: Message | undefined): LinesNote {
-    const { topic, marks } = this.#batch!;
-    this.#batch = undefined;
-    return [topic, { marks, end, ...last && { witness: witnessOf(last) } }];
-  }
-
-  get #topic(): string {
-    return `${encodeURIComponent(this.channel)}/${this.#hash.copy().digest("base64url")}`;
-  }
-
-  #add(): false {
-    this.#isNew = true;
-    (this.#batch ??= { topic: this.#topic, marks: "" }).marks += this.#mark;
-    return false;
-  }
-
-  async #lookUp(): Promise<boolean> {
-    const stored = await this.target.note(IMPORTED_LINES.store, this.#topic);
-    if (stored === undefined) return this.#add();
-    const note = parseNote(IMPORTED_LINES, stored);
-    if (note === undefined) {
-      throw new ImportStopped(
-        "an earlier import has stored some of it, and its note of these lines is garbled; " +
-          "--export shows what the channel has, so import a file with only the rest",
-      );
-    }
-    if (!await this.#holds(note)) return this.#add();
-    this.#known = note.marks;
-    this.#at = MARK_LENGTH;
-    return true;
-  }
-
-  /** A memory provider saves the notes before the channel, so a kill can leave them without it. */
-  async #holds({ end, witness }: LinesNote[1]): Promise<boolean> {
-    if (end > this.target.next) return false;
-    const last = witness === undefined ? undefined : await this.target.messageAt(end - 1);
-    return last === undefined || last.topic === ERASED_TOPIC || witnessOf(last) === witness;
+    const places = this.#places.splice(0);
+    const note: LinesNote = [this.#topic, {
+      marks: this.#marks,
+      end,
+      ...last && { witness: witnessOf(last) },
+      lines: { digests: this.#digests, lowest: Math.min(...places), highest: Math.max(...places) },
+    }];
+    this.#topic = this.#marks = this.#digests = "";
+    return note;
   }
 }
 
-function witnessOf({ messageId, topic }: Message): number {
+export function witnessOf({ messageId, topic }: Message): number {
   return crc32(messageId + topic);
 }

@@ -28,12 +28,15 @@ const PROPERTIES = new Set([
 const LATEST_MS = 9_223_372_036_854;
 const LONGEST_EXPIRY_MS = 0xffff_ffff * 1_000;
 
+/** A sound line has four levels. Parsing takes memory for each level, and printing takes stack. */
+const MOST_LEVELS = 500;
+
 const encoder = new TextEncoder();
 
 export interface RecordLine {
   /** An empty id and a timestamp of 0n mean that the line has none. */
   readonly message: Message;
-  /** The offset in the exported channel, which only tells files apart. */
+  /** The offset in the exported channel, which only tells lines apart. */
   readonly offset: unknown;
 }
 
@@ -41,6 +44,7 @@ type JsonFields = Readonly<Record<string, unknown>>;
 
 /** Returns why the line is bad, if it is. */
 export function readRecordLine(text: string): RecordLine | string {
+  if (isTooDeep(text)) return `it has a field that is nested more than ${MOST_LEVELS} levels deep`;
   try {
     return recordOf(fieldsOf("it", JSON.parse(text), FIELDS));
   } catch (error) {
@@ -48,6 +52,27 @@ export function readRecordLine(text: string): RecordLine | string {
     if (!(error instanceof SyntaxError)) throw error;
     return `it is not one whole JSON object, as jq -c writes it: ${cited(text)}`;
   }
+}
+
+function isTooDeep(json: string): boolean {
+  if (json.length <= MOST_LEVELS) return false;
+  let depth = 0;
+  for (let at = 0; at < json.length && depth <= MOST_LEVELS; at++) {
+    const character = json[at];
+    if (character === '"') at = closingQuote(json, at);
+    else if (character === "[" || character === "{") depth++;
+    else if (character === "]" || character === "}") depth--;
+  }
+  return depth > MOST_LEVELS;
+}
+
+function closingQuote(json: string, opening: number): number {
+  for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (json[at - 1 - backslashes] === "\\") backslashes++;
+    if (backslashes % 2 === 0) return at;
+  }
+  return json.length;
 }
 
 function recordOf(line: JsonFields): RecordLine {
@@ -101,6 +126,27 @@ export function identityOf({ message, offset }: RecordLine): string {
     [offset, messageId, topic, `${timestamp}`, qos, retain, headers],
     [contentType, responseTopic, correlationData?.toBase64(), payloadFormat, messageExpiry],
   ]) + payload.toBase64();
+}
+
+/** Returns true if the line has an offset, an id and a time, as every line of an export does. */
+export function isExported(line: RecordLine): line is RecordLine & { readonly offset: number } {
+  const { offset, message: { messageId, timestamp } } = line;
+  return Number.isSafeInteger(offset) && messageId !== "" && timestamp !== 0n;
+}
+
+/** Lines that count as the same have the same place, so an import need not compare all of them. */
+export function placeOf(line: RecordLine, index: number): number {
+  return isExported(line) ? line.offset : index;
+}
+
+export class PlaceRange {
+  lowest = Infinity;
+  highest = -Infinity;
+
+  add(place: number): void {
+    this.lowest = Math.min(this.lowest, place);
+    this.highest = Math.max(this.highest, place);
+  }
 }
 
 /** A field that is null counts as absent, since `jq` makes such fields of absent ones. */

@@ -9,6 +9,7 @@ import {
   fields,
   figure,
   flag,
+  integer,
   type JsonShape,
   listOf,
   mapOf,
@@ -121,18 +122,25 @@ export const PURGED_DEAD_LETTERS = noteKind({
   effect: "new subscribers may get dead letters that were purged",
 });
 
-/** The characters that stand for one line in `IMPORTED_LINES`. */
+/** The characters that stand for one line in the `marks` and the `digests` of `IMPORTED_LINES`. */
 export const MARK_LENGTH = 8;
+export const LINE_DIGEST_LENGTH = 12;
 
 /**
  * The lines of one batch of an import. `end` was the channel's next offset after the batch, and
- * `witness` is a checksum of the record or job before that.
+ * `witness` is a checksum of the record or job before that. `lines` has their digests and the range of
+ * their places. 0.5.0 neither writes nor reads `lines`, and knows the lines by their `marks`.
  */
 export const IMPORTED_LINES = noteKind({
   store: IMPORTED_LINE_NOTES,
   topics: /\//,
   shape: fields({ marks: where(text, (marks) => /^([0-9a-f]{8})+$/.test(marks)), end: count }, {
     witness: count,
+    lines: fields({
+      digests: where(text, (digests) => /^([\w-]{12})+$/.test(digests)),
+      lowest: integer,
+      highest: integer,
+    }),
   }),
   effect: "an import of that file into the channel is refused",
 });

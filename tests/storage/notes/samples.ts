@@ -152,7 +152,11 @@ export const SAMPLES: readonly Sample[] = [
   }),
   samples(broker.RETENTION_MARKS, "log", [[12, `${MS}000000`]]),
   samples(broker.UNDATED_DELETION, "climate", MS),
-  samples(broker.IMPORTED_LINES, "log/aGFzaA", { marks: "5c2e91aa", end: 2, witness: 7 }),
+  samples(broker.IMPORTED_LINES, "log/aGFzaA", { marks: "5c2e91aa", end: 2, witness: 7 }, {
+    marks: "5c2e91aa",
+    end: 2,
+    lines: { digests: "q83vASNFZ4k-", lowest: 5, highest: 5 },
+  }),
   samples(broker.IMPORTED_OFFSETS, "log", [], [[1, 4]]),
   samples(broker.CLOSED_DEAD_LETTERS, "closed/jobs", [], [[1, 4]]),
   samples(broker.PURGED_DEAD_LETTERS, "purged/jobs", [], [[1, 4]]),
