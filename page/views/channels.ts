@@ -16,6 +16,8 @@ interface ChannelRow {
   readonly provider: string;
   readonly per_second: number;
   readonly records: number;
+  /** Of a `latest` channel, whose `records` include its deleted keys. */
+  readonly values?: number | null;
   readonly bytes: number;
   readonly floor_offset: number;
   readonly next_offset: number;
@@ -49,7 +51,12 @@ const CHANNELS: List<ChannelRow> = {
     figure("per_second", "Publishes per second", { on: "phone", as: rate }),
     figure("records", "Records", {
       on: "phone",
-      show: (row) => h("a", { href: recordsAddress(row.channel) }, count(row.records)),
+      show: ({ channel, records, values }) =>
+        h("a", { href: recordsAddress(channel) }, recordCount(values ?? records, values === null)),
+    }),
+    figure(undefined, "Deleted keys", {
+      on: "details",
+      show: ({ records, values }) => typeof values === "number" ? count(records - values) : "–",
     }),
     figure("bytes", "Size", { as: bytes }),
     figure("floor_offset", "Offset of the oldest record", {

@@ -19,6 +19,7 @@ import { TopicsRoute } from "./topics/route.ts";
 import { channelRow, owed } from "./channel_figures.ts";
 import type { OperationsCore } from "./core.ts";
 import { RecordsBehind } from "./records/behind.ts";
+import { ValueCounts, valuesAmong } from "./records/value_counts.ts";
 
 const FRESH_MS = 1_000;
 
@@ -56,6 +57,7 @@ export class Dashboard {
    * the token and the operator of `SAGUIN_USER`.
    */
   readonly topics: TopicsRoute | undefined;
+  readonly #values: ValueCounts;
   readonly #losses: RecentCounts;
   #stats: Promise<BrokerStats> | undefined;
   #collectedAt = 0;
@@ -71,6 +73,7 @@ export class Dashboard {
       this.topics = new TopicsRoute(broker, deps.ingest, MOST_BYTES_WITHOUT_ACTIONS);
     }
     this.behind = new RecordsBehind(broker);
+    this.#values = new ValueCounts(broker);
     this.#losses = new RecentCounts(broker.context.clock);
     this.history = new History(broker.context, this.#mostLasting(), () => {
       this.changed();
@@ -112,11 +115,14 @@ export class Dashboard {
   }
 
   async channels(onlyQueues: boolean) {
+    const deletions = onlyQueues ? undefined : await this.#values.deletions();
     const stats = await this.stats();
     return stats.channels.filter(({ type }) => !onlyQueues || type === "queue").map(
       (channel) =>
         Object.assign(channelRow(channel, stats), {
           per_second: this.#rates.get(channel.name) ?? null,
+          ...channel.type === "latest" &&
+            { values: valuesAmong(channel.topics, deletions?.get(channel.name)) },
           ...channel.type === "queue" &&
             { records: channel.depth, open_dead_letters: channel.unresolvedDeadLetters },
         }),

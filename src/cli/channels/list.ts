@@ -27,12 +27,13 @@ export function listChannels({ source, json }: ChannelsCommand, on: CheckStreams
 }
 
 async function described(source: ChannelData, channel: ChannelCounters) {
-  const { records, bytes, offsets, times } = await source.contents(channel);
+  const { records, deletions, bytes, offsets, times } = await source.contents(channel);
   const [first, last] = times?.map(toMilliseconds) ?? [null, null];
   return {
     name: channel.name,
     type: channel.kind,
     records,
+    ...channel.kind === "latest" && { values: records - deletions },
     bytes,
     first_offset: offsets?.[0] ?? null,
     last_offset: offsets?.[1] ?? null,
@@ -46,8 +47,10 @@ async function described(source: ChannelData, channel: ChannelCounters) {
 function linesOf(channel: Awaited<ReturnType<typeof described>>): string[] {
   const { name, type, records, first_offset, last_offset, first_time, last_time } = channel;
   const timeText = (ms: number | null) => moment(fromMilliseconds(ms!));
+  const { values = records } = channel;
   const facts = [
-    counted(records, ENTRY_NOUNS[type], `${ENTRY_NOUNS[type]}s`),
+    counted(values, ENTRY_NOUNS[type], `${ENTRY_NOUNS[type]}s`),
+    ...values < records ? [counted(records - values, "deleted key", "deleted keys")] : [],
     counted(channel.bytes, "byte", "bytes"),
     records === 0
       ? `next offset ${channel.next_offset}`

@@ -17,6 +17,8 @@ export interface ChannelCounters {
 export interface ChannelContents {
   /** It includes the deletion markers of values and the placeholders of erased records. */
   readonly records: number;
+  /** The deletion markers among them. */
+  readonly deletions: number;
   /** As counted against a size limit. */
   readonly bytes: number;
   /** Both are undefined if the channel is empty. */

@@ -60,13 +60,14 @@ export class DatabaseChannels implements ChannelData {
 
   async contents(channel: ChannelCounters): Promise<ChannelContents> {
     const { name, kind } = channel;
-    const [[records, bytes, first, last, from, to]] = await this.data.select(
+    const [[records, bytes, first, last, from, to, empty]] = await this.data.select(
       kind === "append" ? LOG_CONTENTS : await this.#contentsByScan(MESSAGE_TABLE[kind]),
       name,
     );
     const isEmpty = Number(records) === 0;
     return {
       records: Number(records),
+      deletions: kind === "latest" ? Number(empty) : 0,
       bytes: Number(bytes),
       offsets: isEmpty ? undefined : [Number(first), Number(last)],
       times: from === null || to === null ? undefined : [BigInt(`${from}`), BigInt(`${to}`)],
@@ -76,7 +77,8 @@ export class DatabaseChannels implements ChannelData {
   async #contentsByScan(table: string): Promise<string> {
     const size = (await this.data.columns(table)).includes("size") ? "size" : SQLITE_SIZE;
     return `SELECT count(*), coalesce(sum(${size}), 0), min("offset"), max("offset"),
-      min(nullif(timestamp, 0)), max(nullif(timestamp, 0)) FROM ${table} WHERE channel = $1`;
+      min(nullif(timestamp, 0)), max(nullif(timestamp, 0)),
+      count(CASE WHEN length(payload) = 0 THEN 1 END) FROM ${table} WHERE channel = $1`;
   }
 
   async positions({ name }: ChannelCounters) {

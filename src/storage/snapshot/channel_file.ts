@@ -44,7 +44,7 @@ export class ChannelFile implements Disposable {
   /**
    * Reads the file twice: for its checksum, and for the index. Throws a SnapshotFault.
    * @param onlyCounts true to read no further than the number of the last channel's records. The
-   *   checksum is then not checked, and that channel has no index, size or positions.
+   *   checksum is then not checked, and that channel has no index, size, deletions or positions.
    */
   constructor(path: string, onlyCounts = false) {
     this.#file = Deno.openSync(path);
@@ -95,7 +95,7 @@ export class ChannelFile implements Disposable {
     }));
     if (onlyCount) {
       const records = this.#next((from) => from.u32());
-      const contents = { records, bytes: 0, offsets: undefined, times: undefined };
+      const contents = { records, deletions: 0, bytes: 0, offsets: undefined, times: undefined };
       return { ...counters, contents, positions: [], blocks: [] };
     }
     const records = this.#records(counters);
@@ -110,6 +110,7 @@ export class ChannelFile implements Disposable {
     const blocks: SnapshotBlock[] = [];
     let times: [Nanoseconds, Nanoseconds] | undefined;
     let bytes = 0;
+    let deletions = 0;
     let inBlock = 0;
     for (let count = 0; count < records; count++) {
       const start = this.#at;
@@ -127,13 +128,14 @@ export class ChannelFile implements Disposable {
       block.last = offset;
       if (time > block.newest) block.newest = time;
       bytes += recordSize(message);
+      if (kind === "latest" && message.payload.length === 0) deletions++;
       if (time === 0n) continue;
       times ??= [time, time];
       if (kind === "append" || time > times[1]) times[1] = time;
       else if (time < times[0]) times[0] = time;
     }
     const offsets = records === 0 ? undefined : [blocks[0].first, blocks.at(-1)!.last] as const;
-    return { blocks, contents: { records, bytes, offsets, times } };
+    return { blocks, contents: { records, deletions, bytes, offsets, times } };
   }
 
   get #at(): number {
