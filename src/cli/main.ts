@@ -25,6 +25,7 @@ import { StorageFailure } from "../storage/contract.ts";
 import { OFFERED_LINE } from "../storage/tables/rollup_definition.ts";
 import { versionLine } from "../version.ts";
 import { type ConfigurationChoice, readArguments } from "./arguments.ts";
+import { retrySummary } from "./retry_summary.ts";
 import { helpText } from "./flags.ts";
 import { CONFIGURATION_FILE } from "./init_template.ts";
 import { missingFolders } from "../server/folders.ts";
@@ -281,6 +282,9 @@ function summaryOf({ configuration, settings }: Loaded): string {
   summary += new BridgeRoutes(configuration).summary();
   for (const { kind, name, says } of retentionsOf(settings)) {
     summary += `retention: ${kind} ${name} ${says}\n`;
+  }
+  for (const channel of configuration.channels) {
+    if (channel.type === "queue") summary += `retry: ${retrySummary(channel)}\n`;
   }
   return summary;
 }

@@ -65,7 +65,7 @@ Deno.test("02b 16 --licenses prints the notices", async () => {
   });
 });
 
-const withoutRetention = (summary: string) => summary.replace(/^retention: .*\n/gm, "");
+const withoutRetention = (summary: string) => summary.replace(/^(retention|retry): .*\n/gm, "");
 
 Deno.test("--check-config says how long each channel, table and rollup keeps its data", async () => {
   const { stdout } = await run(
@@ -97,6 +97,26 @@ ingest:
     "table both keeps rows with no time limit (retention_period)",
     "rollup hours keeps rows for 400d (retention_period)",
     "rollup days keeps rows with no time limit (default retention_period)",
+  ]);
+});
+
+Deno.test("--check-config says how long a queue's attempts last at the least", async () => {
+  const { stdout } = await run(
+    ["--check-config", "c.yaml"],
+    `${LEAST}channels:
+  a: {type: queue}
+  b: {type: queue, retry: {backoff: linear, backoff_base: 2s}}
+  c: {type: queue, job_expires_after: 1m, retry: {backoff: exponential, backoff_base: 5s}}
+  d: {type: queue, retry: {max_attempts: 1, backoff: linear, backoff_base: 2s}}
+  e: {type: queue, retry: {max_attempts: 5000, backoff: exponential, backoff_base: 1s}}
+`,
+  );
+  assert.deepEqual(stdout.match(/(?<=^retry: channel ).*/gm), [
+    "a gives a job 5 attempts, which last at least 0s; without retry.backoff, a short outage can use them all up",
+    "b gives a job 5 attempts, which last at least 20s (retry.backoff)",
+    "c gives a job 5 attempts, which last at least 75s (retry.backoff), but the job expires after 1m (job_expires_after)",
+    "d gives a job 1 attempt, so its first failure makes it a dead letter",
+    "e gives a job 5000 attempts, which last at least 3650d (retry.backoff)",
   ]);
 });
 
