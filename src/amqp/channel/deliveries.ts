@@ -217,12 +217,12 @@ export class Deliveries {
     consumer.active = false;
   }
 
+  /** As in RabbitMQ, a limit for each consumer lifts the channel's, but not the other way round. */
   qos(prefetchCount: number, global: boolean): void {
-    if (!global) {
-      this.#consumerLimit = prefetchCount;
-      return;
-    }
-    this.#sharedLimit = prefetchCount;
+    if (!global) this.#consumerLimit = prefetchCount;
+    const sharedLimit = global ? prefetchCount : 0;
+    if (sharedLimit === this.#sharedLimit) return;
+    this.#sharedLimit = sharedLimit;
     this.wakeAll();
   }
 

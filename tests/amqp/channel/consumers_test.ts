@@ -446,3 +446,15 @@ Deno.test("a thousand channels on one connection", async () => {
   await until("all of them", async () => (await client.declare("q", {}, 500)).messages === 1_000);
   await client.close();
 });
+
+Deno.test("A97 basic.qos without global lifts the channel's limit", async () => {
+  await using house = await AmqpHouse.open();
+  using client = await house.client();
+  await client.declare("q");
+  await fill(client, "q", 4);
+  await client.call(amqp.qos(1, 1, true), "qos-ok");
+  await consume(client, "q");
+  await client.deliveries(1);
+  await client.call(amqp.qos(1, 2), "qos-ok");
+  await client.deliveries(3);
+});
