@@ -6,7 +6,13 @@ import {
 } from "../broker/diagnostics/counter_table.ts";
 import type { ReplyCode } from "./reply.ts";
 
-export type SkipCause = "reserved_topic" | "key_too_long" | "no_topic" | "too_large" | "refused";
+export type SkipCause =
+  | "reserved_topic"
+  | "key_too_long"
+  | "no_topic"
+  | "too_large"
+  | "refused"
+  | "session_offline";
 
 /** Spelled as in the `x-death` header. */
 export type DeathReason = "rejected" | "expired" | "maxlen" | "delivery_limit";

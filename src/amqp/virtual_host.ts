@@ -63,6 +63,7 @@ export interface HostSettings {
   readonly dottedLevels: "check" | "route";
   readonly requeueCountsAttempt: boolean;
   readonly closeWhenSessionsFull: boolean;
+  readonly transientQos: number;
   readonly maxObjects: number;
 }
 

@@ -42,6 +42,7 @@ Deno.test("C1 a listener alone gives AMQP every default of the table", () => {
     dottedLevels: "check",
     requeueCountsAttempt: true,
     closeWhenSessionsFull: true,
+    transientQos: 0,
   });
 });
 
@@ -66,6 +67,7 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
     "  dotted_levels: route",
     "  requeue_counts_attempt: false",
     "  close_when_sessions_full: false",
+    "  transient_qos: 1",
   )));
   const { listeners: _, storage: __, ...rest } = amqp!;
   assert.deepEqual(rest, {
@@ -88,6 +90,7 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
     dottedLevels: "route",
     requeueCountsAttempt: false,
     closeWhenSessionsFull: false,
+    transientQos: 1,
   });
 });
 

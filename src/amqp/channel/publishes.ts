@@ -97,7 +97,7 @@ export class Publishes implements AmqpPublisher {
       channel.willFail();
       return refusal;
     }
-    const publication = publishing.place(accepted);
+    const publication = publishing.place(accepted, publish.mandatory);
     if (publication.largeQueue !== undefined) channel.link.memoryPace.feeds(publication.largeQueue);
     if (this.confirming && this.#lacksLease(publication)) {
       publication.unsubmitted?.();
@@ -111,16 +111,16 @@ export class Publishes implements AmqpPublisher {
    * Whether this broker has lost its lease on the database, so that another may have taken over the
    * queues. Only publishes that write nothing need this check. For others, the write itself fails.
    */
-  #lacksLease({ rows, handOver, notes }: Publication): boolean {
-    return rows.length === 0 && (handOver === undefined || !notes.persistent) &&
+  #lacksLease({ rows, crossesAsPersistent }: Publication): boolean {
+    return rows.length === 0 && !crossesAsPersistent &&
       this.channel.link.host.provider.unconfirmed === true;
   }
 
   /** Publishes finish in the order of arrival. A basic.return goes out before the confirm. */
-  finish(publication: Publication, mandatory: boolean): void {
+  finish(publication: Publication): void {
     const { channel } = this;
     const { outcome } = publication;
-    this.#carryOut(publication, mandatory);
+    this.#carryOut(publication);
     const refusal = outcome === "stored" ? routingRefusal(publication) : this.#failure(outcome!);
     if (refusal !== undefined) this.#trace(publication, refusal);
     if (!channel.link.open) return;
@@ -164,11 +164,11 @@ export class Publishes implements AmqpPublisher {
     } else link.host.refusals.skipNext(refusal);
   }
 
-  #carryOut(publication: Publication, mandatory: boolean): void {
+  #carryOut(publication: Publication): void {
     if (publication.outcome !== "stored") return publication.withdraw();
     publication.enqueue();
     const { number, link } = this.channel;
-    if (!mandatory || publication.routed || publication.denied || !link.open) return;
+    if (!publication.isReturned || publication.denied || !link.open) return;
     link.host.counters.returned++;
     link.outbound.frames.return(number, Reply.NoRoute, "NO_ROUTE", publication.message);
     link.outbound.schedule();
@@ -217,7 +217,9 @@ export class Publishes implements AmqpPublisher {
       transaction.end(false);
       return lapsed;
     }
-    const publications = publishes.map(({ accepted }) => publishing.place(accepted));
+    const publications = publishes.map(({ accepted, mandatory }) =>
+      publishing.place(accepted, mandatory)
+    );
     let refusal = publications.map(routingRefusal).find((each) => each !== undefined);
     if (publications.length > 0 && publications.every((each) => this.#lacksLease(each))) {
       refusal ??= this.#failure(LEASE_ENDED);
@@ -228,7 +230,7 @@ export class Publishes implements AmqpPublisher {
       this.#committing = false;
       refusal = failure && this.#failure(failure);
     }
-    publications.forEach((publication, i) => this.#carryOut(publication, publishes[i].mandatory));
+    for (const publication of publications) this.#carryOut(publication);
     transaction.end(refusal === undefined, storesRows(publications));
     this.channel.settledSome();
     return refusal;
@@ -254,11 +256,11 @@ const NO_ROOM_FOR_SESSIONS = new StorageFailure(
  */
 function lossInCrossing(
   { failure, passedOn }: Refusal,
-  { notes, message }: Publication,
+  { crossesAsPersistent, message }: Publication,
 ): StorageFailure | undefined {
   if (failure === undefined || isAtBound(failure)) return failure;
   if (passedOn) return undefined;
-  const isTransient = !notes.persistent && message.exchange === CROSSING_EXCHANGE;
+  const isTransient = !crossesAsPersistent && message.exchange === CROSSING_EXCHANGE;
   return isTransient && failure.kind !== "full" ? undefined : failure;
 }
 
@@ -308,7 +310,7 @@ class Publish implements PublishStep {
     if (this.#waits) publishes.channel.link.waits(-1, -content.message.content.length);
     if (this.#refusal !== undefined) publishes.channel.fail(this.#refusal, "basic.publish");
     if (this.#publication !== undefined) {
-      publishes.finish(this.#publication, content.publish.mandatory);
+      publishes.finish(this.#publication);
     }
   }
 }

@@ -1,5 +1,6 @@
 import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import type { Copies } from "../../broker/publishing/copies.ts";
+import type { Accepted } from "../../broker/publishing/pipeline.ts";
 import {
   NO_GRANT,
   NOBODY_WAITS,
@@ -16,7 +17,7 @@ import type { Publication } from "../publishing/publication.ts";
 import type { AcceptedPublish, Elsewhere } from "../publishing/publishing.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";
 import type { VirtualHost } from "../virtual_host.ts";
-import { takenOutsideAmqp } from "./destinations.ts";
+import { hasOfflineSubscriber, hasReceiver, needsQos1, takenOutsideAmqp } from "./destinations.ts";
 import { isTopic, topicOf } from "./names.ts";
 import { mqttProperties } from "./properties.ts";
 import { Replies } from "./replies.ts";
@@ -125,6 +126,9 @@ export class ToMqtt implements Elsewhere {
     });
     if (topics.length === 0) return;
     const properties = mqttProperties(message, this.limits, this.#leftOut);
+    publication.crossesAsPersistent = notes.persistent ||
+      message.exchange === CROSSING_EXCHANGE && host.settings.transientQos === 1;
+    const review = (accepted: Accepted) => this.#review(publication, accepted);
     const requests = topics.map((topic): PublishRequest => {
       const route = host.jobQueues.size > 0
         ? publisher.destinations.routes.route(topic)
@@ -132,24 +136,38 @@ export class ToMqtt implements Elsewhere {
       return {
         topic,
         payload: bodyOf(message),
-        qos: notes.persistent || message.exchange === DEFAULT_EXCHANGE ? 1 : 0,
+        qos: publication.crossesAsPersistent || message.exchange === DEFAULT_EXCHANGE ? 1 : 0,
         retain: false,
         properties,
         amqpCopies: publication,
+        review,
         amqpProperties: route?.kind === "channel" && route.channel.kind === "queue"
           ? encodeJobProperties(message, properties.userProperties?.length ?? 0)
           : undefined,
       };
     });
     const rules = host.permissions.rulesOf(user);
-    if (host.provider.unconfirmed && !notes.persistent) {
+    if (host.provider.unconfirmed && !publication.crossesAsPersistent) {
       publication.unsubmitted = () => requests.forEach((each) => publisher.hear(each, "", rules));
     }
-    publication.takenElsewhere = topics.some((topic) => this.#isTaken(topic));
+    publication.matchedElsewhere = topics.some((topic) => this.#isTaken(topic));
     publication.user = userOf(user) ?? "";
     publication.handOver = requests.length === 1
       ? () => publisher.publish(requests[0], "", publication, 0, rules)
       : () => this.#publishAll(requests, publication, rules);
+  }
+
+  /** Notes who gets the message on one of its topics, and who misses it. */
+  #review(publication: Publication, accepted: Accepted): Accepted {
+    const isTaken = hasReceiver(this.publisher, accepted);
+    publication.takenElsewhere ||= isTaken;
+    const isMissed = isTaken || publication.entered
+      ? needsQos1(this.publisher, accepted)
+      : hasOfflineSubscriber(accepted);
+    if (isMissed) publication.missedOffline ??= accepted.message.topic;
+    // The delivery may wait behind earlier messages. A device that connects meanwhile must not get
+    // a message that its publisher got back.
+    return publication.isReturned ? { ...accepted, subscribers: [], groups: [] } : accepted;
   }
 
   /**

@@ -104,6 +104,7 @@ export async function publishMessage(
   }
   const publication = publishing.place(
     granted(publishing.accept(message, notesOf(message), OPERATOR)),
+    true,
   );
   granted(publication.denied);
   const { full } = publication;

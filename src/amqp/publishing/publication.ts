@@ -59,8 +59,16 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   handOver: (() => void) | undefined;
   /** Called in place of `handOver` if the publish is refused for lack of the lease. */
   unsubmitted: (() => void) | undefined;
-  /** The message has a receiver outside AMQP. */
+  /** The message is persistent, or `transient_qos` makes MQTT treat it so. */
+  crossesAsPersistent = false;
+  /** A channel or an MQTT subscription matches the message, even if its session is offline. */
+  matchedElsewhere = false;
+  /** Something outside AMQP gets or keeps the message. It is known only after `handOver`. */
   takenElsewhere = false;
+  /** A topic on which an offline MQTT session misses the message, because it keeps no QoS 0. */
+  missedOffline: string | undefined;
+  /** The publisher is told if nothing takes the message. */
+  mandatory = false;
   /** The publisher's user name, for reporting a refusal by the MQTT side. */
   user = "";
   /** Only suspended bindings match the message, so the publish is refused. */
@@ -109,6 +117,10 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   /** A queue counts even if it was too full to accept the message. */
   get routed(): boolean {
     return this.entered || this.takenElsewhere || this.#full !== undefined;
+  }
+
+  get isReturned(): boolean {
+    return this.mandatory && !this.routed;
   }
 
   get entered(): boolean {
@@ -252,6 +264,9 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   /** Call it for successful publishes in the order in which they arrived. */
   enqueue(): void {
     for (const entry of this.#entries) entry.source.enqueue(entry, this.#ttlIn(entry.source));
+    if (this.missedOffline !== undefined && !this.isReturned) {
+      reportOffline(this.host, this.missedOffline);
+    }
     if (this.#missed === undefined) return;
     const { counters, log } = this.host;
     for (const { queue, cause } of this.#missed) {
@@ -268,6 +283,15 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   withdraw(): void {
     for (const entry of this.#entries) entry.source.withdraw(entry, this.#written);
   }
+}
+
+function reportOffline({ counters, log }: PublicationHost, topic: string): void {
+  counters.skippedToMqtt.add("session_offline");
+  if (counters.skippedToMqtt.get("session_offline") > 1) return;
+  log.warn("an offline MQTT session missed an AMQP message; further ones are only counted", {
+    topic,
+    hint: "publish persistent messages or set broker.amqp.transient_qos: 1, and subscribe at QoS 1",
+  });
 }
 
 export function reportFull(host: PublicationHost, { name: queue }: AmqpQueue, bound: Bound): void {

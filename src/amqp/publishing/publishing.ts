@@ -107,11 +107,12 @@ export class Publishing {
   }
 
   /** Reserves space in the queues. The caller must later enqueue or withdraw the publication. */
-  place(publish: AcceptedPublish): Publication {
+  place(publish: AcceptedPublish, mandatory: boolean): Publication {
     const { message, notes, user } = publish;
     const keys = this.#queueKeys(publish);
     const { host, elsewhere } = this;
     const publication = new Publication(message, notes, host);
+    publication.mandatory = mandatory;
     const guard = host.permissions.guard(user, message);
     const trace = new RouteTrace();
     const queues = route(host, message, keys, guard, undefined, trace);
@@ -123,16 +124,17 @@ export class Publishing {
     ) {
       publication.skipFull((queue) => isReadersBoundedQueue(host, { message, keys, guard }, queue));
     }
+    const hasRoute = publication.routed || publication.matchedElsewhere;
     if (trace.skipped) {
       const missing = behindSuspendedBindings(host, { message, keys, guard }, queues);
       for (const queue of missing) publication.miss(queue, "binding_suspended");
       // A subscriber that lost its right must not stop the publishers of a topic.
-      publication.onlySuspended = missing.length > 0 && !publication.routed &&
+      publication.onlySuspended = missing.length > 0 && !hasRoute &&
         message.exchange !== CROSSING_EXCHANGE;
     }
     if (guard?.withheld !== undefined) {
       guard.report(host);
-      if (!publication.routed) publication.denied = withheldRefusal(guard.withheld[0]);
+      if (!hasRoute) publication.denied = withheldRefusal(guard.withheld[0]);
     }
     return publication;
   }

@@ -39,6 +39,8 @@ export interface PublishRequest extends Omit<Sending, "arrival"> {
   readonly amqpProperties?: string;
   /** Set for a publish from AMQP: its copies for AMQP queues, which may be none. */
   readonly amqpCopies?: Copies;
+  /** Sees the message's destinations before anything is stored, and may leave some out. */
+  readonly review?: (accepted: Accepted) => Accepted;
 }
 
 /** Receives the result once a publish is stored or refused. One object can serve many publishes. */

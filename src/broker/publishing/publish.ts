@@ -141,7 +141,8 @@ export class Publisher implements Pipeline {
       return SENT_TO_NOBODY;
     }
     const message = this.messageOf(request, channel, clientId);
-    return this.store(this.accept(message, channel, rights, request), callback, token);
+    const accepted = this.accept(message, channel, rights, request);
+    return this.store(request.review?.(accepted) ?? accepted, callback, token);
   }
 
   // --------------------------------------------------------------------------------------- checks

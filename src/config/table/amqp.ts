@@ -183,4 +183,12 @@ export const AMQP_KEYS = [
       "its message was only for MQTT sessions and they lost it at `max_bytes`. If false, the loss " +
       "is only counted and logged.",
   },
+  {
+    path: "broker.amqp.transient_qos",
+    kind: count(0, 1),
+    default: "0",
+    doc: "The MQTT QoS of a message to `amq.topic` that is not persistent. With 1, it crosses " +
+      "like a persistent one, so it is stored for [devices that are " +
+      "offline](amqp.md#commands-for-sleeping-devices).",
+  },
 ] as const satisfies readonly Key[];
