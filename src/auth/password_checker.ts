@@ -71,6 +71,8 @@ export class PasswordChecker {
   readonly #waiting: (Check | NewPassword)[] = [];
   #waitingBytes = 0;
   #atWork = 0;
+  /** A check has begun and has no reservation yet, so the next cannot tell whether it has room. */
+  #awaitsMemory = false;
 
   readonly #most: { readonly checks: number; readonly bytes: number };
 
@@ -135,24 +137,30 @@ export class PasswordChecker {
       const [check] = this.#waiting;
       if (check === undefined) return;
       const bytes = "hash" in check && "algorithm" in check.hash ? memoryToCheck(check.hash) : 0;
+      if (bytes > 0 && this.#awaitsMemory) return;
       // The check that is running may free the memory, and calls this method again when it ends.
       if (bytes > 0 && this.#atWork > 0 && !memory.hasRoom(bytes, 0)) return;
       this.#waiting.shift();
       this.#waitingBytes -= check.password.length;
       if ("gone" in check && check.gone()) check.resolve("gone");
-      else if ("hashed" in check || bytes === 0) void this.#work(check);
-      else {
-        const reserved = memory.reserve(HOLDER, bytes, "broker", "logins", 0);
-        if (reserved === undefined) check.resolve("no memory");
-        else void this.#work(check, reserved);
-      }
+      else void this.#work(check, bytes);
     }
   }
 
-  async #work(check: Check | NewPassword, reserved?: Reservation): Promise<void> {
+  async #work(check: Check | NewPassword, bytes: number): Promise<void> {
+    let reserved: Reservation | undefined;
     this.#atWork++;
     try {
       if ("hashed" in check) return check.hashed(writeHash(await hashPassword(check.password)));
+      if (bytes > 0) {
+        // Garbage is no reason to turn a client away.
+        this.#awaitsMemory = true;
+        await memory.cleanupFor(bytes, 0);
+        this.#awaitsMemory = false;
+        reserved = memory.reserveKept(HOLDER, bytes, "logins");
+        if (reserved === undefined) return check.resolve("no memory");
+        this.#next();
+      }
       const right = await this.isRight(check.hash, check.password);
       check.resolve(check.known ? right ? "right" : "wrong" : "unknown");
     } catch (error) {
@@ -160,8 +168,6 @@ export class PasswordChecker {
     } finally {
       check.password.fill(0);
       reserved?.release();
-      // The last measurement may include the memory that this check has just freed.
-      if (reserved !== undefined) memory.status();
       this.#atWork--;
       this.#next();
     }

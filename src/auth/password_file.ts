@@ -2,6 +2,7 @@
 import type { Findings } from "../config/yaml/finding.ts";
 import { readHash } from "../passwords/hash.ts";
 import { type PasswordLine, readLine, userNameFault } from "../passwords/lines.ts";
+import { memoryToCheckText } from "../passwords/plugin_hashes.ts";
 import { readScopes } from "./scopes.ts";
 import { atOnce, type Steps } from "../platform/async/steps.ts";
 
@@ -36,6 +37,8 @@ export class PasswordFile {
      * logins.
      */
     readonly faulty: boolean,
+    /** The memory that a check of the costliest hash takes. */
+    readonly checkBytes = 0,
   ) {}
 
   /** The user names in file order. */
@@ -74,6 +77,7 @@ export function* readingPasswordFile(
     return new PasswordFile(file, credentials, true);
   }
   let faults = 0;
+  let checkBytes = 0;
   const refuse = (line: number, user: string | undefined, says: string) => {
     if (++faults > MOST_FAULTS) return;
     const key = user === undefined ? undefined : "user";
@@ -95,13 +99,14 @@ export function* readingPasswordFile(
       refuse(line, read.user, `is a user of line ${earlier.line} too; keep one of the lines`);
     } else {
       credentials.set(read.user, { hash: read.hash, scopes: read.scope?.split(","), line });
+      checkBytes = Math.max(checkBytes, memoryToCheckText(read.hash));
     }
   }
   if (faults > MOST_FAULTS) {
     const says = `has ${faults - MOST_FAULTS} more lines that are wrong; is it a password file?`;
     findings.add(top, undefined, says);
   }
-  return new PasswordFile(file, credentials, faults > 0);
+  return new PasswordFile(file, credentials, faults > 0, checkBytes);
 }
 
 function lineFault(line: PasswordLine, kind: PasswordFileKind): string | undefined {

@@ -65,6 +65,8 @@ export type SourceAnswer =
 export interface LoginSource {
   /** True if the source is asked about a client without a user name, and may admit it as such. */
   readonly takesNameless?: boolean;
+  /** The memory that a check of the source's costliest password hash takes. */
+  readonly checkBytes?: number;
   check(attempt: LoginAttempt): Promise<SourceAnswer>;
   /**
    * Takes as long as `check` does for a wrong password. It is called for a name that nobody knows,

@@ -64,6 +64,11 @@ export function memoryToCheck({ algorithm }: PluginHash): number {
   return algorithm.name === "Argon2id" ? 1024 * Number(algorithm.memory) : 0;
 }
 
+/** Like `memoryToCheck`, for the text of a valid hash of any form. */
+export function memoryToCheckText(hash: string): number {
+  return 1024 * Number(ARGON2.exec(hash)?.[1] ?? 0);
+}
+
 /** Runs off the event loop. */
 export async function pluginDigest(
   { algorithm, digest }: PluginHash,

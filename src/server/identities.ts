@@ -25,6 +25,7 @@ import { Findings } from "../config/yaml/finding.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { Identify } from "../mqtt/handshake.ts";
 import type { Log } from "../platform/log/log.ts";
+import { memory } from "../platform/memory/account.ts";
 import type { PreparedReload } from "../config/prepared_reload.ts";
 import { type TakenTopics, takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce, inSlices } from "../platform/async/steps.ts";
@@ -48,6 +49,8 @@ export class Identities {
   /** True if a source reported a change while sessions were still being restored. */
   #changedEarly = false;
   #credentials: Credentials;
+  /** The memory of the costliest password check when room was last asked for. */
+  #checkBytes = 0;
   /** Shows whether a reload has disabled anonymous access on a listener since the start. */
   readonly #started: Credentials;
 
@@ -93,6 +96,7 @@ export class Identities {
         },
         userChanged: (user, rights) => {
           if (rights) this.access.refresh(user);
+          if (this.#serving) this.keepRoomForLogins(broker.context.log);
           return this.#review(user);
         },
       });
@@ -221,6 +225,30 @@ export class Identities {
     return this.#credentials;
   }
 
+  /**
+   * Only a consumer drains a backlog, so a backlog must leave the memory for its login. Call it once
+   * the memory limit is enforced.
+   */
+  keepRoomForLogins(log: Log): void {
+    const { listeners, amqpListeners, httpListeners, operators } = this.#credentials;
+    const files = [...listeners, ...amqpListeners, ...httpListeners ?? []]
+      .map(([, { passwords }]) => passwords);
+    const all = [...files, ...operators.values(), this.sources.get("users")];
+    const bytes = Math.max(...all.map((each) => each?.checkBytes ?? 0));
+    if (bytes === this.#checkBytes) return;
+    this.#checkBytes = bytes;
+    if (memory.keepRoom(bytes)) return;
+    log.warn(
+      "a password hash needs over a third of the memory limit; a backlog can keep its user out",
+      {
+        needs: bytes,
+        limit: memory.status()?.limit,
+        hint:
+          "raise broker.limits.memory, or set the Argon2id passwords again with saguin --passwd",
+      },
+    );
+  }
+
   /** Users without an AMQP rule in the ACL file get default AMQP rights, so this warns of them. */
   #warnOfSilence(log: Log): void {
     const roles = rolesWithEveryAmqpName(this.configuration, this.access.acl);
@@ -303,6 +331,7 @@ export class Identities {
         await Promise.all([this.#review(), ...sources.map((source) => source.enforce?.(log))]);
       },
       report: (log) => {
+        this.keepRoomForLogins(log);
         for (const source of sources) source.report(log);
         const listeners = [...fresh.listeners.values(), ...fresh.amqpListeners.values()];
         for (const passwords of new Set(listeners.map((listener) => listener.passwords))) {

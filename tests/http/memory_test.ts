@@ -141,6 +141,7 @@ Deno.test("G4.1 a hash that does not fit into the memory limit is not checked", 
   await using guarded = await Guarded.start({ users: ["ann"] }, { limits: "memory: 96MiB" });
   Deno.writeTextFileSync(`${guarded.broker.directory}/passwords`, `ann:${await argon2(65_536)}\n`);
   await guarded.reload({});
+  await guarded.broker.line(/a password hash needs over a third of the memory limit/);
   await guarded.refused(0x89, "ann");
   await guarded.broker.line(/Argon2id hash cannot be checked.*broker\.limits\.memory/);
 });

@@ -192,3 +192,38 @@ Deno.test("L12 a start collects garbage near the limit, and seldom above the lim
   assert.ok(load(900).peak < 1000);
   assert.ok(load(10_000).collections < 50);
 });
+
+Deno.test("L14 a backlog stops below the kept room, and a broker well below it notices nothing", async () => {
+  const { account, use, queues, later, admits } = await accountOf();
+  assert.ok(account.keepRoom(300 * MIB));
+  queues.set("large", 50 * MIB);
+  use.live = 590 * MIB;
+  assert.equal(await later(), "normal");
+  while (admits("large")) {
+    use.live += 10 * MIB;
+    await later();
+  }
+  assert.equal(use.live, 680 * MIB);
+  assert.ok(admits("small"));
+  assert.ok(account.reserveKept("checks", 300 * MIB, "logins"));
+  assert.equal(await later(), "refusing", "a check lets no backlog into its room");
+  assert.equal(account.reserveKept("checks", 300 * MIB, "logins"), undefined);
+  assert.equal(account.keepRoom(334 * MIB), false);
+  await later();
+  assert.ok(admits("large"));
+});
+
+Deno.test("L14 a check in the kept room refuses nobody, and may pass the limit by a tenth", async () => {
+  const { account, use, later } = await accountOf();
+  account.keepRoom(300 * MIB);
+  const check = () => account.reserveKept("checks", 300 * MIB, "logins");
+  const first = check()!;
+  use.live = 690 * MIB;
+  assert.equal(await later(), "normal");
+  first.release();
+  use.live = 810 * MIB;
+  assert.equal(await later(), "refusing");
+  assert.equal(check(), undefined);
+  use.live = 790 * MIB;
+  assert.ok(check());
+});

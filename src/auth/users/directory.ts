@@ -10,6 +10,7 @@ import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
 import { retryLater } from "../../platform/async/retry.ts";
 import type { Timers } from "../../platform/time/timers.ts";
 import type { UserStore } from "./store.ts";
+import { memoryToCheckText } from "../../passwords/plugin_hashes.ts";
 import { userFault } from "../../passwords/user_fault.ts";
 import { type StoredUser, type UserRecord, withNewId } from "./user.ts";
 
@@ -65,6 +66,8 @@ export class UserDirectory {
   /** The number of new users that are being written. They count against the limit. */
   #adding = 0;
   #bytes = 0;
+  /** The number of users for each amount of memory that a check of a password takes. */
+  readonly #usersByCost = new Map<number, number>();
   /** The names for which storage may differ from memory, because a write failed. */
   readonly unrestored = new Set<string>();
   /** The number of changes since the start that were stored, and that storage failed to keep. */
@@ -85,6 +88,10 @@ export class UserDirectory {
 
   get size(): number {
     return this.#users.size;
+  }
+
+  get checkBytes(): number {
+    return this.#usersByCost.keys().reduce((most, bytes) => Math.max(most, bytes), 0);
   }
 
   get(name: string): StoredUser | undefined {
@@ -247,7 +254,17 @@ export class UserDirectory {
     }
   }
 
+  #countCost(user: StoredUser | undefined, change: 1 | -1): void {
+    if (user?.hash === undefined) return;
+    const bytes = memoryToCheckText(user.hash);
+    const users = (this.#usersByCost.get(bytes) ?? 0) + change;
+    if (users === 0) this.#usersByCost.delete(bytes);
+    else this.#usersByCost.set(bytes, users);
+  }
+
   #remember(name: string, user: StoredUser | undefined): void {
+    this.#countCost(this.#users.get(name), -1);
+    this.#countCost(user, 1);
     this.#bytes += bytesOf(user) - bytesOf(this.#users.get(name));
     if (user === undefined) this.#users.delete(name);
     else this.#users.set(name, user);

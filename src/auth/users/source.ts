@@ -58,6 +58,10 @@ export class UserSource implements LoginSource {
     readonly maxUsers: number,
   ) {}
 
+  get checkBytes(): number {
+    return this.directory.checkBytes;
+  }
+
   knows(name: string): boolean {
     return this.directory.get(name) !== undefined;
   }

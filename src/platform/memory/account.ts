@@ -13,6 +13,8 @@
  * - `refusing`, from 0.85: new work for the largest memory users is refused
  * - `full`, from 1: all new work is refused, except small requests of small memory users, which are
  *   accepted up to 1.05
+ *
+ * The states before `full` begin earlier if `keepRoom` needs that.
  */
 import type { Clock } from "../time/clock.ts";
 import type { Timer, Timers } from "../time/timers.ts";
@@ -51,6 +53,16 @@ const ALL_ARE_LARGE_AT = 0.9;
  * because less would save almost nothing. The same minimum applies to a whole holder.
  */
 const LEAST_CAUSE = 0.01;
+
+/** At most this fraction of the limit is kept free. */
+const MOST_KEPT = 1 / 3;
+
+/**
+ * Kept room always leaves this fraction of the limit for work, beyond what the idle broker needs.
+ * The task that it is kept for may exceed the limit by as much, also because refusals can begin late.
+ */
+const KEPT_ROOM_SLACK = 0.1;
+const MOST_IDLE_BYTES = 130 * 1024 * 1024;
 
 const MEASURE_EVERY_BYTES = 512 * 1024;
 /** While memory is not short, this fraction of it may pass between measurements, if that is more. */
@@ -114,6 +126,7 @@ export class MemoryAccount {
   /** The monotonic time at which the last pause in reading from connections ends. */
   #readAgainAt = 0;
   readonly #reserved = { bytes: 0, onHeap: 0 };
+  readonly #kept = { bytes: 0, tasks: 0 };
 
   /** Resolves when the first measurement, and any cleanup that it started, has finished. */
   async enforce(options: MemoryAccountOptions): Promise<void> {
@@ -175,6 +188,58 @@ export class MemoryAccount {
     onHeap = bytes,
   ): Reservation | undefined {
     if (!this.hasRoom(bytes, onHeap)) return void this.#refuse(holder);
+    return this.#reserve(holder, bytes, kind, name, onHeap);
+  }
+
+  /**
+   * Stops backlogs early enough to leave `bytes` for `reserveKept`, in place of any earlier amount.
+   * Returns false, and keeps nothing, if that would take too much of the limit.
+   */
+  keepRoom(bytes: number): boolean {
+    const gauge = this.#gauge;
+    if (gauge === undefined) return true;
+    const { limit, reading } = gauge;
+    const fits = bytes <= MOST_KEPT * limit;
+    this.#kept.bytes = fits ? bytes : 0;
+    gauge.ceiling = Infinity;
+    if (this.#kept.bytes > 0) {
+      const held = this.holdings().holders.reduce((sum, holder) => sum + holder.bytes, 0);
+      const idle = Math.min(reading.resident - held, MOST_IDLE_BYTES);
+      gauge.ceiling = Math.max(limit - bytes, idle + KEPT_ROOM_SLACK * limit);
+    }
+    this.#measure();
+    return fits;
+  }
+
+  /** Like `reserve`, for a task of the broker that `keepRoom` was called for. It needs no heap. */
+  reserveKept(holder: string, bytes: number, name: string): Reservation | undefined {
+    const gauge = this.#gauge;
+    if (gauge === undefined) return this.reserve(holder, bytes, "broker", name, 0);
+    const kept = this.#kept;
+    const fits = this.hasRoom(bytes, 0) || kept.tasks === 0 && bytes <= kept.bytes &&
+        gauge.fillWith(this.#reserved.bytes + bytes, 0) <= 1 + KEPT_ROOM_SLACK;
+    if (!fits) return void this.#refuse(holder);
+    let reservation: Reservation | undefined = this.#reserve(holder, bytes, "broker", name, 0);
+    if (kept.tasks++ === 0) gauge.residentBeforeUse = gauge.reading.resident;
+    return {
+      release: () => {
+        if (reservation === undefined) return;
+        reservation.release();
+        reservation = undefined;
+        if (--kept.tasks === 0) gauge.residentBeforeUse = Infinity;
+        // The last measurement may include the memory that the task has just freed.
+        this.#measure();
+      },
+    };
+  }
+
+  #reserve(
+    holder: string,
+    bytes: number,
+    kind: OwnerKind,
+    name: string,
+    onHeap: number,
+  ): Reservation {
     const reserved = this.#reserved;
     const reservation: MemoryHolder = { name: holder, measure: (add) => add(bytes, kind, name) };
     this.#holders.add(reservation);
@@ -240,7 +305,7 @@ export class MemoryAccount {
     const gauge = this.#gauge;
     if (bytes < SMALL_READ_BYTES || gauge === undefined) return 0;
     // Garbage counts here too. Otherwise fast input would pass every state during one cleanup.
-    if (this.#level < SLOWING && gauge.fillWith(0, 0) < BEGINS_AT[SLOWING]) return 0;
+    if (this.#level < SLOWING && gauge.measuredFill < BEGINS_AT[SLOWING]) return 0;
     const now = this.#options!.clock.monotonic();
     const ownMs = bytes / gauge.capacity * SLOW_FILL_MS;
     const restMs = Math.min(Math.max(0, this.#readAgainAt - now) + ownMs, LONGEST_REST_MS);
@@ -291,7 +356,7 @@ export class MemoryAccount {
     const before = gauge.reading.resident;
     gauge.measure();
     this.#judge();
-    if (gauge.fillWith(0, 0) < BEGINS_AT[SHORT]) {
+    if (gauge.measuredFill < BEGINS_AT[SHORT]) {
       this.#untilMeasure = Math.max(MEASURE_EVERY_BYTES, gauge.capacity * MEASURE_EVERY_SHARE);
     }
     // A small request can start work that grows later, so growth is followed until it ends.

@@ -41,6 +41,12 @@ const CALM = { below: 0.8, pausesBetweenCleanups: 100 };
 const RETRY_MS = { first: 1_000, last: 30_000 };
 
 /**
+ * Near a ceiling, the fill rises `slope` times as fast as the memory, so that a broker well below it
+ * notices nothing. At the ceiling all backlogs have stopped growing. A ceiling never makes memory full.
+ */
+const CEILING = { fill: 0.9, slope: 2, mostFill: 0.95 };
+
+/**
  * Measures the memory use of the process as a fraction of its limit, called the fill. The fill is 1
  * when resident memory is at the limit, or when the JavaScript heap is at its usable size.
  *
@@ -52,6 +58,10 @@ export class MemoryGauge {
   /** The fill without garbage, as estimated. */
   #fill = 0;
   reading: MemoryReading;
+  /** The resident bytes at which backlogs must stop growing, because the room above is kept free. */
+  ceiling = Infinity;
+  /** While work uses the room above the ceiling, these are the resident bytes before it began. */
+  residentBeforeUse = Infinity;
   /** The promise never rejects. */
   cleaning: Promise<void> | undefined;
   #cleanedAt = -Infinity;
@@ -86,7 +96,14 @@ export class MemoryGauge {
    * than collections run, so the fill after the last collection can be far too low.
    */
   get pressure(): number {
-    return Math.max(this.#fill, this.fillWith(0, 0) - ASSUMED_GARBAGE);
+    return Math.max(this.#fill, this.measuredFill - ASSUMED_GARBAGE);
+  }
+
+  /** The last measured fill with its garbage. It is raised near the ceiling. */
+  get measuredFill(): number {
+    const resident = Math.min(this.reading.resident, this.residentBeforeUse);
+    const raised = CEILING.fill - CEILING.slope * (this.ceiling - resident) / this.limit;
+    return Math.max(this.fillWith(0, 0), Math.min(raised, CEILING.mostFill));
   }
 
   /** The last measured fill with `bytes` more bytes, of which `onHeap` are on the heap. */
@@ -130,14 +147,14 @@ export class MemoryGauge {
    */
   awaitsCleanup(): boolean {
     if (!this.cleaning) this.#clean();
-    const now = this.fillWith(0, 0);
+    const now = this.measuredFill;
     this.#awaitedFrom = Math.min(this.#awaitedFrom ?? now, now);
     return now < this.#awaitedFrom + GROWTH_PER_CLEANUP;
   }
 
   #read(): number {
     this.reading = this.process.read();
-    return this.fillWith(0, 0);
+    return this.measuredFill;
   }
 
   /** Does nothing if the last cleanup was too recent. */

@@ -205,6 +205,7 @@ export class Services {
       token: (bytes: number) => ids.token(bytes),
     };
     identities.warn(log);
+    identities.keepRoomForLogins(log);
     identities.serve();
     for (const listener of this.mqtt) {
       const { name } = listener.configuration;
