@@ -144,7 +144,12 @@ export async function fetchBody(
 ): Promise<{ body: Blob; headers: Headers }> {
   const url = new URL(route.startsWith("/") ? route : `/v1/operations/${route}`, location.origin);
   const sent = token;
-  const headers = { ...options.headers, ...sent && { Authorization: `Bearer ${sent}` } };
+  const headers = {
+    ...options.headers,
+    // This keeps the request in the realm for which the browser has the password.
+    ...route.startsWith("/api/") && { "X-Requested-With": "saguin" },
+    ...sent && { Authorization: `Bearer ${sent}` },
+  };
   let response, body;
   try {
     response = await fetch(

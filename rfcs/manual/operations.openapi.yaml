@@ -1731,6 +1731,15 @@ paths:
         "200": {$ref: "#/components/responses/ApiList"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
+  "/api/nodes/{name}":
+    get:
+      tags: [amqp]
+      summary: Get the node, by its own name or by any name that begins with `rabbit@`.
+      parameters: [{$ref: "#/components/parameters/path_name"}]
+      responses:
+        "200": {$ref: "#/components/responses/ApiObject"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
   /api/feature-flags:
     get:
       tags: [amqp]

@@ -145,7 +145,7 @@ async function byPassword(
     return refused(403, "the name holds a control character", undefined);
   }
   const verdict = await checker.check(operators, user, password);
-  if (verdict === "no memory") {
+  if (verdict === "busy" || verdict === "no memory") {
     return refused(503, "the password cannot be checked now", undefined, NOT_CHECKED[verdict]);
   }
   if (verdict !== "right") {
@@ -199,8 +199,14 @@ function isIPv4(text: string): boolean {
   return /^\d{1,3}(?:\.\d{1,3}){3}$/.test(text) && text.split(".").every((part) => +part < 256);
 }
 
-/** The realm never changes, because a browser saves passwords by realm. */
-export const CHALLENGE = ["WWW-Authenticate", 'Basic realm="saguin"'] as const;
+/**
+ * Clients keep their passwords by realm, so RabbitMQ's tools need its realm below `/api`. The page
+ * reads `/api` too, and stays in its own realm, or the browser would ask for the password again.
+ */
+export function challenge(head: RequestHead, path: string): readonly [string, string] {
+  const isRabbitTool = path.startsWith("/api/") && single(head, "x-requested-with") !== "saguin";
+  return ["WWW-Authenticate", `Basic realm="${isRabbitTool ? "RabbitMQ Management" : "saguin"}"`];
+}
 
 function refused(
   status: 400 | 401 | 403 | 503,

@@ -1,7 +1,7 @@
 import type { PasswordChecker } from "../auth/password_checker.ts";
 import type { PasswordFile } from "../auth/password_file.ts";
 import type { Log } from "../platform/log/log.ts";
-import { type AccessDecision, type Caller, CHALLENGE, decide, type HttpPeer } from "./access.ts";
+import { type AccessDecision, type Caller, challenge, decide, type HttpPeer } from "./access.ts";
 import type { EnvironmentOperator } from "./environment_operator.ts";
 import {
   failureResponse,
@@ -99,6 +99,7 @@ export class Router {
     if (status === 401 && !request.head.fields.has("authorization")) {
       this.log.debug("asked for a password on the operations listener", fields);
     } else this.log.warn("refused a request on the operations listener", fields);
-    return textResponse(status, `${text}\n`, status === 401 ? [CHALLENGE] : undefined);
+    const headers = status === 401 ? [challenge(request.head, request.path)] : undefined;
+    return textResponse(status, `${text}\n`, headers);
   }
 }

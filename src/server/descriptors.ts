@@ -48,6 +48,12 @@ export async function warnOfFewDescriptors(
   }
 }
 
+/** Returns for how many connections there are descriptors, if the launcher has passed the limit. */
+export function descriptorsForClients(): number | undefined {
+  const limit = Number(Deno.env.get("SAGUIN_OPEN_FILES"));
+  return limit > 0 ? Math.max(1, limit - SPARE) : undefined;
+}
+
 /** The runtime raises the soft limit to the hard one, except in a compiled file. */
 export function descriptorRemedy(build: BuildKind, needed: number): string {
   const remedy = build === "compiled"

@@ -18,13 +18,13 @@ import { definitionRoutes } from "./definition_routes.ts";
 import { ApiError, flagFrom, type Json, shortFrom } from "./json.ts";
 import { getMessages, granted, OPERATOR, publishMessage, takesMessages } from "./messages.ts";
 import { bindingKeys, exchangeRequest, queueRequest } from "./requests.ts";
-import { DEFAULT_EXCHANGE_SHOWN, propertiesKey, Views } from "./views.ts";
+import { DEFAULT_EXCHANGE_SHOWN, type NodeFacts, propertiesKey, Views } from "./views.ts";
 
 const GET_MESSAGES = "POST queues/{vhost}/{name}/get";
 
-export function managementRoutes(amqp: Amqp, brokerId: string, loginsByFile: () => boolean) {
+export function managementRoutes(amqp: Amqp, node: NodeFacts, loginsByFile: () => boolean) {
   const { hosts } = amqp;
-  const views = new Views(hosts, brokerId);
+  const views = new Views(hosts, node);
   const handlers = {
     ...brokerRoutes(hosts, views),
     ...clientRoutes(hosts, views),
@@ -93,6 +93,11 @@ function brokerRoutes(hosts: VirtualHosts, views: Views): Handlers {
   return {
     "GET overview": () => ({ json: views.overview() }),
     "GET nodes": () => ({ rows: [views.node()] }),
+    "GET nodes/{name}": ({ names: { name } }) => {
+      // Monitoring checks make up the name from `rabbit@` and the host that they ask.
+      const node = views.node();
+      return { json: found(name === node.name || name.startsWith("rabbit@") ? node : undefined) };
+    },
     "GET feature-flags": () => ({ rows: FEATURE_FLAGS }),
     "GET aliveness-test/{vhost}": health,
     "GET healthchecks/node": health,

@@ -1,5 +1,6 @@
 /** The JSON of RabbitMQ's management API. Values that this broker does not measure are omitted. */
 import { createHash } from "node:crypto";
+import { memory } from "../../platform/memory/account.ts";
 import { VERSION } from "../../version.ts";
 import { RABBITMQ_VERSION } from "../connection/tuning.ts";
 import { type Binding, DEFAULT_EXCHANGE, Exchange, EXCHANGE_TYPES } from "../exchanges/exchange.ts";
@@ -21,11 +22,20 @@ export const DEFAULT_EXCHANGE_SHOWN = new Exchange(DEFAULT_EXCHANGE, {
   declaredBy: null,
 });
 
+export interface NodeFacts {
+  readonly brokerId: string;
+  readonly maxConnections: number;
+  /** The file descriptors that clients can have. */
+  readonly descriptors: number;
+  /** The open connections of clients of all protocols. */
+  connections(): number;
+}
+
 export class Views {
   readonly #node: string;
 
-  constructor(private readonly hosts: VirtualHosts, brokerId: string) {
-    this.#node = `saguin@${brokerId}`;
+  constructor(private readonly hosts: VirtualHosts, private readonly facts: NodeFacts) {
+    this.#node = `saguin@${facts.brokerId}`;
   }
 
   overview(): Json {
@@ -60,12 +70,26 @@ export class Views {
 
   node(): Json {
     const disk_free_alarm = this.hosts.shared.alarm.reason !== undefined;
+    const { maxConnections, descriptors } = this.facts;
+    const status = memory.status();
+    // Monitoring checks take 0 for a missing value, and the caller itself has a connection.
+    const connections = Math.max(1, this.facts.connections());
     return {
       name: this.#node,
       type: "disc",
       running: true,
       mem_used: Deno.memoryUsage().rss,
+      mem_limit: status?.limit,
+      mem_alarm: status?.state === "refusing" || status?.state === "full",
       disk_free_alarm,
+      partitions: [],
+      sockets_used: connections,
+      sockets_total: maxConnections,
+      fd_used: connections,
+      fd_total: descriptors,
+      // There are no Erlang processes, but checks fail without these. Connections come closest.
+      proc_used: connections,
+      proc_total: maxConnections,
     };
   }
 

@@ -27,6 +27,7 @@ import type { AmqpView } from "../../operations/views.ts";
 import { countAmqp } from "../../amqp/memory_use.ts";
 import { renewCertificates } from "./certificates.ts";
 import type { Scrape } from "../../operations/stats.ts";
+import { descriptorsForClients } from "../descriptors.ts";
 import { unlessLocked } from "../../platform/locked_files.ts";
 
 /** How long clients have to answer connection.close when the broker stops. */
@@ -39,6 +40,7 @@ export class AmqpService {
   /** The content of `broker.amqp.definitions_file`, until it has been imported. */
   #definitions: DefinitionsFile | undefined;
   #amqp: Amqp | undefined;
+  #admission: Admission | undefined;
 
   /** @throws Error that names the listener, the configuration key and the file */
   constructor(
@@ -133,10 +135,18 @@ export class AmqpService {
   }
 
   get api(): readonly ApiRoute[] {
-    return managementRoutes(this.#amqp!, this.all.brokerId, () => this.#loginsByFile);
+    const { brokerId, limits: { maxConnections } } = this.all;
+    const node = {
+      brokerId,
+      maxConnections,
+      descriptors: descriptorsForClients() ?? maxConnections,
+      connections: () => this.#admission?.open ?? 0,
+    };
+    return managementRoutes(this.#amqp!, node, () => this.#loginsByFile);
   }
 
   serve(context: Context, admission: Admission): void {
+    this.#admission = admission;
     this.identities.onReview((user) => {
       const connections = this.#listeners.reduce(
         (sum, listener) => sum + listener.endLapsed(user),

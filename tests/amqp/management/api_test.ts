@@ -155,3 +155,26 @@ Deno.test("A71 an HTTP/1.0 request with a body but no length declares nothing", 
   assert.equal((await http.answer()).status, 411);
   assert.equal((await broker.api("GET queues/%2F/q")).status, 404);
 });
+
+Deno.test("monitoring checks find RabbitMQ's realm, and the node under the name that they guess", async () => {
+  await using broker = await managedBroker(false);
+  const realm = async (path: string, headers = {}) => {
+    const response = await fetch(`http://127.0.0.1:${broker.http}${path}`, { headers });
+    await response.body?.cancel();
+    return response.headers.get("www-authenticate");
+  };
+  assert.equal(await realm("/api/overview"), 'Basic realm="RabbitMQ Management"');
+  assert.equal(
+    await realm("/api/overview", { "X-Requested-With": "saguin" }),
+    'Basic realm="saguin"',
+  );
+  assert.equal(await realm("/metrics"), 'Basic realm="saguin"');
+  const { json: node } = await broker.api("GET nodes/rabbit@127");
+  assert.deepEqual([node.running, node.mem_alarm, node.partitions], [true, false, []]);
+  assert.ok(node.mem_used < node.mem_limit);
+  for (const kind of ["proc", "fd", "sockets"]) {
+    assert.ok(node[`${kind}_used`] > 0 && node[`${kind}_used`] < node[`${kind}_total`], kind);
+  }
+  assert.equal((await broker.api(`GET nodes/${node.name}`)).status, 200);
+  assert.equal((await broker.api("GET nodes/other")).status, 404);
+});
