@@ -10,6 +10,7 @@ export function returnCode(code: ReasonCode): number {
     case Reason.ImplementationSpecificError:
     case Reason.ServerUnavailable:
     case Reason.ServerBusy:
+    case Reason.QuotaExceeded:
       return ReturnCode.ServerUnavailable;
     case Reason.BadUserNameOrPassword:
       return ReturnCode.BadUserNameOrPassword;

@@ -53,7 +53,11 @@ export class ListenerLogins implements Access {
         : refused === "unavailable"
         ? refused
         : "wrong";
-      return { admitted: false, why, ...this.listener.loginSources && { cause } };
+      return {
+        admitted: false,
+        why,
+        ...(why === "busy" || this.listener.loginSources) && { cause },
+      };
     }
     if (rightsSize(who.rights) > MOST_AMQP_RIGHTS_SIZE) {
       const cause = `the login's roles and rules are larger than ${

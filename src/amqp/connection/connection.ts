@@ -162,7 +162,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.#handshake = new Handshake({ access, offer, proved, timers }, this);
     this.#handshakeTimer = timers.after(context.handshakeTimeoutMs, () => {
       this.#log("an AMQP client did not complete its handshake in time", "info");
-      this.cut();
+      this.#handshake.abandon();
     });
     host.counters.connections++;
   }
@@ -509,7 +509,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
       this.context.broker.presence?.disconnected(this, "not_authorized", why);
     }
     if (this.#closing.state === "lingering") this.#closing.end();
-    else if (!this.over) this.cut();
+    else if (!this.over) this.#handshake.abandon();
     else this.raise(refuse(Reply.ConnectionForced, why), undefined);
   }
 

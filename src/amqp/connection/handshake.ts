@@ -6,6 +6,7 @@ import {
   capabilitiesOf,
   clientName,
   credentialsOf,
+  type LoginOutcome,
   mechanismsFor,
   NO_CAPABILITIES,
 } from "./login.ts";
@@ -22,6 +23,16 @@ import { userOf } from "../owner.ts";
  * without `authentication_failure_close`.
  */
 const WRONG_PASSWORD_MS = 1_000;
+
+/** Clients take 403 for a wrong password and give up, but connect again after 320. */
+const LOGIN_UNDECIDED = refuse(
+  Reply.ConnectionForced,
+  "the login cannot be checked now; try again",
+);
+
+function isUndecided(outcome: LoginOutcome): boolean {
+  return !outcome.admitted && (outcome.why === "busy" || outcome.why === "unavailable");
+}
 
 export interface HandshakeEvents {
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
@@ -56,7 +67,7 @@ interface HandshakeOptions {
  * ```
  */
 export class Handshake {
-  #state: "header" | "starting" | "login" | "tuning" | "opening" = "header";
+  #state: "header" | "starting" | "login" | "refusing" | "tuning" | "opening" = "header";
   /** The login as an owner's text. */
   user = "";
   #renewable = false;
@@ -98,6 +109,15 @@ export class Handshake {
     return undefined;
   }
 
+  /**
+   * Ends an unfinished handshake. A client that waits for its login is told to try again, because it
+   * would take a silent close for a wrong password.
+   */
+  abandon(): void {
+    if (this.#state === "login") this.events.raise(LOGIN_UNDECIDED, "connection.start-ok");
+    else this.events.cut();
+  }
+
   outOfOrder(what: string): never {
     throw new WireFault(Reply.ChannelError, `${what} in state ${this.#state} of the handshake`);
   }
@@ -123,6 +143,7 @@ export class Handshake {
       const { channelMax, frameMax, heartbeat } = options.offer;
       return events.write("connection.tune", { channelMax, frameMax, heartbeat });
     }
+    this.#state = "refusing";
     const user = method.mechanism === "EXTERNAL"
       ? options.proved!
       : outcome.shownUser ?? credentials.user;
@@ -130,16 +151,13 @@ export class Handshake {
       ? `login refused for user '${user}'`
       : outcome.why === "denied"
       ? `user '${user}' may not connect to AMQP`
-      : outcome.why === "unavailable"
-      ? "the login cannot be checked now; try again"
-      : "too many logins wait to be checked; try again";
+      : LOGIN_UNDECIDED.detail;
     events.refusedLogin(user, outcome.why, detail, outcome.cause);
     if (outcome.why === "wrong" && !this.capabilities.authenticationFailureClose) {
       await new Promise<void>((resolve) => options.timers.after(WRONG_PASSWORD_MS, resolve));
       return events.cut();
     }
-    // Clients take 403 for a wrong password and give up, but connect again after 320.
-    const code = outcome.why === "unavailable" ? Reply.ConnectionForced : Reply.AccessRefused;
+    const code = isUndecided(outcome) ? Reply.ConnectionForced : Reply.AccessRefused;
     events.raise(refuse(code, detail), method.method);
   }
 
@@ -154,7 +172,7 @@ export class Handshake {
       this.user = outcome.user;
       return undefined;
     }
-    const undecided = !outcome.admitted && outcome.why === "unavailable";
+    const undecided = isUndecided(outcome);
     const detail = undecided
       ? "the new secret cannot be checked now; try again"
       : `the new secret is refused for user '${user}'`;

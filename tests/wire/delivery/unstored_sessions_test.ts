@@ -144,7 +144,7 @@ overBoth(
     await left(await unstored(house, "a", ["plain"]));
     const will = { topic: "gone", payload: "a" };
     using refused = await connecting(house, { clientId: "a", level: 4, cleanStart: false, will });
-    await refused.expectConnack(5);
+    await refused.expectConnack(3);
     const properties = { sessionExpiry: 60 };
     const told = await connecting(house, { clientId: "a", cleanStart: false, properties });
     const connack = await told.expectConnack();

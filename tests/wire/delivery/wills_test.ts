@@ -450,7 +450,7 @@ overBoth(
       cleanStart: false,
       will: { topic: "t", payload: "w" },
     });
-    await old.expectConnack(0x05);
+    await old.expectConnack(0x03);
     using granted = await WireClient.open(house.port);
     await granted.connect({ clientId: "b", properties: { sessionExpiry: 100 } });
     assert.equal((await granted.expectConnack()).properties.sessionExpiry, 0);
