@@ -307,7 +307,7 @@ export class MemoryAccount {
     // Garbage counts here too. Otherwise fast input would pass every state during one cleanup.
     if (this.#level < SLOWING && gauge.measuredFill < BEGINS_AT[SLOWING]) return 0;
     const now = this.#options!.clock.monotonic();
-    const ownMs = bytes / gauge.capacity * SLOW_FILL_MS;
+    const ownMs = gauge.slope * bytes / gauge.capacity * SLOW_FILL_MS;
     const restMs = Math.min(Math.max(0, this.#readAgainAt - now) + ownMs, LONGEST_REST_MS);
     this.#readAgainAt = now + restMs;
     return Math.floor(restMs);

@@ -106,6 +106,11 @@ export class MemoryGauge {
     return Math.max(this.fillWith(0, 0), Math.min(raised, CEILING.mostFill));
   }
 
+  /** How many times as fast as the memory the fill rises now. */
+  get slope(): number {
+    return this.measuredFill > this.fillWith(0, 0) ? CEILING.slope : 1;
+  }
+
   /** The last measured fill with `bytes` more bytes, of which `onHeap` are on the heap. */
   fillWith(bytes: number, onHeap: number): number {
     const { resident, heap, heapLimit } = this.reading;
