@@ -249,6 +249,14 @@ export interface Removed {
   readonly freed: number;
 }
 
+/** Says how late the deleted records of a log were, in Unix ms. Each is 0 if there are no such records. */
+export interface DeletedTimes {
+  /** Their latest timestamp or time of death, each capped at the time of its deletion. */
+  readonly latest: number;
+  /** Records whose times were not kept, as by an older release, were deleted by this time. */
+  readonly unknown: number;
+}
+
 export interface AppendStore extends RecordStore {
   readonly kind: "append";
   /** The size of all stored records, as counted against the size limit. */
@@ -284,6 +292,8 @@ export interface AppendStore extends RecordStore {
     time: Nanoseconds,
     from?: Offset,
   ): Promise<{ readonly offset: Offset; readonly found: boolean }>;
+  /** Returns undefined if the last deletion has not kept its times. */
+  deletedTimes(): Promise<DeletedTimes | undefined>;
   /**
    * Deletes the oldest records to enforce the retention limits. Records are deleted while they are
    * older than `before`, or while the store is larger than `maxBytes`. A `before` of 0n means no

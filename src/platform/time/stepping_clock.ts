@@ -61,6 +61,15 @@ export function epochOf(stamp: bigint): bigint {
   return stamp % MS;
 }
 
+/** Corrects a timestamp for one step, unless it is corrected already or the step does not concern it. */
+export function afterStep(stamp: bigint, step: ClockStep | undefined): bigint {
+  if (step === undefined || stamp < step.from) return stamp;
+  const own = epochOf(stamp);
+  return own < step.firstEpoch || own > step.epoch
+    ? stamp
+    : stamp - own + step.by + step.epoch + 1n;
+}
+
 /**
  * The result is from 1 to 500,000, so the counter has room to grow within six digits. 0 means "no
  * epoch".
@@ -96,6 +105,10 @@ export class SteppingClock {
   /** A lower bound for the timestamps that this process creates. Undefined until `watch`. */
   get began(): bigint | undefined {
     return this.#began;
+  }
+
+  get lastStep(): ClockStep | undefined {
+    return this.#steps.at(-1);
   }
 
   readonly monotonic = (): number => this.sources.monotonic();

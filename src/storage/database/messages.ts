@@ -21,6 +21,7 @@ import type { AmqpRead, AmqpWrite } from "./amqp_messages.ts";
 import type { TableRead, TableWrite } from "./ingest_messages.ts";
 import type { Unclaimed } from "./unclaimed.ts";
 import type { Pack, RecordPack } from "./packing.ts";
+import type { DeletionTime } from "../notes/deleted_times.ts";
 
 /**
  * The requests that the storage code sends to its database connections, and their replies. A
@@ -74,6 +75,13 @@ export interface WriteGroup {
   readonly yields: boolean;
 }
 
+interface TimedDeletion {
+  /** True if the deletion's commit also keeps the times of its records. */
+  readonly keepsTimes?: boolean;
+  /** The queue sets it for such a deletion when it hands it to the writer. */
+  readonly noted?: DeletionTime | undefined;
+}
+
 export type Write =
   | { readonly op: "savePosition"; readonly store: number; readonly position: Position }
   | {
@@ -105,14 +113,18 @@ export type Write =
     /** In this pack, `tag` is the index of the dead-letter channel. */
     readonly deadLetter: Pack;
   }
-  | {
+  | TimedDeletion & {
     readonly op: "trimRecords";
     readonly store: number;
     readonly before: Nanoseconds;
     readonly maxBytes: number | undefined;
     readonly below?: Offset;
   }
-  | { readonly op: "removeRecords"; readonly store: number; readonly offsets: readonly Offset[] }
+  | TimedDeletion & {
+    readonly op: "removeRecords";
+    readonly store: number;
+    readonly offsets: readonly Offset[];
+  }
   | {
     readonly op: "removeValues";
     readonly store: number;
@@ -207,6 +219,7 @@ export type Read =
     readonly clientId: string;
     readonly packetId: number;
   }
+  | { readonly op: "deletedTimes"; readonly store: number }
   | { readonly op: "oldest"; readonly store: number }
   | { readonly op: "value"; readonly store: number; readonly topic: string }
   | {

@@ -42,6 +42,9 @@ export function mayUseReserve(write: Write): boolean {
     case "restampRecords":
     case "restampIngested":
       return true;
+    case "trimRecords":
+    case "removeRecords":
+      return write.noted !== undefined;
     case "beginSession":
       return write.room === "reserve";
     case "amqp":
@@ -51,9 +54,20 @@ export function mayUseReserve(write: Write): boolean {
   }
 }
 
+/**
+ * Returns a deletion without the note of its times, or undefined for any other writes. A note that
+ * finds no room or meets damage must not keep the deletion from making room.
+ */
+export function withoutNote(writes: readonly Write[]): Write[] | undefined {
+  const [write] = writes;
+  const isNoted = writes.length === 1 && "noted" in write && write.noted !== undefined;
+  return isNoted ? [{ ...write, noted: undefined }] : undefined;
+}
+
 /** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
 export function mayEvict(write: Write): boolean {
   if (write.op === "savePosition") return stopMarkOf(write.position) === undefined;
+  if ("noted" in write && write.noted !== undefined) return false;
   return write.op !== "beginSession" || write.room !== "free";
 }
 

@@ -1,4 +1,4 @@
-import { adjustForClockStep } from "../../platform/time/clock.ts";
+import { adjustForClockStep, type Clock, systemClock } from "../../platform/time/clock.ts";
 import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import type { Timers } from "../../platform/time/timers.ts";
 import { retryDelay } from "../../platform/async/retry.ts";
@@ -7,7 +7,7 @@ import type { Write } from "./messages.ts";
 import { STAMP_COLUMNS, type Stamped, type StampedTable } from "./stamp_columns.ts";
 import type { ChannelState } from "./channel_state.ts";
 
-export function withAdjustedTimestamps(write: Write): Write {
+export function withAdjustedTimestamps(write: Write, clock: Clock): Write {
   if ("record" in write) {
     const { awaySince, willDue } = write.record;
     const record = {
@@ -16,6 +16,11 @@ export function withAdjustedTimestamps(write: Write): Write {
       willDue: adjustForClockStep(willDue),
     };
     return { ...write, record };
+  }
+  if ("keepsTimes" in write && write.keepsTimes) {
+    // The deletion may take records that were stored while it waited.
+    const noted = { now: clock.wall(), step: systemClock.lastStep };
+    return { ...write, noted };
   }
   if (write.op !== "savePosition") return write;
   return {

@@ -4,6 +4,7 @@ import {
   type AppendStore,
   type BelowFloor,
   BROADCAST_LOG,
+  type DeletedTimes,
   type Position,
   type Priority,
   type RecordPage,
@@ -20,6 +21,8 @@ import { encodeRecord } from "../snapshot/encode.ts";
 import { PackedRecords } from "../snapshot/packed_records.ts";
 import {
   type BorrowedMessage,
+  type Headers,
+  NO_HEADERS,
   type Offset,
   ownedMessage,
   recordSize,
@@ -30,6 +33,9 @@ import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
 import type { ChannelSnapshot } from "./state.ts";
 import { ENTRIES_A_TURN, nextTurn } from "./scan_pause.ts";
+import type { DeletedRecords } from "../notes/deleted_times.ts";
+import type { ByteCount } from "./byte_count.ts";
+import type { MemoryDeletedTimes } from "./deleted_times.ts";
 
 const encoded = new ByteWriter();
 
@@ -49,6 +55,14 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   /** The offset of the first record that was stored since the broker started. */
   #firstNew: Offset = 0;
   #evicted: ((offsets: readonly Offset[]) => void) | undefined;
+
+  constructor(channel: string, count: ByteCount, private readonly deleted: MemoryDeletedTimes) {
+    super(channel, count);
+  }
+
+  deletedTimes(): Promise<DeletedTimes | undefined> {
+    return Promise.resolve(this.deleted.of(this.channel, this.floorOffset));
+  }
 
   bytes(): number {
     return this.#bytes;
@@ -178,6 +192,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   trim(before: Nanoseconds, maxBytes: number | undefined, below = Infinity): Promise<Removed> {
+    const times = this.deleted.begin(this.channel);
     let removed = 0;
     let freed = 0;
     for (;;) {
@@ -186,10 +201,12 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
       const tooOld = timestamp !== 0n && adjustForClockStep(timestamp) < before;
       const tooMany = maxBytes !== undefined && this.#bytes - freed > maxBytes;
       if (!tooOld && !tooMany) break;
+      const headers = times?.areDeadLetters ? this.#firstHeaders() : NO_HEADERS;
+      times?.add({ timestamp: adjustForClockStep(timestamp), headers });
       freed += this.#shift();
       removed++;
     }
-    if (removed > 0) this.#gone(freed);
+    if (removed > 0) this.#gone(removed, freed, times);
     return Promise.resolve({ removed, freed });
   }
 
@@ -200,6 +217,15 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   #firstTime(): Nanoseconds | undefined {
     if (this.#packed.length > 0) return this.#packed.firstTime();
     return this.#records.first()?.message.timestamp;
+  }
+
+  #firstHeaders(): Headers {
+    let headers = NO_HEADERS;
+    this.#walk(this.#firstOffset, ({ message }) => {
+      headers = message.headers;
+      return false;
+    });
+    return headers;
   }
 
   /** Removes the first record and returns its size. */
@@ -241,6 +267,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   take(offsets: readonly Offset[]): Removed {
+    const times = this.deleted.begin(this.channel);
     let removed = 0;
     let freed = 0;
     const { last } = this.#packed;
@@ -248,10 +275,12 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     for (const offset of offsets) {
       const record = this.#records.remove(offset);
       if (record === undefined) continue;
+      const { timestamp, headers } = record.message;
+      times?.add({ timestamp: adjustForClockStep(timestamp), headers });
       removed++;
       freed += this.#discharge(record);
     }
-    if (removed > 0) this.#gone(freed);
+    if (removed > 0) this.#gone(removed, freed, times);
     return { removed, freed };
   }
 
@@ -300,9 +329,12 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     this.#records = records;
   }
 
-  #gone(freed: number): void {
+  #gone(removed: number, freed: number, times: DeletedRecords | undefined): void {
     this.#bytes -= freed;
     const floor = this.#firstOffset;
+    if (times !== undefined && floor === this.floorOffset + removed) {
+      this.deleted.keep(this.channel, times, this.floorOffset, floor);
+    }
     this.#index.drop(this.floorOffset, floor);
     this.floorOffset = floor;
   }

@@ -37,6 +37,8 @@ import { MemoryLatestStore } from "./latest_store.ts";
 import type { MemoryStore } from "./memory_store.ts";
 import { MemorySessionStore } from "./session_store.ts";
 import type { ChannelSnapshot, ProviderState } from "./state.ts";
+import { DELETED_TIMES } from "../notes/deleted_times.ts";
+import { MemoryDeletedTimes } from "./deleted_times.ts";
 
 interface MemoryProviderOptions {
   readonly name: string;
@@ -72,6 +74,7 @@ export class MemoryProvider implements Provider {
   #latests = new Map<string, MemoryLatestStore>();
   #queues = new Map<string, QueueLeases<MemoryJobRows>>();
   #sessions: MemorySessionStore;
+  readonly #deletedTimes: MemoryDeletedTimes;
   #entries = 0;
   #configured: readonly StoreSpec[] = [];
   #snapshots: SnapshotStore | undefined;
@@ -83,6 +86,7 @@ export class MemoryProvider implements Provider {
   constructor(private readonly options: MemoryProviderOptions) {
     this.name = options.name;
     this.log = options.log;
+    this.#deletedTimes = new MemoryDeletedTimes(options.clock);
     const { maxBytes, reserveBytes } = options;
     this.#count = new ByteCount(maxBytes, reserveBytes, (bytes) => this.#takeFromLog(bytes));
     this.#sessions = new MemorySessionStore(
@@ -103,7 +107,10 @@ export class MemoryProvider implements Provider {
     for (const { channel, kind } of stores) {
       switch (kind) {
         case "append":
-          this.#appends.set(channel, new MemoryAppendStore(channel, this.#count));
+          this.#appends.set(
+            channel,
+            new MemoryAppendStore(channel, this.#count, this.#deletedTimes),
+          );
           break;
         case "latest":
           this.#latests.set(channel, new MemoryLatestStore(channel, this.#count));
@@ -123,7 +130,8 @@ export class MemoryProvider implements Provider {
     const { snapshots, clock, log } = this.options;
     if (snapshots !== undefined) {
       const snapshotStore = new SnapshotStore(this.name, snapshots, clock, log);
-      const loaded = await snapshotStore.open(stores, (state) => this.#restore(state));
+      const saved = [...stores, { channel: DELETED_TIMES.store, kind: "latest" } as const];
+      const loaded = await snapshotStore.open(saved, (state) => this.#restore(state));
       this.#sessions.restore(loaded.sessions, loaded.groups);
       this.#abandonedHolds = loaded.abandonedHolds;
       this.#snapshots = snapshotStore;
@@ -178,6 +186,7 @@ export class MemoryProvider implements Provider {
       await emptyStore(store);
       this.#byKind[store.kind].delete(store.channel);
     }
+    for (const { channel } of stores) this.#deletedTimes.drop(channel);
     await this.#withFiles(({ directory, revision }) => removeSnapshot(directory, name, revision));
   }
 
@@ -206,7 +215,8 @@ export class MemoryProvider implements Provider {
 
   #restore(state: ChannelSnapshot): void {
     const { name, kind } = state;
-    if (kind === "append") this.#appends.get(name)?.restore(state);
+    if (name === DELETED_TIMES.store) this.#deletedTimes.restore(state);
+    else if (kind === "append") this.#appends.get(name)?.restore(state);
     else if (kind === "latest") this.#latests.get(name)?.restore(state);
     else this.#queues.get(name)?.rows.restore(state);
   }
@@ -402,6 +412,7 @@ export class MemoryProvider implements Provider {
   copy(): ProviderState {
     const channels = [];
     for (const store of this.#stores()) channels.push(store.copy());
+    channels.push(...this.#deletedTimes.copy());
     return { channels, ...this.#sessions.copy() };
   }
 

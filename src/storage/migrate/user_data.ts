@@ -14,6 +14,7 @@ import {
   UNDATED_ROW_NOTES,
 } from "../notes.ts";
 import { FIRST_OFFSET } from "../record.ts";
+import { DELETED_TIMES } from "../notes/deleted_times.ts";
 
 /** Every store that is not listed here counts as data, so a forgotten one is never left behind. */
 const OWN_STORES = [
@@ -26,6 +27,7 @@ const OWN_STORES = [
   IMPORTED_LINE_NOTES,
   "$saguin/undated",
   "$saguin/undated-deletions",
+  DELETED_TIMES.store,
   UNDATED_ROW_NOTES,
   TABLE_WILL_NOTES,
   "$bridge/deletions",

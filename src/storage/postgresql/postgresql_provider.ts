@@ -226,6 +226,7 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
       states,
       publishCommit: { kind: "collecting" },
       groupSizes: GROUP_SIZES,
+      clock: options.clock,
       lockTimeoutMs: options.statementTimeoutMs,
       timers,
       answerable: (tell) => this.#afterSending(() => tell(undefined)),

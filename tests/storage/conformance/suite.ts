@@ -1,6 +1,7 @@
 import { appendScript } from "./append.ts";
 import { boundsScript } from "./bounds.ts";
 import { commitNotesScript } from "./commit_notes.ts";
+import { deletedTimesScript } from "./deleted_times.ts";
 import { holdsScript } from "./holds.ts";
 import { indexesScript } from "./indexes.ts";
 import { latestScript } from "./latest.ts";
@@ -18,6 +19,7 @@ export function conformance(subject: Subject): void {
   queueScript(subject);
   boundsScript(subject);
   commitNotesScript(subject);
+  deletedTimesScript(subject);
   holdsScript(subject);
   logScript(subject);
   sessionsScript(subject);

@@ -5,6 +5,7 @@ import * as broker from "../../../src/storage/notes/broker_kinds.ts";
 import type { NoteKind } from "../../../src/storage/notes/kind.ts";
 import * as table from "../../../src/storage/notes/table_kinds.ts";
 import { cheapHash } from "../../auth/cheap_hash.ts";
+import { DELETED_TIMES } from "../../../src/storage/notes/deleted_times.ts";
 
 export interface Sample {
   readonly kind: NoteKind<unknown>;
@@ -151,6 +152,7 @@ export const SAMPLES: readonly Sample[] = [
     change: { disconnected_at: MS, reason: "kicked", detail: "an operator closed it" },
   }),
   samples(broker.RETENTION_MARKS, "log", [[12, `${MS}000000`]]),
+  samples(DELETED_TIMES, "log", { floor: 4, at: 9, latest: 7, unknown: 0, checksum: 226343350 }),
   samples(broker.UNDATED_DELETION, "climate", MS),
   samples(broker.IMPORTED_LINES, "log/aGFzaA", { marks: "5c2e91aa", end: 2, witness: 7 }, {
     marks: "5c2e91aa",

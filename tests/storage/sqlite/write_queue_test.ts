@@ -11,6 +11,7 @@ import { type WriteClass, WriteQueue } from "../../../src/storage/database/write
 import { MOST_WAITING_ENTRIES } from "../../../src/storage/database/writes/waiting_entries.ts";
 import { until } from "../../support/wait.ts";
 import { message } from "./support/provider.ts";
+import { systemClock } from "../../../src/platform/time/clock.ts";
 
 type Answered = (answer: never, death: Error | undefined) => void;
 
@@ -43,6 +44,7 @@ class Rig {
       },
     } as unknown as WorkerLink<WriterRequest>;
     this.queue = new WriteQueue({
+      clock: systemClock,
       place: "/data/plant.db",
       writer,
       states: [this.state],

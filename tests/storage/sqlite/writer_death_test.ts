@@ -3,11 +3,13 @@ import assert from "node:assert/strict";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import { WriteQueue } from "../../../src/storage/database/writes/queue.ts";
 import { ManualTime } from "../../broker/rig.ts";
+import { systemClock } from "../../../src/platform/time/clock.ts";
 
 /** Returns a queue whose writer has been asked for a write, and has not answered. */
 async function writing() {
   const asked = Promise.withResolvers();
   const queue = new WriteQueue({
+    clock: systemClock,
     place: "/data/plant.db",
     writer: { ask: (_request, _transfer, answered) => asked.resolve(answered) },
     states: [],

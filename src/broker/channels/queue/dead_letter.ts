@@ -14,10 +14,9 @@ import type { Context } from "../../context.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { Serial } from "../../../platform/async/serial.ts";
 import { retryLater } from "../../../platform/async/retry.ts";
+import { DIED_AT } from "../../../storage/death_time.ts";
 
 type DeadLetterReason = "attempts_exhausted" | "expired";
-
-export const DIED_AT = "saguin-dlq-at";
 
 /** The payloads of one batch of jobs are all in memory at the same time. */
 const SWEEP_JOBS = 32;

@@ -9,9 +9,9 @@ import {
   type Nanoseconds,
 } from "../../../platform/time/clock.ts";
 import type { AppendStore } from "../../../storage/contract.ts";
-import type { Message, Offset } from "../../../storage/record.ts";
-import { DIED_AT } from "./dead_letter.ts";
+import type { Offset } from "../../../storage/record.ts";
 import type { UndatedRetention } from "../../undated.ts";
+import { diedAt } from "../../../storage/death_time.ts";
 
 const MOST_A_PAGE = 256;
 const PAGE_BYTES = 1024 * 1024;
@@ -58,10 +58,4 @@ export async function firstKeptLetter(
     }
   }
   return from;
-}
-
-/** The broker's header comes after any that the job had. An emptied letter has none. */
-export function diedAt({ headers, timestamp }: Message): Nanoseconds {
-  const ms = Date.parse(headers.findLast(([name]) => name === DIED_AT)?.[1] ?? "");
-  return Number.isNaN(ms) ? timestamp : fromMilliseconds(ms);
 }

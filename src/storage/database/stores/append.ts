@@ -1,8 +1,9 @@
-import type { Nanoseconds } from "../../../platform/time/clock.ts";
+import { adjustForClockStep, type Nanoseconds } from "../../../platform/time/clock.ts";
 import {
   type AppendStore,
   type BelowFloor,
   BROADCAST_LOG,
+  type DeletedTimes,
   type Position,
   type Priority,
   type RecordPage,
@@ -17,6 +18,8 @@ import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { clientOfReader, GROUP_START } from "../../readers.ts";
 import { isLost } from "../../erased.ts";
+import { deletedTimesIn, type DeletedTimesRow } from "../../notes/deleted_times.ts";
+import { isOwnStore } from "../../channels/channel_data.ts";
 
 const OFFSETS_PER_REMOVAL = 500;
 
@@ -31,6 +34,9 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   readonly positions = new Map<string, Offset>();
 
   readonly #matching = new MatchingReads((reads) => this.#readTogether(reads));
+
+  /** Nobody searches the broker's own logs by time. */
+  readonly #keepsTimes = !isOwnStore(this.channel);
 
   onEviction(listener: (offsets: readonly Offset[]) => void): void {
     this.state.evicted = listener;
@@ -118,6 +124,14 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return { offset: state.next, found: false };
   }
 
+  async deletedTimes(): Promise<DeletedTimes | undefined> {
+    const row = await this.deps.reads.read<DeletedTimesRow>({
+      op: "deletedTimes",
+      store: this.state.index,
+    });
+    return deletedTimesIn(this.channel, row, adjustForClockStep);
+  }
+
   async trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<Removed> {
     let removed = 0;
     let freed = 0;
@@ -126,7 +140,14 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     for (let more = true; more;) {
       const trimmed = await this.deps.writes.write<Removed & { readonly more: boolean }>(
         "maintenance",
-        { op: "trimRecords", store: this.state.index, before, maxBytes, below },
+        {
+          op: "trimRecords",
+          store: this.state.index,
+          before,
+          maxBytes,
+          below,
+          keepsTimes: this.#keepsTimes,
+        },
       );
       removed += trimmed.removed;
       freed += trimmed.freed;
@@ -154,7 +175,12 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
       const part = offsets.slice(at, at + OFFSETS_PER_REMOVAL);
       const went = await this.deps.writes.write<Removed>(
         "maintenance",
-        { op: "removeRecords", store: this.state.index, offsets: part },
+        {
+          op: "removeRecords",
+          store: this.state.index,
+          offsets: part,
+          keepsTimes: this.#keepsTimes,
+        },
       );
       removed += went.removed;
       freed += went.freed;

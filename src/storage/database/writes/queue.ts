@@ -24,6 +24,7 @@ import type { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionWriteQueue } from "./session_queue.ts";
 import { withAdjustedTimestamps } from "../restamping.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
+import type { Clock } from "../../../platform/time/clock.ts";
 
 const ENTRIES_PER_GROUP = 256;
 const JOB_WRITES_PER_GROUP = 64;
@@ -47,6 +48,7 @@ const SESSION_WRITES_WITH_INTERVAL = 64;
 export type WriteClass = Priority | "job" | "maintenance";
 
 interface WriteQueueOptions {
+  readonly clock: Clock;
   /** The name by which error messages refer to the database. */
   readonly place: string;
   readonly writer: Link<WriteRequest>;
@@ -540,7 +542,7 @@ export class WriteQueue {
     yields: boolean,
     putBack: (left: readonly QueuedWrite[]) => void,
   ): void {
-    const writes = group.map((queued) => withAdjustedTimestamps(queued.write));
+    const writes = group.map((queued) => withAdjustedTimestamps(queued.write, this.options.clock));
     this.#ask<WriteAnswer>({ ask: "write", writes, yields }, [], (answer) => {
       if (answer === undefined) {
         for (const queued of group) queued.answered(undefined);

@@ -31,6 +31,7 @@ import { type PostgresqlSegments, WORK_A_READ } from "./segments.ts";
 import type { ValueAges } from "./value_ages.ts";
 import { valueSets } from "./value_sets.ts";
 import { dueValues, matchingValues } from "./values.ts";
+import { readDeletedTimes } from "../deleted_times.ts";
 
 const ROWS_PER_PAGE = 1024;
 
@@ -141,6 +142,8 @@ export class PostgresqlReads {
         return this.#matching(runner, store, read.reads);
       case "firstAtOrAfter":
         return this.segments.firstAtOrAfter(runner, store, read.time, read.from);
+      case "deletedTimes":
+        return readDeletedTimes(runner, store.channel);
       case "oldest":
         return (await select(SQL.oldest, store.floor)).map(([time]) => BigInt(time))[0];
       case "position":

@@ -14,6 +14,8 @@ export interface Plan {
    * list of channels.
    */
   readonly stores?: readonly number[];
+  /** The condition with which a deletion chooses its messages, and its values from `$2` on. */
+  readonly chosen?: Statement;
 }
 
 export function plan(...statements: Statement[]): Plan {

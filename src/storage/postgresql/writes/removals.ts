@@ -41,7 +41,7 @@ function removal(
   { channel, kind, index }: ChannelState,
   condition: string,
   ...values: Value[]
-): Required<Pick<Plan, "statements" | "stores" | "value">> {
+): Required<Pick<Plan, "statements" | "stores" | "value" | "chosen">> {
   const table = TABLE_OF_KIND[kind];
   const counters = COUNTED[kind];
   const sums = "FROM (SELECT count(*), coalesce(sum(size), 0) FROM gone) AS sums (removed, freed)";
@@ -52,7 +52,12 @@ function removal(
     ...values,
   ]];
   if (kind === "append") statements.push([RAISE_FLOOR, channel]);
-  return { statements, stores: [index], value: ([[[removed, freed]]]) => ({ removed, freed }) };
+  return {
+    statements,
+    stores: [index],
+    chosen: [condition, ...values],
+    value: ([[[removed, freed]]]) => ({ removed, freed }),
+  };
 }
 
 function atOffsets(table: string): string {

@@ -10,7 +10,7 @@ import {
   type WriteAnswer,
 } from "../../database/messages.ts";
 import type { Pack } from "../../database/packing.ts";
-import { mayEvict, mayUseReserve, rowMayUseReserve } from "../../database/reserve.ts";
+import { mayEvict, mayUseReserve, rowMayUseReserve, withoutNote } from "../../database/reserve.ts";
 import type { Offset } from "../../record.ts";
 import { failedStatement, sqlState } from "../connection.ts";
 import { failureOf, isFaultOfRow } from "../failures.ts";
@@ -32,6 +32,7 @@ import type { Plan } from "./plan.ts";
 import { entriesOf, type PackedRow, planPublishes } from "./publishes.ts";
 import { makeRoom } from "./removals.ts";
 import { planWrite } from "./writes.ts";
+import { noteDeletion } from "../deleted_times.ts";
 
 /**
  * The number of bytes to free when storage is too full for a write other than a publish. The space
@@ -179,7 +180,11 @@ export class PostgresqlWriter {
         forTable = true;
         const own = await tables.plan(write);
         forTable = own !== undefined;
-        plans.push(own === undefined ? planWrite(write, states, hasRoom) : impatientPlan(own));
+        plans.push(
+          own === undefined
+            ? await this.#withNote(write, planWrite(write, states, hasRoom))
+            : impatientPlan(own),
+        );
       }
       return (await this.#run(plans, writes.every(mayUseReserve))).map((value) => ({ value }));
     } catch (error) {
@@ -187,6 +192,9 @@ export class PostgresqlWriter {
         return writes.map(() => ({ failure: { ...lockFailure(place), decided: true } }));
       }
       const full = sqlState(error) === Raised.Full;
+      const bare = (failureOf(error, place).kind === "full" || isFaultOfRow(error)) &&
+        withoutNote(writes);
+      if (bare) return this.#together(bare, mayMakeRoom);
       const evicts = full && mayMakeRoom && writes.every(mayEvict);
       if (evicts && await this.#makeRoom(ROOM_FOR_WRITES)) return this.#together(writes, false);
       if (writes.length === 1 || !full && !isFaultOfRow(error)) {
@@ -197,6 +205,18 @@ export class PostgresqlWriter {
       const mayStill = full && mayMakeRoom && !evicts;
       return [...await this.#together(first, mayStill), ...await this.#together(second, mayStill)];
     }
+  }
+
+  async #withNote(write: Write, plan: Plan): Promise<Plan> {
+    if (!("noted" in write) || write.noted === undefined) return plan;
+    const { transactions, states } = this.deps;
+    const note = await noteDeletion(
+      transactions,
+      states[write.store].channel,
+      plan.chosen!,
+      write.noted,
+    );
+    return { ...plan, statements: [...plan.statements, ...note] };
   }
 
   async #run(plans: readonly Plan[], reserve: boolean): Promise<unknown[]> {

@@ -11,6 +11,7 @@ import { planLoad } from "./session_load.ts";
 import { dropPosition, savePosition, sessionStatements } from "./sessions.ts";
 import { restampRecords, restampTable } from "./stamps.ts";
 import type { Removed } from "../../contract.ts";
+import { dropDeletedTimes } from "../deleted_times.ts";
 
 const DROP_HOLD = "DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3";
 
@@ -48,6 +49,7 @@ export function planWrite(
           table,
         ): Statement => [`DELETE FROM ${table} WHERE channel = ANY($1)`, write.channels]),
         ["DELETE FROM channels WHERE name = ANY($1)", write.channels],
+        dropDeletedTimes(write.channels),
       );
     case "recordAttempt":
       return plan([ATTEMPT, states[write.store].channel, write.offset, write.attempts, write.at]);

@@ -397,6 +397,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       place: filePath,
       writer,
       states,
+      clock: options.clock,
       publishCommit: options.publishCommit,
       ...options.ingest?.some(({ index }) => index.length > 0) &&
         { groupSizes: { entries: ENTRIES_WITH_INDEXES } },

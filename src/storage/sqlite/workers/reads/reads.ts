@@ -53,6 +53,7 @@ import {
   soundRecords,
   withoutContent,
 } from "../../checksums/rows.ts";
+import { readDeletedTimes } from "../deleted_times.ts";
 
 /**
  * The maximum number of topics that one read of latest values examines, including topics that its
@@ -194,6 +195,8 @@ export class SqliteReads {
         );
       case "hold":
         return packRows(this.#readHold(read));
+      case "deletedTimes":
+        return readDeletedTimes(this.database, this.channels[read.store]);
       case "oldest":
         // A damaged record passes for old here, so that the writer decides on it.
         return unlessDamaged(() => this.#sql.oldest.get(this.channels[read.store])?.[0], () => 1n);

@@ -53,6 +53,7 @@ import {
   mayUseReserve,
   type ReserveShare,
   rowMayUseReserve,
+  withoutNote,
 } from "../../../database/reserve.ts";
 import { Writes } from "./writes.ts";
 import {
@@ -497,6 +498,9 @@ export class SqliteWriter {
       if (this.#recovers(fault, share, attempts)) {
         return this.#together(writes, false, first, touched, attempts + 1);
       }
+      const bare = (isFull(error) || isDamaged(error) || isFailedRead(error)) &&
+        withoutNote(writes);
+      if (bare) return this.#together(bare, false, first, touched);
       if (writes.length === 1) {
         const [write] = writes;
         const removes = write.op === "trimRecords" || write.op === "removeRecords";

@@ -15,6 +15,9 @@ import { SessionWrites } from "./sessions.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { rangesText } from "../../../acknowledged_ranges.ts";
 import type { Position, Removed } from "../../../contract.ts";
+import { parseHeaders } from "../../../database/message_text.ts";
+import { DeletedRecords, type DeletionTime } from "../../../notes/deleted_times.ts";
+import { dropDeletedTimes, readDeletedTimes, writeDeletedTimes } from "../deleted_times.ts";
 
 /**
  * The maximum number of rows that retention deletes in one transaction, so that publishes can run
@@ -42,6 +45,7 @@ const SQL = {
   oldestRecords: `SELECT ${DATED} FROM records ` +
     `WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT ${TRIM_ROWS + 1}`,
   selectRecordSizes: `SELECT ${SIZED} ${RECORDS}`,
+  selectDatedRecords: `SELECT ${DATED} ${RECORDS}`,
   deleteRecords: `DELETE ${RECORDS}`,
   eraseRecord:
     "UPDATE records SET topic = ?, message_id = '', headers = NULL, props = NULL, payload = x'', " +
@@ -125,7 +129,7 @@ export class Writes {
       case "trimRecords":
         return this.#trimRecords(write);
       case "removeRecords":
-        return this.removeRecords(this.channels.at(write.store), write.offsets);
+        return this.removeRecords(this.channels.at(write.store), write.offsets, write.noted);
       case "removeValues":
         return this.#removeValues(this.channels.at(write.store), write.values);
       case "dropPositions":
@@ -192,13 +196,13 @@ export class Writes {
     write: Extract<Write, { op: "trimRecords" }>,
   ): { removed: number; freed: number; more: boolean } {
     const channel = this.channels.at(write.store);
-    const oldest = this.#sql.oldestRecords.all(channel.name, channel.floor).values().map(
-      oldRecordOf,
-    );
+    const rows = this.#sql.oldestRecords.all(channel.name, channel.floor);
+    const oldest = rows.values().map(oldRecordOf);
     const { offsets, freed, more } = dueRecords(oldest, channel.bytes, write);
     if (offsets.length > 0) {
       this.#sql.deleteRecords.run(channel.name, offsets[0], offsets.at(-1)!);
       this.#raiseFloor(channel, offsets.length, offsets.at(-1)!, freed);
+      if (write.noted) this.#noteTimes(channel, rows.slice(0, offsets.length), write.noted);
     }
     return { removed: offsets.length, freed, more };
   }
@@ -212,19 +216,47 @@ export class Writes {
   removeRecords(
     channel: StoredChannel,
     offsets: readonly Offset[],
+    noted?: DeletionTime,
   ): { removed: number; freed: number } {
+    const select = noted ? this.#sql.selectDatedRecords : this.#sql.selectRecordSizes;
+    const dated: Record<string, unknown>[] = [];
     let removed = 0;
     let freed = 0;
     let highest = 0;
     for (const [first, last] of runsOf(offsets.filter((offset) => offset >= channel.floor))) {
-      const rows = this.#sql.selectRecordSizes.all(channel.name, first, last);
+      const rows = select.all(channel.name, first, last);
+      if (noted) dated.push(...rows);
       this.#sql.deleteRecords.run(channel.name, first, last);
       removed += rows.length;
       highest = Math.max(highest, last);
       for (const row of rows) freed += storedSize(row as unknown as SizedRow);
     }
     if (removed > 0) this.#raiseFloor(channel, removed, highest, freed);
+    if (removed > 0 && noted) this.#noteTimes(channel, dated, noted);
     return { removed, freed };
+  }
+
+  /** Writes no note if damage hides a time, so that the log's deleted times are then unknown. */
+  #noteTimes(
+    { name, floor }: StoredChannel,
+    rows: readonly Record<string, unknown>[],
+    time: DeletionTime,
+  ): void {
+    // The stored floor is still the old one, because counters are written just before the commit.
+    const before = readDeletedTimes(this.database, name);
+    if (floor - before[0] !== rows.length) return;
+    const deleted = new DeletedRecords(name, time);
+    try {
+      for (const { timestamp, headers } of rows) {
+        const text = deleted.areDeadLetters ? String(headers ?? "") : "";
+        deleted.add({ timestamp: BigInt(timestamp as string), headers: parseHeaders(text) });
+      }
+    } catch (error) {
+      if (error instanceof SyntaxError || error instanceof TypeError) return;
+      throw error;
+    }
+    const note = deleted.note(before, floor);
+    if (note !== undefined) writeDeletedTimes(this.database, note);
   }
 
   #eraseRecords(channel: StoredChannel, offsets: readonly Offset[]): void {
@@ -290,6 +322,7 @@ export class Writes {
         this.database.prepare(`DELETE FROM ${table} WHERE channel = ?`).run(name);
       }
       this.database.prepare("DELETE FROM channels WHERE name = ?").run(name);
+      dropDeletedTimes(this.database, name);
     }
   }
 
