@@ -21,6 +21,8 @@ interface ChannelRecord extends Payload {
   readonly id: string;
   readonly topic: string;
   readonly time?: number;
+  /** Only dead letters have it. */
+  readonly died_at?: number;
   readonly expires_at?: number;
   readonly qos: number;
   readonly retain: boolean;
@@ -69,6 +71,7 @@ function recordFacts(record: ChannelRecord): Facts {
   return [
     ["Topic", h("a", { href: withQuery("#topics", { topic }) }, topic)],
     ["Received", time && fullTime(time)],
+    ["Died", record.died_at && fullTime(record.died_at)],
     ["Expires", expiresAt && fullTime(expiresAt)],
     ["Publisher", publisher],
     ["QoS", qos],
@@ -161,19 +164,19 @@ function recordTable(page: ChannelPage, filtered: boolean): Content {
       "aria-current": row.offset === page.found && "location",
       onclick: () => showRecord(page, row),
     }, exact(row.offset));
-  const received = ({ time }: ChannelRecord) => time ? fullTime(time) : "–";
+  const when = ({ time, died_at: at = time }: ChannelRecord) => at ? fullTime(at) : "–";
   const topic = (row: ChannelRecord) => h("div", { title: row.topic }, row.topic);
   const empty = filtered
     ? "No record here matches. A filter is a whole topic, in which + stands for one level and # for the rest."
     : "There is no record here.";
   return plainTable(page.rows, empty, [
     ["Offset", "offset", open],
-    wide && ["Received", "time", received],
+    wide && [page.dead_letters_of ? "Died" : "Received", "time", when],
     wide && ["Topic", "words", topic],
     wide && ["Payload", "payload", payloadText],
     wide && ["Size", "number", (row) => bytes(row.bytes)],
     !wide && ["Record", "stacked", (row) => [
-      h("div.quiet", null, received(row)),
+      h("div.quiet", null, page.dead_letters_of ? `Died ${when(row)}` : when(row)),
       topic(row),
       h("div.payload", null, payloadText(row)),
     ]],

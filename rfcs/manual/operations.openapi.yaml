@@ -524,7 +524,7 @@ paths:
         Give at most one of at, before, from and offset. A row has the fields of the HTTP API's records, and bytes, publisher and
         payload_cut. Its payload_encoding is text or base64, and its payload ends after 1 KiB. complete is false if the search
         ran out of time, after a second in each direction. Go on with older or newer then. A latest channel is read for five
-        seconds, and then needs a narrower filter.
+        seconds, and then needs a narrower filter. A dead letter also has died_at, in Unix ms, and a time in at means that time.
       parameters:
         - {name: channel, in: query, required: true, schema: {type: string}}
         - {name: filter, in: query, description: An MQTT topic filter., schema: {type: string}}

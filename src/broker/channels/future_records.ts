@@ -18,7 +18,10 @@ const OFFSETS_A_REMOVAL = 1_000;
 const VALUES_A_PAGE = 256;
 
 /** What a search by offset or time needs of a log. */
-export type SearchableLog = Pick<AppendStore, "floor" | "next" | "readFrom" | "firstAtOrAfter">;
+export type SearchableLog = Pick<
+  AppendStore,
+  "floor" | "next" | "readFrom" | "firstAtOrAfter" | "deletedTimes"
+>;
 
 /** Returns the timestamp of the record at `offset`, or 0n if there is no such record. */
 export async function stampAt(store: SearchableLog, offset: Offset): Promise<Nanoseconds> {
@@ -104,16 +107,22 @@ export async function firstSince(
   clock: Clock,
   time: Nanoseconds,
 ): ReturnType<AppendStore["firstAtOrAfter"]> {
-  const isBefore = (stamp: Nanoseconds) => {
-    const now = clock.wall();
-    return isFromTheFuture(stamp, now) && !isFromTheFuture(time, now) && stamp - now > now - time;
-  };
+  const isBefore = (stamp: Nanoseconds) => isFutureButBefore(stamp, time, clock.wall());
   for (let from = store.floor();;) {
     const first = await store.firstAtOrAfter(time, from);
     if (!first.found) return first;
     from = await endOfStretch(store, first.offset, isBefore);
     if (from === first.offset) return first;
   }
+}
+
+/** Returns true if a timestamp in the future counts as earlier than `time`, by the guess of `firstSince`. */
+export function isFutureButBefore(
+  stamp: Nanoseconds,
+  time: Nanoseconds,
+  now: Nanoseconds,
+): boolean {
+  return isFromTheFuture(stamp, now) && !isFromTheFuture(time, now) && stamp - now > now - time;
 }
 
 /**

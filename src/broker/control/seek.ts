@@ -24,6 +24,7 @@ import {
 } from "./request.ts";
 import { parseSeekTarget, type SeekTarget } from "./seek_target.ts";
 import type { GroupReader } from "../channels/groups/reader.ts";
+import { firstDeathSince } from "../channels/queue/dead_letter_search.ts";
 
 /** The field `word` is sent to the client as the payload of the reply. */
 interface SeekRefusal {
@@ -170,13 +171,39 @@ async function atOrAfter(
   const { offset, found } = await firstSince(store, clock, time);
   const floor = store.floor();
   if (floor === 1) return found ? offset : store.next();
-  if (floor === store.next()) return time < now ? belowFloor(store) : floor;
+  if (floor === store.next()) return time < now ? await unlessDeleted(store, time, floor) : floor;
   if (!found) return store.next();
   if (offset > floor) return offset;
   const oldest = await store.readFrom(floor, 1, 1);
-  if (oldest.belowFloor || oldest.records.length === 0) return belowFloor(store);
+  if (oldest.belowFloor || oldest.records.length === 0) {
+    return await unlessDeleted(store, time, offset);
+  }
   const oldestMs = toMilliseconds(adjustForClockStep(oldest.records[0].message.timestamp));
-  return toMilliseconds(time) < oldestMs ? belowFloor(store) : offset;
+  return toMilliseconds(time) < oldestMs ? await unlessDeleted(store, time, offset) : offset;
+}
+
+/** Like `offsetOfTarget`, for an operator, who means the time at which a dead letter died. */
+export async function offsetAmongDeadLetters(
+  store: SearchableLog,
+  target: SeekTarget,
+  now: Nanoseconds,
+  clock: Clock,
+): Promise<Offset | SeekRefusal> {
+  if (target.kind !== "time") return await offsetOfTarget(store, target, now, clock);
+  const { start, isWithinLog } = await firstDeathSince(store, clock, target.time);
+  if (isWithinLog || store.floor() === 1 || target.time >= now) return start;
+  return await unlessDeleted(store, target.time, start);
+}
+
+/** Returns `offset` only if all deleted records are known to be earlier than `time`. */
+async function unlessDeleted(
+  store: SearchableLog,
+  time: Nanoseconds,
+  offset: Offset,
+): Promise<Offset | SeekRefusal> {
+  const deleted = await store.deletedTimes();
+  const isLater = deleted && toMilliseconds(time) > Math.max(deleted.latest, deleted.unknown);
+  return isLater && offset >= store.floor() ? offset : belowFloor(store);
 }
 
 function belowFloor(store: SearchableLog): SeekRefusal {

@@ -56,6 +56,12 @@ export async function exportChannel(command: ExportCommand, on: CheckStreams): P
           "imported behind it, or stored after the clock went back, are found only by their offsets",
       );
     }
+    if (range.deletedUntil !== undefined) {
+      const until = new Date(range.deletedUntil).toISOString();
+      streams.note(
+        `the export may lack records, because some with times up to ${until} are deleted`,
+      );
+    }
     const closed = await closedLetters(source, channel);
     const work = new ChannelExport(channel, range, wanted.filters, closed, streams);
     return await work.run(source, (wanted.from?.kind ?? "floor") === "floor");

@@ -2,7 +2,11 @@
 import { Buffer } from "node:buffer";
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import { randomIds } from "../../platform/ids.ts";
-import { systemClock as clock, toMilliseconds } from "../../platform/time/clock.ts";
+import {
+  fromMilliseconds,
+  systemClock as clock,
+  toMilliseconds,
+} from "../../platform/time/clock.ts";
 import { type Message, type Offset, recordSize } from "../../storage/record.ts";
 import { ImportStopped } from "../reading.ts";
 import type { RecordFile } from "./file.ts";
@@ -88,7 +92,8 @@ export class ImportBatches {
     return {
       ...message,
       messageId: messageId || this.#ids.messageId(),
-      timestamp: timestamp || clock.wall(),
+      // Without the clock's epoch, this time cannot outrank the header of a dead letter.
+      timestamp: timestamp || fromMilliseconds(toMilliseconds(clock.wall())),
     };
   }
 

@@ -4,7 +4,7 @@ import { recordFields } from "../../broker/channels/record_fields.ts";
 import { POSITIONS, type SeekTarget, seekTargetOf } from "../../broker/control/seek_target.ts";
 import { HttpError, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
-import { type Clock, withoutStep } from "../../platform/time/clock.ts";
+import { type Clock, toMilliseconds, withoutStep } from "../../platform/time/clock.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import { filterFault } from "../../topics/filter.ts";
 import type { OperationsCore } from "../core.ts";
@@ -12,6 +12,7 @@ import { wholeNumber } from "../v1/listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
 import type { RecordChoice } from "./log_search.ts";
 import { neighboursOf, offsetAtTime } from "./neighbours.ts";
+import { timeOfDeath } from "../../broker/channels/queue/dead_letter_search.ts";
 
 const DEFAULT_ROWS = 25;
 const MOST_ROWS = 100;
@@ -49,7 +50,8 @@ export async function channelRecords(
     shows: ({ offset, message }: StoredRecord) =>
       reads(message.topic) && (channel.kind !== "latest" || channel.holds(message.topic)) &&
       queue?.unresolved.count(offset, offset + 1) !== 0,
-    rowOf: (record: StoredRecord) => rowOf(record, record.offset === offset, clock),
+    rowOf: (record: StoredRecord) =>
+      rowOf(record, record.offset === offset, queue !== undefined, clock),
   };
   const reservation = memory.reserve("topic_answers", WORK_BYTES, "broker", "page");
   if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
@@ -76,12 +78,13 @@ export async function channelRecords(
 type ChannelRecordRow = ReturnType<typeof rowOf>;
 
 /** A search drops most of its rows again, so a row is put into words only when it is sent. */
-function rowOf(record: StoredRecord, whole: boolean, clock: Clock) {
+function rowOf(record: StoredRecord, whole: boolean, isDeadLetter: boolean, clock: Clock) {
   const { payload, clientId, bridge } = record.message;
   const { properties, ...head } = recordFields(record, clock);
   return lazyRow(
     {
       ...head,
+      ...isDeadLetter && { died_at: toMilliseconds(timeOfDeath(record.message, clock.wall())) },
       ...whole && { properties },
       publisher: bridge ? `bridge ${bridge}` : clientId,
       bytes: payload.length,

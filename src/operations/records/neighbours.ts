@@ -13,6 +13,8 @@ import {
   searchBackwards,
   searchForwards,
 } from "./log_search.ts";
+import { firstDeathSince } from "../../broker/channels/queue/dead_letter_search.ts";
+import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 
 /** Values are stored by topic, so their order is known only when all that match have been read. */
 const VALUES_MS = 5_000;
@@ -117,7 +119,8 @@ async function visitValues(
 }
 
 /**
- * Returns the first offset that was stored at or after `time`, or else the end of the channel.
+ * Returns the first offset that was stored at or after `time`, or else the end of the channel. A dead
+ * letter was stored when it died.
  * @throws HttpError or StorageFailure
  */
 export async function offsetAtTime(
@@ -128,6 +131,9 @@ export async function offsetAtTime(
 ): Promise<Offset> {
   if (store.kind === "queue") return await jobAtTime(store, time);
   if (store.kind === "append") {
+    if (store.channel.endsWith(DEAD_LETTER_SUFFIX)) {
+      return (await firstDeathSince(store, clock, time)).offset;
+    }
     const { offset, found } = await firstSince(store, clock, time);
     return found ? offset : store.next();
   }

@@ -435,7 +435,8 @@ Deno.test("D12.9 a time before the oldest record, or in a channel that retention
   };
   const at = (second: number) => new Date(START + second * 1_000).toISOString();
   assert.equal(await ask(at(3)), "3", "the oldest record itself");
-  assert.equal(await ask(at(2.999)), "below-floor");
+  assert.equal(await ask(at(2)), "below-floor", "the last deleted record");
+  assert.equal(await ask(at(2.001)), "3");
   assert.equal(await ask(at(3.001)), "4");
   await rig.events.store.removeMany([3, 4]);
   assert.equal(await ask(at(3)), "below-floor");

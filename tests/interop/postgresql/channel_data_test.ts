@@ -1,3 +1,4 @@
+import { exportsEachOnce } from "../../cli/channels/periods.ts";
 import { readsOnlyItsRange, roundTrips, survivesKills } from "../../cli/channels/provider_cases.ts";
 import type { ProviderChoice } from "../../cli/channels/site.ts";
 import { until } from "../../support/wait.ts";
@@ -30,3 +31,6 @@ Deno.test("S402 a day or a topic is exported from a year, on PostgreSQL", () =>
 
 Deno.test("S401 an import that is killed and repeated stores each line once, on PostgreSQL", () =>
   survivesKills(url));
+
+Deno.test("S422 exports of consecutive periods have each record and dead letter once, on PostgreSQL", () =>
+  exportsEachOnce(url));

@@ -1,7 +1,11 @@
 /** The action that moves the position of a session or a group, and the preview of what it would do. */
 import type { AppendChannel } from "../../../broker/channels/append/channel.ts";
 import type { GroupReader } from "../../../broker/channels/groups/reader.ts";
-import { offsetOfTarget, seekSession } from "../../../broker/control/seek.ts";
+import {
+  offsetAmongDeadLetters,
+  offsetOfTarget,
+  seekSession,
+} from "../../../broker/control/seek.ts";
 import { POSITIONS, seekTargetOf } from "../../../broker/control/seek_target.ts";
 import type { Session } from "../../../broker/session/session.ts";
 import { HttpError, type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
@@ -88,14 +92,15 @@ function logNamed({ routes }: OperationsCore, name: string): AppendChannel {
 }
 
 async function offsetIn(
-  { context: { clock } }: OperationsCore,
-  { store }: AppendChannel,
+  { context: { clock }, routes }: OperationsCore,
+  { store, name }: AppendChannel,
   to: string,
 ): Promise<Offset> {
+  const find = routes.placement(name)!.deadLetter ? offsetAmongDeadLetters : offsetOfTarget;
   const place = await withoutStep(clock, () => {
     const target = seekTargetOf(to, clock.wall());
     if (target === undefined) throw new HttpError(400, `to must be ${POSITIONS}`);
-    return offsetOfTarget(store, target, clock.wall(), clock);
+    return find(store, target, clock.wall(), clock);
   });
   if (typeof place === "number") return place;
   const where = place.word === "below-floor" ? "before the oldest record" : "beyond the end";
