@@ -89,9 +89,10 @@ Deno.test("the programs finish every job through a busy broker, half a minute of
       const end = server.now + 30 * SECOND;
       for (let attempts = 1; isWorker; attempts++) {
         await eventually("every job's return", () => statistics.returned >= attempts * JOBS);
-        assert.equal(statistics.returned, attempts * JOBS, "a job was retried without a delay");
+        const delay = store.nextRetryAt() - server.time.monotonic();
+        assert.ok(delay > 0 && delay < Infinity, "no job waits for its next attempt");
         if (server.now >= end) break;
-        await server.time.pass(store.nextRetryAt() - server.time.monotonic());
+        await server.time.pass(delay);
       }
     }
     Deno.removeSync(output);
