@@ -236,6 +236,33 @@ export async function assertCounters(
     }
   });
 
+  await t.step("an averaged restart counts once, also when the clocks change", async () => {
+    const localHour = new Intl.DateTimeFormat("sv", { timeZone: ZONE, timeStyle: "short" });
+    for (const [season, start] of STARTS.entries()) {
+      const readings = Array.from({ length: 5 * 48 }, (_, n) => {
+        const ts = start + n * HOUR / 2;
+        const time = localHour.format(ts);
+        return { ts, kwh: time === "00:00" ? 4.5 : Math.min(12, Math.max(0, parseInt(time) - 6)) };
+      });
+      const name = `averaged${season}`;
+      for (const table of ["plain", "rolled"]) {
+        await site.publish(...readings.map((each) => [`${table}/${name}/a`, each] as const));
+      }
+      await counted(name, readings.length);
+      for (const table of ["plain", "rolled"]) {
+        const query = `site=${name}&every=1d&time_zone=${ZONE}`;
+        const { uses, rows } = await increases(table, query);
+        assert.deepEqual(uses, [12, 12, 12, 12, 12, 0], table);
+        for (let day = 0; day < 5; day++) {
+          const range = `from=${Date.parse(rows[day].time)}&to=${Date.parse(rows[day + 1].time)}`;
+          const { uses, notes } = await increases(table, `${query}&${range}`);
+          assert.deepEqual(uses, [12], `${table}, ${range}`);
+          assert.match(`${notes}`, /on the way down to its daily restart/);
+        }
+      }
+    }
+  });
+
   await t.step("only an answer that lacks a reading of 1970 has a note", async () => {
     const isNoted = async (query: string) =>
       /clock was not set/.test(`${(await site.get(`ingest/rolled/${query}`)).notes}`);

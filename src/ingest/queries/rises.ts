@@ -3,14 +3,15 @@
  *
  * 1. `trustedReadings` chooses among the extremes of a rollup's buckets.
  * 2. `withoutOutliers` leaves out what was misread.
- * 3. `withHiddenRestarts` finds the restarts whose zeros were among those outliers.
- * 4. `judgeOfZeros` tells restarts from dropouts, by the declared kind or by the evidence.
- * 5. `useBetween` counts the rise to each reading.
- * 6. `withoutThinGuesses` takes back what goes against two simple rules without strong evidence.
+ * 3. `doubleFalls` finds the values on the way down to a daily restart, which are left out too.
+ * 4. `withHiddenRestarts` finds the restarts whose zeros were among the outliers.
+ * 5. `judgeOfZeros` tells restarts from dropouts, by the declared kind or by the evidence.
+ * 6. `useBetween` counts the rise to each reading.
  */
+import { doubleFalls } from "./counters/double_falls.ts";
 import { withHiddenRestarts } from "./counters/hidden_restarts.ts";
 import type { CounterGuess, IncreaseFigure } from "./counters/kinds.ts";
-import { type CounterNeed, needOf } from "./counters/needs.ts";
+import { type CheckedReadings, type CounterNeed, needOf } from "./counters/needs.ts";
 import { LONGEST_OUTLIER, withoutOutliers } from "./counters/outliers.ts";
 import {
   type CounterReading,
@@ -19,9 +20,9 @@ import {
   MOST_STEPS,
   risesBelowZero,
   useBetween,
+  without,
 } from "./counters/readings.ts";
 import { hiddenDropouts, trustedReadings } from "./counters/rollup_extremes.ts";
-import { withoutThinGuesses } from "./counters/thin_evidence.ts";
 import { ZeroRuns, type ZerosVerdict } from "./counters/zero_runs.ts";
 
 /**
@@ -45,8 +46,8 @@ export class Rises {
   #zeros = 0;
   #zerosSince = 0;
   #hasHiddenZero = false;
-  /** The steps of plain `increase`, which `needs` and `end` share until another reading comes. */
-  #guessed: readonly CounterStep[] | undefined;
+  /** `needs` and `end` share these until another reading comes. */
+  #checked: { [figure in IncreaseFigure]?: CheckedReadings } | undefined;
 
   /** Readings outside the range from `from` to `to` count nothing, and only help to judge. */
   constructor(
@@ -61,7 +62,7 @@ export class Rises {
    * @param isExtreme true for the minimum or maximum of a rollup's bucket
    */
   add(at: number, value: number, isExtreme = false): boolean {
-    this.#guessed = undefined;
+    this.#checked = undefined;
     const last = this.#readings.at(-1);
     if (value === 0 && isExtreme) {
       this.#hasHiddenZero = true;
@@ -70,7 +71,10 @@ export class Rises {
     if (value === 0 && !risesBelowZero(this.#readings, this.#readings.length - 1)) {
       if (this.#zeros === 0) this.#zerosSince = at;
       this.#zeros++;
-      if (last !== undefined) last.isBeforeZeros = true;
+      if (last !== undefined) {
+        last.isBeforeZeros = true;
+        last.zerosAt ??= at;
+      }
       // The first and the last zero of a run are needed, so only a third can stand for another.
       return this.#zeros > 2;
     }
@@ -83,11 +87,9 @@ export class Rises {
   /** Returns what readings from further outside the range could tell. */
   needs(): CounterNeed[] {
     const isInRange = (reading: CounterReading) => this.#isInRange(reading);
-    const needs = this.figures.flatMap((figure) => needOf(this.#readings, figure, isInRange) ?? []);
-    if (needs.includes("evidence") || !this.figures.includes("increase")) return needs;
-    const isUnclear = this.#stepsBy("increase")
-      .some(({ reading, guess }) => guess === "unclear" && isInRange(reading));
-    return isUnclear ? [...needs, "evidence"] : needs;
+    return this.figures.flatMap((figure) =>
+      needOf(this.#readings, this.#checkedFor(figure), figure, isInRange) ?? []
+    );
   }
 
   end(): void {
@@ -117,6 +119,7 @@ export class Rises {
       zeros: this.#zeros,
       since: this.#zeros > 0 ? this.#zerosSince : at,
       isBeforeZeros: false,
+      zerosAt: undefined,
       isExtreme,
       isAfterHiddenZero: this.#hasHiddenZero,
     });
@@ -126,7 +129,7 @@ export class Rises {
     for (const figure of this.figures) this.#count(figure, place - MARGIN);
     this.#uncounted = place - MARGIN;
     this.#readings = this.#readings.slice(-2 * MARGIN);
-    this.#guessed = undefined;
+    this.#checked = undefined;
   }
 
   /** Counts the readings before the place `end`. */
@@ -137,30 +140,36 @@ export class Rises {
     if (figure === "increase" && hiddenDropouts(this.#readings).some(isDue)) {
       listener.guess("dropout");
     }
-    for (const { reading, use, guess } of this.#stepsBy(figure)) {
+    for (const { reading, use, guess } of stepsOf(this.#checkedFor(figure), figure)) {
       if (!isDue(reading)) continue;
       if (guess !== undefined) listener.guess(guess);
       if (use > 0) listener.count(figure, reading.at - 1, use);
     }
   }
 
-  #stepsBy(figure: IncreaseFigure): readonly CounterStep[] {
-    if (figure !== "increase") return stepsOf(this.#readings, figure);
-    this.#guessed ??= withoutThinGuesses(this.#readings, stepsOf(this.#readings, figure));
-    return this.#guessed;
+  #checkedFor(figure: IncreaseFigure): CheckedReadings {
+    this.#checked ??= {};
+    return this.#checked[figure] ??= check(this.#readings, figure);
   }
 }
 
-/** Returns a step for each reading. */
-function stepsOf(all: readonly CounterReading[], figure: IncreaseFigure): CounterStep[] {
-  const steps = all.map((reading): CounterStep => ({ reading, use: 0, isSkipped: true }));
-  const set = (step: CounterStep) => steps[step.reading.place - all[0].place] = step;
-  const outliers = new Map<number, number>();
-  const plausible = withoutOutliers(trustedReadings(all, figure), figure, (reading) => {
-    if (!reading.isExtreme) outliers.set(reading.place, reading.value);
-    set({ reading, use: 0, guess: "outlier", isSkipped: true });
-  });
-  const readings = figure === "increase" ? withHiddenRestarts(plausible, outliers) : plausible;
+function check(all: readonly CounterReading[], figure: IncreaseFigure): CheckedReadings {
+  const misread: CounterReading[] = [];
+  const trusted = trustedReadings(all, figure);
+  const plausible = withoutOutliers(trusted, figure, (reading) => misread.push(reading));
+  return { plausible, misread, falls: doubleFalls(plausible) };
+}
+
+/** Returns the steps of the skipped readings, and then those of the others in their order. */
+function stepsOf(
+  { plausible, misread, falls }: CheckedReadings,
+  figure: IncreaseFigure,
+): CounterStep[] {
+  const steps = misread.map((reading): CounterStep => ({ reading, use: 0, guess: "outlier" }));
+  const falling = new Set(falls.flatMap((fall) => fall.isOneRestart ? fall.between : []));
+  for (const reading of falling) steps.push({ reading, use: 0, guess: "double fall" });
+  const kept = falling.size > 0 ? without(plausible, (each) => falling.has(each)) : plausible;
+  const readings = figure === "increase" ? withHiddenRestarts(kept, misread) : kept;
   const judge = judgeOfZeros(readings, figure);
   readings.forEach((reading, i) => {
     const before = readings[i - 1];
@@ -170,7 +179,10 @@ function stepsOf(all: readonly CounterReading[], figure: IncreaseFigure): Counte
       ? { isRestart: true, guess: "restart" }
       : { isRestart: false };
     const base = isRestart ? 0 : (before ?? reading).value;
-    set({ reading, use: useBetween(base, reading.value), guess });
+    // A verdict on zeros rests on the other days, and so on what was left out of them.
+    const restsOnFalls = figure === "increase" && reading.zeros > 0 && falling.size > 0;
+    const use = useBetween(base, reading.value);
+    steps.push({ reading, use, guess: guess ?? (restsOnFalls ? "double fall" : undefined) });
   });
   return steps;
 }

@@ -1,4 +1,4 @@
-/** The daily use of a simulated counter, by today's code and by the rules of the last releases. */
+/** The daily use of a simulated counter, as a query gives it. */
 import { EveryRow } from "../../../src/ingest/queries/collectors.ts";
 import type { IncreaseFigure } from "../../../src/ingest/queries/counters/kinds.ts";
 import { Increases } from "../../../src/ingest/queries/increases.ts";
@@ -6,8 +6,6 @@ import { ResultMemory } from "../../../src/ingest/queries/result_memory.ts";
 import { EARLIEST, LATEST } from "../../../src/platform/time/buckets.ts";
 import type { Figures } from "../../../src/storage/tables/figures.ts";
 import { DAY, type History, START } from "./devices.ts";
-import { Rises as Rises030 } from "./rises_0_3_0.ts";
-import { hasFallen, Rises as Rises040 } from "./rises_0_4_0.ts";
 
 const dayOf = (at: number) => Math.floor((at - START) / DAY);
 
@@ -25,12 +23,16 @@ export function rolledUp({ readings }: History, ms: number): (readonly [number, 
 export async function ask(
   history: History,
   figure: IncreaseFigure,
-  { from = EARLIEST, to = LATEST, rollup = undefined as ReturnType<typeof rolledUp> | undefined } =
-    {},
+  {
+    from = EARLIEST,
+    to = LATEST,
+    rollup = undefined as ReturnType<typeof rolledUp> | undefined,
+    Version = Increases,
+  } = {},
 ) {
   using memories = new DisposableStack();
   const range = { from, to, now: START + history.days.length * DAY };
-  const increases = new Increases(
+  const increases = new Version(
     ["_topic"],
     [figure],
     range,
@@ -66,24 +68,10 @@ function firstFrom(rows: readonly (readonly [number, unknown])[], time: number):
   return low;
 }
 
-/** Returns the days of 0.3.0 and of 0.4.0 for the whole history. */
-export function released(history: History, rollup?: ReturnType<typeof rolledUp>): number[][] {
-  const days = [history.days.map(() => 0), history.days.map(() => 0)];
-  const older = new Rises030((at, use) => days[0][dayOf(at)] += use);
-  const newer = new Rises040((at, use) => days[1][dayOf(at)] += use);
-  const add = (at: number, value: number) => {
-    older.add(at, value);
-    newer.add(at, value);
-  };
-  if (rollup === undefined) { for (const [at, value] of history.readings) add(at, value); }
-  for (const [, { count, first, first_at, max, last, last_at }] of rollup ?? []) {
-    add(first_at, first);
-    if (last === 0 && max > first && (first === 0 || !hasFallen(max, first))) {
-      newer.add(last_at, max, first === 0);
-    }
-    if (count > 1) add(last_at, last);
-  }
-  older.end();
-  newer.end();
-  return days;
+export const oneDay = (day: number) => ({ from: START + day * DAY, to: START + (day + 1) * DAY });
+
+export const differ = (a: number, b: number) => Math.abs(a - b) > 1e-6;
+
+export function wrongDays({ days: truth }: History, days: readonly number[]): number[] {
+  return [...truth.keys()].filter((day) => differ(days[day], truth[day]));
 }

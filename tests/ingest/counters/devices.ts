@@ -38,12 +38,19 @@ const HABITS = {
     const [base, cooking] = [0.2 + 0.2 * draw(), 3 * draw()];
     return (hour) => base * hour + cooking * share(hour, 18, 19);
   },
+  rain: (draw) => {
+    const [weather, amount, from] = [draw(), draw(), 20 * draw()];
+    if (weather < 0.04) return (hour) => hour < 21 ? 0 : 25 + 30 * amount * share(hour, 21, 24);
+    return (hour) => weather < 0.4 ? (1 + amount) * share(hour, from, from + 3) : 0;
+  },
 } satisfies Record<string, Habit>;
 
 /** The chance of each fault is for one day. */
 interface Faults {
   /** It reads zero from dusk to dawn. */
   readonly isOffAtNight?: boolean;
+  /** Its logger averages, so the reading at a restart is a part of the one before. */
+  readonly isAveraged?: boolean;
   readonly failedRead?: number;
   readonly dropout?: number;
   /** A dropout of up to ten days. */
@@ -62,19 +69,47 @@ export interface Device extends Faults {
   readonly minutes: number;
 }
 
+/** A counter that shows what each draw has taken, such as a tap's. */
+export interface Tap {
+  readonly drawsADay: number;
+  /** It shows a draw until the next one, and not for one reading. */
+  readonly holds?: boolean;
+  readonly minutes: number;
+}
+
 export interface History {
   readonly readings: (readonly [at: number, value: number])[];
   /** The use of each day. It counts when the next true reading shows it. */
   readonly days: number[];
 }
 
-export function simulate(device: Device, days: number, draw: Draw): History {
+/** Every second draw is followed at once by a smaller one and a zero, as in 50, 30, 0. */
+function simulateTap({ drawsADay, holds, minutes }: Tap, days: number, draw: Draw): History {
+  const history: History = { readings: [], days: Array(days).fill(0) };
+  const coming = [0];
+  let shown = 0;
+  for (let at = START + 7_000; at < START + days * DAY; at += minutes * MINUTE) {
+    if (coming.length === 0 && draw() < drawsADay * minutes * MINUTE / DAY) {
+      const litres = Math.round(20 + 60 * draw());
+      const end = draw() < 0.5 ? [Math.round(0.6 * (shown || litres)), 0] : [0];
+      coming.push(...holds ? [...end, litres] : [litres, ...end]);
+    }
+    history.days[Math.floor((at - START) / DAY)] += coming[0] ?? 0;
+    shown = coming.shift() ?? shown;
+    history.readings.push([at, shown]);
+  }
+  return history;
+}
+
+export function simulate(device: Device | Tap, days: number, draw: Draw): History {
+  if ("drawsADay" in device) return simulateTap(device, days, draw);
   const { habit, total, minutes, isOffAtNight } = device;
   const history: History = { readings: [], days: Array(days).fill(0) };
   const happens = (chance = 0) => draw() < chance * minutes * MINUTE / DAY;
   let [carried, shown] = [total ?? 0, undefined as number | undefined];
   let [zerosUntil, silentUntil, calmUntil] = [0, 0, START + DAY];
   let at = START + 7_000;
+  let lastValue = 0;
   for (let day = 0; day < days; day++) {
     const usedBy = HABITS[habit](draw, day);
     if (total === undefined && shown !== undefined) shown = 0;
@@ -103,8 +138,13 @@ export function simulate(device: Device, days: number, draw: Draw): History {
       }
       if (at < silentUntil) continue;
       const isDark = isOffAtNight && Math.abs(hour - 12) > 4.5 + 4 * summer(day);
+      const isRestart = isOffAtNight ? isDark : hour < minutes / 60;
+      if (device.isAveraged && isRestart && lastValue > 0) {
+        wrong ??= lastValue * Math.floor(8 * draw()) / 8;
+      }
       if (at < zerosUntil || isDark) wrong ??= 0;
       const value = wrong ?? Math.round(1_000 * (carried + usedBy(hour))) / 1_000;
+      lastValue = wrong === undefined ? value : 0;
       history.readings.push([at, value]);
       if (happens(device.repeat)) history.readings.push([at + 1, value]);
       if (wrong !== undefined) continue;
@@ -117,7 +157,9 @@ export function simulate(device: Device, days: number, draw: Draw): History {
 }
 
 const DAILY: Omit<Device, "minutes">[] = [
-  ...Object.keys(HABITS).map((habit) => ({ habit: habit as Device["habit"] })),
+  ...Object.keys(HABITS).filter((habit) => habit !== "rain").map((habit) => ({
+    habit: habit as Device["habit"],
+  })),
   { habit: "inverter", isOffAtNight: true },
   { habit: "boiler", wild: 0.1, repeat: 2, silence: 0.05 },
   { habit: "kettle", wild: 0.1, repeat: 2 },
@@ -148,7 +190,23 @@ const UNDECLARABLE: Omit<Device, "minutes">[] = [
   { habit: "house", failedRead: 0.3, dropout: 0.3 },
 ];
 
-/** Each kind of device, with the figure that declares it. */
+/** Counters that restart, but whose readings can mislead even if that is declared. */
+export const MISLEADING: (Omit<Device, "minutes"> | Omit<Tap, "minutes">)[] = [
+  { habit: "inverter", isAveraged: true },
+  { habit: "inverter", isAveraged: true, isOffAtNight: true },
+  { habit: "inverter", isAveraged: true, wild: 0.1, repeat: 2, dropout: 0.2 },
+  { habit: "house", isAveraged: true },
+  { habit: "boiler", isAveraged: true },
+  { habit: "rain", isAveraged: true },
+  { habit: "rain" },
+  { habit: "rain", wild: 0.1, repeat: 2 },
+  { drawsADay: 1 },
+  { drawsADay: 8 },
+  { drawsADay: 1, holds: true },
+  { drawsADay: 8, holds: true },
+];
+
+/** Each other kind of device, with the figure that declares it. */
 export const KINDS = [
   ...DAILY.map((device) => ({ device, declared: "increase_resetting" as const })),
   ...TOTALS.map((device) => ({ device, declared: "increase_total" as const })),

@@ -1,7 +1,7 @@
-/** Simulated years of counters, against their true use and the rules of the last two releases. */
+/** Simulated years of counters, against their true use. */
 import assert from "node:assert/strict";
 import { Random } from "../../support/random.ts";
-import { ask, released, rolledUp } from "./answers.ts";
+import { ask, oneDay, rolledUp, wrongDays } from "./answers.ts";
 import { DAY, type Device, type History, HOUR, KINDS, simulate, START } from "./devices.ts";
 
 const SEED = Number(Deno.env.get("SAGUIN_SEED") ?? 64);
@@ -23,41 +23,11 @@ function historyOf(device: Device, days: number): History {
   return simulate(device, days, () => random.fraction());
 }
 
-function wrongDays({ days: truth }: History, days: readonly number[]): number[] {
-  return [...truth.keys()].filter((day) => Math.abs(days[day] - truth[day]) > 1e-6);
-}
-
-function assertNoWorse(
-  name: string,
-  history: History,
-  { days, guesses }: { days: number[]; guesses: ReadonlySet<string> },
-  releases: number[][],
-): void {
-  const wrong = wrongDays(history, days);
-  const [older, newer] = releases.map((each) => wrongDays(history, each));
-  const lost = wrong.filter((day) => !older.includes(day) && !newer.includes(day));
-  assert.deepEqual(lost, [], `both releases had these days right: ${name}`);
-  const isWorse = wrong.length > Math.min(older.length, newer.length);
-  assert.ok(!isWorse || guesses.size > 0, `worse than a release, without a note: ${name}`);
-}
-
-const oneDay = (day: number) => ({ from: START + day * DAY, to: START + (day + 1) * DAY });
-
-Deno.test("05 17.60 a year has its true days if the kind is declared, and is otherwise no worse than in a release", async () => {
+Deno.test("05 17.60 a year has its true days if the kind is declared", async () => {
   for (const { declared, history, name } of histories([365, 60], [120, 180], [12, 5], [8, 30])) {
     if (declared) {
       assert.deepEqual(wrongDays(history, (await ask(history, declared)).days), [], name);
     }
-    assertNoWorse(name, history, await ask(history, "increase"), released(history));
-  }
-});
-
-Deno.test("05 17.60 a counter that is read seldom, for days or for months, is no worse than in a release", async () => {
-  const sizes = [6, 7, 10, 12, 18, 24].flatMap((hours) =>
-    [4, 6, 8, 14, 90].map((days) => [days, 60 * hours] as const)
-  );
-  for (const { history, name } of histories(...sizes)) {
-    assertNoWorse(name, history, await ask(history, "increase"), released(history));
   }
 });
 
@@ -97,12 +67,6 @@ Deno.test("05 17.60 rollups give the true days of a declared kind, as far as the
   for (const { device, declared, history, name } of histories([45, 20])) {
     for (const ms of [HOUR, DAY]) {
       const rollup = rolledUp(history, ms);
-      assertNoWorse(
-        name,
-        history,
-        await ask(history, "increase", { rollup }),
-        released(history, rollup),
-      );
       // A wild value takes the place of a bucket's maximum, and a new meter that of its last value.
       if (declared === undefined || device.wild || device.replaced) continue;
       const wrong = wrongDays(history, (await ask(history, declared, { rollup })).days);

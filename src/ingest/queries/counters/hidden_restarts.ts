@@ -5,11 +5,13 @@
 import { type CounterReading, hasFallen } from "./readings.ts";
 import { ZeroRuns } from "./zero_runs.ts";
 
-/** @param outliers the values that were left out, by their places */
 export function withHiddenRestarts(
   readings: readonly CounterReading[],
-  outliers: ReadonlyMap<number, number>,
+  misread: readonly CounterReading[],
 ): readonly CounterReading[] {
+  const outliers = new Map(
+    misread.filter(({ isExtreme }) => !isExtreme).map(({ place, value }) => [place, value]),
+  );
   if (outliers.size === 0) return readings;
   let runs: ZeroRuns | undefined;
   return readings.map((after, i) => {

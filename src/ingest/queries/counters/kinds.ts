@@ -6,11 +6,8 @@ export function isIncrease(figure: string): figure is IncreaseFigure {
   return INCREASES.some((each) => each === figure);
 }
 
-/**
- * `restart` is for zeros that were counted as one, though they might have been a dropout. `unclear` is
- * for a reading that was counted by the simple rules, because the evidence against them was thin.
- */
-export type CounterGuess = "dropout" | "restart" | "outlier" | "unclear";
+/** `restart` is for zeros that were counted as one, though they might have been a dropout. */
+export type CounterGuess = "dropout" | "restart" | "outlier" | "double fall";
 
 /** Returns the note for an answer that rests on these guesses, if there are any. */
 export function noteOnGuesses(guesses: ReadonlySet<CounterGuess>): string[] {
@@ -20,14 +17,14 @@ export function noteOnGuesses(guesses: ReadonlySet<CounterGuess>): string[] {
     guesses.has("restart") &&
     "Some zeros of a counter were taken for a restart, but may be a dropout.",
     guesses.has("outlier") && "Some readings of a counter were skipped as outliers.",
-    guesses.has("unclear") &&
-    "Some readings of a counter may be a restart, a dropout or an outlier, and were judged by " +
-      "their neighbours alone.",
-    guesses.has("dropout") || guesses.has("restart") || guesses.has("unclear")
+    guesses.has("double fall") &&
+    "Some readings of a counter were skipped as values on the way down to its daily restart.",
+    guesses.has("dropout") || guesses.has("restart")
       ? "Declare the kind of counter: increase_resetting takes all zeros for a restart, and " +
         "increase_total takes them for failed reads if the counter goes on where it was."
-      : "Whether a low reading is a restart depends on the kind of counter, which " +
-        "increase_resetting and increase_total declare.",
+      : guesses.has("outlier") &&
+        "Whether a low reading is a restart depends on the kind of counter, which " +
+          "increase_resetting and increase_total declare.",
   ];
   return [sentences.filter(Boolean).join(" ")];
 }

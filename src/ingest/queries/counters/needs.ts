@@ -1,8 +1,8 @@
 /** Says whether readings from outside a query's range could change a counter's use within it. */
+import type { DoubleFall } from "./double_falls.ts";
 import type { IncreaseFigure } from "./kinds.ts";
-import { isTop, LONGEST_OUTLIER, withoutOutliers } from "./outliers.ts";
-import { type CounterReading, hasFallen, MOST_STEPS } from "./readings.ts";
-import { trustedReadings } from "./rollup_extremes.ts";
+import { CAUTIOUS_WILD_FACTOR, highestHeld, LONGEST_OUTLIER, risesOn } from "./outliers.ts";
+import { type CounterReading, hasFallen, isTop, MOST_STEPS } from "./readings.ts";
 import { mayBeNight, ZeroRuns } from "./zero_runs.ts";
 
 /** `evidence` is what a counter does on the days around. `movement` is any other value than its only one. */
@@ -11,8 +11,16 @@ export type CounterNeed = "evidence" | "movement";
 /** This many falls show how high the counter usually gets. */
 const ENOUGH_TOPS = 4;
 
+/** A counter's readings, divided by whether they are believed. */
+export interface CheckedReadings {
+  readonly plausible: readonly CounterReading[];
+  readonly misread: readonly CounterReading[];
+  readonly falls: readonly DoubleFall[];
+}
+
 export function needOf(
   readings: readonly CounterReading[],
+  { plausible, falls }: CheckedReadings,
   figure: IncreaseFigure,
   isInRange: (reading: CounterReading) => boolean,
 ): CounterNeed | undefined {
@@ -21,20 +29,29 @@ export function needOf(
   // Only the zeros after it tell whether a counter began in a dropout.
   const mayHaveBegunInDropout = figure !== "increase_resetting" && first?.zeros > 0 &&
     isInRange(first) && first.value > 2 * step;
-  const forZeros = figure === "increase" ? needForZeros(readings, isInRange) : undefined;
-  if (forZeros !== undefined) return forZeros;
   const tops = [...readings.keys()].filter((i) => isTop(readings, i));
+  if (tops.length === 0) return mayHaveBegunInDropout ? "evidence" : undefined;
+  const forZeros = figure === "increase" ? needForZeros(plausible, isInRange) : undefined;
+  if (forZeros !== undefined) return forZeros;
+  const mayBeOneRestart = falls.some(({ between, isSettled }) =>
+    !isSettled && between.some(isInRange)
+  );
+  // A storm is wild beside the drizzle of the day before, but not beside the rain of some weeks.
+  const most = CAUTIOUS_WILD_FACTOR * highestHeld(readings);
+  const mayBeStorm = readings.some((reading, i) =>
+    reading.value > most && isInRange(reading) && risesOn(readings, i)
+  );
   const lackingContext = tops.length < ENOUGH_TOPS ? tops : tops.filter((i) => !readings[i + 1]);
   const mayBeWild = lackingContext.some((i) => isInRange(readings[i]) && leaps(readings, i, step));
-  return mayHaveBegunInDropout || mayBeWild ? "evidence" : undefined;
+  return mayHaveBegunInDropout || mayBeOneRestart || mayBeStorm || mayBeWild
+    ? "evidence"
+    : undefined;
 }
 
 function needForZeros(
-  all: readonly CounterReading[],
+  readings: readonly CounterReading[],
   isInRange: (reading: CounterReading) => boolean,
 ): CounterNeed | undefined {
-  if (!all.some((reading) => reading.zeros > 0 && isInRange(reading))) return undefined;
-  const readings = withoutOutliers(trustedReadings(all, "increase"), "increase", () => {});
   const hasOpenRun = readings.some((after, i) =>
     i > 0 && isInRange(after) && mayBeNight(readings[i - 1], after) &&
     !hasFallen(readings[i - 1].value, after.value)

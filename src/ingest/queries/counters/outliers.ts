@@ -5,6 +5,7 @@ import {
   CounterPace,
   type CounterReading,
   hasFallen,
+  isTop,
   MOST_STEPS,
   risesBelowZero,
   touchesZeros,
@@ -16,10 +17,10 @@ export const LONGEST_OUTLIER = 3;
 
 /**
  * A reading this many times above what the counter otherwise reaches is wild. A counter gets more
- * room if its kind is unknown or it is read seldom, since one reading may then be a day of heavy rain.
+ * room if its kind is unknown, it is read seldom or it goes on rising, since that may be heavy rain.
  */
 const WILD_FACTOR = 10;
-const CAUTIOUS_WILD_FACTOR = 100;
+export const CAUTIOUS_WILD_FACTOR = 100;
 
 /** A resetting counter that falls below this share of its value is as good as back at zero. */
 const NEAR_ZERO_SHARE = 0.1;
@@ -70,7 +71,6 @@ function withoutWildValues(
   const reach = usualReach(readings, tops);
   const isCautious = figure === "increase" ||
     readings.length <= (LONGEST_OUTLIER + 1) * tops.length;
-  const most = reach * (isCautious ? CAUTIOUS_WILD_FACTOR : WILD_FACTOR);
   const hasErrorCodes = !readings.some((_, index) => risesBelowZero(readings, index));
   const lastTop = readings.findLastIndex((_, index) => isTop(readings, index));
   const opening = figure === "increase_resetting" ? 0 : openingRise(readings);
@@ -80,7 +80,10 @@ function withoutWildValues(
     if (zeros > 0) base = 0;
     // A total that ends near a value has really had it.
     const isResumed = figure === "increase_total" && continues(value, readings.at(-1)!.value);
-    const isHigh = reach > 0 && value > most && value > WILD_FACTOR * base;
+    // A counter that is at twice its usual height is already in the middle of a rise.
+    const mayBeStorm = () => isCautious || base > 2 * reach || risesOn(readings, index);
+    const isHigh = reach > 0 && value > WILD_FACTOR * Math.max(reach, base) &&
+      (value > CAUTIOUS_WILD_FACTOR * reach || !mayBeStorm());
     const isWild = value < 0
       ? hasErrorCodes
       : isHigh && index >= opening && index <= lastTop && !isResumed;
@@ -104,25 +107,31 @@ function openingRise(readings: readonly CounterReading[]): number {
   return readings[length - 1].value > readings[0].value ? length : 0;
 }
 
-/** Returns true for the last reading before a fall. */
-export function isTop(readings: readonly CounterReading[], index: number): boolean {
-  const { value, isBeforeZeros } = readings[index];
-  return isBeforeZeros || hasFallen(value, readings[index + 1]?.value ?? value);
+/** Returns true if the counter counts up from a reading. Repeats and error codes may come first. */
+export function risesOn(readings: readonly CounterReading[], index: number): boolean {
+  const from = readings[index].value;
+  for (const { value, zeros } of readings.slice(index + 1, index + 1 + LONGEST_OUTLIER)) {
+    if (zeros > 0) return false;
+    if (value !== from && value >= 0 && value <= WILD_FACTOR * from) return value > from;
+  }
+  return false;
 }
 
-/**
- * Returns the highest value that the counter has held for longer than an outlier lasts. A counter
- * that is read seldom holds none, so the value that it reaches before half of its falls counts too.
- */
-function usualReach(readings: readonly CounterReading[], tops: readonly CounterReading[]): number {
+/** Returns the highest value that the counter has held for longer than an outlier lasts. */
+export function highestHeld(readings: readonly CounterReading[]): number {
   let held = 0;
   for (let last = LONGEST_OUTLIER; last < readings.length; last++) {
     let least = Infinity;
     for (let i = last - LONGEST_OUTLIER; i <= last; i++) least = Math.min(least, readings[i].value);
     held = Math.max(held, least);
   }
+  return held;
+}
+
+/** A counter that is read seldom holds no value, so what it reaches before half of its falls counts too. */
+function usualReach(readings: readonly CounterReading[], tops: readonly CounterReading[]): number {
   const heights = Float64Array.from(tops, ({ value }) => value).sort();
-  return Math.max(held, heights[Math.floor((tops.length - 1) / 2)] ?? 0);
+  return Math.max(highestHeld(readings), heights[Math.floor((tops.length - 1) / 2)] ?? 0);
 }
 
 /** A spike is one reading far off, above or below, after which the counter goes on where it was. */

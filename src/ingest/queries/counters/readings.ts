@@ -8,7 +8,7 @@ const RESTART_SHARE = 0.9;
 export const MOST_STEPS = 10;
 
 /** A counter that lately jumped by this share of its value may do so from zero, up to more steps. */
-export const JUMP_SHARE = 0.25;
+const JUMP_SHARE = 0.25;
 export const MOST_JUMPED_STEPS = 100;
 
 /** After a dropout, a counter is usually between these shares of its former value. */
@@ -29,6 +29,8 @@ export interface CounterReading {
   /** The time of the first of those zeros, or else `at`. */
   readonly since: number;
   isBeforeZeros: boolean;
+  /** The time of the zero that directly follows this reading. */
+  zerosAt: number | undefined;
   /** True for the minimum or maximum of a rollup's bucket, whose time and neighbours are unknown. */
   readonly isExtreme: boolean;
   /** True if the minimum of a rollup's bucket shows a zero between this reading and the one before. */
@@ -42,12 +44,16 @@ export interface CounterStep {
   readonly reading: CounterReading;
   readonly use: number;
   readonly guess?: CounterGuess;
-  /** True if the reading was left out, so that the next step begins before it. */
-  readonly isSkipped?: boolean;
 }
 
 export function hasFallen(from: number, to: number): boolean {
   return to < from && to <= RESTART_SHARE * from;
+}
+
+/** Returns true for the last reading before a fall. */
+export function isTop(readings: readonly CounterReading[], index: number): boolean {
+  const { value, isBeforeZeros } = readings[index];
+  return isBeforeZeros || hasFallen(value, readings[index + 1]?.value ?? value);
 }
 
 export function touchesZeros({ zeros, isBeforeZeros }: CounterReading): boolean {

@@ -22,7 +22,7 @@ export const DAY_MS = 24 * HOUR_MS;
 export const HABIT = 3;
 
 /** More runs than this would hardly change a verdict. */
-export const PLENTY = 14;
+const PLENTY = 14;
 
 /**
  * A counter that jumps from zero lands below its last value about every second time, and less often
@@ -64,6 +64,8 @@ export class ZeroRuns {
   readonly #restarts: CounterReading[];
   /** The highest first reading after a proven restart, or one behind wild values. */
   readonly #highestJump: number;
+  /** The median of those readings, which a dropout just after a restart does not raise. */
+  readonly #usualJump: number;
   /** The highest first reading after a certain restart, with or without zeros. */
   readonly #highestStart: number;
   readonly #climbsLikeTotal: boolean;
@@ -88,6 +90,7 @@ export class ZeroRuns {
       ...readings.filter(({ isAfterHiddenRestart }) => isAfterHiddenRestart),
     ];
     this.#highestJump = highest(jumps);
+    this.#usualJump = Float64Array.from(jumps, ({ value }) => value).sort()[jumps.length >> 1] ?? 0;
     this.#restarts = readings.filter((reading, i) =>
       this.#runs.get(reading)?.isProven ??
         (i > 0 && hasFallen(readings[i - 1].value, reading.value))
@@ -152,19 +155,6 @@ export class ZeroRuns {
     return !isSpikeInRise && !this.#climbsLikeTotal;
   }
 
-  /** Returns true if the counter restarts daily, at a time between these readings. */
-  hasNightBetween(before: CounterReading, after: CounterReading): boolean {
-    if (!this.#isDaily) return false;
-    const isRestart = nearest(this.#restarts, after.since) === after;
-    return isRestart || this.#hasUsualTime(before.at, after.at, after);
-  }
-
-  /** Returns true if the counter restarts daily, and its time is not between these readings. */
-  areOfOneDay(before: CounterReading, after: CounterReading): boolean {
-    return this.#isDaily && after.at - before.at < DAY_MS / 2 &&
-      !this.hasNightBetween(before, after);
-  }
-
   #isRestart(run: ZeroRun): boolean {
     const { value, zeros } = run.after;
     if (hasFallen(run.before.value, value)) return true;
@@ -174,8 +164,14 @@ export class ZeroRuns {
     if (run.after.isAfterHiddenRestart) return true;
     if (zeros === 1 && !hasOutlier) return this.#isShortNight(run);
     if (this.#isUnlikelyTotal) return true;
-    if (!run.resumes) return this.#mayJumpTo(value) || !this.#isTotal && this.#isAtUsualTime(run);
-    return this.#mayJumpTo(value) && this.#oftenFalls && this.#isAtUsualTime(run);
+    if (!this.#isAtUsualTime(run)) {
+      const mayJump = run.after.at - run.before.at >= DAY_MS / 2
+        ? this.#mayJumpTo(value)
+        : 2 * this.#usualJump >= value;
+      return !run.resumes && mayJump;
+    }
+    if (!run.resumes) return this.#mayJumpTo(value) || !this.#isTotal;
+    return this.#mayJumpTo(value) && this.#oftenFalls;
   }
 
   /** A counter that has jumped from zero to half a value may jump to all of it. */
@@ -304,7 +300,7 @@ function recurDaily(readings: readonly CounterReading[]): boolean {
 }
 
 /** Returns true if a span has the time of day of `time`, give or take a change of the clocks. */
-function hasTimeOfDay(from: number, to: number, time: number): boolean {
+export function hasTimeOfDay(from: number, to: number, time: number): boolean {
   const wait = ((time - from + HOUR_MS) % DAY_MS + DAY_MS) % DAY_MS;
   return from <= to && wait <= to - from + 2 * HOUR_MS;
 }

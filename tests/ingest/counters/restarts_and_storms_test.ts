@@ -1,0 +1,97 @@
+/** Values on the way down to a restart, storms, and the readings that only look like them. */
+import assert from "node:assert/strict";
+import { INCREASES } from "../../../src/ingest/queries/counters/kinds.ts";
+import { Random } from "../../support/random.ts";
+import { ask, differ, oneDay, rolledUp, wrongDays } from "./answers.ts";
+import { DAY, type History, HOUR, MISLEADING, simulate, START } from "./devices.ts";
+
+function hourly(days: number, valueAt: (day: number, hour: number) => number): History {
+  const readings = Array.from(
+    { length: 24 * days },
+    (_, n) => [START + 7_000 + n * HOUR, valueAt(Math.floor(n / 24), n % 24)] as const,
+  );
+  return { readings, days: Array(days).fill(0) };
+}
+
+const yieldAt = (hour: number) => 100 * Math.min(12, Math.max(0, hour - 6));
+
+Deno.test("05 17.60 averaging loggers, rain and single draws have their true days, in any range", async () => {
+  const random = new Random(91);
+  for (const device of MISLEADING.filter((each) => !("dropout" in each))) {
+    const name = JSON.stringify(device);
+    const history = simulate({ ...device, minutes: 30 }, 30, () => random.fraction());
+    const figures = "habit" in device ? INCREASES.slice(0, 2) : ["increase_resetting" as const];
+    for (const figure of figures) {
+      for (const rollup of [undefined, rolledUp(history, HOUR)]) {
+        const { days } = await ask(history, figure, { rollup });
+        assert.deepEqual(wrongDays(history, days), [], `${figure} of ${name}`);
+      }
+      for (const [day, use] of history.days.entries()) {
+        const { days } = await ask(history, figure, oneDay(day));
+        assert.ok(!differ(days[day], use), `${figure} of day ${day} of ${name}`);
+      }
+    }
+  }
+});
+
+Deno.test("05 17.60 two falls are one restart only within an hour, and at the time of the daily one", async () => {
+  const useOf = async (changed: Record<number, number>) => {
+    const history = hourly(
+      9,
+      (day, hour) => (day === 5 ? changed[hour] : undefined) ?? yieldAt(hour),
+    );
+    const { days, guesses } = await ask(history, "increase_resetting", oneDay(5));
+    return [days[5], ...guesses];
+  };
+  assert.deepEqual(await useOf({ 0: 150 }), [1_200, "double fall"]);
+  assert.deepEqual(await useOf({ 0: 150, 1: 150 }), [1_350]);
+  assert.deepEqual(await useOf({ 20: 150, 21: 0, 22: 0, 23: 0 }), [1_350]);
+});
+
+Deno.test("05 17.60 an averaged inverter may restart at dusk on some days, and at midnight on others", async () => {
+  const history = hourly(20, (day, hour) => {
+    if (day % 2 === 1 && hour >= 19) return hour === 19 ? 450 : 0;
+    return day % 2 === 1 && hour === 0 ? 150 : yieldAt(hour);
+  });
+  assert.deepEqual((await ask(history, "increase")).days, Array(20).fill(1_200));
+});
+
+Deno.test("05 17.60 draws at the same hour of each day count, and so do yields that are read once a day", async () => {
+  const draws = hourly(9, (_, hour) => [50, 30][hour - 7] ?? 0);
+  const yields = [0, 50, 30, 0, 60, 40, 20, 0, 50, 30, 0];
+  const readings = yields.map((value, day) => [START + day * DAY + 23 * HOUR, value] as const);
+  assert.deepEqual((await ask(draws, "increase_resetting")).days, Array(9).fill(80));
+  assert.deepEqual((await ask({ readings, days: yields }, "increase_resetting")).days, yields);
+});
+
+Deno.test("05 17.60 a query for one day of a regular averaging logger reads ten days", async () => {
+  const history = hourly(40, (_, hour) => hour === 0 ? 150 : yieldAt(hour));
+  assert.equal((await ask(history, "increase", oneDay(20))).read, 240);
+});
+
+Deno.test("05 17.60 rising readings count up to 100 times the usual, and a lone or repeated one up to 10", async () => {
+  const evenings = [
+    [[24, 30, 31], 31],
+    [[0, 24, 30], 30],
+    [[0, 5, 60], 60],
+    [[24, 24, 30], 30],
+    [[24, 65_535, 31], 31],
+    [[150, 180, 200], 200],
+    [[0, 0, 20], 20],
+    [[201, 202, 203], 0],
+    [[0, 0, 24], 0],
+    [[24, 24, 24], 0],
+    [[0, 24, 65_535], 0],
+  ] as const;
+  for (const [evening, use] of evenings) {
+    // The days next to the storm have only drizzle, and the others 2 mm.
+    const history = hourly(13, (day, hour) => {
+      if (day === 6) return evening[hour - 21] ?? 0;
+      return Math.min(4, Math.max(0, hour - 7)) / (Math.abs(day - 6) === 1 ? 32 : 2);
+    });
+    for (const range of [{}, oneDay(6)]) {
+      const { days } = await ask(history, "increase_resetting", range);
+      assert.equal(days[6], use, `${evening} in ${JSON.stringify(range)}`);
+    }
+  }
+});
