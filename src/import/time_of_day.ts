@@ -29,6 +29,11 @@ export function writtenTime({ time }: CsvHeader, cells: readonly string[]): stri
   return `${bare ?? date} ${clock}`;
 }
 
+/** A cell that is not copied keeps its whole chunk of the file in memory. */
+function copyOf(cell: string): string {
+  return JSON.parse(JSON.stringify(cell));
+}
+
 /** Finds out whether the rows of each day would all be stored at its midnight by mistake. */
 export class RepeatedDates {
   /** For each topic, whether each of its dates has occurred again. */
@@ -61,8 +66,8 @@ export class RepeatedDates {
     if (dates.has(date)) dates.set(date, true);
     else if (this.#dates < MOST_DATES) {
       this.#dates++;
-      // A cell that is not copied keeps its whole chunk of the file in memory.
-      this.#topics.set(structuredClone(topic), dates.set(structuredClone(date), false));
+      if (dates.size === 0) this.#topics.set(copyOf(topic), dates);
+      dates.set(copyOf(date), false);
     }
   }
 
@@ -74,6 +79,7 @@ export class RepeatedDates {
     const isRepeating = this.#topics.values().some((dates) =>
       2 * [...dates.values()].filter(Boolean).length > dates.size
     );
+    this.#topics.clear();
     if (clocks.length === 0 || !isRepeating) return;
     const named = clocks.map((name) => `${cited(name)} (${this.#examples.get(name)})`);
     const flags = `--time-column ${shellWord(dateHeading)} --time-column`;
