@@ -64,9 +64,51 @@ Deno.test("05 17.60 draws at the same hour of each day count, and so do yields t
   assert.deepEqual((await ask({ readings, days: yields }, "increase_resetting")).days, yields);
 });
 
-Deno.test("05 17.60 a query for one day of a regular averaging logger reads ten days", async () => {
+Deno.test("05 17.60 a query for one day of an averaging logger or of draws reads at most four days", async () => {
   const history = hourly(40, (_, hour) => hour === 0 ? 150 : yieldAt(hour));
-  assert.equal((await ask(history, "increase", oneDay(20))).read, 240);
+  const draws = hourly(40, (day, hour) => [50, 30][hour - 7 - day % 9] ?? 0);
+  for (const each of [history, draws]) {
+    const { read } = await ask(each, "increase_resetting", oneDay(20));
+    assert.ok(read <= 96, `${read} readings`);
+  }
+});
+
+Deno.test("05 17.60 two restarts show the time of a counter that climbs all day", async () => {
+  const history = hourly(3, (day, hour) => day > 0 && hour === 0 ? 150 : yieldAt(hour));
+  assert.deepEqual((await ask(history, "increase")).days, Array(3).fill(1_200));
+});
+
+Deno.test("05 17.60 a timer's draws count, also if one lasts for hours or stays until the next", async () => {
+  const lasting = hourly(9, (_, hour) => [50, 50, 50, 30][hour - 6] ?? 0);
+  for (const figure of INCREASES.slice(0, 2)) {
+    assert.deepEqual((await ask(lasting, figure)).days, Array(9).fill(80), figure);
+  }
+  const staying = hourly(9, (_, hour) => [50, 30][hour - 7] ?? 20);
+  assert.deepEqual((await ask(staying, "increase_resetting")).days, Array(9).fill(80));
+});
+
+Deno.test("05 17.60 the hours between a morning's draw and an evening's are no dropout", async () => {
+  const mornings = [10, 10, 30, 10, 10, 10];
+  const history = hourly(6, (day, hour) => hour === 7 ? mornings[day] : hour === 17 ? 55 : 0);
+  assert.deepEqual((await ask(history, "increase")).days, mornings.map((use) => use + 55));
+});
+
+Deno.test("05 17.60 two wild values that rise are no storm", async () => {
+  for (const [from, ...wild] of [[2, 65_534, 65_535], [22, 32_767, 65_535], [12, 40_000, 52_000]]) {
+    const history = hourly(9, (day, hour) => day === 5 && wild[hour - from] || yieldAt(hour));
+    for (const range of [{}, oneDay(5)]) {
+      const { days, guesses } = await ask(history, "increase_resetting", range);
+      assert.deepEqual([days[5], ...guesses], [1_200, "outlier"], `${wild}`);
+    }
+  }
+});
+
+Deno.test("05 17.60 a storm counts if the rain goes on after midnight", async () => {
+  const history = hourly(
+    9,
+    (day, hour) => day === 5 && [24, 30, 31][hour - 21] || (day === 6 ? 2 : Math.min(2, hour)),
+  );
+  assert.equal((await ask(history, "increase_resetting")).days[5], 31);
 });
 
 Deno.test("05 17.60 rising readings count up to 100 times the usual, and a lone or repeated one up to 10", async () => {

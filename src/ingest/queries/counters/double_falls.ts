@@ -51,12 +51,18 @@ export function doubleFalls(readings: readonly CounterReading[]): DoubleFall[] {
     const around = (back: number, ahead: number) =>
       falls.slice(Math.max(0, i - back), i + ahead + 1)
         .filter(({ at }) => Math.abs(at - fall.at) <= FURTHEST_MS);
-    // A regular counter is known from its last days, which saves a query from reading weeks.
-    const isRegular = fall.hasClimbed && daysAtTimeOf(fall, around(HABIT, 0)) > HABIT;
+    // Most counters are known from the nearest falls, which saves a query from reading weeks.
+    const isRegular = hasClimbedAllDay(fall) &&
+      around(1, 1).some((other) =>
+        hasClimbedAllDay(other) &&
+        Math.abs(Math.abs(other.at - fall.at) - DAY_MS) <= LONGEST_FALL_MS
+      );
+    const near = around(HABIT, HABIT);
+    const areDraws = near.length >= HABIT && near.every(({ ranMs }) => ranMs <= HOUR_MS);
     return {
       between,
-      isOneRestart: isRegular || isDailyRestart(fall, around(NEIGHBOURS, NEIGHBOURS)),
-      isSettled: isRegular || i > NEIGHBOURS && i + NEIGHBOURS + 1 < falls.length,
+      isOneRestart: isRegular || !areDraws && isDailyRestart(fall, around(NEIGHBOURS, NEIGHBOURS)),
+      isSettled: isRegular || areDraws || i > NEIGHBOURS && i + NEIGHBOURS + 1 < falls.length,
     };
   });
 }
@@ -90,7 +96,7 @@ function fallsIn(readings: readonly CounterReading[]): CounterFall[] {
 
 /** Returns true if the counter has a habit of falling at this time, and most of its restarts fit it. */
 function isDailyRestart(fall: CounterFall, around: readonly CounterFall[]): boolean {
-  if (daysAtTimeOf(fall, around) < HABIT) return false;
+  if (daysAtTimeOf(fall, around) < HABIT || !around.some(endsADay)) return false;
   const fits = (other: CounterFall) =>
     other.ranMs > HOUR_MS && (isDownAtTimeOf(other, fall) || isDownAtTimeOf(fall, other));
   const restarts = around.filter((other) => fits(other) || !isDropout(other));
@@ -99,11 +105,19 @@ function isDailyRestart(fall: CounterFall, around: readonly CounterFall[]): bool
     restarts.length * (mayBeDraws ? CAUTIOUS_SHARE : SHARE);
 }
 
-function isDownAtTimeOf(
-  { at, ranMs, hasClimbed, after }: CounterFall,
-  other: CounterFall,
-): boolean {
-  const until = hasClimbed && ranMs >= SHORTEST_DAY_MS ? after?.at ?? at + DAY_MS / 2 : at;
+function hasClimbedAllDay({ hasClimbed, ranMs }: CounterFall): boolean {
+  return hasClimbed && ranMs >= SHORTEST_DAY_MS;
+}
+
+/** A timer's draws come daily too, but they are soon over, or the last one stays until the next. */
+function endsADay({ top, ranMs, hasClimbed, between }: CounterFall): boolean {
+  if (hasClimbed) return ranMs >= SHORTEST_DAY_MS / 2;
+  return ranMs >= SHORTEST_DAY_MS && (between.at(-1) ?? top).isBeforeZeros;
+}
+
+function isDownAtTimeOf(fall: CounterFall, other: CounterFall): boolean {
+  const { at, after } = fall;
+  const until = hasClimbedAllDay(fall) ? after?.at ?? at + DAY_MS / 2 : at;
   return hasTimeOfDay(at, until, other.at);
 }
 

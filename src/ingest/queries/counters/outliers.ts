@@ -11,6 +11,7 @@ import {
   touchesZeros,
   without,
 } from "./readings.ts";
+import { hasTimeOfDay } from "./zero_runs.ts";
 
 /** A wrong value may be sent again, so up to this many readings in a row can be outliers. */
 export const LONGEST_OUTLIER = 3;
@@ -81,7 +82,10 @@ function withoutWildValues(
     // A total that ends near a value has really had it.
     const isResumed = figure === "increase_total" && continues(value, readings.at(-1)!.value);
     // A counter that is at twice its usual height is already in the middle of a rise.
-    const mayBeStorm = () => isCautious || base > 2 * reach || risesOn(readings, index);
+    const mayBeStorm = () =>
+      isCautious ||
+      !isFullRegister(value) &&
+        (base > 2 * reach || risesOn(readings, index)) && !comesBack(readings, index, base);
     const isHigh = reach > 0 && value > WILD_FACTOR * Math.max(reach, base) &&
       (value > CAUTIOUS_WILD_FACTOR * reach || !mayBeStorm());
     const isWild = value < 0
@@ -112,9 +116,33 @@ export function risesOn(readings: readonly CounterReading[], index: number): boo
   const from = readings[index].value;
   for (const { value, zeros } of readings.slice(index + 1, index + 1 + LONGEST_OUTLIER)) {
     if (zeros > 0) return false;
-    if (value !== from && value >= 0 && value <= WILD_FACTOR * from) return value > from;
+    const isError = value < 0 || value > WILD_FACTOR * from || isFullRegister(value);
+    if (value !== from && !isError) return value > from;
   }
   return false;
+}
+
+/** A storm stays until the daily restart. After wild values, the counter goes on from `base` before that. */
+function comesBack(readings: readonly CounterReading[], index: number, base: number): boolean {
+  const topFrom = (i: number, way: number) => {
+    while (readings[i] && !isTop(readings, i)) i += way;
+    return i;
+  };
+  const top = topFrom(index, 1);
+  const back = readings.at(top + 1);
+  if (back?.zeros !== 0 || back.value < base) return false;
+  const { at, value } = readings[top];
+  const restarts = [topFrom(index - 1, -1), topFrom(top + 1, 1)].filter((i) => i in readings)
+    .flatMap((i) => readings[i].zerosAt ?? readings[i + 1]?.at ?? []);
+  return value > WILD_FACTOR * back.value && restarts.length > 0 &&
+    restarts.every((time) =>
+      hasTimeOfDay(time, time, restarts[0]) && !hasTimeOfDay(at, back.at, time)
+    );
+}
+
+/** Devices report an error with the ends of a 16-bit register, which may be scaled, as in 6553.5. */
+function isFullRegister(value: number): boolean {
+  return /^(3\.276[78]|6\.553[45])0e/.test(value.toExponential(5));
 }
 
 /** Returns the highest value that the counter has held for longer than an outlier lasts. */

@@ -68,6 +68,8 @@ export class ZeroRuns {
   readonly #usualJump: number;
   /** The highest first reading after a certain restart, with or without zeros. */
   readonly #highestStart: number;
+  /** It rises only from zero, as a counter of single draws does at any hour. */
+  readonly #onlyJumps: boolean;
   readonly #climbsLikeTotal: boolean;
   /** Its restarts come day after day at the same time. */
   readonly #isDaily: boolean;
@@ -95,6 +97,7 @@ export class ZeroRuns {
       this.#runs.get(reading)?.isProven ??
         (i > 0 && hasFallen(readings[i - 1].value, reading.value))
     );
+    this.#onlyJumps = largestStep(readings) === 0;
     this.#climbsLikeTotal = climbsLikeTotal(readings);
     this.#isDaily = recurDaily(this.#restarts);
     // A steep fall that is no habit may be a total's return from wild values that were not found.
@@ -165,10 +168,11 @@ export class ZeroRuns {
     if (zeros === 1 && !hasOutlier) return this.#isShortNight(run);
     if (this.#isUnlikelyTotal) return true;
     if (!this.#isAtUsualTime(run)) {
+      // A counter that falls from one draw to the next may never prove a jump from zero.
       const mayJump = run.after.at - run.before.at >= DAY_MS / 2
-        ? this.#mayJumpTo(value)
+        ? this.#mayJumpTo(value) || this.#highestJump === 0
         : 2 * this.#usualJump >= value;
-      return !run.resumes && mayJump;
+      return !run.resumes && (mayJump || this.#onlyJumps);
     }
     if (!run.resumes) return this.#mayJumpTo(value) || !this.#isTotal;
     return this.#mayJumpTo(value) && this.#oftenFalls;
