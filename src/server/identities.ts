@@ -26,6 +26,7 @@ import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { Identify } from "../mqtt/handshake.ts";
 import type { Log } from "../platform/log/log.ts";
 import { memory } from "../platform/memory/account.ts";
+import { availableMemory } from "../platform/memory/process_memory.ts";
 import type { PreparedReload } from "../config/prepared_reload.ts";
 import { type TakenTopics, takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce, inSlices } from "../platform/async/steps.ts";
@@ -237,7 +238,7 @@ export class Identities {
     const bytes = Math.max(...all.map((each) => each?.checkBytes ?? 0));
     if (bytes === this.#checkBytes) return;
     this.#checkBytes = bytes;
-    if (memory.keepRoom(bytes)) return;
+    if (memory.keepRoom(bytes, availableMemory())) return;
     log.warn(
       "a password hash needs over a third of the memory limit; a backlog can keep its user out",
       {

@@ -227,3 +227,13 @@ Deno.test("L14 a check in the kept room refuses nobody, and may pass the limit b
   use.live = 790 * MIB;
   assert.ok(check());
 });
+
+Deno.test("L14 a check does not pass the limit if the container is no larger", async () => {
+  const { account, use, later } = await accountOf();
+  account.keepRoom(300 * MIB, LIMIT);
+  for (const [live, fits] of [[710, false], [690, true]] as const) {
+    use.live = live * MIB;
+    await later();
+    assert.equal(account.reserveKept("checks", 300 * MIB, "logins") !== undefined, fits);
+  }
+});

@@ -64,6 +64,9 @@ const MOST_KEPT = 1 / 3;
 const KEPT_ROOM_SLACK = 0.1;
 const MOST_IDLE_BYTES = 130 * 1024 * 1024;
 
+/** That task exceeds the limit only within this fraction of the machine's or container's memory. */
+const MOST_OF_AVAILABLE = 0.95;
+
 const MEASURE_EVERY_BYTES = 512 * 1024;
 /** While memory is not short, this fraction of it may pass between measurements, if that is more. */
 const MEASURE_EVERY_SHARE = 1 / 1024;
@@ -126,7 +129,7 @@ export class MemoryAccount {
   /** The monotonic time at which the last pause in reading from connections ends. */
   #readAgainAt = 0;
   readonly #reserved = { bytes: 0, onHeap: 0 };
-  readonly #kept = { bytes: 0, tasks: 0 };
+  readonly #kept = { bytes: 0, tasks: 0, mostFill: 1 };
 
   /** Resolves when the first measurement, and any cleanup that it started, has finished. */
   async enforce(options: MemoryAccountOptions): Promise<void> {
@@ -194,13 +197,15 @@ export class MemoryAccount {
   /**
    * Stops backlogs early enough to leave `bytes` for `reserveKept`, in place of any earlier amount.
    * Returns false, and keeps nothing, if that would take too much of the limit.
+   * @param available the memory of the machine or container, above which the process is killed
    */
-  keepRoom(bytes: number): boolean {
+  keepRoom(bytes: number, available = Infinity): boolean {
     const gauge = this.#gauge;
     if (gauge === undefined) return true;
     const { limit, reading } = gauge;
     const fits = bytes <= MOST_KEPT * limit;
     this.#kept.bytes = fits ? bytes : 0;
+    this.#kept.mostFill = Math.min(1 + KEPT_ROOM_SLACK, MOST_OF_AVAILABLE * available / limit);
     gauge.ceiling = Infinity;
     if (this.#kept.bytes > 0) {
       const held = this.holdings().holders.reduce((sum, holder) => sum + holder.bytes, 0);
@@ -217,7 +222,7 @@ export class MemoryAccount {
     if (gauge === undefined) return this.reserve(holder, bytes, "broker", name, 0);
     const kept = this.#kept;
     const fits = this.hasRoom(bytes, 0) || kept.tasks === 0 && bytes <= kept.bytes &&
-        gauge.fillWith(this.#reserved.bytes + bytes, 0) <= 1 + KEPT_ROOM_SLACK;
+        gauge.fillWith(this.#reserved.bytes + bytes, 0) <= kept.mostFill;
     if (!fits) return void this.#refuse(holder);
     let reservation: Reservation | undefined = this.#reserve(holder, bytes, "broker", name, 0);
     if (kept.tasks++ === 0) gauge.residentBeforeUse = gauge.reading.resident;

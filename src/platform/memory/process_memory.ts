@@ -29,10 +29,13 @@ const DEFAULT_MARGIN = 0.15;
  * The runtime misses `memory.high`, the limits of parent cgroups, and that of a container under cgroup
  * v1. Reading /sys would need all Deno permissions, so the launchers pass those in a variable.
  */
-export function defaultMemoryLimit(): number {
+export function availableMemory(): number {
   const limits = [process.constrainedMemory(), Number(Deno.env.get("SAGUIN_CGROUP_BYTES"))];
-  const available = Math.min(Deno.systemMemoryInfo().total, ...limits.filter((each) => each > 0));
-  return Math.floor(available * (1 - DEFAULT_MARGIN));
+  return Math.min(Deno.systemMemoryInfo().total, ...limits.filter((each) => each > 0));
+}
+
+export function defaultMemoryLimit(): number {
+  return Math.floor(availableMemory() * (1 - DEFAULT_MARGIN));
 }
 
 export function processMemory(spawn: (name: string) => Worker): ProcessMemory {
