@@ -52,3 +52,13 @@ Deno.test("A58 neither a lost -wal file nor a backup of a stopped broker brings 
     assert.deepEqual(await shop.flags(), [true, true]);
   }
 });
+
+Deno.test("A58 snapshots made from a database neither hold its marks nor miss them", async () => {
+  await using shop = await Shop.open();
+  const { database, directory } = shop.broker;
+  await shop.fill();
+  await shop.stop();
+  const moved = await runToEnd(["--sqlite-to-snapshots", database, `${directory}/ram`]);
+  assert.match(moved.stdout, /jobs1/, moved.stderr);
+  assert.doesNotMatch(Deno.readTextFileSync(`${directory}/ram/saguin.manifest`), /stop-marks/);
+});

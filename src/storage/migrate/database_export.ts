@@ -170,6 +170,8 @@ export class DatabaseExport implements StorageExport {
 
   /** Must agree with `isUnused` in `transfer.ts`, or the manifest would list the wrong files. */
   #inUse({ name, next }: SourceChannel): boolean {
+    // A memory provider would not delete stop marks when it runs.
+    if (name === STOP_MARKS) return false;
     if (name === BROADCAST_LOG ? this.#count("share_groups") > 0 : next !== FIRST_OFFSET) {
       return true;
     }
@@ -242,8 +244,7 @@ export class DatabaseExport implements StorageExport {
       floor,
       records: kind === "queue" ? nothing : entries as Listed<StoredRecord>,
       jobs: kind === "queue" ? entries as Listed<Job> : nothing,
-      // A memory provider would not delete stop marks when it runs.
-      positions: kind === "append" && name !== STOP_MARKS ? this.#positions(channel) : [],
+      positions: kind === "append" ? this.#positions(channel) : [],
       holds: listed(this.#countOf("held_publishes", name), () => this.#holds(name)),
     };
   }
