@@ -444,7 +444,8 @@ export class Broker {
   /**
    * Call it after every connection has closed.
    * Returns false if a provider could not store everything, which has been logged.
-   * @param lastWrites runs when all else is stored, so it takes no room that a promise needs
+   * @param lastWrites runs when all else is stored, so it takes no room that a promise needs.
+   *   Only databases wait for it.
    */
   async close(step = PATIENTLY, lastWrites?: () => unknown): Promise<boolean> {
     let whole = true;
@@ -452,8 +453,9 @@ export class Broker {
     await step("acknowledgements", () => this.context.drain.flush("departed"));
     await step("broadcasts", () => this.#broadcastLog.flush());
     await step("gateways", () => this.peers.gateways.stop());
-    await lastWrites?.();
+    const written = lastWrites?.();
     const close = async (name: string, provider: Provider) => {
+      if (provider.kind !== "memory") await written;
       try {
         await provider.close();
       } catch (error) {

@@ -202,3 +202,18 @@ Deno.test("a stored queue with the name of another's table row survives what it 
   assert.deepEqual((await all(other, "q")).map(text), ["a", "c"]);
   assert.equal(house.house.lines("a message of an AMQP queue is missing in its store").length, 1);
 });
+
+Deno.test("A58 no snapshot waits for a database that is slow to store the stop marks", async () => {
+  let snapshots = "";
+  await using house = await AmqpHouse.open({
+    otherProviders({ directory }) {
+      Deno.mkdirSync(snapshots = `${directory}/ram`, { recursive: true });
+      return `ram: {type: memory, snapshot_dir: ${snapshots}}`;
+    },
+    channels: "readings: {type: append, filter: readings, storage: ram}",
+  });
+  const isSaved = () => Deno.readDirSync(snapshots).some(({ name }) => name.includes("readings"));
+  assert.equal(isSaved(), false);
+  house.amqp.markUndelivered = () => until("the snapshot", isSaved);
+  await house.restart();
+});

@@ -34,7 +34,7 @@ import {
   recoverHolds,
   sweepPositions,
 } from "./start_sweeps.ts";
-import { STOP_MARKS, stopMarkOf, stopMarkPosition } from "./stop_marks.ts";
+import { MARKS_AT_ONCE, STOP_MARKS, stopMarkOf, stopMarkPosition } from "./stop_marks.ts";
 import { DatabaseAmqp } from "./stores/amqp_store.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import { DatabaseJobs } from "./stores/jobs.ts";
@@ -314,9 +314,11 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
   async writeStopMarks(marks: ReadonlyMap<string, number>): Promise<void> {
     await this.addStores([{ channel: STOP_MARKS, kind: "append" }]);
     const store = this.append(STOP_MARKS);
-    await Promise.all(
-      [...marks].map((mark) => store.savePosition(stopMarkPosition(...mark), "departed")),
-    );
+    const positions = [...marks].map((mark) => stopMarkPosition(...mark));
+    for (let at = 0; at < positions.length; at += MARKS_AT_ONCE) {
+      const some = positions.slice(at, at + MARKS_AT_ONCE);
+      await Promise.all(some.map((position) => store.savePosition(position, "departed")));
+    }
   }
 
   async readStopMarks(): Promise<ReadonlyMap<string, number>> {

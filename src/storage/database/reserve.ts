@@ -83,6 +83,9 @@ export function diskReserveShare(write: Write): ReserveShare {
     case "beginSession":
     case "resubscribe":
       return "half";
+    case "savePosition":
+      // The next start needs room to delete the stop marks.
+      return stopMarkOf(write.position) === undefined ? "all" : "half";
     case "trimRecords":
     case "removeRecords":
     case "removeValues":

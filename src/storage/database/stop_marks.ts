@@ -12,6 +12,9 @@ import { textChecksum } from "../sqlite/checksums/checksum.ts";
 
 export const STOP_MARKS = "$saguin/stop-marks";
 
+/** A stop has to wait for every queued write, even if each of them fails. */
+export const MARKS_AT_ONCE = 250;
+
 const PREFIX = sessionReader("$stop ");
 
 export function stopMarkPosition(name: string, value: number): Position {
