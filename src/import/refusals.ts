@@ -21,12 +21,24 @@ const WITHOUT_COLONS = new RegExp(
   `^${DATE}[T, ]+([01]?\\d|2[0-4])(?:([-.h]?)([0-5]\\d)(?:\\2([0-5]\\d))?)?(?![\\d:])( ?[AP]M)?`,
   "i",
 );
+/** After a year of four digits, `18.00.00` is no second date. */
+const JOINED_CLOCK = new RegExp(
+  `^(?=.*\\d{4})(${DATE})(?:_|${UNTIL})([01]?\\d|2[0-4])[-.]([0-5]\\d)[-.]([0-5]\\d)(?!\\d)(.*)`,
+  "iu",
+);
+const TWO_HOURS = new RegExp(`^(${DATE}[T, ]+(\\d\\d?))\\s?[-–]\\s?(\\d\\d?)$`, "i");
 const TIME = new RegExp(`^(${DATE}|\\d{10,19}$)`);
 
 /** Returns undefined unless the unreadable `text` is an interval or lacks its colons. */
 export function timeFormFault(text: string): string | undefined {
   if (text.length > LONGEST_TIME) return undefined;
-  const start = INTERVAL.exec(text)?.[1];
+  if (JOINED_CLOCK.test(text)) {
+    const right = cited(text.replace(JOINED_CLOCK, "$1 $2:$3:$4$5"));
+    return `${cited(text)} is no time; write it with a space and colons, as in ${right}`;
+  }
+  const [, untilHour, from, to] = TWO_HOURS.exec(text) ?? [];
+  const isOneHour = (Number(from) + 1) % 24 === Number(to) % 24;
+  const start = isOneHour ? `${untilHour}:00` : INTERVAL.exec(text)?.[1];
   // What follows an impossible time without a space may be its UTC offset.
   if (start !== undefined && !/^-(0\d|1[0-2]):\d\d$/.test(text.slice(start.length))) {
     return `${cited(text)} is an interval; keep only its start or its end, as in ${cited(start)}`;

@@ -30,6 +30,8 @@ export class SameTimes {
   readonly #alike = new NamedLines();
   /** The rows that differ in a text or in which fields they have. */
   readonly #unlike = new NamedLines();
+  /** For each set of texts and fields, its line if it has just one and that repeats a time. */
+  readonly #loneLines = new Map<number, number | undefined>();
 
   constructor(private readonly documents: Documents, private readonly format: LineFormat) {}
 
@@ -38,9 +40,15 @@ export class SameTimes {
     const hasRoom = this.#rows.size < COMPARED_ROWS;
     if (!hasRoom && !this.#times.has(at)) return;
     const key = JSON.stringify([at, topic]);
-    const row = key + crc32(this.documents.seriesOf(reading));
+    const series = crc32(this.documents.seriesOf(reading));
+    const row = key + series;
     const earlier = this.#fields.get(key);
-    if (earlier !== undefined && !this.format.isInRepeatedHour?.(at)) {
+    const isRepeat = earlier !== undefined && !this.format.isInRepeatedHour?.(at);
+    if (this.#loneLines.has(series)) this.#loneLines.set(series, undefined);
+    else if (this.#loneLines.size < COMPARED_ROWS) {
+      this.#loneLines.set(series, isRepeat ? line : undefined);
+    }
+    if (isRepeat) {
       if (this.#rows.has(row)) this.#alike.add(line);
       // InfluxDB writes a line for each field of one reading.
       else if (earlier.some((name) => fields.has(name))) this.#unlike.add(line);
@@ -59,15 +67,19 @@ export class SameTimes {
   warnings(): string[] {
     const totals = "A line of totals would double the sums, so import the file without it.";
     // Where most times have rows with different texts, those name the devices of one topic.
-    const isException = 2 * this.#unlike.count <= this.#fields.size;
+    // A line of totals among them has texts or fields that no other row has.
+    const lone = new NamedLines();
+    for (const line of this.#loneLines.values()) if (line !== undefined) lone.add(line);
+    const unlike = [this.#unlike, lone]
+      .find(({ count }) => count > 0 && 2 * count <= this.#fields.size);
     return [
       this.#alike.count > 0 &&
       `Rows with the topic, device and time of an earlier one: ${this.#alike.text}. ` +
         "If a column has the hour, write it as 14:00 after the date. " +
         `If one names the series, use it as in --topic 'home/{NAME}'. ${totals}`,
-      this.#unlike.count > 0 && isException &&
+      unlike &&
       `Rows with other texts or fields, but the topic and time of an earlier one: ` +
-        `${this.#unlike.text}. ${totals}`,
+        `${unlike.text}. ${totals}`,
     ].filter((text) => typeof text === "string");
   }
 }

@@ -57,7 +57,8 @@ export class RepeatedDates {
       const clock = cell.startsWith(date) ? cell.slice(date.length + 1) : cell;
       const isLike = isLikeTimeOfDay(clock);
       this.#leads.set(names[i], (this.#leads.get(names[i]) ?? 0) + (isLike ? 1 : -1));
-      if (isLike && /[1-9]/.test(clock)) this.#examples.set(names[i], cell);
+      // A column that has only cells such as `1.10.12` holds versions.
+      if (isLike && /[1-9]/.test(clock) && clock[1] !== ".") this.#examples.set(names[i], cell);
     }
   }
 

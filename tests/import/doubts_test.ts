@@ -167,3 +167,36 @@ Deno.test("a file without a header, or with nothing else, is refused with what t
     assert.match(await refusal(lines), /a header and no rows. export it again/);
   }
 });
+
+Deno.test("totals are named in a column of their own, and among the devices of one topic", async () => {
+  const apart = ["date,temp,sum", ...DAYS.map((day) => `${day},1,`), `${DAYS[0]},,2`];
+  assert.match((await read(apart)).said, /earlier one: 1 or more, such as line 4\./);
+  const devices = portal((day, clock) => `${day},1,meter ${clock}`);
+  const of = async (rows: string[]) =>
+    (await read(["date,temp,device", ...rows], HALL, "temp: REAL, device: TEXT")).said;
+  assert.doesNotMatch(await of(devices), /earlier one/);
+  assert.match(await of([...devices, `${DAYS[0]},6,Total`]), /one: 1 or more, such as line 8\./);
+});
+
+Deno.test("N43 a version is not taken for a time of day", async () => {
+  const of = (cell: string) => ["date,temp,x", ...portal((day) => `${day},1,${cell}`)];
+  assert.equal((await read(of("1.10.12"))).rows.length, 6);
+  assert.match(await refusal([...of("9.15.00"), `${DAYS[1]},1,18.00.00`]), /"x" \(18.00.00\)/);
+});
+
+Deno.test("a refusal tells a time without colons from an interval", async () => {
+  for (
+    const [written, advice] of [
+      ["2025-04-14-18.00.00", '"2025-04-14 18:00:00"'],
+      ["2025-04-14_18-00-00", '"2025-04-14 18:00:00"'],
+      ["14.4.2025 klo 18.00.00", '"14.4.2025 18:00:00"'],
+      ["14.04.25 - 20.04.25", 'its end, as in "14.04.25"'],
+      ["14.04.2025 00-01", 'its end, as in "14.04.2025 00:00"'],
+      ["14.04.2025 23 - 00", 'its end, as in "14.04.2025 23:00"'],
+      ["14.04.2025 18-30", "colons, as in 18:30"],
+    ]
+  ) {
+    const { said } = await read(timed([written]));
+    assert.ok(said.includes(advice), said);
+  }
+});
