@@ -32,6 +32,8 @@ interface AmbiguousCell {
 
 export class CsvLines implements LineFormat {
   readonly quotes = /"/g;
+  /** What the survey asks because of columns that may mean something else, such as durations. */
+  doubts: readonly string[] = [];
   readonly #headers: HeaderReader;
   #delimiter = "";
   #header: CsvHeader | undefined;
@@ -156,14 +158,19 @@ export class CsvLines implements LineFormat {
       this.#times.requireZoneFor(this.#abbreviated);
     }
     const { names, time } = this.#first;
-    this.#dates.check(time.length === 1 && this.flags.timeColumn || names[time[0]]);
+    const date = time.length === 1 && this.flags.timeColumn || names[time[0]];
+    this.doubts = [this.#dates.doubt(date), this.#numberDoubt()].filter((it) => it !== undefined);
+    if (this.#numberDoubt()) this.#numbers.dropObjection();
+    const unreadable = this.#numberDoubt();
+    if (unreadable) throw new ImportStopped(unreadable);
+    return [...found.values()];
+  }
+
+  #numberDoubt(): string | undefined {
     for (const { line, header, width, name, cell } of this.#ambiguous.values()) {
       const doubt = this.#numbers.doubt(this.#survey.withoutUnit(name, cell));
-      if (doubt && this.#isWideEnough(header, width)) {
-        throw new ImportStopped(`line ${line}: ${doubt}`);
-      }
+      if (doubt && this.#isWideEnough(header, width)) return `line ${line}: ${doubt}`;
     }
-    return [...found.values()];
   }
 
   /** A file that was joined from several exports may have other headings in each part. */

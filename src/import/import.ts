@@ -48,6 +48,8 @@ export class TableImport {
   #topics!: Topics;
   #sameTimes!: SameTimes;
   #headings: FileHeading[] | undefined;
+  /** They stop a new import. One that an older version has begun goes on, and warns of them. */
+  #doubts: readonly string[] = [];
   #hash = "";
   #flags: ImportFlags = {};
   #pass: ImportPass | undefined;
@@ -80,6 +82,7 @@ export class TableImport {
     if (csv.prepare(sample)) {
       this.#format = csv;
       this.#headings = await csv.survey(file.lines(), new Topics({ templates, filters }));
+      this.#doubts = csv.doubts;
     } else if (isLineProtocol(sample)) {
       // Tags fill the table's levels only where --column asks for it.
       if (templates[1] === written[1]) templates.length = 1;
@@ -99,6 +102,7 @@ export class TableImport {
   /** Reads the file as `run` does, without any storage. */
   async dryRun(show: (text: string) => void): Promise<void> {
     const { file, report } = this;
+    this.#stopIfInDoubt();
     for (const heading of this.#headings ?? await headingsOfPoints(file.lines())) {
       show(headingText(heading, this.#documents, this.#topics.names));
     }
@@ -167,7 +171,13 @@ export class TableImport {
     }
     report.earlier = Math.min(report.earlier, earlier.lines);
     report.sameTimes = this.#sameTimes.warnings();
-    report.advice = earlier.advice(this.#pass);
+    report.advice = this.#doubts.map((doubt) =>
+      `The file is read as in the earlier import. If that is wrong, take it back first: ${doubt}.`
+    ).concat(earlier.advice(this.#pass));
+  }
+
+  #stopIfInDoubt(): void {
+    if (this.#doubts.length > 0) throw new ImportStopped(this.#doubts[0]);
   }
 
   /** Returns false if an earlier run has dealt with the line, and reports what became of it. */
@@ -234,6 +244,7 @@ export class TableImport {
     const passRow = () => notes.row(key, [...passes, this.#pass!]);
     const others = files.flatMap(({ topic, items }) => topic === key ? [] : items);
     const earlier = this.#earlier(passes, others);
+    if (!earlier.hasSameCommand) this.#stopIfInDoubt();
     if (earlier.mayHaveGaps) await this.#checkAhead(passes, others);
     return {
       earlier,

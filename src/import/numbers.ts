@@ -81,6 +81,11 @@ export class NumberReader {
       "add --decimal comma or --decimal point";
   }
 
+  /** From here on, only the table's columns count. */
+  dropObjection(): void {
+    this.#objection = undefined;
+  }
+
   #isDecimal(mark: DecimalMark, seen: ReadonlySet<DecimalMark>): boolean {
     return seen.size === 0 ? mark === this.usual : seen.size === 1 && seen.has(mark);
   }

@@ -5,6 +5,8 @@ import type { Documents } from "./documents.ts";
 import { cited, type FileReading, type ImportFlags, ImportStopped, shellWord } from "./reading.ts";
 import { type TopicChoice, Topics } from "./topics.ts";
 
+const ruleOf = ({ templates, filters }: TopicChoice) => JSON.stringify([templates, filters]);
+
 export class EarlierPasses {
   /** The flags of this run, but for `--topic`, which may differ. */
   readonly flags: string;
@@ -42,9 +44,15 @@ export class EarlierPasses {
     return this.all.reduce((sum, { read }) => sum + (read?.lines ?? Infinity), 0);
   }
 
+  /** True if one of them had the topics and, as far as it has noted them, the flags of this run. */
+  get hasSameCommand(): boolean {
+    return this.all.some((pass) =>
+      (pass.read?.flags ?? this.flags) === this.flags && ruleOf(pass) === ruleOf(this.topics.rule)
+    );
+  }
+
   /** True if this run may add lines between theirs, which is before `check` can judge them. */
   get mayHaveGaps(): boolean {
-    const ruleOf = ({ templates, filters }: TopicChoice) => JSON.stringify([templates, filters]);
     return this.all.some((pass) => pass.read && ruleOf(pass) !== ruleOf(this.topics.rule));
   }
 

@@ -1,6 +1,6 @@
 /** Handles a time of day that has a column of its own. */
 import type { CsvHeader } from "./header.ts";
-import { cited, ImportStopped, MIDNIGHT, shellWord } from "./reading.ts";
+import { cited, MIDNIGHT, shellWord } from "./reading.ts";
 
 /** Limits the memory. A date counts once for each topic. */
 const MOST_DATES = 10_000;
@@ -72,8 +72,8 @@ export class RepeatedDates {
     }
   }
 
-  /** @throws ImportStopped if most dates of a topic repeat, and a column may have their times */
-  check(dateHeading: string): void {
+  /** Returns what to ask if most dates of a topic repeat, and a column may have their times */
+  doubt(dateHeading: string): string | undefined {
     if (this.#linesWithout <= DATES_FOR_A_TIME * this.#linesWithTime) return;
     const clocks = [...this.#leads].filter(([name, lead]) => lead > 0 && this.#examples.has(name))
       .map(([name]) => name);
@@ -84,10 +84,8 @@ export class RepeatedDates {
     if (clocks.length === 0 || !isRepeating) return;
     const named = clocks.map((name) => `${cited(name)} (${this.#examples.get(name)})`);
     const flags = `--time-column ${shellWord(dateHeading)} --time-column`;
-    throw new ImportStopped(
-      `its dates repeat and have no time of day, which may be in ${named.join(" or ")}; ` +
-        `name its column, as in ${flags} ${shellWord(clocks[0])} or, if these are durations, ` +
-        `use ${flags} ${MIDNIGHT} to store each row at the start of its day`,
-    );
+    return `its dates repeat and have no time of day, which may be in ${named.join(" or ")}; ` +
+      `name its column, as in ${flags} ${shellWord(clocks[0])} or, if these are durations, ` +
+      `use ${flags} ${MIDNIGHT} to store each row at the start of its day`;
   }
 }

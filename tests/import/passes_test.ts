@@ -207,3 +207,26 @@ Deno.test("a resumed import names a line that repeats a row of its first run", a
     /earlier one: 1 or more, such as line 1002/,
   );
 });
+
+Deno.test("N43 N44 an import that began without its doubts resumes, and warns of them", async () => {
+  await using site = await openSite();
+  const text = `date;state;run;version\n${"2025-07-01;1,230;0:15;2.1\n".repeat(1_001)}`;
+  const flags = { topic: "ha/a", timeZone: "UTC" };
+  await assert.rejects(site.imports(text, flags), /its dates repeat/);
+  assert.deepEqual(site.rows("SELECT 1 FROM t"), []);
+  const makeRoom = site.fullAt(1_000);
+  const answers = { timeColumn: "date", clockColumn: "midnight", decimal: "comma" };
+  await assert.rejects(site.imports(text, { ...flags, ...answers }), /full/);
+  makeRoom();
+  await assert.rejects(site.imports(text, flags), /its dates repeat/);
+
+  // 0.5.0 stored the same rows without those flags.
+  const notes = await NoteStore.open(site.provider, IMPORT_PASSES);
+  const key = `t/${await site.fileOf(text).hash(() => {})}`;
+  const [pass] = (await notes.read(key))!;
+  const older = { ...pass, read: { ...pass.read, flags: "--time-zone UTC" } };
+  await storeRows(site.provider, [noteRow(notes.values, key, [older])]);
+  assert.match(await site.imports(text, flags), /Imported 1 row[^]*dates repeat[^]*--decimal/);
+  assert.match(await site.imports(text, flags), /Imported 0 rows[^]*dates repeat/);
+  assert.equal(site.rows("SELECT 1 FROM t WHERE state = 1.23").length, 1_001);
+});
