@@ -47,6 +47,7 @@ export class NumberReader {
   readonly #seen = new Set<DecimalMark>();
   /** Those of them that the first lines prove. */
   readonly #seenEarly = new Set<DecimalMark>();
+  readonly #proofs: Partial<Record<DecimalMark, string>> = {};
   /** The first other cell that speaks against the usual mark. */
   #objection: string | undefined;
 
@@ -60,6 +61,7 @@ export class NumberReader {
   learn(written: string, isEarly = false): void {
     const mark = provenMark(written);
     if (mark === undefined) return;
+    if (!this.#seen.has(mark)) this.#proofs[mark] = written;
     this.#seen.add(mark);
     if (isEarly) this.#seenEarly.add(mark);
   }
@@ -76,7 +78,10 @@ export class NumberReader {
     if (!isAmbiguous(text)) return undefined;
     const isDecimal = this.#isDecimal(text.includes(",") ? "comma" : "point", this.#seen);
     if (isDecimal && (this.#seen.size > 0 || this.#objection === undefined)) return undefined;
-    const reason = isDecimal ? `, since the file also has ${cited(this.#objection!)}` : "";
+    const against = isDecimal
+      ? this.#objection
+      : this.#proofs[text.includes(",") ? "point" : "comma"];
+    const reason = against === undefined ? "" : `, since the file also has ${cited(against)}`;
     return `${cited(text)} may have decimals or thousands${reason}; ` +
       "add --decimal comma or --decimal point";
   }

@@ -47,7 +47,8 @@ export function timeFormFault(text: string): string | undefined {
   if (hour === undefined) return undefined;
   const clock = [hour, minute, second].filter(Boolean).join(":") + half;
   const format = mark === "." && hour.length === 2 && !half
-    ? `, or import it into a TIMESTAMP column whose format ends in %H.%M${second ? ".%S" : ""}`
+    ? ", or use --column COLUMN=HEADING to read the date's heading into a TIMESTAMP column " +
+      `whose format ends in %H.%M${second ? ".%S" : ""}`
     : "";
   return `${cited(text)} is no time; write its time of day with colons, as in ${clock}${format}`;
 }

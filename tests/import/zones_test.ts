@@ -160,6 +160,15 @@ Deno.test("the end of an interval is not taken for an offset", async () => {
   assert.deepEqual(times, parsed(...sites.map((it) => `2026-07-14T${it}`)));
 });
 
+Deno.test("an interval whose end is the offset of no zone stops the import, also without a chain", async () => {
+  for (const span of ["06:00-14:00", "08:00-08:15", "10:00-11:30"]) {
+    await assert.rejects(read(timed([`2026-07-14 ${span}`]), TOPIC), /its times are intervals/);
+  }
+  const written = ["02:00-02:30", "03:00-03:30", "09:00-09:30", "06:00-12:00"]
+    .map((it) => `2026-07-14T${it}`);
+  assert.deepEqual((await read(timed(written), TOPIC)).times, parsed(...written));
+});
+
 Deno.test("intervals in a footer or in comments stop no import", async () => {
   const shifts = ["00:00-08:00", "08:00-16:00", "16:00-24:00"];
   for (const footer of [shifts.map((it) => `${it},5`), shifts.map((it) => `# tariff ${it}`)]) {
