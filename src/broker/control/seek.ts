@@ -192,6 +192,13 @@ export async function offsetAmongDeadLetters(
   if (target.kind !== "time") return await offsetOfTarget(store, target, now, clock);
   const { start, isWithinLog } = await firstDeathSince(store, clock, target.time);
   if (isWithinLog || store.floor() === 1 || target.time >= now) return start;
+  const deleted = await store.deletedTimes();
+  const ms = toMilliseconds(target.time);
+  if (deleted === undefined || ms > deleted.latest && ms <= deleted.unknown) {
+    // The deleted times are unknown, so the jobs' times decide, unless they would pass a later death.
+    const byJob = await atOrAfter(store, target.time, now, clock);
+    if (typeof byJob === "number" && byJob <= start) return start;
+  }
   return await unlessDeleted(store, target.time, start);
 }
 

@@ -118,3 +118,16 @@ Deno.test("S420 an export warns if an older record has outlived one of its perio
   assert.match(stderr, /the export may lack records/);
   assert.equal((await exporting(9)).stderr, "");
 });
+
+Deno.test("S421 after a deletion that kept no times, a time that 0.5.0 found among dead letters still works", async () => {
+  await using server = await Server.start({ channels });
+  const { store, offsets } = await filled(server, "jobs__dlq", [90, 80, 70]);
+  await store.removeMany([1]);
+  using database = openDatabase(server.place.database);
+  database.exec("DELETE FROM latest_values WHERE channel = '$saguin/deleted-times'");
+  assert.equal(await offsets(85), "fails");
+  await store.erase([2]);
+  assert.equal(await offsets(75), "fails");
+  await store.erase([3]);
+  assert.deepEqual(await offsets(60), []);
+});
