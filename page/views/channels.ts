@@ -16,8 +16,8 @@ interface ChannelRow {
   readonly provider: string;
   readonly per_second: number;
   readonly records: number;
-  /** Of a `latest` channel, whose `records` include its deleted keys. */
-  readonly values?: number | null;
+  /** The `records` without the deleted keys of a `latest` channel, or null until those are counted. */
+  readonly values: number | null;
   readonly bytes: number;
   readonly floor_offset: number;
   readonly next_offset: number;
@@ -49,14 +49,15 @@ const CHANNELS: List<ChannelRow> = {
     }),
     words("provider", "Storage", { on: "details" }),
     figure("per_second", "Publishes per second", { on: "phone", as: rate }),
-    figure("records", "Records", {
+    figure("values", "Records", {
       on: "phone",
       show: ({ channel, records, values }) =>
         h("a", { href: recordsAddress(channel) }, recordCount(values ?? records, values === null)),
     }),
     figure(undefined, "Deleted keys", {
       on: "details",
-      show: ({ records, values }) => typeof values === "number" ? count(records - values) : "–",
+      show: ({ type, records, values }) =>
+        type === "latest" && values !== null ? count(records - values) : "–",
     }),
     figure("bytes", "Size", { as: bytes }),
     figure("floor_offset", "Offset of the oldest record", {

@@ -687,6 +687,7 @@ paths:
       description: >-
         The `records` of a latest channel include the deleted keys that it still remembers, and its `values` do not. `values` is null
         until the broker has counted them. It notices deletions with a delay of up to a second for each 1,000 keys.
+        In other channels, `values` equals `records`.
       parameters:
         - {$ref: "#/components/parameters/filter"}
         - {$ref: "#/components/parameters/sort"}

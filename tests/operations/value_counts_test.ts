@@ -29,3 +29,14 @@ Deno.test("--channels tells the values of a snapshot from its deleted keys", asy
   const [{ records, values }] = await site.lists();
   assert.deepEqual({ records, values }, { records: 2, values: 1 });
 });
+
+Deno.test("channels of all types are sorted by the number that the page shows", async () => {
+  await using server = await Server.start({
+    channels: "doors: {type: latest}\nlog: {type: append}",
+  });
+  await server.publish(["doors/a", "open"], ["doors/b", "open"], ["log/a", "1"]);
+  await server.publish(["doors/a", ""], ["doors/b", ""]);
+  await server.time.pass(SECOND);
+  const [first, second] = (await server.answer("overview/channels?sort=-values")).rows;
+  assert.deepEqual([first.channel, first.values, second.values], ["log", 1, 0]);
+});

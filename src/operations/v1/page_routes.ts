@@ -228,10 +228,12 @@ function lists(dashboard: Dashboard, settings: () => Settings): PageHandlers {
       { ...row, retention: retention("channel", row.channel) }
     ));
   };
+  // One column of the page shows and sorts the values or the records of every channel.
+  const withValues = (row: { readonly records?: unknown }) => ({ values: row.records, ...row });
   return {
-    "overview/channels": of(() => channels(false), {
+    "overview/channels": of(async () => (await channels(false)).map(withValues), {
       texts: ["channel", "filter", "type", "provider"],
-      figures: ["per_second", "records", "bytes", "floor_offset", "consumers", "behind"],
+      figures: ["per_second", "records", "values", "bytes", "floor_offset", "consumers", "behind"],
       order: ["channel"],
     }),
     "overview/former-channels": of(() => formerRows(broker), {
