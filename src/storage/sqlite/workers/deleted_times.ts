@@ -16,9 +16,9 @@ const SELECT = "SELECT floor, payload, CAST(timestamp AS INTEGER) AS timestamp "
 const UPDATE = `UPDATE latest_values SET timestamp = ?2, payload = ?3 WHERE ${OF_LOG}`;
 const TAKE_OFFSET = `INSERT INTO channels VALUES (${STORE}, 'latest', 2, 1, 0) ` +
   "ON CONFLICT DO UPDATE SET next = next + 1";
-const INSERT =
-  "INSERT INTO latest_values (channel, topic, offset, message_id, timestamp, payload, retain, qos) " +
-  `SELECT name, ?1, next - 1, '', ?2, ?3, 1, 1 FROM channels WHERE name = ${STORE}`;
+const INSERT = "INSERT INTO latest_values " +
+  "(channel, topic, offset, checksum_offset, message_id, timestamp, payload, retain, qos) " +
+  `SELECT name, ?1, next - 1, next - 1, '', ?2, ?3, 1, 1 FROM channels WHERE name = ${STORE}`;
 
 export function readDeletedTimes(database: DatabaseSync, log: string): DeletedTimesRow {
   const { floor, ...note } = cached(database, SELECT, "bigints").get(log) ?? {};
