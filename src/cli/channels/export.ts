@@ -70,7 +70,10 @@ export async function exportChannel(command: ExportCommand, on: CheckStreams): P
 
 function extentOf({ name, floor, next }: ChannelCounters): string {
   const has = floor === next ? "is empty" : `has the offsets ${floor} to ${next - 1}`;
-  return `channel ${name} ${has}, and --from 0 starts at its oldest record`;
+  const handled = name.endsWith(DEAD_LETTER_SUFFIX) && floor > 1
+    ? "; retrying or purging dead letters deletes them too"
+    : "";
+  return `channel ${name} ${has}, and --from 0 starts at its oldest record${handled}`;
 }
 
 /** Returns the ranges of the dead letters that an operator has retried or purged. */
