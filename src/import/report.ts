@@ -125,7 +125,9 @@ export class ImportReport {
       ...others ? [`Fields without a column, kept in doc: ${others}.`] : [],
       ...this.succeeded ? this.#kept() : [],
       ...this.advice,
-      ...isDryRun ? ["Nothing was changed. A dry run does not look for repeats of stored rows."] : [],
+      ...isDryRun
+        ? ["Nothing was changed. A dry run does not look for repeats of stored rows."]
+        : [],
     ];
   }
 
