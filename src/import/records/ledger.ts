@@ -14,7 +14,7 @@ import {
 } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import type { Message, Offset } from "../../storage/record.ts";
-import { identityOf, isExported, placeOf, type RecordLine } from "./line.ts";
+import { identityOf, isExported, placeOf, PlaceRange, type RecordLine } from "./line.ts";
 
 export type NotedLines = NoteOf<typeof IMPORTED_LINES>;
 export type LinesNote = readonly [topic: string, note: NotedLines];
@@ -65,13 +65,13 @@ export class ImportLedger {
   #topic = "";
   #marks = "";
   #digests = "";
-  #places: number[] = [];
+  #places = new PlaceRange();
 
   add(line: LineHashes): void {
     this.#topic ||= line.topic();
     this.#marks += line.mark();
     this.#digests += line.digest();
-    this.#places.push(line.place);
+    this.#places.add(line.place);
   }
 
   /**
@@ -80,14 +80,15 @@ export class ImportLedger {
    * @param last the batch's last record or job
    */
   note(end: Offset, last: Message | undefined): LinesNote {
-    const places = this.#places.splice(0);
+    const { lowest, highest } = this.#places;
     const note: LinesNote = [this.#topic, {
       marks: this.#marks,
       end,
       ...last && { witness: witnessOf(last) },
-      lines: { digests: this.#digests, lowest: Math.min(...places), highest: Math.max(...places) },
+      lines: { digests: this.#digests, lowest, highest },
     }];
     this.#topic = this.#marks = this.#digests = "";
+    this.#places = new PlaceRange();
     return note;
   }
 }

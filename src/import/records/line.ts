@@ -10,6 +10,7 @@ import {
   NO_PROPERTIES,
   type QoS,
 } from "../../storage/record.ts";
+import { endOfString } from "../../storage/tables/spellings.ts";
 import { cited } from "../reading.ts";
 
 const FIELDS = new Set(
@@ -59,20 +60,11 @@ function isTooDeep(json: string): boolean {
   let depth = 0;
   for (let at = 0; at < json.length && depth <= MOST_LEVELS; at++) {
     const character = json[at];
-    if (character === '"') at = closingQuote(json, at);
+    if (character === '"') at = endOfString(json, at) - 1;
     else if (character === "[" || character === "{") depth++;
     else if (character === "]" || character === "}") depth--;
   }
   return depth > MOST_LEVELS;
-}
-
-function closingQuote(json: string, opening: number): number {
-  for (let at = json.indexOf('"', opening + 1); at >= 0; at = json.indexOf('"', at + 1)) {
-    let backslashes = 0;
-    while (json[at - 1 - backslashes] === "\\") backslashes++;
-    if (backslashes % 2 === 0) return at;
-  }
-  return json.length;
 }
 
 function recordOf(line: JsonFields): RecordLine {
