@@ -155,14 +155,15 @@ export class Rises {
 
 function check(all: readonly CounterReading[], figure: IncreaseFigure): CheckedReadings {
   const misread: CounterReading[] = [];
+  const storms = new Set<CounterReading>();
   const trusted = trustedReadings(all, figure);
-  const plausible = withoutOutliers(trusted, figure, (reading) => misread.push(reading));
-  return { plausible, misread, falls: doubleFalls(plausible) };
+  const plausible = withoutOutliers(trusted, figure, (reading) => misread.push(reading), storms);
+  return { plausible, misread, storms, falls: doubleFalls(plausible) };
 }
 
 /** Returns the steps of the skipped readings, and then those of the others in their order. */
 function stepsOf(
-  { plausible, misread, falls }: CheckedReadings,
+  { plausible, misread, storms, falls }: CheckedReadings,
   figure: IncreaseFigure,
 ): CounterStep[] {
   const steps = misread.map((reading): CounterStep => ({ reading, use: 0, guess: "outlier" }));
@@ -182,7 +183,8 @@ function stepsOf(
     // A verdict on zeros rests on the other days, and so on what was left out of them.
     const restsOnFalls = figure === "increase" && reading.zeros > 0 && falling.size > 0;
     const use = useBetween(base, reading.value);
-    steps.push({ reading, use, guess: guess ?? (restsOnFalls ? "double fall" : undefined) });
+    const other = storms.has(reading) ? "storm" : restsOnFalls ? "double fall" : undefined;
+    steps.push({ reading, use, guess: guess ?? other });
   });
   return steps;
 }

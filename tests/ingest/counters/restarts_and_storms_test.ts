@@ -137,3 +137,14 @@ Deno.test("05 17.60 rising readings count up to 100 times the usual, and a lone 
     }
   }
 });
+
+Deno.test("05 17.60 an answer says that it took a leap for a storm, and other days' answers do not", async () => {
+  const history = hourly(
+    9,
+    (day, hour) => day === 5 && [24, 30, 31][hour - 21] || Math.min(2, hour),
+  );
+  for (const [day, ...expected] of [[5, 31, "storm"], [4, 2]] as const) {
+    const { days, guesses } = await ask(history, "increase_resetting", oneDay(day));
+    assert.deepEqual([days[day], ...guesses], expected);
+  }
+});

@@ -7,7 +7,7 @@ export function isIncrease(figure: string): figure is IncreaseFigure {
 }
 
 /** `restart` is for zeros that were counted as one, though they might have been a dropout. */
-export type CounterGuess = "dropout" | "restart" | "outlier" | "double fall";
+export type CounterGuess = "dropout" | "restart" | "outlier" | "double fall" | "storm";
 
 /** Returns the note for an answer that rests on these guesses, if there are any. */
 export function noteOnGuesses(guesses: ReadonlySet<CounterGuess>): string[] {
@@ -17,6 +17,7 @@ export function noteOnGuesses(guesses: ReadonlySet<CounterGuess>): string[] {
     guesses.has("restart") &&
     "Some zeros of a counter were taken for a restart, but may be a dropout.",
     guesses.has("outlier") && "Some readings of a counter were skipped as outliers.",
+    guesses.has("storm") && "A leap of a counter was counted as use, but may be an error.",
     guesses.has("double fall") &&
     "Some readings of a counter were skipped as values on the way down to its daily restart.",
     guesses.has("dropout") || guesses.has("restart")

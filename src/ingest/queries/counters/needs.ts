@@ -15,6 +15,7 @@ const ENOUGH_TOPS = 4;
 export interface CheckedReadings {
   readonly plausible: readonly CounterReading[];
   readonly misread: readonly CounterReading[];
+  readonly storms: ReadonlySet<CounterReading>;
   readonly falls: readonly DoubleFall[];
 }
 

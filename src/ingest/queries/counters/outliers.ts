@@ -44,13 +44,14 @@ const IS_OUTLIER: Record<IncreaseFigure, OutlierTest> = {
   increase_total: isExcursion,
 };
 
-/** @param skip gets each outlier */
+/** `skip` gets each outlier, and `storms` each reading that is believed only as part of a rise. */
 export function withoutOutliers(
   all: readonly CounterReading[],
   figure: IncreaseFigure,
   skip: (outlier: CounterReading) => void,
+  storms: Set<CounterReading>,
 ): CounterReading[] {
-  const readings = withoutWildValues(all, figure, skip);
+  const readings = withoutWildValues(all, figure, skip, storms);
   const pace = new CounterPace(readings);
   return without(readings, (reading, index) => {
     const isOutlier = pace.base !== undefined && IS_OUTLIER[figure](readings, index, pace);
@@ -65,6 +66,7 @@ function withoutWildValues(
   readings: readonly CounterReading[],
   figure: IncreaseFigure,
   skip: (outlier: CounterReading) => void,
+  storms: Set<CounterReading>,
 ): readonly CounterReading[] {
   const tops = readings.filter(({ value }, i) => value > 0 && isTop(readings, i));
   // A counter that never falls has no wild value, and most never do.
@@ -87,10 +89,11 @@ function withoutWildValues(
       !isFullRegister(value) &&
         (base > 2 * reach || risesOn(readings, index)) && !comesBack(readings, index, base);
     const isHigh = reach > 0 && value > WILD_FACTOR * Math.max(reach, base) &&
-      (value > CAUTIOUS_WILD_FACTOR * reach || !mayBeStorm());
+      index >= opening && index <= lastTop && !isResumed;
     const isWild = value < 0
       ? hasErrorCodes
-      : isHigh && index >= opening && index <= lastTop && !isResumed;
+      : isHigh && (value > CAUTIOUS_WILD_FACTOR * reach || !mayBeStorm());
+    if (isHigh && !isWild && !isCautious) storms.add(reading);
     if (isWild) skip(reading);
     else base = value;
     return isWild;
