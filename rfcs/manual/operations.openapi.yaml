@@ -443,6 +443,7 @@ paths:
                   tables: {type: boolean}
                   link: {type: boolean}
                   config_file: {type: boolean}
+                  edits_file: {type: boolean, description: Whether the page has a file to save in.}
                   files:
                     type: object
                     description: Where the files are, or would be. It needs the scope /v1/operations/config.
@@ -1258,6 +1259,46 @@ paths:
         "202":
           description: The deletion goes on.
           content: {application/json: {schema: {type: object, required: [done], properties: {done: {type: boolean}}}}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/edits:
+    get:
+      tags: [monitoring]
+      summary: List the tables and rules that the page has saved.
+      description: The status is 404 without broker.operations.edits_file.
+      responses:
+        "200": {$ref: "#/components/responses/Saved"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+    post:
+      tags: [monitoring]
+      summary: Save one change of a route, a retention or a rule, and apply it.
+      description: >-
+        It needs the same rights as deleting data. A refusal has a `reason`, and its `error` is invalid, not_found, conflict,
+        deletes_rows or not_stored. The body may have 64 KiB.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [change]
+              properties:
+                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule]}
+                route:
+                  type: object
+                  description: >-
+                    For add-route, with the keys of a route in a configuration. A table that is saved already keeps its indexes,
+                    rollups and retention, and a route that is saved already stays as it is.
+                table: {type: string, description: "For remove-route, and for set-retention, where it may name a rollup."}
+                filter: {type: string, description: For remove-route.}
+                retention_period: {type: string, description: For set-retention.}
+                name: {type: string, description: The name of the rule.}
+                rule: {type: object, description: "For add-rule and replace-rule, with the keys of a rule in a configuration."}
+                was: {type: object, description: "For replace-rule, the rule as it was listed. If it has changed since, the status is 409."}
+                delete_rows: {type: boolean, description: "Allows a shorter retention, which is otherwise refused with deletes_rows."}
+      responses:
+        "200": {$ref: "#/components/responses/Saved"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/actions/trace:
@@ -2568,6 +2609,31 @@ components:
     List:
       description: One page of the list.
       content: {application/json: {schema: {$ref: "#/components/schemas/List"}}}
+    Saved:
+      description: What the page's file holds.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [file, tables, rules, removed_at_restart]
+            properties:
+              file: {type: string}
+              tables:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    table: {type: string}
+                    filters: {type: array, items: {type: string}}
+                    retention_period: {type: string}
+                    rollups: {type: array, items: {type: object, properties: {table: {type: string}, retention_period: {type: string}}}}
+              rules:
+                type: array
+                items: {type: object, properties: {name: {type: string}, rule: {type: object, additionalProperties: {type: string}}}}
+              removed_at_restart:
+                type: array
+                items: {type: string}
+                description: The tables whose last route was removed, and which store messages until a restart.
     Done:
       description: "How many things were changed. With 202, the action goes on."
       content:

@@ -25,6 +25,7 @@ broker:
   operations:
     password_file: ${OPERATORS_FILE}
     actions: true # operators see payloads and make changes, as far as their scopes reach
+    edits_file: saguin-edits.yaml # the page saves its tables and alerts here
   # To add and remove MQTT users on the page, remove the # of the next line and restart.
   # auth: {users: {}}
 
@@ -34,7 +35,7 @@ channels:
   # replay: {type: append, filter: events/#, retention_period: 30d, upgrade_qos: true}
 
 # A table keeps the history of topics, and changes nothing for the devices. The page suggests one
-# for each topic; paste it below and send SIGHUP. This one is for Zigbee2MQTT:
+# for each topic, and can save it. Or write your own below and send SIGHUP, as for Zigbee2MQTT:
 # ingest:
 #   routes:
 #     - filter: zigbee2mqtt/+

@@ -39,6 +39,8 @@ export interface Configuration extends Fields<"broker"> {
   readonly limits: Limits;
   readonly amqp: AmqpConfiguration | undefined;
   readonly ingest: IngestConfiguration | undefined;
+  /** `ingest.storage` while there is no route. It is kept open for the first one that is saved. */
+  readonly storageForTables?: string;
   readonly alerts?: AlertsConfiguration;
   readonly bridges: readonly BridgeConfiguration[];
   /**

@@ -32,7 +32,8 @@ const CHANNEL_RETENTION = [
   "dlq_retention_bytes",
 ];
 
-export function settingsInForce(
+/** Takes only the routes and the rules. */
+export function editsInForce(
   running: ConfigurationPair,
   now: ConfigurationPair,
   room: ReloadRoom,
@@ -45,6 +46,17 @@ export function settingsInForce(
   next.secrets = running.settings.secrets;
   next.complete = running.settings.complete;
   next.emptyFile = now.settings.emptyFile;
+  takeIngest(next, running.configuration, now, room);
+  takeAlerts(next, now.settings);
+  return next;
+}
+
+export function settingsInForce(
+  running: ConfigurationPair,
+  now: ConfigurationPair,
+  room: ReloadRoom,
+): Settings {
+  const next = editsInForce(running, now, room);
   const broker = next.block("broker");
   const written = now.settings.block("broker");
   take(broker, written, ["log_level"]);
@@ -64,11 +76,11 @@ export function settingsInForce(
   const http = broker.blocks.get("http");
   const writtenHttp = written.blocks.get("http");
   if (http && writtenHttp) take(http, writtenHttp, ["allowed_origins", "allowed_hosts"]);
+  const operations = broker.blocks.get("operations");
+  if (operations) take(operations, written.blocks.get("operations"), ["edits_file"]);
   takeFirstPasswordFiles(broker, written);
   takeLoginSources(broker, written);
   takeChannels(next, running.configuration, now, room);
-  takeIngest(next, running.configuration, now, room);
-  takeAlerts(next, now.settings);
   next.lists.set("bridges", [...now.settings.list("bridges")]);
   return next;
 }
@@ -122,9 +134,9 @@ function copyInto<Copy extends Block>(copy: Copy, block: Block): Copy {
   return copy;
 }
 
-function take(block: Block, written: Block, keys: readonly string[]): void {
+function take(block: Block, written: Block | undefined, keys: readonly string[]): void {
   for (const key of keys) {
-    const setting = written.settings.get(key);
+    const setting = written?.settings.get(key);
     if (setting === undefined) block.settings.delete(key);
     else block.settings.set(key, setting);
   }

@@ -11,6 +11,8 @@ import { checkPostgresqlNames } from "./checks/postgresql.ts";
 import { checkStorage } from "./checks/storage.ts";
 import type { Configuration } from "./configuration.ts";
 import { NEEDS_LOGIN } from "./defaults/listeners.ts";
+import { joinEdits } from "./edits/join.ts";
+import { editsFileOf } from "./edits/saved.ts";
 import { readDocument } from "./yaml/document.ts";
 import { Findings } from "./yaml/finding.ts";
 import { NamedFiles } from "./named_files.ts";
@@ -48,9 +50,14 @@ export function loadConfiguration(
   openFiles = false,
 ): Loading {
   const findings = new Findings();
+  const sources = new Map<string, Uint8Array>();
+  const readFile = (file: string) => {
+    sources.set(file, options.readFile(file));
+    return sources.get(file)!;
+  };
   let bytes: Uint8Array;
   try {
-    bytes = path === NO_FILE ? new Uint8Array() : options.readFile(path);
+    bytes = path === NO_FILE ? new Uint8Array() : readFile(path);
   } catch (error) {
     const place = { file: path, line: 0, column: 0 };
     findings.add(place, undefined, unreadable(error));
@@ -66,14 +73,16 @@ export function loadConfiguration(
   const place = path === NO_FILE ? { file: path, line: 0, column: 0 } : root.place;
   const entries = root.form === "map" ? root.entries : [];
   const file = { form: "map", place, entries } as const;
-  const prepared = prepare(file, overrides, options.readFile, findings);
+  const prepared = prepare(file, overrides, readFile, findings);
   options.onReferences?.(referencesIn(file));
   if (prepared === undefined) return { findings: findings.report(path) };
   // After a lone carriage return, a comment goes on and hides keys. Defaults must not replace them.
   if (!prepared.complete && bytes.some((byte, i) => byte === CR && (bytes[i + 1] ?? LF) !== LF)) {
     findings.add(place, undefined, "ends a line with a carriage return alone; use Unix line ends");
   }
-  const settings = walk(prepared.root, findings, options);
+  if (!joinEdits(prepared.root, readFile, findings)) return { findings: findings.report(path) };
+  const settings = walk(prepared.root, findings, { ...options, readFile });
+  if (editsFileOf(settings) !== undefined) settings.sources = sources;
   settings.overrides = overrides;
   settings.complete = prepared.complete;
   settings.shortBlocks = prepared.shortBlocks;

@@ -1,31 +1,33 @@
 /**
  * Prints a validated configuration as one YAML document, for `--check-config --output`. Included
  * files are inlined, defaults are filled in, and topic filters stay as written. Loading the output
- * gives the same configuration.
+ * gives the same configuration, so the routes and rules of the edits file stay in that file.
  */
 import type { SecretValues } from "../platform/text/secret_values.ts";
 import { visible } from "../platform/text/visible.ts";
+import { isSaved } from "./edits/saved.ts";
 import { asYaml } from "./values/kinds.ts";
 import type { Block, Setting, Settings } from "./settings.ts";
 import { SCHEMA_ROOT, type SchemaNode } from "./table/schema.ts";
 import { headed, INDENT, yamlKey } from "./yaml/text.ts";
 
 export function writeOut(settings: Settings): string {
-  return blockLines(settings, SCHEMA_ROOT, settings.secrets).map((line) => `${line}\n`).join("");
+  return blockLines(settings, SCHEMA_ROOT, settings).map((line) => `${line}\n`).join("");
 }
 
-function blockLines(block: Block, schema: SchemaNode, secrets: SecretValues): string[] {
+function blockLines(block: Block, schema: SchemaNode, root: Settings): string[] {
   const lines: string[] = [];
   for (const [name, child] of schema.children) {
     const setting = block.settings.get(name);
     if (setting !== undefined) {
-      if (!setting.unused) lines.push(...asYaml(name, hidden(setting, secrets)));
+      if (!setting.unused) lines.push(...asYaml(name, hidden(setting, root.secrets)));
       continue;
     }
     const under = block.blocks.get(name);
-    if (under !== undefined) lines.push(...headed(`${name}:`, blockLines(under, child, secrets)));
+    if (under !== undefined) lines.push(...headed(`${name}:`, blockLines(under, child, root)));
     else if (block.lists.has(name)) {
-      lines.push(...listLines(name, block.list(name), child, secrets));
+      const items = block.list(name).filter((item) => !isSaved(root, item));
+      lines.push(...listLines(name, items, child, root));
     }
   }
   return lines;
@@ -35,7 +37,7 @@ function listLines(
   name: string,
   items: readonly Block[],
   schema: SchemaNode,
-  secrets: SecretValues,
+  root: Settings,
 ): string[] {
   const kind = schema.key?.kind.of;
   if (kind === "named") {
@@ -45,17 +47,17 @@ function listLines(
       items.flatMap((item) => [
         `# from ${visible(item.place.file)}`,
         `${yamlKey(item.name)}:`,
-        ...blockLines(item, each, secrets).map((line) => INDENT + line),
+        ...blockLines(item, each, root).map((line) => INDENT + line),
       ]),
     );
   }
   if (kind === "listeners" && items.length === 1 && items[0].text("name") === undefined) {
-    return headed(`${name}:`, blockLines(items[0], schema, secrets));
+    return headed(`${name}:`, blockLines(items[0], schema, root));
   }
   return headed(
     `${name}:`,
     items.flatMap((item) =>
-      blockLines(item, schema, secrets).map((line, i) => `${i === 0 ? "- " : INDENT}${line}`)
+      blockLines(item, schema, root).map((line, i) => `${i === 0 ? "- " : INDENT}${line}`)
     ),
   );
 }

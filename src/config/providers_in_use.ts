@@ -8,6 +8,7 @@ export function providersInUse(configuration: Configuration): Set<string> {
     configuration.retained.storage,
     ...configuration.amqp === undefined ? [] : [configuration.amqp.storage],
     ...configuration.ingest === undefined ? [] : [configuration.ingest.storage],
+    ...configuration.storageForTables === undefined ? [] : [configuration.storageForTables],
     ...configuration.auth?.users === undefined ? [] : [configuration.auth.users.storage],
   ]);
 }

@@ -122,6 +122,8 @@ export class Settings extends Block {
   formerPlaces: FormerPlaces = { folders: [], written: [] };
   /** True if the file has no key at all, which may be the result of a failed copy. */
   emptyFile = false;
+  /** With an edits file, the bytes of each file that was read, so that a save can load them again. */
+  sources: ReadonlyMap<string, Uint8Array> = new Map();
 
   /** Takes a full path without `*`, such as `broker.storage.default`. */
   at(path: string): Setting | undefined {

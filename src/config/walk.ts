@@ -11,6 +11,7 @@ import { LoggedSecrets } from "./logged_secrets.ts";
 import { holdsSecret, looksLikePath, onlyHost } from "./secrets.ts";
 import { at, type Findings, type Place } from "./yaml/finding.ts";
 import { isScalarKind, read, treatmentOf, wanted } from "./values/kinds.ts";
+import { lookUp } from "./defaults/draft.ts";
 import { absolutePath, type Overrides } from "./defaults/overrides.ts";
 import { list } from "./values/reading.ts";
 import { Block, Settings } from "./settings.ts";
@@ -52,7 +53,13 @@ export function walk(root: MapNode, findings: Findings, options: LoadOptions): S
     line: Math.min(root.place.line, 1),
     column: 1,
   });
-  const walker = new Walker(settings, findings, options, new LoggedSecrets(root, settings.secrets));
+  const walker = new Walker(
+    root,
+    settings,
+    findings,
+    options,
+    new LoggedSecrets(root, settings.secrets),
+  );
   walker.fill(settings, SCHEMA_ROOT, root.entries);
   walker.finish();
   return settings;
@@ -67,6 +74,7 @@ class Walker {
   }[] = [];
 
   constructor(
+    private readonly document: MapNode,
     private readonly root: Settings,
     private readonly findings: Findings,
     private readonly options: LoadOptions,
@@ -88,8 +96,9 @@ class Walker {
       const node = value?.form === "list" ? value.items[0] : value;
       return node?.form === "scalar" ? node.text : undefined;
     };
+    const isWritten = (path: string) => lookUp(this.document, ...path.split(".")) !== undefined;
     for (const [name, child] of schema.children) {
-      if (!written.has(name) && !child.key?.optionalIf?.(near)) {
+      if (!written.has(name) && !child.key?.optionalIf?.(near, isWritten)) {
         this.#absent(block, name, child, type);
       }
     }
@@ -488,7 +497,7 @@ export function includedPath({ text, place }: ScalarNode): string {
 /**
  * Values with a special meaning, such as `none` or an abstract socket name, are returned unchanged.
  */
-function pathOf(kind: KindOf<"path">, { text, place }: ScalarNode): string {
+export function pathOf(kind: KindOf<"path">, { text, place }: ScalarNode): string {
   const special = text === "" || text === NONE || text === ENVIRONMENT_LOGIN ||
     text.startsWith("~") || text.includes("\0") || (kind.abstract && text.startsWith("@"));
   return special ? text : absolutePath(text, place);

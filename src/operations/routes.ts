@@ -1,6 +1,7 @@
 import type { Credentials } from "../auth/credentials.ts";
 import type { UserSource } from "../auth/users/source.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
+import type { EditsStore } from "../config/edits/change.ts";
 import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { seesBridgeTopics } from "./access.ts";
@@ -15,6 +16,7 @@ import { unconfirmed } from "./standby.ts";
 import { acl } from "./v1/users/acl.ts";
 import { alertsFor } from "./v1/alerts.ts";
 import { ConfigRoute } from "./v1/config.ts";
+import { editsRoute } from "./v1/edits.ts";
 import { consumers } from "./v1/channels/consumers.ts";
 import type { TableRoutes } from "./tables/routes.ts";
 import { Overview } from "./v1/overview.ts";
@@ -34,6 +36,7 @@ import type { Scrape } from "./stats.ts";
 export interface RouteDependencies extends DashboardDependencies {
   /** Returns the settings that are in force. */
   readonly settings: () => Settings;
+  readonly edits?: EditsStore;
   /** Returns the password and ACL files, as loaded at startup or by the latest reload. */
   readonly credentials: () => Credentials;
   readonly version: string;
@@ -142,6 +145,7 @@ export function routesOf(
     listing("consumers", () => consumers(broker.channels)),
     listing("groups", () => jsonResponse(200, groups(broker))),
     ["/v1/operations/data", data],
+    ["/v1/operations/edits", editsRoute(deps.edits, actions)],
     ["/v1/operations/ingest/{name}", tables],
     ["/v1/operations/ingest/{name}/{kind}", tables],
     listing("memory", memoryAnswer),

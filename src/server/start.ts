@@ -15,7 +15,8 @@ import { HealthSocket } from "./health_socket.ts";
 import { limitMemory } from "./services/memory.ts";
 import { removePidFile, writePidFile, writeReadyFile } from "./pid_file.ts";
 import { loadProviderTypes, makeProviders, stopProgress } from "./providers.ts";
-import { logRetention, oneAtATime, reload } from "./reload/reload.ts";
+import { logRetention, oneAtATime } from "./reload/reload.ts";
+import { Reloads } from "./reload/reloads.ts";
 import { Services } from "./services/services.ts";
 import { FAILED, Signals, STOPPED } from "./signals.ts";
 import { awaitLeases, standBy } from "./standby.ts";
@@ -47,19 +48,18 @@ export async function startBroker(
   const { sockets, features: { amqp, operations } } = services;
   // A reload runs only after the broker is open, so this is assigned before it is used.
   let broker: Broker;
-  const running = { inForce: { settings, configuration } };
   const room = {
     isOpen: (provider: string) => broker.providers.has(provider),
     hasAmqpQueue: (name: string) => amqp?.hasQueue(name) === true,
   };
-  const parts = services.reloadParts();
+  const reloads = new Reloads({ settings, configuration }, room, services.reloadParts(), log);
   const reloadOnce = async () => {
     log.endConditions();
     const admitLogins = pendingReload.begin();
     const logins = () => ({ apply: admitLogins, report() {} });
     let isReloaded = false;
     try {
-      isReloaded = await reload(running, room, [logins, ...parts], log);
+      isReloaded = await reloads.reload(logins);
     } finally {
       services.reloadFailed = !isReloaded;
       broker.former.reserve([]);
@@ -134,7 +134,7 @@ export async function startBroker(
     await limitMemory(broker, spawn);
     const { maxConnections } = configuration.limits;
     const admission = new Admission(maxConnections);
-    services.serve(admission, () => running.inForce.settings, startedAt);
+    services.serve(admission, reloads, startedAt);
     logRetention(log, settings);
     log.info("the broker is running", { version: VERSION, revision: REVISION, pid: Deno.pid });
     started = true;
@@ -152,7 +152,7 @@ export async function startBroker(
     stop.progress = () => stopProgress(providers);
     stop.running();
     if (!settings.complete || operations?.token !== undefined) {
-      (await import("./banner.ts")).printBanner(broker, running.inForce, services.addresses);
+      (await import("./banner.ts")).printBanner(broker, reloads.inForce, services.addresses);
     }
     const tried = warnOfFewDescriptors(maxConnections, () => admission.open, log);
     const code = await stop.requested;
@@ -166,6 +166,7 @@ export async function startBroker(
     // files.
     await tried;
     const steps = new StopSteps(log);
+    await steps.run("saves", () => reloads.stop());
     await services.stop(steps.run);
     const markCleanStop = async () => {
       // A step that was given up may have left a consumer connected.

@@ -24,7 +24,7 @@ import { loadEarlierImports } from "../../src/server/earlier_imports.ts";
 import { loadProviderTypes, makeProviders } from "../../src/server/providers.ts";
 import { makeRecoveries } from "../../src/server/recoveries.ts";
 import { readReferencedFiles } from "../../src/server/referenced_files.ts";
-import { reload } from "../../src/server/reload/reload.ts";
+import { Reloads } from "../../src/server/reload/reloads.ts";
 import { Services } from "../../src/server/services/services.ts";
 import { Signals } from "../../src/server/signals.ts";
 import { findFormerChannels } from "../../src/server/warnings/former_channels.ts";
@@ -45,6 +45,8 @@ export const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000
 export interface ServerOptions extends BrokerOptions {
   /** Further top-level keys of the configuration. */
   readonly more?: string;
+  /** The value of `broker.operations.edits_file`. */
+  readonly editsFile?: string;
   /** Takes the place of the class of SQLite providers. */
   readonly sqlite?: typeof SqliteProvider;
 }
@@ -89,6 +91,7 @@ export class Server implements AsyncDisposable {
     const text = configurationText(this.place, {
       ...options,
       broker: `operations: {actions: true, password_file: ${this.place.directory}/operators, ` +
+        (options.editsFile ? `edits_file: ${options.editsFile}, ` : "") +
         `listen: {tcp: {address: 127.0.0.1:${this.operationsPort}}}}\n${options.broker ?? ""}`,
     });
     Deno.writeTextFileSync(this.file, text + (options.more ?? ""));
@@ -139,13 +142,12 @@ export class Server implements AsyncDisposable {
     }
     await services.prepare();
     await findFormerChannels(this.broker, configuration);
-    const running = { inForce };
     const admission = new Admission(configuration.limits.maxConnections);
-    services.serve(admission, () => running.inForce.settings, time.monotonic());
     const room = { isOpen: (name: string) => providers.has(name), hasAmqpQueue: () => false };
-    const parts = services.reloadParts();
+    const reloads = new Reloads(inForce, room, services.reloadParts(), log);
+    services.serve(admission, reloads, time.monotonic());
     this.#running = {
-      reload: () => reload(running, room, parts, log),
+      reload: () => reloads.reload(),
       stop: async () => {
         // A bridge waits for its last answers in steps of the clock.
         const creeping = services.features.bridges && setInterval(() => time.passAtOnce(1), 5);

@@ -38,6 +38,9 @@ export const BROKER_TABLES: readonly string[] = [
 /** Reserved for SQLite, for AMQP, and for future tables of the broker. */
 const RESERVED_PREFIXES: readonly string[] = ["sqlite_", "amqp_", "saguin_"];
 
+/** The keys of a route that apply to its whole table. */
+export const TABLE_KEYS = ["columns", "levels", "index", "unique", "retention_period"];
+
 export function checkIngest(settings: Settings, findings: Findings): void {
   const ingest = settings.blocks.get("ingest");
   if (ingest === undefined) return;
@@ -194,7 +197,7 @@ function addRoute(
     findings.add(place, path, says, name);
   }
   table.routes.push(route);
-  for (const key of ["columns", "levels", "index", "unique", "retention_period"]) {
+  for (const key of TABLE_KEYS) {
     table.said.set(key, agreed(table.said.get(key), route.settings.get(key), findings));
   }
 }

@@ -63,7 +63,9 @@ export function resolve(settings: Settings, file: string): Configuration {
     ...resolvePresence(broker),
     limits: fieldsOf(broker.block("limits"), "broker.limits"),
     amqp: resolveAmqp(broker),
-    ingest: resolveIngest(settings.blocks.get("ingest")),
+    ...settings.blocks.get("ingest")?.list("routes").length === 0
+      ? { ingest: undefined, storageForTables: text(settings.block("ingest"), "storage") }
+      : { ingest: resolveIngest(settings.blocks.get("ingest")) },
     ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),

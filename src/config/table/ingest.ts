@@ -40,8 +40,10 @@ export const INGEST_KEYS = [
     path: "ingest.routes",
     kind: { of: "rows", short: routeInShort },
     required: true,
+    optionalIf: (_near, isWritten) => isWritten("broker.operations.edits_file"),
     doc: "The routes, each of which copies the messages of a topic filter into a table. A route " +
-      "without further settings can be one string, `FILTER:TABLE`.",
+      "without further settings can be one string, `FILTER:TABLE`. With " +
+      "`broker.operations.edits_file`, you can leave the key out.",
   },
   {
     path: "ingest.routes.filter",

@@ -146,7 +146,10 @@ export interface Key {
    */
   readonly required?: true | readonly string[];
   /** Returns true if a required key may be left out. `near` gives a text as the user wrote it. */
-  readonly optionalIf?: (near: (key: string) => string | undefined) => boolean;
+  readonly optionalIf?: (
+    near: (key: string) => string | undefined,
+    isWritten: (path: string) => boolean,
+  ) => boolean;
   /** The default value as the user would write it, such as `30s`, or a rule that computes it. */
   readonly default?: string | Derived;
   /** Allows this key only in sections whose `type` is in the list, such as `["sqlite"]`. */

@@ -11,6 +11,7 @@ import {
   flag,
   listeners,
   optionalBlock,
+  path,
   seconds,
   text,
   word,
@@ -353,6 +354,14 @@ export const LISTENER_KEYS = [
       "leaving the key out: it also disables the [link with the " +
       "token](page.md#the-link-with-the-token), and the page shows no topics to the user in " +
       "`SAGUIN_USER`.",
+  },
+  {
+    path: "broker.operations.edits_file",
+    field: false,
+    kind: path,
+    doc: "The [file in which the web page saves](operations.md#the-pages-file) ingest routes and " +
+      "alert rules. The broker must be able to write its folder. Without this key, the page only " +
+      "offers lines to copy.",
   },
   {
     path: "broker.operations.min_scrape_interval",

@@ -90,6 +90,16 @@ export class Findings {
   }
 }
 
+/** Splits a report into its errors, each with the file or variable that has it. */
+export function findingsIn(report: string): { file: string; finding: string }[] {
+  let file = "";
+  return report.split("\n").flatMap((line) => {
+    if (line.startsWith("  - ")) return { file, finding: line.slice(4) };
+    file = line.slice(0, -1);
+    return [];
+  });
+}
+
 function sentence(finding: Finding): string {
   const { place, key, value, message } = finding;
   const parts = place.line === 0 ? [] : [`${place.line}:${place.column}`];

@@ -93,13 +93,17 @@ export function actionRoutes(dashboard: Dashboard, gate: Actions): [string, Http
  * Requiring `application/json` protects against cross-site requests: an HTML form cannot send this
  * type, and a script of another site needs a CORS preflight.
  */
-async function bodyOf(request: HttpRequest, keys: readonly string[]): Promise<Body> {
+export async function jsonBodyOf(request: HttpRequest, most?: number): Promise<Body | undefined> {
   if (!/^application\/json\s*(;|$)/i.test(single(request.head, "content-type") ?? "")) {
     throw new HttpError(415, "an action takes Content-Type: application/json");
   }
-  const bytes = await request.body();
+  const bytes = await request.body(most);
   if ("status" in bytes) throw new HttpError(bytes.status, bytes.reason);
-  const body = objectIn(bytes);
+  return objectIn(bytes);
+}
+
+async function bodyOf(request: HttpRequest, keys: readonly string[]): Promise<Body> {
+  const body = await jsonBodyOf(request);
   if (
     body &&
     Object.entries(body).every(([key, value]) => keys.includes(key) && typeof value !== "object")

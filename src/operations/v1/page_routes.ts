@@ -36,6 +36,7 @@ import { holderRows } from "../memory_use.ts";
 import { retentionFields, tableRows } from "../tables/list.ts";
 import { MESSAGE_ROUTES } from "../topics/route.ts";
 import { NO_FILE } from "../../config/defaults/overrides.ts";
+import { editsFileOf, isSaved } from "../../config/edits/saved.ts";
 import type { Settings } from "../../config/settings.ts";
 import { ENVIRONMENT_LOGIN } from "../../config/table/key.ts";
 import { memory } from "../../platform/memory/account.ts";
@@ -120,6 +121,7 @@ export function pageAnswers(
         users: configuration.auth?.users && usersFor(caller),
         link: dashboard.deps.token !== undefined,
         config_file: configuration.file !== NO_FILE,
+        edits_file: editsFileOf(settings()) !== undefined,
         queue_payloads: gate.showsPayloads(caller),
         deletes: operator !== undefined && gate.isOnFor(operator),
         scopes: caller?.scopes ?? null,
@@ -205,10 +207,12 @@ function refusalsFor(caller: Caller | undefined, rows: readonly object[]): reado
   return rows.map((row) => ({ ...row, address: "" }));
 }
 
-/** Tells the page where a new rule belongs. Undefined if the configuration has no `alerts`. */
+/** Tells the page where a new rule belongs. Undefined if the main file has no `alerts`. */
 function alertRules(settings: Settings) {
-  const rules = settings.blocks.get("alerts")?.list("rules");
-  return rules && { names: rules.map(({ name }) => name), column: rules.at(0)?.place.column };
+  const alerts = settings.blocks.get("alerts");
+  if (alerts === undefined || isSaved(settings, alerts)) return undefined;
+  const rules = alerts.list("rules").filter((rule) => !isSaved(settings, rule));
+  return { names: rules.map(({ name }) => name), column: rules.at(0)?.place.column };
 }
 
 function memoryUse() {

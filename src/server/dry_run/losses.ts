@@ -29,6 +29,8 @@ export interface Loss {
   readonly says: string;
   /** True if the cause is another default time column. */
   readonly ofTime?: boolean;
+  /** True if retention deletes the rows or figures. */
+  readonly deletes?: boolean;
 }
 
 /**
@@ -134,7 +136,7 @@ class LossSearch {
       this.#add(
         `queries of table ${this.name} go by the time column ${time!.name}, and leave out the ` +
           `rows that lack it (${share(untimed)}); ask with time=received_at, or correct the column`,
-        true,
+        { ofTime: true },
       );
     }
     for (const [i, name] of outdated.entries()) {
@@ -169,7 +171,7 @@ class LossSearch {
       this.#add(
         `queries of table ${this.name} go by the time column ${time.name}, so only those with ` +
           `time=${stored.time} reach the figures of rollup ${name}`,
-        true,
+        { ofTime: true },
       );
     }
     if (period === undefined) return;
@@ -184,6 +186,7 @@ class LossSearch {
     this.#add(
       `retention_period ${writeDuration(periodMs)} deletes ${what}, which go back to ` +
         `${new Date(oldest).toISOString().slice(0, 10)}; to keep them, write a longer one`,
+      { deletes: true },
     );
   }
 
@@ -195,8 +198,8 @@ class LossSearch {
     return rows.length > 0;
   }
 
-  #add(says: string, ofTime?: boolean): void {
-    this.losses.push({ table: this.name, says, ofTime });
+  #add(says: string, cause?: Pick<Loss, "ofTime" | "deletes">): void {
+    this.losses.push({ table: this.name, says, ...cause });
   }
 }
 

@@ -9,6 +9,7 @@ import { retentionsOf } from "../../config/retention.ts";
 import type { Settings } from "../../config/settings.ts";
 import { loadConfiguration, type Loading } from "../../config/load.ts";
 import { NamedFiles } from "../../config/named_files.ts";
+import { findingsIn } from "../../config/yaml/finding.ts";
 import type { MqttListener } from "../../mqtt/listeners/listener.ts";
 import { awaitFiles, withFiles } from "../../platform/file_timeouts.ts";
 import { errorText, type Log, type LogfmtLog } from "../../platform/log/log.ts";
@@ -33,12 +34,18 @@ export type Prepare = (
   next: Configuration,
 ) => PreparedReload | Promise<PreparedReload>;
 
+export interface RunningSettings {
+  inForce: ConfigurationPair;
+  /** The settings that were last loaded, with those that wait for a restart. */
+  written: Settings;
+}
+
 /**
  * Reads everything first, and applies the changes only if all of them are valid. It updates
  * `running`, and returns false if nothing was reloaded.
  */
 export async function reload(
-  running: { inForce: ConfigurationPair },
+  running: RunningSettings,
   room: ReloadRoom,
   parts: readonly Prepare[],
   log: Log,
@@ -60,9 +67,8 @@ export async function reload(
     return false;
   }
   if ("findings" in loading) {
-    for (const line of loading.findings.trimEnd().split("\n")) {
-      if (!line.startsWith("  - ")) continue;
-      log.error("the configuration is invalid", { file, finding: line.slice(4) });
+    for (const { file: at, finding } of findingsIn(loading.findings)) {
+      log.error("the configuration is invalid", { file, finding, ...at !== file && { in: at } });
     }
     log.error("nothing was reloaded: the configuration is invalid", { file });
     return false;
@@ -89,6 +95,7 @@ export async function reload(
   }
   const before = running.inForce;
   running.inForce = { settings, configuration: next };
+  running.written = loading.settings;
   for (const change of changes) change.apply();
   await Promise.all(changes.map((change) => change.enforce?.(log)));
   logReloaded(log, file, changedKeys(before.settings, settings));

@@ -6,7 +6,6 @@ import type { Credentials } from "../../auth/credentials.ts";
 import type { Broker, StopStep } from "../../broker/broker.ts";
 import { providersInUse } from "../../config/providers_in_use.ts";
 import type { Configuration } from "../../config/configuration.ts";
-import type { Settings } from "../../config/settings.ts";
 import type { Admission } from "../../listeners/admission.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { MqttListener } from "../../mqtt/listeners/listener.ts";
@@ -31,6 +30,7 @@ import type { OperationsService } from "./operations.ts";
 import { PresenceSwitch } from "./presence_switch.ts";
 import { SparkplugSwitch } from "./sparkplug_switch.ts";
 import { type Prepare, reloadListener, reloadLogLevel } from "../reload/reload.ts";
+import type { ReloadParts, Reloads } from "../reload/reloads.ts";
 import { reloadBridges } from "../reload/bridges.ts";
 import { reloadChannels, reloadIngest } from "../reload/data.ts";
 import { problemsOf, type SettingWarning } from "../warnings/settings.ts";
@@ -103,16 +103,16 @@ export class Services {
     return new Services(configuration, context, mqtt, identities, features);
   }
 
-  /** Returns the parts of a reload, in the order in which they are applied. */
-  reloadParts(): Prepare[] {
+  reloadParts(): ReloadParts {
     const { features, features: { amqp, http, operations } } = this;
     const broker = () => this.#broker;
-    return [
+    const tables = reloadIngest(broker, () => features.ingest, (made) => features.ingest = made);
+    const all: Prepare[] = [
       ...this.mqtt.map(reloadListener),
       ...operations === undefined ? [] : [() => operations.reread()],
       // The channels are applied before the permissions, which may name them.
       reloadChannels(broker),
-      reloadIngest(broker, () => features.ingest, (service) => features.ingest = service),
+      tables,
       reloadBridges(broker, () => features.bridges, (service) => features.bridges = service),
       (_now, next) => this.identities.reread(next),
       ...amqp === undefined ? [] : [() => amqp.reread()],
@@ -125,6 +125,7 @@ export class Services {
       () => ({ apply() {}, report: () => this.#certificates.warn() }),
       reloadLogLevel(this.context.lines, this.configuration),
     ];
+    return { all, ofEdits: [tables, this.#alerts.reload] };
   }
 
   /** Binds the ports of clients, which are all except those of operators. */
@@ -182,16 +183,13 @@ export class Services {
     await this.#alerts.service?.start();
   }
 
-  /**
-   * Accepts clients and operators, and starts the work in the background.
-   * @param settings returns the settings in force, which a reload replaces
-   */
-  serve(admission: Admission, settings: () => Settings, startedAt: number): void {
+  /** Accepts clients and operators, and starts the work in the background. */
+  serve(admission: Admission, reloads: Reloads, startedAt: number): void {
     const { amqp, http, bridges, backups } = this.features;
     this.#serveMqtt(admission);
     amqp?.serve(this.context, admission);
     http?.serve(this.#broker, admission);
-    this.#serveOperators(settings, startedAt);
+    this.#serveOperators(reloads, startedAt);
     bridges?.start();
     backups?.start(() => this.#broker.commitWaiting(), this.#broker.providers);
     this.#certificates.start();
@@ -214,13 +212,14 @@ export class Services {
     }
   }
 
-  #serveOperators(settings: () => Settings, startedAt: number): void {
+  #serveOperators(reloads: Reloads, startedAt: number): void {
     const { features, features: { amqp, http, backups }, identities: { sources } } = this;
     const certificates = this.#certificates;
     features.operations?.serve({
       broker: this.#broker,
       configuration: this.configuration,
-      settings,
+      settings: () => reloads.inForce.settings,
+      edits: reloads,
       version: VERSION,
       startedAt,
       timers: this.context.timers,

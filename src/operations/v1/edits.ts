@@ -1,0 +1,88 @@
+/** The route `edits`, which lists and changes the routes and rules that the page has saved. */
+import { ChangeRefused, type EditsChange, type EditsStore } from "../../config/edits/change.ts";
+import { EDITS_KEY } from "../../config/edits/saved.ts";
+import { failureResponse, HttpError, jsonResponse } from "../../listeners/http/message.ts";
+import type { Actions } from "../actions.ts";
+import type { HttpRoute } from "../router.ts";
+import { jsonBodyOf } from "./actions.ts";
+
+const LARGEST_CHANGE_BYTES = 64 * 1024;
+
+const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
+  "add-route": ["route"],
+  "remove-route": ["table", "filter"],
+  "set-retention": ["table", "retention_period"],
+  "add-rule": ["name", "rule"],
+  "replace-rule": ["name", "rule", "was"],
+  "remove-rule": ["name"],
+};
+
+/** The other keys of a change hold texts. */
+const OBJECTS = ["route", "rule", "was"];
+
+const STATUS = { invalid: 400, not_found: 404, conflict: 409, deletes_rows: 409, not_stored: 503 };
+
+export function editsRoute(edits: EditsStore | undefined, gate: Actions): HttpRoute {
+  const list = () => {
+    const saved = edits?.list();
+    if (saved === undefined) throw new HttpError(404, `saving needs ${EDITS_KEY}`);
+    return jsonResponse(200, saved);
+  };
+  return {
+    methods: ["GET", "POST"],
+    answer: ({ request, operator }) =>
+      request.method === "GET" ? list() : gate.run(request, operator, async (logged) => {
+        try {
+          const { delete_rows, ...body } = await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
+          const change = changeIn(body);
+          describe(change, logged);
+          await edits?.save(change, delete_rows === true);
+          return list();
+        } catch (error) {
+          if (!(error instanceof ChangeRefused)) return failureResponse(error);
+          logged.reason = error.message;
+          return jsonResponse(STATUS[error.kind], { error: error.kind, reason: error.message });
+        }
+      }),
+  };
+}
+
+function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
+  const [, keys] = Object.entries(KEYS).find(([name]) => name === body.change) ?? [];
+  if (keys === undefined) {
+    const names = Object.keys(KEYS).join(", ");
+    throw new ChangeRefused("invalid", `the body is a JSON object whose change is one of ${names}`);
+  }
+  const fits = (key: string) =>
+    OBJECTS.includes(key) ? isObject(body[key]) : typeof body[key] === "string";
+  if (!keys.every(fits) || Object.keys(body).length > keys.length + 1) {
+    const wanted = keys.map((key) => `${key} as ${OBJECTS.includes(key) ? "an object" : "a text"}`);
+    throw new ChangeRefused("invalid", `${body.change} takes ${wanted.join(", ")}`);
+  }
+  const change = body as EditsChange;
+  if ("route" in change) {
+    const { table, filter } = change.route;
+    if (typeof table !== "string" || typeof filter !== "string") {
+      throw new ChangeRefused("invalid", "a route needs filter and table as texts");
+    }
+  }
+  if ("rule" in change && Object.values(change.rule).some((value) => typeof value === "object")) {
+    throw new ChangeRefused("invalid", "the keys of a rule take texts or numbers");
+  }
+  return change;
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+/** Says in the log what was saved. */
+function describe(change: EditsChange, logged: Record<string, string | number>): void {
+  for (const [key, value] of Object.entries(change)) {
+    if (typeof value === "string") logged[key] = value;
+  }
+  if ("route" in change) {
+    Object.assign(logged, { table: change.route.table, filter: change.route.filter });
+  }
+  if ("rule" in change) logged.rule = JSON.stringify(change.rule);
+}

@@ -1,0 +1,181 @@
+/**
+ * Saves one change of the page. It is a reload of the edits file alone: the main file counts as it
+ * was last loaded, and no password file, certificate or bridge is touched.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { ChangeRefused, type EditsChange } from "../../config/edits/change.ts";
+import { LARGEST_EDITS_BYTES, readEdits } from "../../config/edits/join.ts";
+import { checkNameIsFree, rewritten } from "../../config/edits/rewrite.ts";
+import { EDITS_KEY, editsFileOf, routesIn, rulesIn } from "../../config/edits/saved.ts";
+import { type ConfigurationPair, editsInForce, type ReloadRoom } from "../../config/in_force.ts";
+import { loadConfiguration, type Loading } from "../../config/load.ts";
+import type { ReadFile } from "../../config/named_files.ts";
+import type { PreparedReload } from "../../config/prepared_reload.ts";
+import { resolve } from "../../config/resolve/resolve.ts";
+import { retentionsOf } from "../../config/retention.ts";
+import type { Settings } from "../../config/settings.ts";
+import { writeDuration } from "../../config/values/units.ts";
+import { reason } from "../../config/walk.ts";
+import { findingsIn } from "../../config/yaml/finding.ts";
+import { withFiles } from "../../platform/file_timeouts.ts";
+import type { Log } from "../../platform/log/log.ts";
+import { StagedFile } from "../../platform/staged_file.ts";
+import { EMPTY_FILE_BYTES } from "../../storage/sqlite/page_size.ts";
+import { lossesIn } from "../dry_run/stored.ts";
+import { tablesToHold } from "./dry_run.ts";
+import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";
+
+/**
+ * Updates `running`.
+ * @throws ChangeRefused
+ */
+export async function save(
+  change: EditsChange,
+  mayDeleteRows: boolean,
+  running: RunningSettings,
+  room: ReloadRoom,
+  parts: readonly Prepare[],
+  log: Log,
+): Promise<void> {
+  const { inForce } = running;
+  const file = editsFileOf(inForce.settings);
+  if (file === undefined) throw new ChangeRefused("not_found", `saving needs ${EDITS_KEY}`);
+  const { bytes, now } = await changedFile(file, change, running);
+  if (!mayDeleteRows) await checkRowsStay(inForce, now, room);
+  const heldTables = isDeepStrictEqual(inForce.configuration.ingest, now.configuration.ingest)
+    ? undefined
+    : await tablesToHold(inForce.configuration, now.configuration, log);
+  const settings = editsInForce(inForce, now, { ...room, heldTables });
+  checkIsInForce(change, now.settings, settings);
+  const next = resolve(settings, now.configuration.file);
+
+  // The file is written first and renamed last, so that a full disk makes no table, and a table that
+  // cannot be made does not get into the file.
+  const unwritten = failure(`${file} cannot be written`);
+  await using staged = new StagedFile(file);
+  await staged.write(bytes).catch(unwritten);
+  const steps: PreparedReload[] = [];
+  for (const prepare of parts) steps.push(await prepare(now.configuration, next));
+  for (const step of steps) await step.open?.().catch(failure("the database refused the change"));
+  await staged.rename().catch(unwritten);
+
+  running.inForce = { settings, configuration: next };
+  running.written = now.settings;
+  for (const step of steps) step.apply();
+  logRetention(log, settings, inForce.settings);
+  for (const step of steps) step.report(log);
+  await staged.syncRename().catch(failure("the change is in force, but a power cut may undo it"));
+}
+
+function failure(what: string): (error: unknown) => never {
+  return (error) => {
+    throw new ChangeRefused("not_stored", `${what}: ${reason(error)}`);
+  };
+}
+
+/** Returns the new content of the edits file, and the valid configuration that it gives. */
+async function changedFile(file: string, change: EditsChange, running: RunningSettings) {
+  const { overrides, sources } = running.written;
+  const main = running.inForce.configuration.file;
+  const load = (edits: Uint8Array, readOther: ReadFile = (path) => sources.get(path)!) =>
+    loadConfiguration(main, {
+      overrides,
+      emptyDatabaseBytes: EMPTY_FILE_BYTES,
+      readFile: (path) => path === file ? edits : readOther(path),
+    });
+
+  const old = await withFiles((read) => readEdits(file, read))
+    .catch(failure(`${file} cannot be read`));
+  const before = isDeepStrictEqual(old, sources.get(file))
+    ? running.written
+    : valid(load(old), "conflict", `${file} was changed by hand, and is invalid: `).settings;
+  checkNameIsFree(before, change);
+  const bytes = new TextEncoder().encode(rewritten(new TextDecoder().decode(old), before, change));
+  const cause = bytes.length > LARGEST_EDITS_BYTES
+    ? `with this change, ${file} `
+    : change.change === "remove-route"
+    ? "the route is still needed, so first remove what uses it: "
+    : "";
+  const now = valid(load(bytes), "invalid", cause, file);
+
+  // The next start reads the main file as it is on disk, and this change must not make it fail.
+  if (await isEdited(sources, file)) {
+    const onDisk = (edits: Uint8Array) =>
+      withFiles((read) => load(edits, read)).catch(failure(`${main} cannot be read`));
+    const edited = await onDisk(old);
+    if ("settings" in edited) {
+      checkNameIsFree(edited.settings, change);
+      valid(await onDisk(bytes), "conflict", `${main} has been edited, and would be invalid: `);
+    }
+  }
+  return { bytes, now };
+}
+
+/** Returns true if the main file or an included one is readable, and differs from its last load. */
+function isEdited(sources: Settings["sources"], editsFile: string): Promise<boolean> {
+  return withFiles((read) =>
+    sources.entries().some(([path, bytes]) =>
+      path !== editsFile && !isDeepStrictEqual(read(path), bytes)
+    )
+  ).catch(() => false);
+}
+
+/** @param strictFile the file that may not even have errors that a start would tolerate */
+function valid(
+  loading: Loading,
+  kind: ChangeRefused["kind"],
+  cause: string,
+  strictFile?: string,
+): ConfigurationPair {
+  const findings = "findings" in loading
+    ? findingsIn(loading.findings)
+    : findingsIn(loading.harmless ?? "").filter(({ file }) => file === strictFile);
+  if ("settings" in loading && findings.length === 0) return loading;
+  // The positions are those of a file that was never written.
+  const sentences = findings.slice(0, 3).map(({ finding }) => finding.replace(/^\d+:\d+ /, ""));
+  throw new ChangeRefused(kind, cause + sentences.join(". "));
+}
+
+/** Refuses a shorter retention, also for a table that a removed route has left in the database. */
+async function checkRowsStay(
+  inForce: ConfigurationPair,
+  now: ConfigurationPair,
+  room: ReloadRoom,
+): Promise<void> {
+  const periods = (settings: Settings) =>
+    new Map(
+      retentionsOf(settings).filter(({ kind }) => kind !== "channel")
+        .map(({ name, periodMs = Infinity }) => [name, periodMs]),
+    );
+  const before = periods(inForce.settings);
+  const after = periods(editsInForce(inForce, now, room));
+  const losses = [...after].filter(([name, ms]) => ms < (before.get(name) ?? 0)).map(([name, ms]) =>
+    `the rows of ${name} that are older than ${writeDuration(ms)} are deleted for good`
+  );
+  const added = new Set(after.keys()).difference(before);
+  if (added.size > 0) {
+    const { storage, ingest } = now.configuration;
+    const stored = await lossesIn(storage.providers.get(ingest!.storage)!, now.configuration)
+      .catch(failure("the stored tables cannot be read"));
+    for (const { table, says, deletes } of stored) {
+      if (deletes && added.has(table)) losses.push(says);
+    }
+  }
+  if (losses.length > 0) throw new ChangeRefused("deletes_rows", losses.join(", and "));
+}
+
+/** Only the removal of a table may wait for a restart. Whatever else is saved works at once. */
+function checkIsInForce(change: EditsChange, written: Settings, inForce: Settings): void {
+  const table = "route" in change ? change.route.table : "table" in change && change.table;
+  const changed = "name" in change
+    ? rulesIn(written).filter(({ name }) => name === change.name)
+    : routesIn(written).filter((route) =>
+      [route, ...route.list("rollups")].some((each) => each.text("table") === table)
+    );
+  const taken = new Set([...routesIn(inForce), ...rulesIn(inForce)]);
+  if (changed.every((block) => taken.has(block))) return;
+  throw new ChangeRefused(
+    "conflict",
+    "an earlier change of this table or its storage waits for a restart; restart the broker first",
+  );
+}
