@@ -179,6 +179,8 @@ export interface IngestRoute {
   readonly each?: string;
   /** A row holds no reading if it has another value at one of these paths. */
   readonly validIf?: readonly { readonly path: DocumentPath; readonly value: string }[];
+  /** If set, the empty message that deletes a retained one becomes a row. */
+  readonly storesCleared?: boolean;
   /** If set, a message that arrives over a bridge keeps its original time of receipt. */
   readonly receivedAt?: "origin";
   /** `qos0_commit_interval`. If absent, no row waits. */

@@ -39,6 +39,7 @@ interface OrderedRoute extends TableRoute {
    * payload is decoded.
    */
   readonly order: number;
+  readonly storesCleared: boolean;
 }
 
 /**
@@ -135,6 +136,7 @@ export class Ingest implements Copying {
       const decoder = await this.#decoders.of(route, table, byTable.get(name)!);
       tree.add(filter, order, {
         order,
+        storesCleared: route.storesCleared ?? false,
         table,
         decoder,
         originTime: receivedAt === "origin",
@@ -261,7 +263,7 @@ export class Ingest implements Copying {
     this.#heard.add(message);
   }
 
-  /** Returns undefined if no filter matches, or if the message only deletes a retained message. */
+  /** Returns undefined if no route takes the message. */
   copies(
     message: BorrowedMessage,
     origin: Protocol,
@@ -269,9 +271,11 @@ export class Ingest implements Copying {
     request?: Sending,
   ): Copies | undefined {
     if (origin === "amqp" && !this.configuration.includeAmqp) return undefined;
-    if (message.retain && message.payload.byteLength === 0) return undefined;
+    const clears = message.retain && message.payload.byteLength === 0;
     let routes: OrderedRoute[] | undefined;
-    this.#routes.match(message.topic, (route) => void (routes = appended(routes, route)));
+    this.#routes.match(message.topic, (route) => {
+      if (!clears || route.storesCleared) routes = appended(routes, route);
+    });
     if (routes === undefined) return undefined;
     if (routes.length > 1) routes.sort((a, b) => a.order - b.order);
     const copies = new IngestedCopies(

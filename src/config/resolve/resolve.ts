@@ -176,6 +176,7 @@ function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefin
       validIf: pairsIn(block.texts("valid_if"))
         .map(({ name, value }) => ({ path: pathOf(name)!, value })),
     },
+    ...block.flag("store_cleared") && { storesCleared: true },
     ...block.text("received_at") === "origin" && { receivedAt: "origin" as const },
     ...block.number("qos0_commit_interval") !== undefined &&
       { waitMs: block.number("qos0_commit_interval") },

@@ -94,6 +94,13 @@ export const INGEST_KEYS = [
       "columns](sql.md#readings-of-bad-quality).",
   },
   {
+    path: "ingest.routes.store_cleared",
+    kind: flag,
+    default: "false",
+    doc: "Whether an empty retained message becomes a row, as other empty messages do. Set it if " +
+      "your devices clear a topic to say that it has [no value now](sql.md#one-value-on-each-topic).",
+  },
+  {
     path: "ingest.routes.received_at",
     kind: word("a broker", "here", "origin"),
     default: "here",
