@@ -144,10 +144,14 @@ export class Documents {
     );
   }
 
-  /** Returns true if the field's column takes numbers and its value is none. */
+  /** Returns true if the field's column takes numbers, and no column of its key takes the value. */
   isMisfit(field: string, json: string): boolean {
     const column = json.startsWith('"') ? this.columnOf(field) : undefined;
-    return isNumeric(column) && numberIn(JSON.parse(json), column!.source) === null;
+    const takes = (other: PayloadColumn) =>
+      `${other.source.path}` === `${column!.source.path}` &&
+      (other.type === "TEXT" ||
+        isNumeric(other) && numberIn(JSON.parse(json), other.source) !== null);
+    return isNumeric(column) && !this.#columns.some(takes);
   }
 
   /** Returns the names of the fields, and the values in columns that may tell devices apart. */

@@ -5,6 +5,7 @@ import {
   type DocumentPath,
   indexesOf,
   type IngestTable,
+  singleValuesOf,
   type TimeOptions,
 } from "../config/ingest/table.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
@@ -120,6 +121,9 @@ export class TableCounts {
   #columns!: readonly (Column & { source: { path: DocumentPath } })[];
   #paths!: readonly DocumentPath[];
   #indexed!: ReadonlySet<string>;
+  /** For each column, the others that read its key or a part of its value. */
+  #sharing!: ReadonlyMap<Column, readonly Column[]>;
+  #hasSingleValues = false;
 
   /**
    * @param longestIndexed the database's size limit for a value in an indexed text column, in bytes
@@ -140,6 +144,13 @@ export class TableCounts {
       "path" in source ? [{ ...column, source }] : []
     );
     this.#paths = this.#columns.map(({ source }) => source.path);
+    this.#sharing = new Map(this.#columns.map((column) => [
+      column,
+      this.#columns.filter((other) =>
+        other !== column && column.source.path.every((step, i) => step === other.source.path[i])
+      ),
+    ]));
+    this.#hasSingleValues = singleValuesOf(table) !== undefined;
     this.#indexed = new Set([
       ...indexesOf(table).flatMap(({ columns }) => columns),
       ...(table.rollups ?? []).flatMap(({ by }) => by),
@@ -164,25 +175,36 @@ export class TableCounts {
         this.earlyTimes.arrived(column.name);
         if (this.#isTime(column)) this.undatedSpans.arrived(column.name, topic, at);
       }
-      if (isReading) this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
+      if (isReading && !this.#hasSingleValues) {
+        this.#count("doc", TOO_LARGE, topic, exampleOf(payload), at);
+      }
       return;
     }
     const { doc, parsed, wrapped, latin1 } = document ?? documentOf(payload);
-    if (latin1) this.#count("doc", LATIN_1, topic, exampleOf(payload), at);
     const value = parsed ?? JSON.parse(doc);
-    if (repeatsKey(doc, value)) this.#count("doc", REPEATED_KEY, topic, exampleOf(payload), at);
     const row = new RowValues(topic, doc, value);
+    // Such a table takes whole trees of topics, in which some messages have another form.
+    if (this.#hasSingleValues && typeof row.found(this.#columns[0].source) === "object") return;
+    if (latin1) this.#count("doc", LATIN_1, topic, exampleOf(payload), at);
+    if (repeatsKey(doc, value)) this.#count("doc", REPEATED_KEY, topic, exampleOf(payload), at);
     let empty = true;
     for (const column of this.#columns) {
       const found = row.found(column.source);
       if (found === null && canBeTime(column)) this.lastWithoutTime.set(column.name, at);
       if (found === null) continue;
       empty = false;
-      const advice = this.#check(row, column, found, topic, at);
+      let advice = this.#check(row, column, found, topic, at);
+      if (advice?.lost && this.#sharing.get(column)!.some((other) => this.#takes(row, other))) {
+        advice = undefined;
+      }
       this.#recentOf(column.name).add(topic, advice);
       if (advice) this.#count(column.name, advice, topic, row.text(column.source)!, at);
     }
     if (payload.length === 0 || !isReading || empty && invalidPartOf(value)) return;
+    if (
+      empty &&
+      (wrapped && value.payload === null || this.#paths.some((path) => isNull(value, path)))
+    ) return;
     let advice: Advice | undefined;
     if (empty) {
       advice = parsed === undefined
@@ -212,6 +234,16 @@ export class TableCounts {
     return offered(advice, { table: this.#table, routes: this.routes, column, topic, recent });
   }
 
+  #takes(row: RowValues, column: Column): boolean {
+    const cell = row.cell(column);
+    return cell !== null && !this.#isTooLong(row, column) && !isRounded(row, column, cell);
+  }
+
+  #isTooLong(row: RowValues, { name, type, source }: Column): boolean {
+    return type === "TEXT" && this.longestIndexed < Infinity && this.#indexed.has(name) &&
+      utf8Length(row.text(source)!) > this.longestIndexed;
+  }
+
   /** Returns undefined if the value fits its column. */
   #check(
     row: RowValues,
@@ -222,8 +254,7 @@ export class TableCounts {
   ): Advice | undefined {
     const { name, type, source } = column;
     if (type === "TEXT") {
-      const limited = this.longestIndexed < Infinity && this.#indexed.has(name);
-      if (limited && utf8Length(row.text(source)!) > this.longestIndexed) return LONG_TEXT;
+      if (this.#isTooLong(row, column)) return LONG_TEXT;
       return typeof found === "string" && !found.isWellFormed() ? LONE_SURROGATE : undefined;
     }
     const cell = row.cell(column) as number | null;
@@ -239,8 +270,7 @@ export class TableCounts {
     }
     if (type !== "TIMESTAMP") {
       if (cell === null) return adviceForNumber(found, row.text(source)!, source.path);
-      const rounded = type === "INTEGER" && Math.abs(cell) >= 2 ** 63 && isLong(row.text(source)!);
-      return rounded ? ROUNDED : undefined;
+      return isRounded(row, column, cell) ? ROUNDED : undefined;
     }
     if (cell === null) return adviceForTime(row.text(source)!, column, at);
     return Math.abs(cell - at) > FAR_MS
@@ -313,6 +343,20 @@ function canBeTime({ type }: Column): boolean {
 
 function exampleOf(payload: Uint8Array): string {
   return withLatin1(payload.subarray(0, 4 * LONGEST_EXAMPLE));
+}
+
+/** Returns true if the document has a JSON `null` at the path, or in place of an object on it. */
+function isNull(document: unknown, path: DocumentPath): boolean {
+  let found = document;
+  for (const step of path) {
+    if (typeof found !== "object" || found === null) return found === null;
+    found = (found as Record<string, unknown>)[step];
+  }
+  return found === null;
+}
+
+function isRounded(row: RowValues, { type, source }: Column, cell: string | number): boolean {
+  return type === "INTEGER" && Math.abs(Number(cell)) >= 2 ** 63 && isLong(row.text(source)!);
 }
 
 function isLong(text: string): boolean {

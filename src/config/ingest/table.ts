@@ -1,5 +1,6 @@
 /** Describes an ingest table, and derives its columns and indexes for both databases. */
 import { columnIndex, columnName } from "./names.ts";
+import { type SingleValueColumns, singleValueColumns } from "./single_values.ts";
 
 export const COLUMN_TYPES = ["TEXT", "REAL", "INTEGER", "TIMESTAMP"] as const;
 
@@ -74,6 +75,12 @@ export function columnsOf({ columns, sources }: IngestTable): Column[] {
     type,
     source: sources?.get(key) ?? { path: key.split("."), decimalComma: false },
   }));
+}
+
+export function singleValuesOf(table: IngestTable): SingleValueColumns | undefined {
+  return singleValueColumns(
+    columnsOf(table).map(({ source, ...rest }) => ({ ...rest, ...source })),
+  );
 }
 
 export function typesOf(table: IngestTable): ReadonlyMap<string, ColumnType> {
