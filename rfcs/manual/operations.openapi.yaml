@@ -484,7 +484,8 @@ paths:
                   topic: {type: string}
                   channel: {type: [string, "null"]}
                   channel_type: {type: [string, "null"]}
-                  tables: {type: array, items: {type: string}, description: The tables that store the topic.}
+                  tables: {type: array, items: {type: string}, description: "The tables that store the topic, first one that suits it."}
+                  has_history: {type: boolean, description: "False if no table stores the topic, or only tables for another form of message."}
                   publishable: {type: boolean}
                   has_retained: {type: boolean}
                   messages: {type: number}
@@ -597,7 +598,13 @@ paths:
     get:
       tags: [monitoring]
       summary: Suggest a table for a topic and its siblings.
-      parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
+      parameters:
+        - {name: topic, in: query, required: true, schema: {type: string}}
+        - {name: filter, in: query, description: "One of the choices, if the topic has any.", schema: {type: string}}
+        - name: choices
+          in: query
+          description: Without this or filter, a single value below shellies/ gets a table for that quantity of all Shellies.
+          schema: {type: string, enum: ["true"]}
       responses:
         "200":
           description: The answer.
@@ -607,7 +614,20 @@ paths:
                 type: object
                 required: [yaml, left_out]
                 properties:
-                  yaml: {type: string, description: The configuration.}
+                  yaml: {type: string, description: "The configuration. If the table exists, it has only the keys of a further route."}
+                  route: {type: object, description: "The whole route, with its table's columns, retention and rollup."}
+                  table_in: {type: [string, "null"], description: "configuration or edits_file if the table exists, and else null."}
+                  choices:
+                    type: array
+                    description: For a single value, the filters from this topic alone to everything below its first level.
+                    items:
+                      type: object
+                      properties:
+                        filter: {type: string}
+                        topics: {type: integer}
+                        messages_per_day: {type: number}
+                        table_bytes: {type: number}
+                        rollup_bytes: {type: number}
                   by: {type: array, items: {type: string}, description: The columns that tell the readings of one topic apart.}
                   left_out: {type: array, items: {type: string}, description: The fields that get no column.}
                   filter: {type: string}

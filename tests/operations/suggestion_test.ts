@@ -222,12 +222,11 @@ Deno.test("a recent time of something else does not become the time of the rows"
 Deno.test("the filter covers the devices that send the same, and nothing of another kind", () => {
   const [reading, state] = ['{"celsius":20}', '{"state":"ON"}'];
   const cases: [filter: string, ...topics: [string, string][]][] = [
-    ["hello", ["hello", "world"], ["other", "21"]],
     ["home/+", ["home/hall", reading], ["home/status", "online"]],
-    ["home/+/temperature", ["home/hall/temperature", "20"], ["home/hall/humidity", "40"]],
-    ["home/+/lux", ["home/hall/lux", "20"], ["home/hall/ppm", "400"], ["home/bath/lux", "9"]],
-    ["home/temperature/+", ["home/temperature/hall", "20"], ["home/humidity/hall", "40"]],
-    ["+/sensor/lux/state", ["hall/sensor/lux/state", "20"], ["bath/sensor/lux/state", "9"]],
+    ["car/1/place", ["car/1/place", reading], ["car/1/speed", "20"]],
+    ["home/+", ["home/hall", reading], ["home/bath", reading], ["home/bell", "ON"]],
+    ["home/+/temperature", ["home/hall/temperature", reading], ["home/hall/humidity", reading]],
+    ["+/light/top/state", ["hall/light/top/state", state], ["bath/light/top/state", state]],
     ["site/+/climate", ["site/a/climate", reading], ["site/a/relays", state], [
       "site/b/climate",
       reading,

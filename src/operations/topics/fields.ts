@@ -2,6 +2,7 @@
 import { TooManyRows } from "../../ingest/payloads/decoded.ts";
 import { decodeInflux } from "../../ingest/payloads/influx.ts";
 import { documentOf } from "../../storage/tables/document.ts";
+import { isTimeOfReceipt } from "./measurements.ts";
 import { isStateValue, numberOf, type PayloadValue, visitValues } from "./values.ts";
 
 /** Parsing a larger payload would delay publishes. */
@@ -93,7 +94,12 @@ export function statesIn(payload: Uint8Array): Map<string, string> {
 }
 
 /** Returns the first field that is no time or id. Programs read `series` by this choice. */
-export function firstToPlot(names: readonly string[]): string | undefined {
+export function firstToPlot(
+  numbers: ReadonlyMap<string, number>,
+  atMs: number,
+): string | undefined {
+  const names = [...numbers.keys()];
   const label = /(^|[._])(t|bt|ts|tst|time|timestamp|uptime|id|seq|sequence)$/i;
-  return names.find((name) => !label.test(name)) ?? names[0];
+  return names.find((name) => !label.test(name) && !isTimeOfReceipt(numbers.get(name), atMs)) ??
+    names[0];
 }

@@ -37,6 +37,17 @@ export function isLabel(name: string): boolean {
   return LABEL.test(name) || isIdentifier(name);
 }
 
+/** A device whose time is further than this from the broker's has no clock to plot by. */
+export const CLOCK_SLACK_MS = 86_400_000;
+
+/** Returns true for a number, also a quoted one, that is about the Unix time `atMs` in any unit. */
+export function isTimeOfReceipt(value: unknown, atMs: number): boolean {
+  const number = Number(value);
+  // On a broker whose clock stands in 1970, every small reading would pass.
+  return number >= 1e9 &&
+    [1e3, 1, 1e-3, 1e-6].some((unit) => Math.abs(number * unit - atMs) <= CLOCK_SLACK_MS);
+}
+
 /** Returns true for a quantity that people buy a device for, such as a temperature. */
 export function isFavourite(name: string): boolean {
   return rankOf(name) < FAVOURITES.length;

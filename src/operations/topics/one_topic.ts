@@ -14,12 +14,13 @@ import {
   jsonResponse,
 } from "../../listeners/http/message.ts";
 import { visitAll, wholeNumber } from "../v1/listing.ts";
-import { ingestRoutesOf } from "../tables/list.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
 import { CSV_FORMATS, type CsvFormat, csvHeader, csvLine, csvTime } from "../tables/csv.ts";
 import { BadParameter, boundOf, readZone } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
 import { deviceFields, lineName, MOST_DEVICES, POINTS_PER_DEVICE } from "./device_fields.ts";
+import type { EarlierMessage } from "./earlier_messages.ts";
+import type { ReceivedPayload } from "./payload_layout.ts";
 import { FieldSeries } from "./field_series.ts";
 import {
   firstToPlot,
@@ -38,7 +39,10 @@ import {
 import { isLabel } from "./measurements.ts";
 import type { SeenTopic, SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
-import { isNeighbour, siblingsOf } from "./siblings.ts";
+import { formOf, type MessageForm, NearestForm, type PayloadStart } from "./message_form.ts";
+import { isNeighbour, isOfShelly, siblingsOf } from "./siblings.ts";
+import { SingleValueTable } from "./single_value_table.ts";
+import { suitingTables } from "./suiting_tables.ts";
 import { suggestRoute, tableProviderOf } from "./suggestion.ts";
 import { newestRow, type TableMessage } from "./table_messages.ts";
 import { numberOf, type PayloadValue } from "./values.ts";
@@ -180,7 +184,7 @@ export class TopicRequest {
     const isStored = this.#channel?.kind === "append" ||
       await currentValue(this.broker, this.#topic) !== undefined;
     let newest: TableMessage | undefined;
-    for (const name of this.#tables()) {
+    for (const name of this.#tables().tables) {
       const place = this.store?.tables.findIndex((table) => table.name === name) ?? -1;
       const row = place < 0 ? undefined : await newestRow(this.store!, place, this.#topic);
       if (row && row.atMs > (newest?.atMs ?? -Infinity)) newest = row;
@@ -205,7 +209,7 @@ export class TopicRequest {
       topic: this.#topic,
       channel: channel?.name ?? null,
       channel_type: channel?.kind ?? null,
-      tables: channel?.kind === "queue" ? [] : this.#tables(),
+      ...channel?.kind === "queue" ? { tables: [], has_history: false } : this.#tables(last),
       publishable: kind !== "refused" && kind !== "control",
       has_retained: hasValue,
       messages,
@@ -215,16 +219,14 @@ export class TopicRequest {
       quoted: [...valuesIn(whole)].filter(([name, value]) =>
         typeof value === "string" && numbers.has(name)
       ),
-      first_to_plot: firstToPlot([...numbers.keys()]) ?? null,
+      first_to_plot: firstToPlot(numbers, last?.atMs ?? this.#now) ?? null,
       took_ms: this.#since(began),
     }));
   }
 
-  #tables(): string[] {
-    const routes = ingestRoutesOf(this.settings).filter(({ filter }) =>
-      matches(filter, this.#topic)
-    );
-    return [...new Set(routes.map(({ table }) => table))];
+  #tables(last?: ShownMessage) {
+    const messages = last ? [last, ...this.seen.earlier(this.#topic)] : [];
+    return suitingTables(this.settings, this.#topic, messages);
   }
 
   /**
@@ -283,7 +285,7 @@ export class TopicRequest {
     let hasMoreDevices = false;
     for await (const page of (await this.#stored()).pages()) {
       for (const { message } of page) {
-        field ??= firstToPlot([...numbersIn(message.payload).keys()]);
+        field ??= firstToPlot(numbersIn(message.payload), receivedMs(message));
         const values: PayloadValue[] = [];
         const labels = new Map<string, PayloadValue>();
         visitFields(message.payload, (name, value) => {
@@ -334,22 +336,73 @@ export class TopicRequest {
     });
   }
 
-  /** Returns the first topics of the tree that `wanted` picks and that the caller may see. */
+  /** Visits the topics of the tree that `wanted` picks and that the caller may see. */
+  #visit(wanted: (topic: string) => boolean, visit: (seen: SeenTopic) => void): Promise<void> {
+    return visitAll(this.seen.topics.values(), this.broker.context.clock, (seen) => {
+      if (wanted(seen.topic) && this.reads(seen.topic)) visit(seen);
+    });
+  }
+
   async #others(wanted: (topic: string) => boolean, most = Infinity): Promise<SeenTopic[]> {
     const found: SeenTopic[] = [];
-    await visitAll(this.seen.topics.values(), this.broker.context.clock, (seen) => {
-      if (found.length < most && wanted(seen.topic) && this.reads(seen.topic)) found.push(seen);
-    });
+    await this.#visit((topic) => found.length < most && wanted(topic), (seen) => found.push(seen));
     return found;
+  }
+
+  async #form(messages: readonly PayloadStart[]): Promise<MessageForm> {
+    const topic = this.#topic;
+    const { query } = this.request;
+    // A program that knows no choices gets one table for a quantity of all Shellies.
+    if (isOfShelly(topic) && !query.has("choices") && !query.has("filter")) return "other";
+    // A payload that was cut is no sample, but still tells the form.
+    const seen = this.seen.topics.get(topic);
+    const form = formOf(topic, seen ? [...messages, seen] : messages);
+    if (form !== undefined) return form;
+    const nearest = new NearestForm(topic);
+    const [first] = topic.split("/");
+    await this.#visit((other) => other.startsWith(first), (other) => nearest.add(other));
+    return nearest.form ?? (seen ? "payload" : "other");
   }
 
   async #suggestion(): Promise<object> {
     const topic = this.#topic;
-    const levels = this.#topic.split("/");
     const { now } = this.seen;
     const provider = this.broker.providers.get(tableProviderOf(this.settings));
     const stored = await provider?.tableNames?.() ?? [];
-    const own = (await this.#sample()).map((message) => ({ ...message, topic }));
+    const isRetained = (await this.broker.retained.get(topic))?.message.qos === 0;
+    const newest = await this.#sample();
+    // A channel has the recent messages itself, and a repeated one would look like a device's id.
+    const earlier = this.seen.earlier(topic).filter(({ payload, isNewKind }) =>
+      this.#channel?.kind !== "append" ||
+      isNewKind && newest.every((each) => Buffer.compare(each.payload, payload) !== 0)
+    );
+    const own = [
+      ...newest.map((message) => ({ ...message, topic })),
+      ...earlier.map((message) => this.#received(message)),
+    ];
+    const form = await this.#form(own);
+    if (form === "other") {
+      const filled = own.filter(({ payload }) => payload.length > 0);
+      return await this.#forSeveralKeys(filled, stored, isRetained);
+    }
+    const table = new SingleValueTable(topic, form);
+    const filter = this.request.query.get("filter") || table.usual;
+    if (!table.filters.includes(filter)) {
+      throw new HttpError(400, "filter is not among the choices for this topic");
+    }
+    const widest = table.filters.at(-1)!;
+    await this.#visit((other) => matches(widest, other), (seen) => table.add(seen, now));
+    return table.suggest(filter, this.settings, stored, isRetained);
+  }
+
+  #received({ topic, payload, at }: EarlierMessage): ReceivedPayload {
+    return { topic, payload, atMs: this.#now - 1_000 * (this.seen.now - at) };
+  }
+
+  async #forSeveralKeys(own: ReceivedPayload[], stored: string[], isRetained: boolean) {
+    const topic = this.#topic;
+    const levels = topic.split("/");
+    const { now } = this.seen;
     const isWhole = ({ payload, bytes }: SeenTopic) =>
       bytes > 0 && bytes <= SIBLING_BYTES && payload.length === bytes;
     const neighbours = await this.#others((other) => isNeighbour(levels, other), MOST_NEIGHBOURS);
@@ -358,15 +411,11 @@ export class TopicRequest {
       neighbours.filter(isWhole),
     );
     const covered = await this.#others((other) => matches(siblings.filter, other));
-    const earlier = own.length === 1 ? this.seen.earlier(topic) : [];
     const others = covered.values().filter((seen) => seen.topic !== topic && isWhole(seen));
-    const samples = [...earlier, ...others.take(SAMPLE_TOPICS)].map(({ topic, payload, at }) => (
-      { topic, payload, atMs: this.#now - 1_000 * (now - at) }
-    ));
+    const samples = others.take(SAMPLE_TOPICS).map((seen) => this.#received(seen));
     const traffic = covered.map((seen) => (
       { topic: seen.topic, bytes: seen.bytes, perSecond: seen.perSecond(now) }
     ));
-    const isRetained = (await this.broker.retained.get(topic))?.message.qos === 0;
     return suggestRoute(siblings, [...own, ...samples], traffic, this.settings, stored, isRetained);
   }
 

@@ -4,6 +4,7 @@ import type { Clock, Nanoseconds } from "../../platform/time/clock.ts";
 import { isSystem } from "../../topics/filter.ts";
 import { visitAll } from "../v1/listing.ts";
 import { PREVIEW_BYTES } from "../v1/payload.ts";
+import { EarlierMessages } from "./earlier_messages.ts";
 
 /**
  * A limit is needed because clients can create any number of topics. About 150,000 topics with
@@ -26,8 +27,8 @@ const SILENT_SECONDS = 600;
 const WHOLE_BYTES = 16 * 1024;
 const LONG_PAYLOADS_BYTES = 4 * 1024 * 1024;
 
-/** So many earlier payloads are kept of the topic that an operator is viewing. */
-const MOST_EARLIER = 20;
+/** An open page asks for its topic far more often. After this time, publishes are not sampled. */
+const VIEWED_SECONDS = 600;
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -89,7 +90,8 @@ export class SeenTopics {
   /** The total bytes of the buffers that are larger than `PREVIEW_BYTES`. */
   #long = 0;
   #watched: SeenTopic | undefined;
-  #earlier: Pick<SeenTopic, "topic" | "payload" | "at">[] = [];
+  #watchedAt = 0;
+  #earlier = new EarlierMessages();
   #sweptAt = -Infinity;
   /** Messages that arrived in the same millisecond share a timestamp and one reading of the clock. */
   #stamp: Nanoseconds | undefined;
@@ -120,21 +122,20 @@ export class SeenTopics {
     if (isListed && before !== seen && this.#long > LONG_PAYLOADS_BYTES) {
       this.#setBuffer(before, before.buffer.slice(0, PREVIEW_BYTES));
     }
-    if (before !== seen) this.#earlier = [];
+    if (before !== seen) this.#earlier = new EarlierMessages();
+    this.#watchedAt = this.now;
     return this.#watched = seen;
   }
 
-  /** Returns the messages before a topic's last since it has been viewed, newest first. */
+  /** Returns some messages before a topic's last since it has been viewed, newest first. */
   earlier(topic: string) {
-    return this.topics.get(topic) === this.#watched ? this.#earlier : [];
+    return this.topics.get(topic) === this.#watched ? this.#earlier.messages : [];
   }
 
-  #keepEarlier({ topic, payload, bytes, at }: SeenTopic): void {
-    if (bytes === 0 || bytes > Math.min(payload.length, WHOLE_BYTES)) return;
-    this.#earlier = [{ topic, payload: payload.slice(), at }, ...this.#earlier].slice(
-      0,
-      MOST_EARLIER,
-    );
+  #keepEarlier(seen: SeenTopic): void {
+    const { bytes, buffer, at } = seen;
+    const isWhole = bytes > 0 && bytes <= Math.min(buffer.length, WHOLE_BYTES);
+    if (isWhole && at - this.#watchedAt < VIEWED_SECONDS) this.#earlier.add(seen);
   }
 
   published(message: AcceptedMessage & { timestamp?: Nanoseconds }, clientId: string): void {
@@ -144,8 +145,7 @@ export class SeenTopics {
     if (known === undefined && isSystem(topic)) return;
     const seen = known ?? this.#admit(topic);
     if (seen === undefined) return this.#makeRoom();
-    // A fast topic is sampled only at the start of each minute, to keep its publishes cheap.
-    if (seen === this.#watched && seen.inMinute < 3 * MOST_EARLIER) this.#keepEarlier(seen);
+    if (seen === this.#watched) this.#keepEarlier(seen);
     if (timestamp === undefined || timestamp !== this.#stamp) this.#stampSeenAt = this.now;
     this.#stamp = timestamp;
     const now = this.#stampSeenAt;

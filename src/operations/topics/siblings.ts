@@ -1,7 +1,8 @@
-/** Finds the topics on which other devices send what one topic's device sends. */
+/** Finds the topics on which other devices send the same keys as one topic's device. */
 import { matches } from "../../topics/filter.ts";
 import { visitFields } from "./fields.ts";
 import { isLabel } from "./measurements.ts";
+import { singleValueOf } from "./message_form.ts";
 import { numberOf } from "./values.ts";
 
 export interface TopicPayload {
@@ -11,7 +12,7 @@ export interface TopicPayload {
 
 export interface Siblings {
   readonly filter: string;
-  /** What the devices are called, if their topics do not say it well. */
+  /** What the devices are called, in levels, if their topics do not say it well. */
   readonly name?: string;
 }
 
@@ -33,6 +34,9 @@ const KIND = new RegExp(
   "i",
 );
 
+/** Matches the topic on which a gateway says that it is online, beside those of its devices. */
+const PRESENCE = /^[^/]*\/(status|lwt|availability|online)$/i;
+
 /** The number of other topics whose payloads are compared. */
 const MOST_COMPARED = 200;
 
@@ -51,29 +55,43 @@ function fieldNames(payload: Uint8Array): Set<string> {
   return names;
 }
 
+/** The filter of a route may not contain braces, so such a level becomes a wildcard. */
+export function filterLevels(topic: string): string[] {
+  return topic.split("/").map((level) => /[{}]/.test(level) ? "+" : level);
+}
+
+/** A Shelly of the first generation has its name in the second level, and a quantity below it. */
+export function isOfShelly(topic: string): boolean {
+  return /^shellies\/[^/]*\//.test(topic);
+}
+
+/** Returns true if most other topics of a filter carry single values, which have their own table. */
+function takesSingleValues(filter: string, own: string, neighbours: readonly TopicPayload[]) {
+  const taken = neighbours.filter(({ topic }) =>
+    topic !== own && matches(filter, topic) && !PRESENCE.test(topic)
+  ).slice(0, MOST_COMPARED);
+  return 2 * taken.filter(singleValueOf).length > taken.length;
+}
+
 export function siblingsOf(own: TopicPayload, neighbours: readonly TopicPayload[]): Siblings {
   const known = KNOWN.find(({ filter }) => matches(filter, own.topic));
   if (known !== undefined) return known;
-  // The filter of a route may not contain braces, so such a level becomes a wildcard.
-  const levels = own.topic.split("/").map((level) => /[{}]/.test(level) ? "+" : level);
+  const levels = filterLevels(own.topic);
   const filterOf = (wild: readonly number[]) =>
     levels.map((level, i) => wild.includes(i) ? "+" : level).join("/");
   if (levels[0] === "spBv1.0" && levels.length > 3) {
     // The filter includes the birth messages, which give the metrics their names.
-    return { filter: `spBv1.0/${levels[1]}/#`, name: `sparkplug_${levels[1]}` };
+    return { filter: `spBv1.0/${levels[1]}/#`, name: `sparkplug/${levels[1]}` };
   }
   if (own.topic.startsWith("zigbee2mqtt/bridge/")) return { filter: filterOf([]) };
-  if (levels[0] === "shellies" && levels.length > 2) return { filter: filterOf([1]) };
+  if (isOfShelly(own.topic)) return { filter: filterOf([1]) };
   const names = fieldNames(own.payload);
-  // A bare value is named by the last level, unless the level before it does that.
-  const isNamedLast = names.has("true payload") && levels.length > 2 && !KIND.test(levels.at(-2)!);
-  const free = [...levels.keys()].filter((i) =>
-    !KIND.test(levels[i]) && !(isNamedLast && i === levels.length - 1)
-  );
+  const free = [...levels.keys()].filter((i) => !KIND.test(levels[i]));
   // A second wildcard would take Zigbee2MQTT's commands and the reports of its bridge.
   const wild = levels[0] === "zigbee2mqtt" ? [] : wildLevels(levels, free, names, neighbours);
-  if (wild.length > 0 || levels.length === 1) return { filter: filterOf(wild) };
-  return { filter: filterOf(free.slice(-1)) };
+  const filter = filterOf(wild.length > 0 || levels.length === 1 ? wild : free.slice(-1));
+  if (!takesSingleValues(filter, own.topic, neighbours)) return { filter };
+  return { filter: filterOf([]), name: `${levels[0]}/${levels.at(-1)}` };
 }
 
 /** Returns those of the `free` levels in which topics with payloads of the same kind differ. */

@@ -5,7 +5,13 @@ import type { DocumentPath } from "../../config/ingest/table.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
 import { deviceFields, isFraction } from "./device_fields.ts";
 import { MOST_FIELDS } from "./fields.ts";
-import { isIdentifier, isLabel, measuredFirst } from "./measurements.ts";
+import {
+  CLOCK_SLACK_MS,
+  isIdentifier,
+  isLabel,
+  isTimeOfReceipt,
+  measuredFirst,
+} from "./measurements.ts";
 import { layoutOf, type PayloadLayout, type ReceivedPayload } from "./payload_layout.ts";
 import { isAboutValue, isTagValue } from "./tag_lists.ts";
 import { DEEPEST, numberOf, type PayloadValue } from "./values.ts";
@@ -28,8 +34,7 @@ const TAG_TIME = new RegExp(`${OWN_TIME.source}|^(Value\\.)?SourceTimestamp$`, "
 /** Matches the columns that tell the readings of one topic apart. */
 const ITEM_NAME = /^(id|n|name|measurement|tags\.\w+)$/;
 
-/** A device whose time is further than this from the broker's has no clock to plot by. */
-const CLOCK_SLACK_MS = 86_400_000;
+const FRACTION = /\.\d/;
 
 /** Matches a word that firmware prints in place of a number when a reading has failed. */
 const FAILED_READING = /^[+-]?(nan(\(ind\))?|inf(inity)?|ovf)$/i;
@@ -47,6 +52,8 @@ interface SampledField {
   readonly values: PayloadValue[];
   /** The number of documents in which the field is a time near the time of receipt. */
   timely: number;
+  /** The number of values that are the Unix time of their receipt, whatever the field is called. */
+  clocked: number;
 }
 
 function fieldsOf(
@@ -68,11 +75,12 @@ function fieldsOf(
     }
     const from = pathText(path);
     if (!fields.has(from) && fields.size < MOST_FIELDS) {
-      fields.set(from, { from, path, values: [], timely: 0 });
+      fields.set(from, { from, path, values: [], timely: 0, clocked: 0 });
     }
     if (isAbsent) return;
     const field = fields.get(from);
     field?.values.push(value as PayloadValue);
+    if (field !== undefined && isTimeOfReceipt(value, atMs)) field.clocked++;
     if (field === undefined || !ownTime.test(from)) return;
     const time = typeof value === "number"
       ? timeOfNumber(value, undefined)
@@ -89,10 +97,11 @@ function isUnixTime({ from, values }: SampledField): boolean {
 }
 
 function typeOf({ values }: SampledField): "REAL" | "TEXT" {
-  // A value with leading zeros or many digits is an identifier, whose spelling must be kept.
+  // A whole number with leading zeros or many digits is an identifier, whose spelling must be kept.
   const isNumber = (value: PayloadValue) =>
     typeof value === "string"
-      ? /\d/.test(value) && !/^0\d|\d{12}|e/i.test(value) && numberOf(value) !== undefined
+      ? /\d/.test(value) && (FRACTION.test(value) || !/^0\d|\d{12}|e/i.test(value)) &&
+        numberOf(value) !== undefined
       : Math.abs(Number(value)) <= Number.MAX_SAFE_INTEGER;
   const readings = values.filter((value) => !FAILED_READING.test(String(value)));
   // One sibling's "offline" must not take the plot from a topic that sends numbers.
@@ -103,9 +112,9 @@ function typeOf({ values }: SampledField): "REAL" | "TEXT" {
 }
 
 /** Turns any text into letters, digits and `_`. The result may be empty or begin with a digit. */
-export function identifierOf(text: string): string {
+export function identifierOf(text: string, longest = LONGEST_COLUMN): string {
   return text.normalize("NFKD").replace(/\p{M}/gu, "").replaceAll("ß", "ss")
-    .replace(/[\W_]+/g, "_").slice(0, LONGEST_COLUMN).replace(/^_|_$/g, "");
+    .replace(/[\W_]+/g, "_").slice(0, longest).replace(/^_|_$/g, "");
 }
 
 export function numbered(name: string, isTaken: (name: string) => boolean): string {
@@ -188,8 +197,12 @@ export function suggestColumns(
   const isItem = ({ from }: SampledField) => items.includes(from);
   const isMeasured = ({ from, values }: SampledField) =>
     isIdentifier(from) ? values.some(isFraction) : !isLabel(from);
+  // The items of a list share a key, and one that is a clock must not take the rollup from the rest.
+  const isClock = ({ from, clocked }: SampledField) =>
+    clocked > 0 && !(items.length > 0 && isTagValue(from));
   const isValue = (field: SampledField) =>
     typeIn(field) === "REAL" && isMeasured(field) && !isItem(field) && !isUnixTime(field) &&
+    !isClock(field) &&
     !(isTags && (isAboutValue(field.from) || isQuality(field)));
   // If there are too many fields, those at the end of this order are left out.
   const order = (field: SampledField) =>

@@ -1,53 +1,35 @@
 /** Suggests the ingest route that keeps the history of a topic and its siblings in a table. */
 import { Document, isCollection, isScalar, visit } from "yaml";
-import { tableFault } from "../../config/checks/ingest.ts";
+import { isSaved, routesIn } from "../../config/edits/saved.ts";
 import { columnName } from "../../config/ingest/names.ts";
 import { NO_FILE } from "../../config/defaults/overrides.ts";
 import type { Settings } from "../../config/settings.ts";
-import { ingestRoutesOf } from "../tables/list.ts";
 import type { ReceivedPayload } from "./payload_layout.ts";
 import type { Siblings } from "./siblings.ts";
-import {
-  identifierOf,
-  numbered,
-  suggestColumns,
-  type SuggestedColumns,
-} from "./suggested_columns.ts";
+import { numbered, suggestColumns, type SuggestedColumns } from "./suggested_columns.ts";
+import { tableName } from "./table_name.ts";
 
-const ROW_DAYS = 30;
-const ROLLUP_DAYS = 400;
-const WAIT_SECONDS = 30;
-
-/** This leaves room for the names of indexes, of which PostgreSQL takes 63 bytes. */
-const LONGEST_TABLE = 24;
+export const ROW_DAYS = 30;
+export const ROLLUP_DAYS = 400;
+export const WAIT_SECONDS = 30;
 
 /** The column for the topic level that names the device. */
 const DEVICE = "device";
 
 /** The bytes of a row and its index entries in SQLite, besides its payload and topic. */
-const ROW_BYTES = 90;
+export const ROW_BYTES = 90;
 /** The same for a row of a rollup, and for the nine figures of a value, present or absent. */
-const BUCKET_BYTES = 60;
-const VALUE_BYTES = 45;
+export const BUCKET_BYTES = 60;
+export const VALUE_BYTES = 45;
 const ABSENT_VALUE_BYTES = 9;
 /** Pages of a database are not full. */
-const SLACK = 1.2;
+export const SLACK = 1.2;
 
 interface TopicTraffic {
   readonly topic: string;
   /** The size of the last payload. */
   readonly bytes: number;
   readonly perSecond: number;
-}
-
-function tableName({ filter, name }: Siblings, stored: readonly string[]): string {
-  const words = identifierOf(name ?? filter).toLowerCase() || "readings";
-  const taken = stored.map((name) => name.toLowerCase());
-  const isAllowed = tableFault(words) === undefined && tableFault(`${words}_hourly`) === undefined;
-  return numbered(
-    (isAllowed ? words : `history_${words}`).slice(0, LONGEST_TABLE).replace(/_$/, ""),
-    (table) => ["", "_hourly", "_doc"].some((end) => taken.includes(table + end)),
-  );
 }
 
 /** Estimates the size of the table and of its rollup when both have reached their retention. */
@@ -112,7 +94,17 @@ function yamlOf(configuration: object): string {
       value.flow = depth > 4 || depth === 4 && key.value !== "columns" && key.value !== "rollups";
     },
   });
-  return document.toString({ lineWidth: 0, flowCollectionPadding: false });
+  // The page indents the lines anew, so a topic with a line break must stay on one line.
+  visit(document, {
+    Scalar(_, scalar) {
+      if (/\p{Cc}/u.test(String(scalar.value))) scalar.type = "QUOTE_DOUBLE";
+    },
+  });
+  return document.toString({
+    lineWidth: 0,
+    flowCollectionPadding: false,
+    doubleQuotedAsJSON: true,
+  });
 }
 
 /**
@@ -133,7 +125,7 @@ export function suggestRoute(
   const isOneLevel = levels.filter((level) => level === "+" || level === "#").join() === "+";
   const found = suggestColumns(filter, samples, isOneLevel ? [DEVICE] : []);
   const { keys, columns, time, items, values, quality, tagTime } = found;
-  const table = tableName(siblings, stored);
+  const table = tableName(siblings.name?.split("/") ?? levels, stored);
   const index = ["_topic", ...items.slice(0, 1), time ?? "_received_at"].map(columnName);
   // `valid_if` spares these columns, so a reading of bad quality keeps the name of its tag.
   const unique = quality === undefined || tagTime === undefined
@@ -144,7 +136,7 @@ export function suggestRoute(
     table,
     ...keys,
     ...isOneLevel && { levels: { [DEVICE]: levels.indexOf("+") + 1 } },
-    ...columns.size > 0 && { columns },
+    ...columns.size > 0 && { columns: Object.fromEntries(columns) },
     ...quality !== undefined && { valid_if: { q: true } },
     ...unique.length > 0 && { unique },
     // Every table has an index on the topic and the time of receipt.
@@ -162,10 +154,28 @@ export function suggestRoute(
       }],
     },
   };
-  const existing = ingestRoutesOf(settings);
+  return {
+    ...linesToPaste(route, settings, isRetained),
+    route,
+    table_in: null,
+    choices: [],
+    by: items,
+    left_out: found.leftOut,
+    filter,
+    topics: traffic.length,
+    row_days: ROW_DAYS,
+    rollup_days: values.length === 0 ? 0 : ROLLUP_DAYS,
+    ...diskUse(found, samples, traffic),
+  };
+}
+
+/** Returns the YAML that adds `route` to the main file, and what the user must know to paste it. */
+export function linesToPaste(route: object, settings: Settings, isRetained: boolean) {
+  const existing = routesIn(settings)
+    .filter((each) => !isSaved(settings, each));
   // Routes in the file replace those of the variable, so the file has to repeat them.
   const repeated = existing.filter(({ place }) => place.file === "SAGUIN_INGEST")
-    .map(({ filter, table }) => ({ filter, table }));
+    .map((each) => ({ filter: each.text("filter"), table: each.text("table") }));
   const database = databaseOf(settings);
   const [listed] = repeated.length > 0 ? [] : existing;
   const lacksKey = isRetained && !settings.at("broker.retained.qos0_commit_interval")?.written;
@@ -178,14 +188,7 @@ export function suggestRoute(
       ingest: { storage: database?.name, routes: [route, ...repeated] },
     }),
     retained_key: lacksKey ? { in_yaml: addsKey } : null,
-    by: items,
-    left_out: found.leftOut,
-    filter,
-    topics: traffic.length,
-    row_days: ROW_DAYS,
     wait_seconds: WAIT_SECONDS,
-    rollup_days: values.length === 0 ? 0 : ROLLUP_DAYS,
-    ...diskUse(found, samples, traffic),
     existing_routes: listed === undefined
       ? null
       : { file: listed.place.file, indent: Math.max(0, listed.place.column - 3) },

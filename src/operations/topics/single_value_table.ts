@@ -1,0 +1,156 @@
+/**
+ * Suggests the table for topics that each carry one value. There is one for each first level and
+ * form, with a column for numbers and one for texts, so no topic decides the type of another.
+ */
+import { isUtf8 } from "node:buffer";
+import { isSaved } from "../../config/edits/saved.ts";
+import type { ValueKey } from "../../config/ingest/single_values.ts";
+import { singleValuesOf } from "../../config/ingest/table.ts";
+import { resolveTable } from "../../config/resolve/table.ts";
+import type { Settings } from "../../config/settings.ts";
+import { matches } from "../../topics/filter.ts";
+import { formOf, hasNumber } from "./message_form.ts";
+import type { SeenTopic } from "./seen.ts";
+import { filterLevels } from "./siblings.ts";
+import {
+  BUCKET_BYTES,
+  linesToPaste,
+  ROLLUP_DAYS,
+  ROW_BYTES,
+  ROW_DAYS,
+  SLACK,
+  VALUE_BYTES,
+  WAIT_SECONDS,
+} from "./suggestion.ts";
+import { isPlainRoute, routesByTable } from "./suiting_tables.ts";
+import { tableName } from "./table_name.ts";
+
+/** Only so many first levels of a topic can be chosen. */
+const MOST_LEVELS = 12;
+
+const DAY_MS = 86_400_000;
+
+/** Returns the table that already takes single values of this form from below the first level. */
+function existingTable(settings: Settings, firstLevel: string, key: ValueKey) {
+  for (const [name, routes] of routesByTable(settings)) {
+    const isBelow = routes.some((route) => route.text("filter")!.split("/")[0] === firstLevel);
+    if (!isBelow || !routes.every(isPlainRoute)) continue;
+    const table = resolveTable(name, routes);
+    const columns = singleValuesOf(table);
+    if (columns?.key !== key || table.unique !== undefined) continue;
+    const rollup = table.rollups?.find(({ by, values }) =>
+      by.includes("_topic") && values.includes(columns.number)
+    );
+    if (rollup === undefined) continue;
+    const isInEdits = routes.every((route) => isSaved(settings, route));
+    return { name, columns, rollup, isInEdits, periodMs: routes[0].number("retention_period") };
+  }
+}
+
+function periodText(ms: number | undefined): string {
+  return ms === undefined ? "none" : ms % DAY_MS === 0 ? `${ms / DAY_MS}d` : `${ms / 1_000}s`;
+}
+
+export class SingleValueTable {
+  /** What the user can choose, from the topic alone to everything below its first level. */
+  readonly filters: readonly string[];
+  /** The filter that is suggested first, which takes the topics beside this one. */
+  readonly usual: string;
+  readonly #firstLevel: string;
+  /** For each filter, its topics and what they add in a day. */
+  readonly #daily: { topics: number; messages: number; table: number; rollup: number }[];
+  /** True if a table for several keys would also be named after the first level alone. */
+  #sharesName = false;
+
+  constructor(topic: string, private readonly key: ValueKey) {
+    const levels = filterLevels(topic);
+    const [first] = levels;
+    const below = levels.slice(0, Math.min(MOST_LEVELS, Math.max(1, levels.length - 1)))
+      .map((_, i) => [...levels.slice(0, i + 1), "#"].join("/")).reverse();
+    // A whole tree can be large, so it is never the first suggestion.
+    const beside = levels.length === 2 ? [`${first}/+`] : [];
+    const own = levels.join("/");
+    const wider = first === "+" ? [] : [...beside, ...below];
+    this.filters = [...new Set([own, ...wider])];
+    this.usual = wider.length > 1 ? wider[0] : own;
+    this.#firstLevel = first;
+    this.#daily = this.filters.map(() => ({ topics: 0, messages: 0, table: 0, rollup: 0 }));
+  }
+
+  /** Counts a topic of the widest filter. A route stores messages of every form, so all count. */
+  add(seen: SeenTopic, now: number): void {
+    const { topic, bytes } = seen;
+    this.#sharesName ||= topic.split("/").length <= 2 && formOf(topic, [seen]) === "other";
+    const perDay = 86_400 * seen.perSecond(now);
+    // A binary payload is stored in base64.
+    const stored = isUtf8(seen.payload) ? bytes : bytes * 4 / 3;
+    const buckets = hasNumber(seen, this.key) ? Math.min(24, perDay) : 0;
+    for (const [i, daily] of this.#daily.entries()) {
+      if (!matches(this.filters[i], topic)) continue;
+      daily.topics++;
+      daily.messages += perDay;
+      daily.table += perDay * (stored + ROW_BYTES + 2 * topic.length);
+      daily.rollup += buckets * (BUCKET_BYTES + topic.length + VALUE_BYTES);
+    }
+  }
+
+  #newTable(stored: readonly string[]) {
+    const ending = this.key === "value" ? "_values" : this.#sharesName ? "_plain" : "";
+    const name = tableName([this.#firstLevel], stored, ending);
+    return {
+      name,
+      columns: { number: "number", text: "text" },
+      rollup: { name: `${name}_hourly`, every: "1h", retentionPeriodMs: ROLLUP_DAYS * DAY_MS },
+      periodMs: ROW_DAYS * DAY_MS,
+    };
+  }
+
+  /** @param filter one of `filters`. The other parameters are those of `suggestRoute`. */
+  suggest(filter: string, settings: Settings, stored: readonly string[], isRetained: boolean) {
+    const existing = existingTable(settings, this.#firstLevel, this.key);
+    const { name, columns, rollup, periodMs } = existing ?? this.#newTable(stored);
+    const further = {
+      filter,
+      table: name,
+      store_cleared: true,
+      qos0_commit_interval: `${WAIT_SECONDS}s`,
+    };
+    const route = {
+      ...further,
+      columns: {
+        [columns.number]: { type: "REAL", from: this.key },
+        [columns.text]: { type: "TEXT", from: this.key },
+      },
+      retention_period: periodText(periodMs),
+      rollups: [{
+        table: rollup.name,
+        every: rollup.every,
+        by: ["_topic"],
+        values: [columns.number],
+        retention_period: periodText(rollup.retentionPeriodMs),
+      }],
+    };
+    // A table that deletes nothing has no final size, so it is estimated for the usual periods.
+    const days = (ms: number | undefined, usual: number) => ms === undefined ? usual : ms / DAY_MS;
+    const rowDays = days(periodMs, ROW_DAYS);
+    const rollupDays = days(rollup.retentionPeriodMs, ROLLUP_DAYS);
+    const choices = this.#daily.map((daily, i) => ({
+      filter: this.filters[i],
+      topics: daily.topics,
+      messages_per_day: Math.round(daily.messages),
+      table_bytes: Math.round(SLACK * rowDays * daily.table),
+      rollup_bytes: Math.round(SLACK * rollupDays * daily.rollup),
+    }));
+    return {
+      ...linesToPaste(existing ? further : route, settings, isRetained),
+      route,
+      table_in: existing === undefined ? null : existing.isInEdits ? "edits_file" : "configuration",
+      choices,
+      ...choices[this.filters.indexOf(filter)],
+      by: [],
+      left_out: [],
+      row_days: Math.ceil(rowDays),
+      rollup_days: Math.ceil(rollupDays),
+    };
+  }
+}
