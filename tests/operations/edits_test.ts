@@ -73,7 +73,7 @@ Deno.test("saved routes and rules", async (context) => {
 
   await step("work at once, for a subscriber that came before the first rule", async () => {
     using client = await WireClient.connected(site.port, { clientId: "phone" });
-    await client.subscribe({ packetId: 1, filters: [{ filter: "$SYS/alerts/#" }] });
+    await client.subscribe({ packetId: 1, subscriptions: [{ filter: "$SYS/alerts/#" }] });
     await client.expect("suback");
     await site.save(route("cold", "cold/a"));
     await site.save(rule("warm", "cold", { topic: "cold/a" }));
