@@ -30,7 +30,8 @@ Deno.test("the OpenAPI files", async (test) => {
       provider: "sqlite",
       ingest: 'routes: ["log/#:readings"]',
       broker: `http: {${listen(http)}}\namqp: {${listen(amqp)}}\nauth: {users: {}}\n` +
-        `operations: {${listen(operations)}, password_file: ${operators}, actions: true}`,
+        `operations: {${listen(operations)}, password_file: ${operators}, actions: true, ` +
+        "edits_file: edits.yaml}",
     });
   });
   await broker.line(/the broker is running/);

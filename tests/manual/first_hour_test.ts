@@ -141,7 +141,9 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
     `${cwd}/move.sh`,
     `mkdir -p usr/local/bin var/lib run/saguin\n${moveFiles}rm -r saguin-data *.passwd broker.*`,
   );
+  await type("echo 'ingest: {routes: [moved/+:moved]}' >saguin-edits.yaml");
   await type("sh -e move.sh");
+  await type("./saguin --check-config etc/saguin/saguin.yaml | grep 'into table moved'");
   const service = below(/^ExecStart=\S+(.*)/m.exec(UNIT)![1]);
   await using _ = await ShellBroker.start(`./saguin${service}`, shell, / 1 record in channels/);
   const socket = await Deno.connect({ hostname: "127.0.0.1", port: secure });
