@@ -1,4 +1,5 @@
 // Formats numbers, sizes and times for display.
+import { mostDecimals, withFewDecimals } from "../src/platform/text/digits.ts";
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
@@ -133,6 +134,13 @@ export function measured(value: number | null | undefined, decimals?: number): s
     minimumFractionDigits: places,
     maximumFractionDigits: places,
   });
+}
+
+/** Is like `measured`, without the decimals beyond six significant digits. */
+export function inLegend(value: number | null | undefined, decimals?: number): string {
+  if (typeof value !== "number") return measured(value);
+  const isShort = (decimals ?? decimalsOf([value])) <= mostDecimals(value);
+  return isShort ? measured(value, decimals) : measured(withFewDecimals(value));
 }
 
 /** How long a channel, a table or a rollup keeps its data. */

@@ -3,6 +3,7 @@ import { numberMeant } from "../config/checks/alerts.ts";
 import { columnName } from "../config/ingest/names.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
 import { writeDuration } from "../config/values/units.ts";
+import { withFewDecimals } from "../platform/text/digits.ts";
 import { quoted } from "../platform/text/visible.ts";
 import { numberOf } from "../storage/tables/column_values.ts";
 
@@ -43,6 +44,24 @@ export function meets(rule: AlertRule, value: ReadingValue | undefined): boolean
   }
 }
 
+function limitsOf({ condition }: AlertRule): number[] {
+  if (condition.kind === "silence") return [];
+  const limits = condition.kind === "range"
+    ? [condition.above, condition.below]
+    : [numberMeant(condition.text)];
+  return limits.filter((limit) => limit !== undefined);
+}
+
+function statementOf(rule: AlertRule, device: string, value: ReadingValue | undefined): string {
+  const { name } = rule.value!;
+  const short = typeof value === "number" ? withFewDecimals(value, limitsOf(rule)) : value;
+  const shown = typeof value === "string" ? quoted(value) : short;
+  // The topic names a single value, and the suggested names of its columns add nothing.
+  return rule.isSingleValue && (name === "number" || name === "text")
+    ? `${device} is ${value === "" ? "empty" : shown}`
+    : `${name} of ${device} is ${shown}`;
+}
+
 /** Says why an alert of `rule` fires, or why it no longer does. */
 export function sentenceOf(
   rule: AlertRule,
@@ -57,8 +76,7 @@ export function sentenceOf(
     return `${device} has sent ${missing} for ${writeDuration(condition.ms)}`;
   }
   if (value === undefined && !firing) return `${device} is followed by a birth`;
-  const shown = typeof value === "string" ? quoted(value) : value;
-  const is = `${rule.value!.name} of ${device} is ${shown}`;
+  const is = statementOf(rule, device, value);
   if (!firing || !meets(rule, value)) return is;
   const lasting = forMs ? ` for ${writeDuration(forMs)}` : "";
   switch (condition.kind) {

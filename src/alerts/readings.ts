@@ -109,11 +109,17 @@ export class WatchedRow {
 
   /** Returns null if the row has no value that the rule may judge. */
   #valueFor(rule: AlertRule, { ends }: WatchedTopic): ReadingValue | null | undefined {
-    const cell = rule.value && this.#cell(rule.value);
+    const cell = rule.value && (this.#cell(rule.value) ?? this.#emptyText(rule));
     const value = cell === undefined || cell === null ? cell : comparable(rule, cell);
     if (ends === undefined || value !== null && !meets(rule, value)) return value;
     // A birth ends a death whatever it says, and may well have the same bdSeq or node.
     return ends === "DEATH" ? undefined : null;
+  }
+
+  /** An empty message ends a single value's text, also where others come as `{"value": …}`. */
+  #emptyText({ isSingleValue, value, condition }: AlertRule): "" | null {
+    const isOnText = isSingleValue && value!.type === "TEXT" && condition.kind === "equals";
+    return isOnText && valueAt(this.#parsed, ["payload"]) === "" ? "" : null;
   }
 
   #session(isBirth: boolean, value?: ReadingValue): Pick<DeviceReading, "bdSeq" | "birthId"> {

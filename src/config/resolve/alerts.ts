@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { pathOf } from "../ingest/items.ts";
 import { columnName } from "../ingest/names.ts";
+import { singleValueColumns } from "../ingest/single_values.ts";
 import {
   columnsOf,
   type ColumnSource,
@@ -37,6 +38,8 @@ export interface AlertRule
   readonly byOrigin: boolean;
   /** True if a route of the table has `payload: sparkplug`. */
   readonly hasSparkplug: boolean;
+  /** True if `value` is one of the two columns of a table of single values. */
+  readonly isSingleValue: boolean;
   /** The filters of the table's routes. */
   readonly filters: readonly string[];
 }
@@ -88,6 +91,7 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
   const [value, by] = [written.value, written.by]
     .map((word) => word === undefined ? undefined : ruleColumn(table, word));
   const routes = routesTo(settings, table.name);
+  const single = singleValueColumns(columnsOf(table).map((each) => ({ ...each, ...each.source })));
   return {
     ...fields,
     name: rule.name,
@@ -100,6 +104,7 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
     time: ruleColumn(table, timeColumnOf(table))!,
     byOrigin: routes.some((each) => each.text("received_at") === "origin"),
     hasSparkplug: routes.some((each) => each.text("payload") === "sparkplug"),
+    isSingleValue: value !== undefined && [single?.number, single?.text].includes(value.name),
     filters: routes.map((each) => each.text("filter")!),
   };
 }

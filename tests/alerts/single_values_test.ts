@@ -1,0 +1,42 @@
+/** Rules on tables of single values. */
+import assert from "node:assert/strict";
+import { HOUR, MINUTE, Server } from "../support/server.ts";
+import { CLEARED, SINGLE_TABLES, valuesOn } from "../support/single_values.ts";
+
+for (const table of ["bare", "wrapped"]) {
+  Deno.test(`limits, texts and booleans fire and resolve on ${table} values`, async () => {
+    await using server = await Server.start({
+      channels: 'told: {type: append, filter: "$SYS/alerts/#"}',
+      more: `${SINGLE_TABLES}alerts:
+  rules:
+    low: {table: ${table}, topic: +/soc, value: number, below: 20, repeat_interval: 1h}
+    home: {table: ${table}, value: text, equals: Home}
+    open: {table: ${table}, value: text, equals: true}`,
+    });
+    await server.publish(
+      ...valuesOn(`${table}/soc`, 50, 19.999999912345, 12.3456789, "nan", null, CLEARED),
+      ...valuesOn(`${table}/place`, "Home", CLEARED),
+      ...valuesOn(`${table}/door`, false, true, false),
+    );
+    await server.time.leap(HOUR + MINUTE);
+    await server.publish(...valuesOn(`${table}/soc`, 20.000001234));
+    await server.stop();
+    const told = server.payloads("told").map((text) => JSON.parse(text));
+    const of = (name: string) =>
+      told.filter(({ rule }) => rule === name)
+        .map(({ state, value, text }) => [state, value, text.split(`: ${table}/`)[1]]);
+    assert.deepEqual(of("low"), [
+      ["firing", 19.999999912345, "soc is 19.9999999, below 20."],
+      ["firing", 12.3456789, "soc is 12.3457, below 20. The alert has lasted 1h."],
+      ["resolved", 20.000001234, "soc is 20.000001."],
+    ]);
+    assert.deepEqual(of("home"), [
+      ["firing", "Home", 'place is "Home".'],
+      ["resolved", "", "place is empty."],
+    ]);
+    assert.deepEqual(of("open"), [
+      ["firing", "true", 'door is "true".'],
+      ["resolved", "false", 'door is "false".'],
+    ]);
+  });
+}
