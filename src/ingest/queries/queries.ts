@@ -271,8 +271,8 @@ class Inquiry {
 
   /** Returns the rows in which the only value changes, after the state that each series began with. */
   async changes(wills: WillNotes | undefined): Promise<QueryResult> {
-    const { by, values: [present], from, limit = Infinity, withRepeats } = this.query;
-    const asked = { ...this.#scan, present };
+    const { by, values: [value], from, limit = Infinity, withRepeats, skipsNull } = this.query;
+    const asked = { ...this.#scan, present: skipsNull ? value : undefined };
     const ends = wills && await SeriesEnds.of(
       asked,
       by,

@@ -23,7 +23,8 @@ export interface TableQuery {
   readonly values: readonly string[];
   /**
    * If true, a query for the latest values returns the newest non-NULL value of each column,
-   * possibly from different rows. If false, it returns the newest row, including its NULLs.
+   * possibly from different rows. If false, it returns the newest row, including its NULLs. A
+   * query for changes leaves out the rows with NULL only if it is true.
    */
   readonly skipsNull: boolean;
   /** The length of a bucket, such as "1h". Undefined to return the rows without aggregation. */

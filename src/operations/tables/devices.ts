@@ -2,6 +2,7 @@
  * The route `ingest/<table>/devices`, which lists each device's newest values and whether it has
  * gone silent. A device may send only what has changed, so its last row is not enough.
  */
+import { type SingleValueColumns, singleValueColumns } from "../../config/ingest/single_values.ts";
 import { type Column, columnsOf } from "../../config/ingest/table.ts";
 import type { TableWills } from "../../ingest/facts/known_wills.ts";
 import { sparkplugSender } from "../../ingest/facts/sender.ts";
@@ -12,8 +13,9 @@ import { isSilence } from "../topics/measurements.ts";
 import { ENOUGH_READINGS, StateRuns } from "../topics/state_runs.ts";
 import { BadParameter, readLimit, single, splitKeys } from "./parameters.ts";
 import { RecentReader, type RecentRow, type RecentRows } from "./recent_rows.ts";
+import { kindOfValues, type SingleKind } from "./value_kind.ts";
 
-const OWN_PARAMETERS = ["sort", "has", "limit", "_runs"];
+const OWN_PARAMETERS = ["sort", "has", "limit", "_runs", "_own"];
 const PARAMETERS = ["topic", "by", "time", ...OWN_PARAMETERS];
 
 const DEVICES = 50;
@@ -42,6 +44,9 @@ interface CellMarks {
   readonly ofBirth: Set<string>;
   /** With `_runs`, the recent states of the column `has`, and the pause that makes each unknown. */
   silentAfter?: [state: Cell, ms: number][];
+  /** In a table of single values, what the recent values are, and whether the last row has none. */
+  kind?: SingleKind;
+  isEmpty?: boolean;
 }
 
 /** Returns the parameters of the query for each device's last row. */
@@ -68,6 +73,7 @@ export class DeviceList {
   #total = 0;
   readonly #names: readonly string[];
   readonly #columns: ReadonlyMap<string, Column>;
+  readonly #single: SingleValueColumns | undefined;
 
   constructor(
     store: IngestStore,
@@ -80,6 +86,9 @@ export class DeviceList {
     this.#names = ["_time", ...query.by, ...query.values];
     const columns = [...columnsOf(store.tables[query.table]), ...query.keys ?? []];
     this.#columns = new Map(columns.map((column) => [column.name, column]));
+    this.#single = singleValueColumns(
+      columnsOf(store.tables[query.table]).map((each) => ({ ...each, ...each.source })),
+    );
     const time = this.#columns.get(query.time);
     this.#reader = new RecentReader(store, query.table, time, query.bySender ?? false);
   }
@@ -91,10 +100,12 @@ export class DeviceList {
       total: this.#total,
       booleans: [...booleans.difference(this.#notBoolean)],
       row_marks: this.#listed.map((row) => this.#marksOf(row))
-        .map(({ booleans, ofBirth, silentAfter }) => ({
+        .map(({ booleans, ofBirth, silentAfter, kind, isEmpty }) => ({
           booleans: [...booleans],
           of_birth: [...ofBirth],
           silent_after_ms: silentAfter,
+          kind,
+          is_empty: isEmpty,
         })),
       took_ms: tookMs,
     };
@@ -109,8 +120,13 @@ export class DeviceList {
     const [sort, has] = ["sort", "has"].map((name) => single(parameters, name));
     const [sorted, wanted] = [sort?.replace(/^-/, ""), has].map((name) => this.#placeOf(name));
     const lacks = (row: DeviceRow, place: number) => Number(row[place] === null);
+    const isOwnOnly = this.#single !== undefined && has !== undefined && parameters.has("_own");
+    const isUnwanted = (row: DeviceRow) =>
+      isOwnOnly ? Number(this.#ownColumn(row) !== has) : lacks(row, wanted);
+    // A topic whose last row has no value may be of the wanted kind, so it precedes the others.
+    const rank = (row: DeviceRow) => isOwnOnly && !this.#ownColumn(row) ? 0.5 : isUnwanted(row);
     const order = (a: DeviceRow, b: DeviceRow) =>
-      lacks(a, wanted) - lacks(b, wanted) || lacks(a, sorted) - lacks(b, sorted) ||
+      rank(a) - rank(b) || lacks(a, sorted) - lacks(b, sorted) ||
       (sort?.startsWith("-") ? -1 : 1) * compareGroups([a[sorted]], [b[sorted]]) ||
       compareGroups(a.slice(1), b.slice(1));
     const examined = Math.max(sorted, wanted) > this.query.by.length ? MOST_DEVICES : limit;
@@ -120,12 +136,19 @@ export class DeviceList {
       rows = [...rows, ...batch as DeviceRow[]].sort(order).slice(0, examined);
     }
     await this.#complete(rows);
-    this.#listed = rows.filter((row) => !lacks(row, wanted)).sort(order).slice(0, limit);
+    this.#listed = rows.filter((row) => !isUnwanted(row)).sort(order).slice(0, limit);
     if (has !== undefined && parameters.has("_runs")) await this.#noteRepeats(has);
     const batches = ReadableStream.from([this.#listed]);
     const columns = [...last.columns, "_silent", ...this.query.bySender ? ["_dead"] : []];
     const { source, notes } = last;
     return { source, notes, columns, batches, large: false, [Symbol.dispose]() {} };
+  }
+
+  /** Returns the column that suits a topic of single values. Until more are read, its last row decides. */
+  #ownColumn(row: DeviceRow): string | undefined {
+    const single = this.#single!;
+    const kind = this.#marks.get(row)?.kind ?? kindOfValues([row[this.#placeOf(single.text)]]);
+    return kind && single[kind];
   }
 
   /** Returns the position of a column in a row, or -1 for no column. */
@@ -215,6 +238,11 @@ export class DeviceList {
 
   #fill(row: DeviceRow, recent: readonly RecentRow[]): void {
     for (const i of this.query.values.keys()) this.#fillCell(row, i, recent);
+    if (this.#single === undefined || recent.length === 0) return;
+    const text = this.#columns.get(this.#single.text)!;
+    const marks = this.#marksOf(row);
+    marks.kind = kindOfValues(recent.map(({ values }) => values.cell(text)));
+    marks.isEmpty = !this.#latest(recent).values.cell(text);
   }
 
   /** @param i the place of the column among the query's values */

@@ -20,6 +20,7 @@ import { parseRfc3339 } from "../../platform/time/rfc3339.ts";
 import type { IngestCondition, RowChoice } from "../../storage/ingest.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { CSV_FORMATS, type CsvFormat } from "./csv.ts";
+import { keepsNulls } from "./runs.ts";
 
 /** The message is sent to the client as the response body. */
 export class BadParameter extends Error {}
@@ -103,7 +104,7 @@ export function readTableQuery(
     to,
     by,
     values,
-    skipsNull: named !== undefined,
+    skipsNull: named !== undefined && !(kind === "changes" && keepsNulls(parameters.get("_runs"))),
     every,
     zone,
     figures,

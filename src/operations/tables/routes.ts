@@ -145,7 +145,7 @@ export class TableRoutes {
     const { range, untimed } = await notesOnTimes(store, ingest.tables[place], tableQuery);
     const found = await ingest.queries.ask(tableQuery, () => request.progress());
     const answer = await devices?.of(found) ??
-      (tableQuery.withRepeats ? asRuns(found, tableQuery) : found);
+      (tableQuery.withRepeats ? asRuns(found, tableQuery, query.get("_runs")) : found);
     const presentation = {
       table: name,
       types: typesOf(table),
