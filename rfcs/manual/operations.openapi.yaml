@@ -461,7 +461,9 @@ paths:
       description: >-
         payload_cut is true if the broker has kept only the start of the payload. After a restart, the message may be the
         newest row of a table, which its field table then names.
-      parameters: [{name: topic, in: query, required: true, schema: {type: string}}]
+      parameters:
+        - {name: topic, in: query, required: true, schema: {type: string}}
+        - {name: pictures, in: query, description: "With start, a JPEG or PNG is cut after 1 KiB.", schema: {type: string, enum: [start]}}
       responses:
         "200":
           description: The answer.
@@ -535,7 +537,7 @@ paths:
         - {name: from, in: query, description: The newer of the previous answer., schema: {type: integer}}
         - name: offset
           in: query
-          description: One record, with its properties and up to 256 KiB of its payload.
+          description: One record, with its properties and up to 256 KiB of its payload, or a whole JPEG or PNG of up to 4 MiB.
           schema: {type: integer}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 25}}
       responses:
@@ -1188,7 +1190,7 @@ paths:
           description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."
           schema: {type: object, additionalProperties: {type: string}}
         - {name: limit, in: query, description: The newest changes of each series., schema: {type: integer, minimum: 1, maximum: 10000, default: 10000}}
-        - {name: _runs, in: query, description: "With any value, a long pause also begins a row. _last_ms is the time of the state's last reading before the next row, and a pause after it that is longer than _silent_after_ms is a silence. That is 0 if the device does not regularly repeat the state, and null if the range has too few readings to tell.", schema: {type: string}}
+        - {name: _runs, in: query, description: "With any value, a long pause also begins a row. _last_ms is the time of the state's last reading before the next row, and a pause after it that is longer than _silent_after_ms is a silence. That is 0 if the device does not regularly repeat the state, and null if the range has too few readings to tell. With the value nulls, NULL and the empty text are the state null. With presence, the states are null for NULL and 1 for any value.", schema: {type: string}}
       responses:
         "200":
           description: The answer.
@@ -1215,6 +1217,8 @@ paths:
         _silent is 1 after five times a device's usual pause, and at least ten minutes. total counts all devices, and booleans
         names the columns that hold only true and false. row_marks has each row's own booleans, and in of_birth the columns that may
         have changed since a Sparkplug birth. With by=_sender, _dead is 1 after a death, and null if time ran out before it was read.
+        In a table of single values, row_marks also has kind, which is number or text by the topic's recent values, and is_empty, which
+        is true if its last row has no value.
       parameters:
         - {$ref: "#/components/parameters/path_table"}
         - {name: topic, in: query, description: A topic filter., schema: {type: string}}
@@ -1222,6 +1226,7 @@ paths:
         - {name: time, in: query, description: The column that gives the time., schema: {type: string}}
         - {name: has, in: query, description: A column in which a device must have a value., schema: {type: string}}
         - {name: _runs, in: query, description: "With any value and has, each of row_marks lists the recent states of that column in silent_after_ms, each with the pause that makes it unknown, or 0.", schema: {type: string}}
+        - {name: _own, in: query, description: "With any value and has, a table of single values lists only the topics whose kind suits that column.", schema: {type: string}}
         - {name: sort, in: query, description: "A column or _time. A leading - reverses the order.", schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 200, default: 50}}
       responses:

@@ -9,7 +9,7 @@ import type { Offset, StoredRecord } from "../../storage/record.ts";
 import { filterFault } from "../../topics/filter.ts";
 import type { OperationsCore } from "../core.ts";
 import { wholeNumber } from "../v1/listing.ts";
-import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
+import { payloadFields, PREVIEW_BYTES, shownBytes } from "../v1/payload.ts";
 import type { RecordChoice } from "./log_search.ts";
 import { neighboursOf, offsetAtTime } from "./neighbours.ts";
 import { timeOfDeath } from "../../broker/channels/queue/dead_letter_search.ts";
@@ -53,13 +53,15 @@ export async function channelRecords(
     rowOf: (record: StoredRecord) =>
       rowOf(record, record.offset === offset, queue !== undefined, clock),
   };
-  const reservation = memory.reserve("topic_answers", WORK_BYTES, "broker", "page");
-  if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
+  const reservations = [reserve(WORK_BYTES)];
   try {
     const began = clock.monotonic();
     const { rows, ...places } = offset === undefined
       ? await pageOf(channel, query, choice, clock)
       : await oneRecord(channel, offset, choice, clock);
+    // A large picture is held as bytes, as base64 and as the answer.
+    const needed = 4 * (rows.at(0)?.shownBytes ?? 0);
+    if (needed > WORK_BYTES) reservations.push(reserve(needed - WORK_BYTES));
     return jsonResponse(200, {
       channel: channel.name,
       type: channel.kind,
@@ -71,8 +73,14 @@ export async function channelRecords(
       took_ms: Math.round(clock.monotonic() - began),
     });
   } finally {
-    reservation.release();
+    for (const each of reservations) each.release();
   }
+}
+
+function reserve(bytes: number) {
+  const reservation = memory.reserve("topic_answers", bytes, "broker", "page");
+  if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
+  return reservation;
 }
 
 type ChannelRecordRow = ReturnType<typeof rowOf>;
@@ -89,13 +97,17 @@ function rowOf(record: StoredRecord, whole: boolean, isDeadLetter: boolean, cloc
       publisher: bridge ? `bridge ${bridge}` : clientId,
       bytes: payload.length,
     },
-    new Uint8Array(payload.subarray(0, whole ? SHOWN_BYTES : PREVIEW_BYTES)),
+    new Uint8Array(payload.subarray(0, whole ? shownBytes(payload, SHOWN_BYTES) : PREVIEW_BYTES)),
   );
 }
 
 /** Its closure holds only the start of the payload, and not the record. */
 function lazyRow<Head extends { offset: Offset; bytes: number }>(head: Head, start: Uint8Array) {
-  return { offset: head.offset, fields: () => ({ ...head, ...payloadFields(start, head.bytes) }) };
+  return {
+    offset: head.offset,
+    shownBytes: start.length,
+    fields: () => ({ ...head, ...payloadFields(start, head.bytes) }),
+  };
 }
 
 async function oneRecord(

@@ -15,6 +15,7 @@ import {
 } from "../../listeners/http/message.ts";
 import { visitAll, wholeNumber } from "../v1/listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
+import { pictureType } from "../v1/pictures.ts";
 import { CSV_FORMATS, type CsvFormat, csvHeader, csvLine, csvTime } from "../tables/csv.ts";
 import { BadParameter, boundOf, readZone } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
@@ -194,13 +195,20 @@ export class TopicRequest {
     return { payload, bytes: payload.length, atMs, qos: 0, retain: false, publisher: "", table };
   }
 
+  /** The page polls with `pictures=start`, and asks for a whole picture only when it is new. */
+  #asAsked(last: ShownMessage | undefined): ShownMessage | undefined {
+    const isCut = this.request.query.get("pictures") === "start" && last &&
+      pictureType(last.payload);
+    return isCut ? { ...last, payload: last.payload.subarray(0, PREVIEW_BYTES) } : last;
+  }
+
   async #message(): Promise<HttpResponse> {
     const began = this.broker.context.clock.monotonic();
     const channel = this.#channel;
     // The page plots a message when the count changes. A count taken after the reads from storage
     // could include a newer message than `last`, which the page would then never plot.
     const messages = this.seen.topics.get(this.#topic)?.messages ?? 0;
-    const last = await this.#orFromTable(await this.#last());
+    const last = this.#asAsked(await this.#orFromTable(await this.#last()));
     const { kind } = this.broker.routes.route(this.#topic);
     const hasValue = await currentValue(this.broker, this.#topic) !== undefined;
     const whole = last && last.payload.length === last.bytes ? last.payload : new Uint8Array();

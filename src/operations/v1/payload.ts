@@ -1,6 +1,15 @@
 import { Buffer } from "node:buffer";
+import { pictureType } from "./pictures.ts";
 
 export const PREVIEW_BYTES = 1_024;
+
+/** A record or a job is shown whole up to this size if it is a picture, of which a part is useless. */
+const PICTURE_BYTES = 4 * 1024 * 1024;
+
+/** Returns how much of one payload is shown, where other payloads are cut after `most` bytes. */
+export function shownBytes(payload: Uint8Array, most: number): number {
+  return payload.length <= PICTURE_BYTES && pictureType(payload) ? payload.length : most;
+}
 
 /** `bytes` is the start of the payload, and `length` is its full size. */
 export function payloadFields(bytes: Uint8Array, length: number) {

@@ -7,7 +7,7 @@ import type { Message } from "../../../storage/record.ts";
 import { HttpError, type HttpResponse } from "../../../listeners/http/message.ts";
 import type { Messages, Retriable, WaitingMessage } from "../../views.ts";
 import { DEEPEST_SORT, Listing, wholeNumber } from "../listing.ts";
-import { payloadFields, PREVIEW_BYTES } from "../payload.ts";
+import { payloadFields, PREVIEW_BYTES, shownBytes } from "../payload.ts";
 
 const SHAPE = {
   texts: ["topic", "state", "by"],
@@ -71,7 +71,7 @@ function rowOf(
   { id, topic, state, by, attempts, atMs, payload, properties }: WaitingMessage,
   whole: boolean,
 ) {
-  const start = payload.slice(0, whole ? WHOLE_BYTES : PREVIEW_BYTES);
+  const start = payload.slice(0, whole ? shownBytes(payload, WHOLE_BYTES) : PREVIEW_BYTES);
   return {
     id,
     topic,
