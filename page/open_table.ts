@@ -1,5 +1,7 @@
 // A table as the views and the plots see it: its columns, its devices, and what can be plotted.
+import { type SingleValueColumns, singleValueColumns } from "../src/config/ingest/single_values.ts";
 import { sparkplugSender } from "../src/ingest/facts/sender.ts";
+import type { SingleKind } from "../src/operations/tables/value_kind.ts";
 import {
   isFavourite,
   isLabel,
@@ -66,6 +68,9 @@ export interface DeviceAnswer extends QueryAnswer {
 
 interface RowMarks extends Record<"booleans" | "of_birth", readonly string[]> {
   readonly silent_after_ms?: readonly (readonly [state: Cells[string], ms: number])[];
+  /** In a table of single values, what the topic's values are, and whether it has none now. */
+  readonly kind?: SingleKind;
+  readonly is_empty?: boolean;
 }
 
 export interface StoredRow {
@@ -87,6 +92,8 @@ export interface SelectedTable extends TableRow {
   readonly items: readonly string[];
   /** True if a Sparkplug sender is one device, which goes by the topic of its data. */
   readonly bySender: boolean;
+  /** Only a table of single values has it, unless its topics are split by `items`. */
+  readonly single?: SingleValueColumns;
   /** The query parameters that select a topic, and a value of the first of `items`. */
   readonly selection: Query & { readonly topic?: string };
   /** The `time` parameter of the queries. Without it, they use the table's time column. */
@@ -188,7 +195,13 @@ export function selected(table: TableRow, { topic, by, is, time }: PlotSource): 
       : usual).map(({ name }) => name);
   const bySender = joinsSenders(table, topic);
   const selection = { topic, ...items[0] && { [`${items[0]}.eq`]: is } };
-  return { ...table, route: routeOf(table.table), items, bySender, selection, time };
+  const single = items.length === 0 ? singleValueColumns(table.columns) : undefined;
+  return { ...table, route: routeOf(table.table), items, bySender, single, selection, time };
+}
+
+/** Returns true if one topic of a table of single values is selected. */
+export function isOneValue({ single, selection: { topic } }: SelectedTable): boolean {
+  return single !== undefined && topic !== undefined && !/[+#]/.test(topic);
 }
 
 export function devicesQuery(
@@ -220,8 +233,19 @@ const filled = new Map<string, { names: Set<string>; first?: string }>();
  * Returns the columns to plot, with measured values first, and the one to open with. `others` have
  * no recent value, or are seldom plotted. Returns undefined while that is not known.
  */
-export function plottable({ route, columns, items, selection, last }: OpenTable) {
+export function plottable({ route, columns, items, selection, single, last }: OpenTable) {
   if (!last.body) return undefined;
+  if (single) {
+    const { row_marks: marks, total } = last.body;
+    // The topics that the list leaves out may be of either kind.
+    const has = (kind: SingleKind) =>
+      total > marks.length || marks.some((row) => row.kind === kind);
+    const { fields = [], others = [] } = Object.groupBy(
+      [single.number, single.text],
+      (name) => has(name === single.text ? "text" : "number") ? "fields" : "others",
+    );
+    return { fields, others, first: fields.at(0) };
+  }
   const key = JSON.stringify([route, selection]);
   const known = filled.get(key) ?? filled.set(key, { names: new Set() }).get(key)!;
   const texts = columns.filter(({ name, type, level }) =>

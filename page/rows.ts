@@ -1,8 +1,9 @@
 // The stored rows of a table: their list, their export, and the deletion of one.
 import { actionButton, exportButton, showDetails, SPREADSHEET } from "./dialogs.ts";
 import { type Content, h } from "./dom.ts";
-import { exact, fullTime, localZone } from "./figures.ts";
+import { exact, fullTime, localZone, type Payload } from "./figures.ts";
 import { routeOf, type SelectedTable, type StoredRow, type StoredRows } from "./open_table.ts";
+import { payloadView } from "./payload.ts";
 import { rangeIn, rangeQuery } from "./plot/plot.ts";
 import {
   feed,
@@ -23,10 +24,22 @@ const keepDigits: Reviver = (_key, value, { source } = {}) => {
   return isChanged && rawJSON ? rawJSON(source) : value;
 };
 
-function rowDetails(table: string, { id, topic, received_at, doc }: StoredRow) {
+/** A table keeps a binary payload as `payload_b64`. Any device may send that key with other text. */
+function binaryPayload({ doc }: StoredRow): Payload {
+  const { payload_b64: payload, ...others } = Object(doc);
+  const isBinary = typeof payload === "string" && Object.keys(others).length === 0 &&
+    payload.length % 4 === 0 && !/[^A-Za-z\d+/]/.test(payload.replace(/==?$/, ""));
+  return isBinary ? { payload, payload_encoding: "base64" } : {};
+}
+
+const payloads = new WeakMap<StoredRow, Payload>();
+
+function rowDetails(table: string, row: StoredRow) {
+  const { id, topic, received_at, doc } = row;
+  if (!payloads.has(row)) payloads.set(row, binaryPayload(row));
   return {
     facts: [["Topic", topic], ["Received", fullTime(received_at)]] as const,
-    more: h("pre", null, JSON.stringify(doc, null, 2)),
+    more: payloadView(payloads.get(row)!, () => JSON.stringify(doc, null, 2)),
     buttons: actionButton({
       name: "delete",
       deletes: `${routeOf(table)}/${id}`,

@@ -1,5 +1,5 @@
 // Draws sums and the use of counters as bars.
-import { decimalsOf, measured, periodText } from "../figures.ts";
+import { decimalsOf, inLegend, periodText } from "../figures.ts";
 import { state } from "../state.ts";
 import { barsWithCarriedUse, gapUnit } from "./carried_use.ts";
 import { outlierNote } from "./outlier_note.ts";
@@ -89,9 +89,9 @@ export function barsPicture(lines: readonly DrawnLine[], span: TimeSpan, per: Pe
       },
     },
     figures: [
-      ...mean === undefined ? [] : [[`mean per ${per}`, measured(mean, decimals)] as const],
-      ["max", measured(heights.at(-1), decimals)],
-      ...only && isCounter ? [["counter", measured(read.at(-1)?.last)] as const] : [],
+      ...mean === undefined ? [] : [[`mean per ${per}`, inLegend(mean, decimals)] as const],
+      ["max", inLegend(heights.at(-1), decimals)],
+      ...only && isCounter ? [["counter", inLegend(read.at(-1)?.last)] as const] : [],
     ],
     caption: (at) =>
       at === undefined ? (isCounter ? "used in all" : "in all") : periodText(per, at) +

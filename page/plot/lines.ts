@@ -1,11 +1,11 @@
 // Draws measurements as lines, with gaps where a device was silent and marks for outliers.
 import { longestUsualPause } from "../../src/operations/topics/measurements.ts";
 import { type Curve, MOST_LINES, nearest, type Values } from "../chart.ts";
-import { decimalsOf, exact, fullTime, measured } from "../figures.ts";
+import { decimalsOf, exact, fullTime, inLegend } from "../figures.ts";
 import { outlierNote } from "./outlier_note.ts";
 import { extentOf, FEWEST_POINTS, scaleOf } from "./outliers.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
-import type { TracePoint } from "./traces.ts";
+import { followsGaps, type TracePoint } from "./traces.ts";
 
 /** Returns whether the device was silent before each point. */
 function silences(points: readonly TracePoint[]): boolean[] {
@@ -28,7 +28,10 @@ export function linesPicture(
   const kept = lines.map(({ trace }) =>
     trace.points.flatMap((each) => marks.find(({ point }) => point === each)?.rest ?? each)
   );
-  const gaps = kept.map(silences);
+  const gaps = kept.map((points, n) => {
+    const told = followsGaps(points, lines[n].trace.gaps, lines[n].data.bucketMs);
+    return silences(points).map((isSilent, i) => isSilent || told[i]);
+  });
   const gapTimes = kept.flatMap((points, n) =>
     points.flatMap(({ at }, i) => gaps[n][i] ? at - 1 : [])
   );
@@ -83,9 +86,9 @@ export function linesPicture(
   return {
     curve,
     figures: all.length === 0 ? [] : [
-      ["min", measured(totals.min)],
-      ["mean", measured(mean, decimals)],
-      ["max", measured(totals.max)],
+      ["min", inLegend(totals.min)],
+      ["mean", inLegend(mean, decimals)],
+      ["max", inLegend(totals.max)],
       ["values", exact(totals.count)],
     ],
     caption: (at) =>

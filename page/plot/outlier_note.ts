@@ -1,6 +1,6 @@
 // Names an outlier below its plot, with the way to its row.
 import { type Content, h } from "../dom.ts";
-import { measured } from "../figures.ts";
+import { inLegend } from "../figures.ts";
 import { showReading } from "../rows.ts";
 import type { Outlier } from "./outliers.ts";
 import type { DrawnLine } from "./picture.ts";
@@ -29,7 +29,7 @@ export function outlierNote(line: DrawnLine, outlier: Outlier, when: string): Co
   return h(
     "p.absurd",
     null,
-    `${isHigh ? "▲" : "▼"} ${measured(value)} is off the scale: ${label}, ${when}. `,
+    `${isHigh ? "▲" : "▼"} ${inLegend(value)} is off the scale: ${label}, ${when}. `,
     trace.rows &&
       h("button.plain.link", { onclick: () => showRow(line, outlier) }, "Show the reading"),
   );

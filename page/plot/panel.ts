@@ -2,7 +2,7 @@
 import { chart, MOST_LINES } from "../chart.ts";
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
-import { measured } from "../figures.ts";
+import { inLegend } from "../figures.ts";
 import { change, computed, type Feed, state } from "../state.ts";
 import { waiting } from "../table.ts";
 import { barsPicture } from "./bars.ts";
@@ -60,7 +60,7 @@ function linesOf(sources: readonly SourceLines[], hasOthers: boolean): PlotLine[
   const all = sources.flatMap((each) => {
     const { names, field, kind } = each.data;
     const shown = kind === "state" ? names : shownLines(each.source, names);
-    const isAlike = !hasOthers ||
+    const isAlike = !hasOthers || each.data.isSingle ||
       sources.length > 1 && sources.every(({ data }) => data.field === field);
     return names.map((name) => ({
       ...each,
@@ -179,8 +179,8 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
     const shown = drawn.find(({ index, name }) => index === line.index && name === line.name);
     if (!shown) return "–";
     const unit = units[line.index];
-    const format: typeof measured = isLarge
-      ? (value, decimals) => withUnit(measured(value, decimals), unit)
+    const format: typeof inLegend = isLarge
+      ? (value, decimals) => withUnit(inLegend(value, decimals), unit)
       : briefFormat(shown, unit);
     const text = picture.reading(shown, at, format);
     if (!isLarge && plot.to === undefined) return [text, staleMark(shown)];

@@ -50,13 +50,19 @@ function silentSince({ trace: { silences } }: DrawnLine): number | undefined {
   return silences?.find(({ to }) => to === Infinity)?.from;
 }
 
-export function staleMark(line: DrawnLine): Content {
-  return staleBadge(silentSince(line) ?? staleSince(line));
+/** Marks the last number of a device that has since said that it has none. */
+function gapMark({ trace: { gaps } }: DrawnLine): Content {
+  const last = gaps?.at(-1);
+  return last?.to === Infinity && badge(`none since ${fullTime(last.from)}`, "warn");
 }
 
-/** Marks the last state of a timeline that ends in a silence. */
+export function staleMark(line: DrawnLine): Content {
+  return gapMark(line) || staleBadge(silentSince(line) ?? staleSince(line));
+}
+
+/** Marks the last value of a plot that ends in a silence or a gap. */
 export function silenceMark(line: DrawnLine): Content {
-  return silentSince(line) !== undefined && badge("stale", "warn");
+  return gapMark(line) || silentSince(line) !== undefined && badge("stale", "warn");
 }
 
 /** A pin names so many devices that have no reading in its range. */

@@ -71,6 +71,7 @@ function pinnedPlot(pin: string, buttons: Content): Content {
   const fields = [...new Set(plot.sources.map(({ field }) => field))].join(", ");
   const places = [...new Set(plot.sources.map(({ table, topic, is }) => is ?? topic ?? table))]
     .join(", ");
+  const isNamedByTopics = feeds.every(({ body }, i) => body?.isSingle && plot.sources[i].topic);
   const range = plot.sources[0].source === "live"
     ? "live"
     : plot.to
@@ -86,7 +87,7 @@ function pinnedPlot(pin: string, buttons: Content): Content {
       h(
         "a.name",
         { href: linkTo(plot, { name, units }), title: `${fields} of ${places}` },
-        name || [fields, h("span.quiet", null, ` ${places}`)],
+        name || (isNamedByTopics ? places : [fields, h("span.quiet", null, ` ${places}`)]),
       ),
       h("span", null, range),
       buttons,

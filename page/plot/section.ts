@@ -19,7 +19,7 @@ import {
   type PlotSource,
   setAdded,
 } from "./plot.ts";
-import type { SourceData } from "./traces.ts";
+import { NO_STATE, type SourceData } from "./traces.ts";
 
 const capital = (word: string) => word[0].toUpperCase() + word.slice(1);
 
@@ -58,21 +58,30 @@ function addedValue(plot: Plot, index: number, data: SourceData | undefined): Co
   return h(
     "div.ranges.added",
     null,
-    h("bdi", null, `${field} of ${topic ?? table}`),
+    h("bdi", null, data?.isSingle && topic || `${field} of ${topic ?? table}`),
     kindChoice(plot, index, data),
     h("button", { onclick }, "Remove"),
   );
 }
 
+interface SectionOptions {
+  /** The table of the first source, for an alert. */
+  readonly table?: SelectedTable;
+  /** The column for pins and alerts, if the first source only stands in for it. */
+  readonly stored?: PlotSource;
+  /** The value that an alert's form begins with if the plot has none. */
+  readonly lastValue?: string | number;
+  readonly footer?: Content;
+}
+
 /**
  * @param first the source that the view has chosen. The address may add others.
  * @param choice draws the buttons that choose the first source's field
- * @param table the table of the first source, for an alert
  */
 export function plotSectionOf(
   first: PlotSource,
   choice: (data: SourceData | undefined) => Content,
-  { table, footer }: { table?: SelectedTable; footer?: Content } = {},
+  { table, stored = first, lastValue, footer }: SectionOptions = {},
 ): Content {
   const plot = plotIn(place().query, first);
   const labels = labelsIn(place().query);
@@ -83,8 +92,8 @@ export function plotSectionOf(
   const per = all.find(({ per }) => per)?.per;
   const isLive = first.source === "live";
   const trace = data?.traces[0];
-  const state = trace?.changes.at(-1)?.[1];
-  const value = trace?.points.at(-1)?.last ?? state;
+  const state = trace?.changes.findLast(([, state]) => state !== NO_STATE)?.[1];
+  const value = state ?? trace?.points.at(-1)?.last ?? lastValue;
   const hasMarks = groups.some(({ picture }) =>
     picture.curve.extent && [picture.below ?? []].flat().length > 0
   );
@@ -126,7 +135,7 @@ export function plotSectionOf(
       h(
         "div.ranges",
         null,
-        pinButton(plot, all, labels),
+        pinButton({ ...plot, sources: plot.sources.with(0, stored) }, all, labels),
         addButton(plot),
         groups.length > 0 &&
           plotExportButton(
@@ -134,8 +143,8 @@ export function plotSectionOf(
             all,
             groups.flatMap(({ picture }) => picture.note ?? []),
           ),
-        table && !first.source &&
-          ruleButton(table, { field: first.field, kind: data?.kind, value }),
+        table && !stored.source &&
+          ruleButton(table, { field: stored.field, kind: data?.kind, value }),
       ),
     ),
     feeds.slice(1).map(({ body }, i) => addedValue(plot, i + 1, body)),

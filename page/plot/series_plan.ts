@@ -198,9 +198,9 @@ export function barsPlan(
   };
 }
 
-export function changesPlan({ route, items }: SelectedTable, range: PlotRange): SeriesPlan {
+export function changesPlan({ route, items, single }: SelectedTable, range: PlotRange): SeriesPlan {
   const to = range.to ?? openEnd(range);
-  const query = { ...rangeQuery(range), to, limit: MOST_CHANGES, _runs: 1 };
+  const query = { ...rangeQuery(range), to, limit: MOST_CHANGES, _runs: single ? "nulls" : 1 };
   const by = ["_topic", ...items];
   return { id: "changes", route: `${route}/changes`, query, by, ms: 0, hasRollup: false };
 }

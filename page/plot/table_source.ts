@@ -8,6 +8,7 @@ import {
   type DeviceAnswer,
   devicesQuery,
   isNumeric,
+  isOneValue,
   noteTexts,
   type QueryAnswer,
   selected,
@@ -45,10 +46,12 @@ import {
   type AbsentDevice,
   guessKind,
   knownKind,
+  NO_STATE,
   type SourceData,
   type Trace,
   withMenuHint,
 } from "./traces.ts";
+import { ValueGaps } from "./value_gaps.ts";
 
 const MOST_IN_LEGEND = 48;
 
@@ -63,6 +66,8 @@ interface Devices {
   readonly isMany: boolean;
   readonly isBoolean: boolean;
   readonly hasWords: boolean;
+  /** True for a single value that the user may want as a line, although its texts are read. */
+  readonly mayBeNumber: boolean;
 }
 
 interface Answered {
@@ -114,8 +119,14 @@ function senderQuery(kind: ValueKind, { by }: SeriesPlan, topic: string | undefi
   };
 }
 
+/** Among several topics of single values, each is plotted only from the column that suits it. */
+function hasBothKinds(table: SelectedTable): boolean {
+  return table.single !== undefined && !isOneValue(table);
+}
+
 function devicesWith(table: SelectedTable, field: string): string {
-  return devicesQuery(table, { ...table.selection, has: field, limit: MOST_IN_LEGEND });
+  const _own = hasBothKinds(table) ? 1 : undefined;
+  return devicesQuery(table, { ...table.selection, has: field, _own, limit: MOST_IN_LEGEND });
 }
 
 function firstTimeOf(rows: readonly Cells[]): number {
@@ -127,6 +138,7 @@ class ColumnReader {
   readonly #stopwatch = performance.now();
   #checks: BucketChecks | undefined;
   #states: TableStates | undefined;
+  #gaps: ValueGaps | undefined;
 
   constructor(
     private readonly source: PlotSource,
@@ -154,7 +166,7 @@ class ColumnReader {
       done = await this.#ask(kind ?? "measurement", plan);
       const { rows } = done.answer;
       const devices = this.#traces(done).map(({ points }) => points);
-      const guess: ValueKind = kind ?? guessKind(source, devices);
+      const guess: ValueKind = kind ?? guessKind(source, devices, !!table.single);
       if (guess !== "measurement") kind = guess;
       if (rows.length > 0) first = firstTimeOf(rows);
       readings = devices.flat().reduce((sum, { count }) => sum + count, 0);
@@ -165,7 +177,8 @@ class ColumnReader {
 
   async #readStates({ plan, answer }: Answered): Promise<void> {
     const { source, table, devices: { known, isBoolean } } = this;
-    const stateOf = (cell: Cells[string]) => String(isBoolean ? cell === 1 : cell);
+    const stateOf = (cell: Cells[string]) =>
+      cell === null ? NO_STATE : String(isBoolean ? cell === 1 : cell);
     this.#states = new TableStates(this.range, namer(plan.by, known), source.field, stateOf);
     await this.#states.begin(answer.rows, devicesWith(table, source.field));
     if (timeColumnOf(table, source)) this.#states.allowForClocks(known);
@@ -176,7 +189,8 @@ class ColumnReader {
     const nameOf = namer(plan.by, known);
     const lines = shownLines(source, [...new Set(known.map(nameOf))]);
     // The state before the range would be searched in all rows of a device that never has one.
-    const isNarrowed = known.length > 0 && (kind === "state" ? known.length < total : isMany);
+    const isNarrowed = hasBothKinds(this.table) && known.length < total ||
+      known.length > 0 && (kind === "state" ? known.length < total : isMany);
     const wanted = kind === "state" ? known : known.filter((row) => lines.includes(nameOf(row)));
     const query = {
       ...isNarrowed && conditionsFor(plan.by, wanted),
@@ -264,7 +278,8 @@ class ColumnReader {
 
   async #dataOf(done: Answered, askedAt: number, first: number): Promise<TableData> {
     const { kind, plan, answer } = done;
-    const { source: { field }, table, devices: { known, total, isMany }, isText } = this;
+    const { source: { field }, table, devices: { known, total, isMany, mayBeNumber } } = this;
+    const isText = this.isText && !mayBeNumber;
     const checks = this.#checks ??= new BucketChecks(
       plan,
       done.query,
@@ -275,6 +290,10 @@ class ColumnReader {
     for (const trace of this.#traces(done)) {
       if (kind === "measurement") traces.push(await checks.withPeaks(trace));
       else traces.push(kind === "counter" ? await checks.withGaps(trace) : trace);
+    }
+    if (kind === "measurement" && isOneValue(table) && traces.length === 1) {
+      this.#gaps ??= new ValueGaps(table, this.range);
+      traces[0] = await this.#gaps.addedTo(traces[0], askedAt);
     }
     const absent = this.#absent(plan, traces);
     // Other devices must not take the place of a chosen one that is silent.
@@ -306,7 +325,8 @@ class ColumnReader {
       ...{ kind, field, traces, names, absent, isText, notes, bucketMs: plan.ms, per: plan.per },
       devices: { route: devicesWith(table, field), nameOf: namer(plan.by, known) },
       timeColumn: timeColumnOf(table, this.source),
-      empty: `The table has no value of ${field} in this range.`,
+      isSingle: table.single !== undefined,
+      empty: `The table has no ${table.single ? field : `value of ${field}`} in this range.`,
       about: {
         measurement: `Each point is the mean of ${duration(plan.ms / 1_000)}${zone}${origin}.`,
         counter: [`Each bar is the use of one ${plan.per}${zone}${kept && origin}.`, ...increase]
@@ -330,21 +350,28 @@ function isBirth({ _topic: topic }: Cells, { topic: chosen }: SelectedTable["sel
 }
 
 export async function fromColumn(source: PlotSource, range: PlotRange): Promise<TableData> {
-  const { table: name = "", field } = source;
+  const { table: name = "" } = source;
   const tables = await askInTime<{ rows: TableRow[] }>(tablesQuery(name));
   const found = tables.rows.find((row) => row.table === name);
   if (found === undefined) throw new Error(`There is no table ${name}.`);
   const table = selected(found, source);
+  const single = isOneValue(table) ? table.single : undefined;
+  const field = source.kind && single?.[source.kind === "state" ? "text" : "number"] ||
+    source.field;
   const column = table.columns.find(({ name }) => name === field);
   if (!column && table.columns.some(({ level }) => !level)) {
     throw new Error(`The table ${name} has no column ${field}.`);
   }
-  const { rows, total, booleans } = await askInTime<DeviceAnswer>(devicesWith(table, field));
+  const { rows, total, booleans, row_marks: marks } = await askInTime<DeviceAnswer>(
+    devicesWith(table, field),
+  );
   const known = rows.filter((row) => !isBirth(row, table.selection));
   const isMany = known.length > MOST_LINES || total > MOST_IN_LEGEND;
   const isText = column?.type === "TEXT";
   const hasWords = known.length > 0 && !known.some((row) => isNumeric(row[field]));
   const isBoolean = !isText && !hasWords && booleans.includes(field);
-  const devices = { known, total, isMany, isBoolean, hasWords };
-  return await new ColumnReader(source, range, table, devices, isText).read();
+  const mayBeNumber = single !== undefined &&
+    (marks.at(0)?.kind !== "text" || rows[0][single.number] !== null);
+  const devices = { known, total, isMany, isBoolean, hasWords, mayBeNumber };
+  return await new ColumnReader({ ...source, field }, range, table, devices, isText).read();
 }

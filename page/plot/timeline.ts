@@ -5,6 +5,7 @@ import { plainTable } from "../table.ts";
 import type { DrawnLine, Picture, TimeSpan } from "./picture.ts";
 import { UNKNOWN } from "./silences.ts";
 import { stateColours } from "./state_colours.ts";
+import { NO_STATE } from "./traces.ts";
 
 /** The list below the timeline has this many times. */
 const MOST_LISTED = 100;
@@ -64,13 +65,17 @@ function staysOf(line: DrawnLine, span: TimeSpan): Stay[] {
   }).filter(({ to }) => to >= span.from);
 }
 
-/** Leaves out a device's usual state, if one lasts for half of the time. */
+/** Leaves out a device's usual state, if one lasts for half of the time or it sometimes has none. */
 function unusualOf(stays: readonly Stay[]): Stay[] {
+  if (!stays.every(hasState)) return stays.filter(hasState);
   const [longest = [], ...others] = byState(stays);
   return 2 * shownMs(longest) >= shownMs(stays) ? others.flat() : [...stays];
 }
 
 const isKnown = ({ start }: Stay) => start !== "silence";
+
+/** The time without a state stays blank. */
+const hasState = ({ state, line }: Stay) => state !== NO_STATE || !line.data.isSingle;
 
 /** Counts the times that a state was taken. One that outlasts a silence counts once. */
 const timesTaken = (stays: readonly Stay[], rows: ReadonlyMap<DrawnLine, readonly Stay[]>) =>
@@ -86,7 +91,8 @@ export function timelinePicture(lines: readonly DrawnLine[], span: TimeSpan): Pi
   const stays = [...rows.values()].flat();
   const known = stays.filter(isKnown);
   const silent = stays.filter((stay) => !isKnown(stay));
-  const states = [...Map.groupBy(known, ({ line }) => line.index).values()].flatMap(byState);
+  const states = [...Map.groupBy(known.filter(hasState), ({ line }) => line.index).values()]
+    .flatMap(byState);
   const colourOf = stateColours(lines, states.map(([first]) => first));
   const coloured = states.map((some) => [colourOf(some[0].line, some[0].state), some] as const);
   const shortestLast = [...coloured, ["silent", silent] as const]

@@ -8,6 +8,7 @@ import {
 } from "../../src/operations/topics/values.ts";
 import { exact, restAfter } from "../figures.ts";
 import { routeOf, type StoredRows } from "../open_table.ts";
+import { lastMessageRoute } from "../payload.ts";
 import { askInTime, state, withQuery } from "../state.ts";
 import type { TimeSpan } from "./picture.ts";
 import {
@@ -36,7 +37,7 @@ const MOST_LIVE_TOPICS = 32;
 async function absentTopic({ topic = "" }: PlotSource, range: PlotRange): Promise<AbsentDevice[]> {
   // A table's rows may be read without the right to see messages.
   if (range.to !== undefined || !state.me.messages) return [];
-  const { message } = await askInTime<TopicFields>(withQuery("messages/last", { topic }));
+  const { message } = await askInTime<TopicFields>(lastMessageRoute(topic));
   const lastAt = Date.parse(message?.at ?? "");
   const isStale = isSilence(state.me.now_ms - lastAt, []);
   return lastAt < timesOf(range)[0] ? [{ name: topic, lastAt, isStale }] : [];
@@ -181,7 +182,7 @@ const seen = new Map<string, (MessageValues & { count: number })[]>();
 
 async function fromLive(source: PlotSource, range: PlotRange): Promise<SourceData> {
   const { topic = "", field } = source;
-  const last = await askInTime<TopicFields>(withQuery("messages/last", { topic }));
+  const last = await askInTime<TopicFields>(lastMessageRoute(topic));
   const messages = seen.get(topic)?.slice(-MOST_LIVE_POINTS) ?? [];
   if (last.message && messages.at(-1)?.count !== last.messages) {
     const values = new Map<string, PayloadValue>([...last.numbers, ...last.states, ...last.quoted]);

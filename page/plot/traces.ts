@@ -30,6 +30,9 @@ export interface TracePoint {
 
 export type StateChange = readonly [at: number, state: string];
 
+/** This stands for the state of a topic that was cleared, or has sent `null`. */
+export const NO_STATE = "(none)";
+
 /** The values of one device. A state has `changes`, and the other kinds have `points`. */
 export interface Trace {
   readonly name: string;
@@ -37,6 +40,8 @@ export interface Trace {
   readonly changes: readonly StateChange[];
   /** The times in which the state is unknown. The last may end at `Infinity`. */
   readonly silences?: readonly TimeSpan[];
+  /** The times in which the device said that it had no number. The last may end at `Infinity`. */
+  readonly gaps?: readonly TimeSpan[];
   /** The times of the newest readings, unless the values are a table's column. */
   readonly lastTimes?: readonly number[];
   /** The figures of all readings, if the points do not show them. */
@@ -66,6 +71,8 @@ export interface SourceData {
   readonly absent?: readonly AbsentDevice[];
   /** True if the field is text, and so can only be a state. */
   readonly isText?: boolean;
+  /** True in a table of single values, where the topic names a value and the field does not. */
+  readonly isSingle?: boolean;
   /** The length of a measurement's buckets. Without it, each point is a reading. */
   readonly bucketMs?: number;
   /** Only bars have a period. */
@@ -122,9 +129,34 @@ export function knownKind(source: PlotSource): ValueKind | undefined {
   return source.kind ?? guessed.get(keyOf(source));
 }
 
+/** Returns whether one of the gaps lies before each point. One within a bucket breaks no line. */
+export function followsGaps(
+  points: readonly TracePoint[],
+  gaps: readonly TimeSpan[] = [],
+  bucketMs = 0,
+): boolean[] {
+  const long = gaps.filter(({ from, to }) => to - from >= bucketMs / 2);
+  let next = 0;
+  return points.map(({ at }, i) => {
+    while (long[next]?.to < at) next++;
+    return i > 0 && long[next]?.from < at;
+  });
+}
+
+/** A single number gets a line, unless it rises like a meter and its topic also sounds like one. */
+function kindOfSingle({ topic = "" }: PlotSource, devices: readonly (readonly TracePoint[])[]) {
+  const levels = topic.split("/").slice(-2);
+  const isNamed = levels.some(soundsLikeCounter) && !levels.some(soundsLikeMeasurement);
+  return isNamed && kindOf("", devices) === "counter" ? "counter" : "measurement";
+}
+
 /** Guesses the kind from each device's points, which were read as those of a measurement. */
-export function guessKind(source: PlotSource, devices: readonly (readonly TracePoint[])[]) {
-  const kind = kindOf(source.field, devices);
+export function guessKind(
+  source: PlotSource,
+  devices: readonly (readonly TracePoint[])[],
+  isSingle = false,
+): ValueKind {
+  const kind = isSingle ? kindOfSingle(source, devices) : kindOf(source.field, devices);
   if (kind !== "measurement") guessed.set(keyOf(source), kind);
   return kind;
 }

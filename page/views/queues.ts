@@ -2,6 +2,7 @@ import { closedNote, PAYLOADS } from "../closed.ts";
 import { type Action, actionButton } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import { bytes, exact, type Payload, payloadText, rate, some } from "../figures.ts";
+import { ONE_PAYLOAD, payloadView } from "../payload.ts";
 import { plotSection } from "../plots.ts";
 import { feed, phone, place, type Query, state, withQuery } from "../state.ts";
 import { ago, figure, type List, type ListPage, listSection, trail, words } from "../table.ts";
@@ -152,14 +153,14 @@ function wholeMessage(route: string, query: Query, row: MessageRow): Content {
     return h("p.about", null, closedNote("The payload is hidden", PAYLOADS));
   }
   const asked = withQuery(route, { ...query, id: row.id });
-  const whole = feed<ListPage<MessageRow>>(asked, asked, { everyMs: Infinity }).body?.rows[0] ??
+  const whole = feed<ListPage<MessageRow>>(asked, asked, ONE_PAYLOAD).body?.rows[0] ??
     row;
   const properties = Object.entries(whole.properties ?? {}).map(([name, value]) =>
     `${name}: ${JSON.stringify(value)}`
   );
   return [
     h("h3", null, "Payload"),
-    h("pre", null, payloadText(whole)),
+    payloadView(whole, payloadText),
     properties.length > 0 && [h("h3", null, "Properties"), h("pre", null, properties.join("\n"))],
   ];
 }

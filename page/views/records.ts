@@ -11,6 +11,7 @@ import {
   payloadText,
   wholePayload,
 } from "../figures.ts";
+import { ONE_PAYLOAD, payloadView } from "../payload.ts";
 import { type PositionChoice, positionFields, positionText } from "../position.ts";
 import { feed, phone, place, type Query, setQuery, state, withQuery } from "../state.ts";
 import { badge, plainTable, trail, waiting } from "../table.ts";
@@ -89,7 +90,7 @@ function showRecord({ channel, type }: ChannelPage, row: ChannelRecord): void {
   const filter = type === "latest" && row.topic.length <= LONGEST_IN_URL ? row.topic : undefined;
   const route = withQuery("messages/channel", { channel, offset: row.offset, filter });
   showDetails(`Record ${exact(row.offset)} of ${channel}`, () => {
-    const { body, error } = feed<ChannelPage>(route, route, { everyMs: Infinity });
+    const { body, error } = feed<ChannelPage>(route, route, ONE_PAYLOAD);
     const record = body?.rows[0] ?? row;
     const pairs = record.properties?.user_properties;
     return {
@@ -97,7 +98,7 @@ function showRecord({ channel, type }: ChannelPage, row: ChannelRecord): void {
       more: [
         error && h("p.failure", { role: "alert" }, errorText(error)),
         h("h3", null, "Payload"),
-        h("pre", { id: "payload" }, wholePayload(record)),
+        payloadView(record, wholePayload, "payload"),
         body && record.payload_cut &&
         h("p.about", null, "This is only the start. ", code("saguin --export"), " writes it all."),
         pairs && [

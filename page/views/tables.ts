@@ -1,11 +1,15 @@
 // The view of the ingest tables: their series, last values, rows and misfits.
+import type { SingleValueColumns } from "../../src/config/ingest/single_values.ts";
 import { isIdentifier } from "../../src/operations/topics/measurements.ts";
 import { snippet } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { exact, fullTime, keptFor, measured, some } from "../figures.ts";
 import {
   type Cells,
+  type DeviceAnswer,
   isNumber,
+  isNumeric,
+  isOneValue,
   notes,
   type OpenTable,
   openTable,
@@ -18,6 +22,7 @@ import {
 import { fieldChoice } from "../plot/controls.ts";
 import { NO_LABELS, sourceIn } from "../plot/plot.ts";
 import { plotSectionOf } from "../plot/section.ts";
+import { singleValuePlot } from "../plot/single_value.ts";
 import { storedRows } from "../rows.ts";
 import { feed, place, setQuery, state, withQuery } from "../state.ts";
 import {
@@ -78,7 +83,11 @@ const TABLES: List<TableRow> = {
 /** The parts of the address that no longer hold when other devices are chosen. */
 const OTHER_DEVICES = { line: undefined, before: undefined, ...NO_LABELS };
 
+/** In a table of single values, another topic is also another value. */
+const OTHER_VALUE = { field: undefined, kind: undefined, figure: undefined };
+
 function seriesSection(open: OpenTable): Content {
+  if (isOneValue(open)) return singleValuePlot(open, sourceIn(place().query));
   const found = plottable(open);
   const { fields = [], others = [], first = others[0] } = found ?? {};
   const source = { ...sourceIn(place().query), source: undefined };
@@ -117,13 +126,27 @@ function groupChoice({ columns }: TableRow, { items: [by], bySender }: OpenTable
   );
 }
 
-function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Content): Content {
+/** Shows a topic's value once. The answer's number may be older than its text. */
+function valueColumn({ number, text }: SingleValueColumns, answer: DeviceAnswer): Column<Cells> {
+  const show = (row: Cells) => {
+    const { kind, is_empty: isEmpty } = answer.row_marks[answer.rows.indexOf(row)];
+    if (isEmpty || !row[text]) return "–";
+    return kind === "number" && isNumeric(row[text]) ? measured(Number(row[number])) : row[text];
+  };
+  return { field: number, label: "Value", kind: "words", on: "phone", show };
+}
+
+function lastValues(
+  { route, columns, items, single, last: answer }: OpenTable,
+  menu: Content,
+): Content {
   const { body } = answer;
   const nameOf = (row: Cells) =>
     [row._topic, ...items.flatMap((item) => row[item] ?? [])].join(" · ");
   const link = (row: Cells) => {
     const is = row[items[0]] ?? undefined;
-    const onclick = () => setQuery({ topic: String(row._topic), is, ...OTHER_DEVICES });
+    const onclick = () =>
+      setQuery({ topic: String(row._topic), is, ...OTHER_DEVICES, ...single && OTHER_VALUE });
     return h("button.plain.name", { onclick, title: nameOf(row) }, h("bdi", null, nameOf(row)));
   };
   const cell = (row: Cells, name: string) => {
@@ -160,7 +183,7 @@ function lastValues({ route, columns, items, last: answer }: OpenTable, menu: Co
           row._dead === 1 && badge("dead", "bad"),
         ],
       }),
-      ...shown,
+      ...single && body ? [valueColumn(single, body)] : shown,
     ],
   };
   const hidden = body ? body.total - body.rows.length : 0;
@@ -239,6 +262,7 @@ export function tablesView(): Content {
         topic: target.value || undefined,
         is: undefined,
         ...OTHER_DEVICES,
+        ...open?.single && OTHER_VALUE,
       }),
   });
   return [
@@ -248,7 +272,7 @@ export function tablesView(): Content {
         retentionNote(open),
         seriesSection(open),
         misfitSection(open.route),
-        lastValues(open, groupChoice(table, open)),
+        lastValues(open, !open.single && groupChoice(table, open)),
         storedRows(open),
       ]
       : answer.body

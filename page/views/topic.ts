@@ -15,15 +15,7 @@ import {
   SPREADSHEET,
 } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
-import {
-  bytes,
-  exact,
-  fullTime,
-  localZone,
-  type Payload,
-  payloadText,
-  wholePayload,
-} from "../figures.ts";
+import { bytes, exact, fullTime, localZone, type Payload, payloadText } from "../figures.ts";
 import {
   isNumber,
   type OpenTable,
@@ -32,9 +24,11 @@ import {
   tableFeed,
   timeChoice,
 } from "../open_table.ts";
+import { lastMessageRoute, ONE_PAYLOAD, payloadView, pictureFeed } from "../payload.ts";
 import { fieldChoice } from "../plot/controls.ts";
 import { type PlotSource, rangeIn, rangeQuery, sourceIn } from "../plot/plot.ts";
 import { plotSectionOf } from "../plot/section.ts";
+import { singleValuePlot } from "../plot/single_value.ts";
 import type { TopicFields } from "../plot/topic_source.ts";
 import { storedRows } from "../rows.ts";
 import { feed, phone, place, setQuery, withQuery } from "../state.ts";
@@ -56,6 +50,8 @@ interface Topic extends TopicFields {
   readonly channel: string | null;
   readonly channel_type: string | null;
   readonly tables: readonly string[];
+  /** False if no table has the topic, or only tables of single values of another form. */
+  readonly has_history: boolean;
   readonly publishable: boolean;
   readonly has_retained: boolean;
   readonly message: TopicMessage | null;
@@ -91,7 +87,10 @@ function messageFacts({ at, publisher, qos, retain, bytes: size, table }: TopicM
   ];
 }
 
-function lastMessage({ message }: Topic): Content {
+function lastMessage(topic: Topic): Content {
+  const picture = pictureFeed(topic);
+  const isAwaited = picture !== undefined && !picture.body;
+  const { message } = picture?.body ?? topic;
   return h(
     "section",
     { key: "message", id: "message", "aria-label": "Last message" },
@@ -99,10 +98,10 @@ function lastMessage({ message }: Topic): Content {
     message === null ? h("p.panel.empty", null, "The topic has no message yet.") : h(
       "div.panel.message",
       null,
-      h("pre", null, wholePayload(message)),
+      isAwaited ? waiting(picture) : payloadView(message),
       factList(messageFacts(message)),
     ),
-    message?.payload_cut &&
+    message?.payload_cut && !isAwaited &&
       h(
         "p.about",
         null,
@@ -153,6 +152,23 @@ function columnOf({ columns }: OpenTable, { states }: Topic, field: string): str
   )?.name;
 }
 
+/** Plots the topic's single value, or a key beside it that the table has no column for. */
+function valuePlot(topic: Topic, open: OpenTable, chosen: PlotSource, footer: Content): Content {
+  const { key } = open.single!;
+  const source = topic.channel_type === "append" ? "channel" : "live";
+  const others = fieldsOf(topic).flat().filter((name) => name !== key && !isLabel(name));
+  const field = others.find((name) => name === chosen.field);
+  const choice = others.length > 0 && fieldChoice([key], field ?? key, others);
+  if (field !== undefined) {
+    return source === "channel"
+      ? ownPlot(topic, chosen, undefined, choice)
+      : plotSectionOf({ ...chosen, table: open.table, source: "rows" }, () => choice);
+  }
+  const value = [...topic.states, ...topic.numbers].find(([name]) => name === key)?.[1];
+  const current = value === undefined ? undefined : { value, source } as const;
+  return singleValuePlot(open, chosen, { current, choice, footer });
+}
+
 /** Plots a field from the topic's table if that has it, or else from its channel or live. */
 function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
   const isStored = topic.channel_type === "append";
@@ -161,6 +177,8 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
   if (isStored && chosen.source === "channel") {
     return ownPlot(topic, chosen, link(`Plot the table ${open.table}`));
   }
+  const footer = isStored && link(`Plot the records of the channel ${topic.channel}`, "channel");
+  if (open.single) return valuePlot(topic, open, chosen, footer);
   const found = plottable(open);
   if (!found) return h("div.panel.large.unknown", null, waiting({}));
   // A table with a row for each item of a message names its numbers in another way.
@@ -192,10 +210,7 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
   return plotSectionOf(
     { ...chosen, table: open.table, field: column ?? wanted, source: column ? undefined : "rows" },
     () => [choice, column && h("div.ranges", null, timeChoice(open))],
-    {
-      table: open,
-      footer: isStored && link(`Plot the records of the channel ${topic.channel}`, "channel"),
-    },
+    { table: open, footer },
   );
 }
 
@@ -203,7 +218,7 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
 function historyOf(topic: Topic): [plot: Content, rows?: Content] {
   const chosen = sourceIn(place().query);
   const [name] = topic.tables;
-  if (name === undefined) return [ownPlot(topic, chosen)];
+  if (!topic.has_history) return [ownPlot(topic, chosen)];
   const { table, error } = tableFeed(name);
   const open = table && openTable(table, chosen);
   const failure = error ?? open?.last.error;
@@ -217,8 +232,8 @@ function historyOf(topic: Topic): [plot: Content, rows?: Content] {
 function showRecord(topic: string, row: TopicRecord): void {
   showDetails(`Record ${exact(row.offset)}`, () => {
     const asked = withQuery("messages/records", { topic, offset: row.offset });
-    const { body } = feed<{ rows: TopicRecord[] }>(asked, asked, { everyMs: Infinity });
-    return { facts: messageFacts(row), more: h("pre", null, wholePayload(body?.rows[0] ?? row)) };
+    const { body } = feed<{ rows: TopicRecord[] }>(asked, asked, ONE_PAYLOAD);
+    return { facts: messageFacts(row), more: payloadView(body?.rows[0] ?? row) };
   });
 }
 
@@ -292,13 +307,13 @@ function buttons(
 }
 
 export function topicView(topic: string): Content {
-  const answer = feed<Topic>(`topic ${topic}`, withQuery("messages/last", { topic }), {
+  const answer = feed<Topic>(`topic ${topic}`, lastMessageRoute(topic), {
     everyMs: 1_000,
   });
   const { body } = answer;
   const stored = body?.channel_type === "append";
   const [plot, rows] = body ? historyOf(body) : [];
-  const offer = body?.message && body.publishable && body.tables.length === 0 &&
+  const offer = body?.message && body.publishable && !body.has_history &&
     body.channel_type !== "queue" && keepHistory(topic);
   return [
     trail("Topics", topic, [

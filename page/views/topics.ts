@@ -2,6 +2,7 @@ import { isLabel, measuredFirst } from "../../src/operations/topics/measurements
 import { closedNote, closedView, MESSAGES, PAYLOADS } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
 import { count, measured, type Payload, payloadText, rate, some } from "../figures.ts";
+import { payloadView } from "../payload.ts";
 import { feed, place, state, withQuery } from "../state.ts";
 import {
   ago,
@@ -53,7 +54,7 @@ const TOPICS: List<TopicRow> = {
   more: (
     row,
   ) => [
-    h("pre", null, payloadText(row)),
+    payloadView(row, payloadText),
     h("p.about", null, closedNote("The whole payload and the plot are hidden", MESSAGES)),
   ],
   buttons: () => publishButton("test/hello", '{"celsius": 21.5}'),

@@ -1,0 +1,74 @@
+/** Single values and pictures in Chromium. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { ShortStart } from "../operations/short_start.ts";
+import { CLEARED, SINGLE_TABLES, valuesOn } from "../support/single_values.ts";
+import { until } from "../support/wait.ts";
+import { WireClient } from "../support/wire.ts";
+import { Browser } from "./browser.ts";
+
+Deno.test("the page shows each topic by its own values", async (t) => {
+  await using start = await ShortStart.open("", SINGLE_TABLES);
+  using device = await WireClient.connected(start.port, { clientId: "device" });
+  const publish = async (topic: string, payload: string | Uint8Array) => {
+    await device.publish({ topic, payload, qos: 1, packetId: 1, retain: true });
+    await device.expect("puback");
+  };
+  const messages = [
+    ...valuesOn("wrapped/door", false, true),
+    ...valuesOn("wrapped/place", "Home", CLEARED),
+    ...valuesOn("wrapped/soc", 50, 51.23456789, "unavailable"),
+    ...valuesOn("bare/limit", 80),
+  ];
+  for (const [topic, payload] of messages) await publish(topic, payload);
+  await using browser = Browser.start();
+  await browser.open({ url: start.link });
+  const go = (place: string) => browser.evaluate(`location.hash = "${place}"`);
+  const expectRule = async (pattern: string) => {
+    await browser.click("#add-alert");
+    await browser.until("dialog", pattern);
+    await browser.press("Escape");
+  };
+
+  await t.step("a number has a line and a limit, and a text a timeline and equals", async () => {
+    await go("topics?topic=wrapped/soc");
+    await browser.until("[data-kind=measurement] .reading", "^51.2346none since");
+    await expectRule("value: number, above: 51.2");
+    await go("topics?topic=wrapped/place");
+    await browser.until("[data-kind=state]", "1 × Home[^]*\\(none\\)");
+    await expectRule("value: text, equals: Home");
+  });
+
+  await t.step("the table shows each value once", async () => {
+    await go("tables?table=wrapped&field=text");
+    await browser.until("#plot .timeline", "^doortrueplace\\(none\\)$");
+    assert.deepEqual(await browser.texts("#last td:last-child"), ["true", "–", "unavailable"]);
+  });
+
+  await t.step("a retained value without a row is plotted, and can have an alert", async () => {
+    const headers = { authorization: `Bearer ${start.token}` };
+    await (await fetch(`${start.url}/v1/operations/ingest/bare/1`, { method: "DELETE", headers }))
+      .text();
+    await go("topics?topic=bare/limit");
+    await browser.until("#plot", "80last value[^]*no row of this topic yet");
+    await expectRule("value: number, above: 80");
+  });
+
+  await t.step("a picture is shown, and a cut or broken one as bytes", async () => {
+    const url = await browser.evaluate<string>(
+      "Object.assign(document.createElement('canvas'), {width: 1920}).toDataURL('image/jpeg')",
+    );
+    const jpeg = Buffer.from(url.split(",")[1], "base64");
+    await publish("camera", jpeg);
+    await go("topics?topic=camera");
+    await until(
+      "the picture",
+      () => browser.evaluate("document.querySelector('#message img')?.naturalWidth === 1920"),
+    );
+    await publish("camera", jpeg.subarray(0, -20));
+    await browser.until("#message pre", "^hex ff d8 ff e0");
+    await publish("camera", Buffer.from("ffd8ffda0000ffd9", "hex"));
+    await browser.until("#message pre", "^hex ff d8 ff da");
+  });
+  assert.deepEqual((await browser.heard()).complaints, []);
+});
