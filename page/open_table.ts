@@ -165,7 +165,7 @@ export function tablesQuery(filter?: string): string {
 }
 
 export function tableFeed(name: string): Feed<unknown> & { readonly table?: TableRow } {
-  const answer = feed<{ rows: TableRow[] }>("table", tablesQuery(name));
+  const answer = feed<{ rows: TableRow[] }>(`table ${name}`, tablesQuery(name));
   return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
 }
 

@@ -52,8 +52,7 @@ function silentSince({ trace: { silences } }: DrawnLine): number | undefined {
 
 /** Marks the last number of a device that has since said that it has none. */
 function gapMark({ trace: { gaps } }: DrawnLine): Content {
-  const last = gaps?.at(-1);
-  return last?.to === Infinity && badge(`none since ${fullTime(last.from)}`, "warn");
+  return gaps?.at(-1)?.to === Infinity && badge("ended", "warn");
 }
 
 export function staleMark(line: DrawnLine): Content {

@@ -50,7 +50,7 @@ interface Topic extends TopicFields {
   readonly channel: string | null;
   readonly channel_type: string | null;
   readonly tables: readonly string[];
-  /** False if no table has the topic, or only tables of single values of another form. */
+  /** False if no table has a column for the topic's values. */
   readonly has_history: boolean;
   readonly publishable: boolean;
   readonly has_retained: boolean;
@@ -214,11 +214,21 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
   );
 }
 
+/** The first table suits the last message. An empty message suits any, so then the rows decide. */
+function tableOf({ tables, message }: Topic, chosen: PlotSource): string | undefined {
+  if (tables.length < 2 || message?.bytes) return tables.at(0);
+  return tables.find((name) => {
+    const { table } = tableFeed(name);
+    const open = table && openTable(table, chosen);
+    return !open?.single || !open.last.body || open.last.body.row_marks.some(({ kind }) => kind);
+  }) ?? tables[0];
+}
+
 /** Returns the topic's plot, and its rows if a table has it. */
 function historyOf(topic: Topic): [plot: Content, rows?: Content] {
   const chosen = sourceIn(place().query);
-  const [name] = topic.tables;
-  if (!topic.has_history) return [ownPlot(topic, chosen)];
+  const name = tableOf(topic, chosen);
+  if (name === undefined) return [ownPlot(topic, chosen)];
   const { table, error } = tableFeed(name);
   const open = table && openTable(table, chosen);
   const failure = error ?? open?.last.error;
@@ -226,6 +236,9 @@ function historyOf(topic: Topic): [plot: Content, rows?: Content] {
     return [ownPlot(topic, chosen, h("p.about", null, `Table ${name}: `, errorText(failure)))];
   }
   if (!open) return [h("div.panel.large.unknown", null, waiting({}))];
+  // The table has the topic's numbers even if the last message, such as a Will, has another form.
+  const hasNumbers = open.last.body?.row_marks.at(0)?.kind === "number";
+  if (open.single && !topic.has_history && !hasNumbers) return [ownPlot(topic, chosen)];
   return [tablePlot(topic, open, chosen), topic.channel_type !== "append" && storedRows(open)];
 }
 

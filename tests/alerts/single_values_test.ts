@@ -27,7 +27,7 @@ for (const table of ["bare", "wrapped"]) {
         .map(({ state, value, text }) => [state, value, text.split(`: ${table}/`)[1]]);
     assert.deepEqual(of("low"), [
       ["firing", 19.999999912345, "soc is 19.9999999, below 20."],
-      ["firing", 12.3456789, "soc is 12.3457, below 20. The alert has lasted 1h."],
+      ["firing", 12.3456789, "soc is 12.3457, below 20. The alert has lasted 61m."],
       ["resolved", 20.000001234, "soc is 20.000001."],
     ]);
     assert.deepEqual(of("home"), [

@@ -8,7 +8,9 @@ import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
 
 Deno.test("the page shows each topic by its own values", async (t) => {
-  await using start = await ShortStart.open("", SINGLE_TABLES);
+  // The cleared topic is also in the table of the other form, which is listed first.
+  const routes = SINGLE_TABLES.replace("routes:", "routes:\n    - {filter: +/place, table: bare}");
+  await using start = await ShortStart.open("", routes);
   using device = await WireClient.connected(start.port, { clientId: "device" });
   const publish = async (topic: string, payload: string | Uint8Array) => {
     await device.publish({ topic, payload, qos: 1, packetId: 1, retain: true });
@@ -32,7 +34,7 @@ Deno.test("the page shows each topic by its own values", async (t) => {
 
   await t.step("a number has a line and a limit, and a text a timeline and equals", async () => {
     await go("topics?topic=wrapped/soc");
-    await browser.until("[data-kind=measurement] .reading", "^51.2346none since");
+    await browser.until("[data-kind=measurement] .reading", "^51.2346ended");
     await expectRule("value: number, above: 51.2");
     await go("topics?topic=wrapped/place");
     await browser.until("[data-kind=state]", "1 × Home[^]*\\(none\\)");
@@ -42,12 +44,15 @@ Deno.test("the page shows each topic by its own values", async (t) => {
   await t.step("the table shows each value once", async () => {
     await go("tables?table=wrapped&field=text");
     await browser.until("#plot .timeline", "^doortrueplace\\(none\\)$");
-    assert.deepEqual(await browser.texts("#last td:last-child"), ["true", "–", "unavailable"]);
+    assert.deepEqual(await browser.texts("#last-list td:last-child"), ["true", "–", "unavailable"]);
   });
 
   await t.step("a retained value without a row is plotted, and can have an alert", async () => {
     const headers = { authorization: `Bearer ${start.token}` };
-    await (await fetch(`${start.url}/v1/operations/ingest/bare/1`, { method: "DELETE", headers }))
+    await (await fetch(`${start.url}/v1/operations/ingest/bare?topic=bare/limit`, {
+      method: "DELETE",
+      headers,
+    }))
       .text();
     await go("topics?topic=bare/limit");
     await browser.until("#plot", "80last value[^]*no row of this topic yet");

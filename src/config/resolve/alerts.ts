@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 import { pathOf } from "../ingest/items.ts";
 import { columnName } from "../ingest/names.ts";
-import { singleValueColumns } from "../ingest/single_values.ts";
 import {
   columnsOf,
   type ColumnSource,
   type ColumnType,
   type IngestTable,
+  singleValuesOf,
   timeColumnOf,
   typesOf,
 } from "../ingest/table.ts";
@@ -91,7 +91,7 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
   const [value, by] = [written.value, written.by]
     .map((word) => word === undefined ? undefined : ruleColumn(table, word));
   const routes = routesTo(settings, table.name);
-  const single = singleValueColumns(columnsOf(table).map((each) => ({ ...each, ...each.source })));
+  const single = singleValuesOf(table);
   return {
     ...fields,
     name: rule.name,

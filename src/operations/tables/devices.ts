@@ -2,8 +2,8 @@
  * The route `ingest/<table>/devices`, which lists each device's newest values and whether it has
  * gone silent. A device may send only what has changed, so its last row is not enough.
  */
-import { type SingleValueColumns, singleValueColumns } from "../../config/ingest/single_values.ts";
-import { type Column, columnsOf } from "../../config/ingest/table.ts";
+import type { SingleValueColumns } from "../../config/ingest/single_values.ts";
+import { type Column, columnsOf, singleValuesOf } from "../../config/ingest/table.ts";
 import type { TableWills } from "../../ingest/facts/known_wills.ts";
 import { sparkplugSender } from "../../ingest/facts/sender.ts";
 import type { QueryResult, TableQuery } from "../../ingest/queries/query.ts";
@@ -86,9 +86,7 @@ export class DeviceList {
     this.#names = ["_time", ...query.by, ...query.values];
     const columns = [...columnsOf(store.tables[query.table]), ...query.keys ?? []];
     this.#columns = new Map(columns.map((column) => [column.name, column]));
-    this.#single = singleValueColumns(
-      columnsOf(store.tables[query.table]).map((each) => ({ ...each, ...each.source })),
-    );
+    this.#single = singleValuesOf(store.tables[query.table]);
     const time = this.#columns.get(query.time);
     this.#reader = new RecentReader(store, query.table, time, query.bySender ?? false);
   }
