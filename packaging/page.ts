@@ -11,7 +11,7 @@ const ROOT = new URL("..", import.meta.url).pathname;
 const BUNDLE = `${ROOT}src/operations/page/bundle.html`;
 
 /** The style sheets below page/styles. A later sheet overrides an earlier one. */
-const STYLES = ["style", "lists", "plots", "details", "phone", "records"];
+const STYLES = ["style", "lists", "plots", "details", "phone", "records", "saving"];
 
 const OTHER_SOURCES = [
   "packaging/page.ts",

@@ -27,6 +27,7 @@ import { gatewaysView } from "./views/gateways.ts";
 import { tablesView } from "./views/tables.ts";
 import { overviewView, remedyOf, storageView } from "./views/overview.ts";
 import { queuesView } from "./views/queues.ts";
+import { savedView } from "./views/saved.ts";
 import { topicsView } from "./views/topics.ts";
 import { usersView } from "./views/users.ts";
 
@@ -34,6 +35,7 @@ const VIEWS = new Map<string, () => Content>(Object.entries({
   overview: overviewView,
   topics: topicsView,
   tables: tablesView,
+  saved: savedView,
   clients: clientsView,
   gateways: gatewaysView,
   users: usersView,
@@ -53,6 +55,7 @@ function tab(name: string, current: string, problems: readonly Problem[] = []): 
   const worst = problems.find((problem) => remedyOf(problem)[0] === name);
   return (name !== "bridges" || state.me?.bridges) && (name !== "exchanges" || state.me?.amqp) &&
     (name !== "users" || state.me?.users) && (name !== "gateways" || state.me?.gateways) &&
+    (name !== "saved" || state.me?.edits_file) &&
     h(
       "a",
       { href: `#${name}`, "aria-current": name === current && "page" },

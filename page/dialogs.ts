@@ -227,18 +227,17 @@ export function exportButton(label: string, route: string, name: string): Conten
   return h("button", { key: label, onclick: save }, label);
 }
 
-/** Draws text for the configuration file. One click selects all of the text. */
-export function snippet(text: string): Content {
+export function copyButton(text: string): Content {
   const copy = () =>
     navigator.clipboard.writeText(text).then(
       () => notify("Copied."),
       () => notify("The browser refused to copy. Click the text to select it."),
     );
   // A browser offers the clipboard only to pages from localhost or with TLS.
-  return h(
-    "div.snippet",
-    null,
-    h("pre", null, text),
-    isSecureContext && h("button", { onclick: copy }, "Copy"),
-  );
+  return isSecureContext && h("button", { type: "button", onclick: copy }, "Copy");
+}
+
+/** Draws text for the configuration file. One click selects all of the text. */
+export function snippet(text: string): Content {
+  return h("div.snippet", null, h("pre", null, text), copyButton(text));
 }

@@ -35,6 +35,8 @@ export interface Me {
   /** True if the broker printed a link with a token at its start. */
   readonly link: boolean;
   readonly config_file: boolean;
+  /** True if the broker has a file in which the page saves routes and rules. */
+  readonly edits_file: boolean;
   /** Where the files are, or would be. It is absent if the operator may not read the configuration. */
   readonly files?: { readonly configuration: string; readonly operators: string | null };
   readonly pid: number;
@@ -129,6 +131,8 @@ export class RouteError extends Error {
     readonly status?: number,
     readonly done?: number,
     readonly path?: string,
+    /** The field `error` of the broker's answer. */
+    readonly code?: string,
   ) {
     super(reason);
   }
@@ -177,7 +181,7 @@ export async function fetchBody(
   const plain = body.type.startsWith("text/plain") ? text.trim() : undefined;
   const reason = status === 401 ? "The password is no longer accepted" : told?.reason ?? plain ??
     `The broker does not answer (HTTP ${status})`;
-  throw new RouteError(reason, status, told?.done, url.pathname);
+  throw new RouteError(reason, status, told?.done, url.pathname, told?.error);
 }
 
 /** Replaces a value while `JSON.parse` reads it. Older browsers pass no `context`. */

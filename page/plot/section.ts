@@ -3,7 +3,7 @@ import { MOST_LINES } from "../chart.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { notes, type SelectedTable } from "../open_table.ts";
 import { place, setQuery } from "../state.ts";
-import { ruleButton } from "../views/alerts.ts";
+import { ruleButton } from "../views/new_rule.ts";
 import { addButton } from "./add_value.ts";
 import { rangeControls } from "./controls.ts";
 import { plotExportButton } from "./export.ts";

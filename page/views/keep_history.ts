@@ -1,26 +1,55 @@
-// Offers the table that keeps the history of a topic, with the steps that put it in force.
+// Offers the table that keeps the history of a topic, to save or to copy into the configuration.
 import { code, howToReload, startWithFile, steps } from "../closed.ts";
-import { snippet } from "../dialogs.ts";
+import { copyButton, notify, snippet } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
+import { howToGetSave, maySave, savedFeed, Saving, whyNoLines, wouldExpand } from "../edits.ts";
 import { bytes, exact, some } from "../figures.ts";
 import { feed, state, withQuery } from "../state.ts";
 import { waiting } from "../table.ts";
 
-interface Suggestion {
+/** The topics that a route could store, and what they would take. */
+interface Choice {
+  readonly filter: string;
+  readonly topics: number;
+  readonly messages_per_day: number;
+  readonly table_bytes: number;
+  readonly rollup_bytes: number;
+}
+
+interface Suggestion extends Choice {
+  readonly choices: readonly Choice[];
+  readonly route: { readonly table: string };
+  /** The file that has the table already. */
+  readonly table_in: "configuration" | "edits_file" | null;
   readonly yaml: string;
   readonly by: readonly string[];
   readonly left_out: readonly string[];
-  readonly filter: string;
-  readonly topics: number;
   readonly row_days: number;
   readonly wait_seconds: number;
   readonly retained_key: { readonly in_yaml: boolean } | null;
   readonly rollup_days: number;
-  readonly messages_per_day: number;
-  readonly table_bytes: number;
-  readonly rollup_bytes: number;
   readonly existing_routes: { readonly file: string; readonly indent: number } | null;
   readonly database: { readonly name: string; readonly is_new: boolean } | null;
+}
+
+/** What the user has chosen and seen for the open topic. */
+interface Offer {
+  readonly topic: string;
+  saving: Saving;
+  filter?: string;
+  shown?: Suggestion;
+}
+
+let lastOffer: Offer | undefined;
+
+/** All routes of a table stand in one file, so the lines for a saved table belong in the page's. */
+function forItsFile(suggestion: Suggestion): Suggestion {
+  if (suggestion.table_in !== "edits_file") return suggestion;
+  return {
+    ...suggestion,
+    existing_routes: { file: savedFeed().body?.file ?? "broker.operations.edits_file", indent: 4 },
+    retained_key: suggestion.retained_key && { in_yaml: false },
+  };
 }
 
 /** Returns the lines to paste. A file can have only one key `ingest`, so a list gets one entry. */
@@ -53,7 +82,7 @@ function howToApply(
       ? ["Add the lines at the end of ", file, "."]
       : ["Save the lines as ", file, ". If that file exists, add them to it."],
     retained_key?.in_yaml === false && [
-      ["This topic is retained. Under ", code("broker"), ", add "],
+      ["This topic is retained. Under ", code("broker"), " in the configuration file, add "],
       [code(`retained: {qos0_commit_interval: ${wait_seconds}s}`), ". "],
       ["If it has ", code("retained"), " already, add the key there."],
     ],
@@ -66,75 +95,205 @@ function howToApply(
   );
 }
 
-function promises(suggestion: Suggestion): Content {
-  const { filter, topics, row_days, rollup_days, table_bytes, rollup_bytes } = suggestion;
+function sizeOf({ table_bytes, rollup_bytes }: Choice): string {
+  return `about ${bytes(table_bytes + rollup_bytes).replace(/(?<=\d\d)\.\d/, "")}`;
+}
+
+function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): Content {
+  const line = (choice: Choice) => {
+    const { filter, topics } = choice;
+    const onchange = () => {
+      Object.assign(offer, { filter, saving: new Saving() });
+      state.draw();
+    };
+    const checked = filter === (offer.filter ?? suggested);
+    return h(
+      "label",
+      { key: filter },
+      h("input", { type: "radio", name: "filter", value: filter, checked, onchange }),
+      h(
+        "span",
+        null,
+        filter === offer.topic
+          ? "This topic"
+          : filter.endsWith("/#")
+          ? ["Everything below ", code(filter.slice(0, -2) || "/")]
+          : code(filter),
+      ),
+      h("span.quiet", null, `${some(topics, "topic")}, ${sizeOf(choice)}`),
+    );
+  };
+  return choices.length > 1 &&
+    h(
+      "div.choices",
+      { key: "choices", role: "radiogroup", "aria-label": "Topics to keep" },
+      choices.map(line),
+    );
+}
+
+/** @param saves true if the promises are about Save, which sets no key outside the route */
+function promises(suggestion: Suggestion, saves: boolean): Content {
+  const { filter, topics, row_days, rollup_days, route, table_in } = suggestion;
   return [
     h(
       "p",
       null,
       [
-        "This table stores ",
+        ["The table ", code(route.table), table_in ? " will also store " : " will store "],
         code(filter),
         topics > 1 && `, which is ${some(topics, "topic")} so far`,
       ],
-      `. It keeps each message for ${row_days} days`,
-      rollup_days > 0 &&
+      table_in ? ". Its columns and retention stay as they are" : [
+        `. It keeps each message for ${row_days} days`,
+        rollup_days > 0 &&
         `, and the mean, lowest and highest value of each hour for ${rollup_days} days`,
+      ],
       ". Nothing changes for your devices.",
       suggestion.by.length > 0
         ? ` The readings of one topic are kept apart by ${suggestion.by.join(", ")}.`
-        : rollup_days > 0 &&
-          [" If several share a topic, add the column that names them to ", code("by"), "."],
+        : rollup_days > 0 && suggestion.choices.length === 0 && [
+          " If several share a topic, ",
+          saves ? "wait here until each has reported twice. Or copy the lines, and " : "",
+          ["add the column that names them to ", code("by"), "."],
+        ],
     ),
     h(
       "p",
       null,
       "To spare an SD card, ",
-      code("qos0_commit_interval"),
+      saves ? "the broker" : code("qos0_commit_interval"),
       ` writes QoS 0 readings in batches. A crash or power cut loses up to ${suggestion.wait_seconds} seconds of them.`,
       suggestion.retained_key &&
-        " The same then holds for all retained QoS 0 messages, which need no table for that.",
+        (saves
+          ? " Retained messages such as this one are still written at once. Only the configuration file can change that."
+          : " The same then holds for all retained QoS 0 messages, which need no table for that."),
     ),
     topics > 0 && h(
       "p",
       null,
-      `At about ${exact(suggestion.messages_per_day)} messages a day, it grows to `,
-      h("strong", null, `about ${bytes(table_bytes + rollup_bytes).replace(/(?<=\d\d)\.\d/, "")}`),
-      " of disk. To use less, shorten the first ",
-      code("retention_period"),
+      `At about ${exact(suggestion.messages_per_day)} messages a day, it grows ${
+        table_in ? "by" : "to"
+      } `,
+      h("strong", null, sizeOf(suggestion)),
+      " of disk. To use less, shorten ",
+      saves
+        ? "its retention afterwards"
+        : [table_in ? "the table's " : "the first ", code("retention_period")],
       ".",
     ),
   ];
 }
 
+function columnNotes({ yaml, left_out }: Suggestion): Content {
+  return [
+    yaml.includes("payload: sparkplug") &&
+    h("p.about", null, "Metrics that are sent by alias get their names at the next birth message."),
+    left_out.length > 0 &&
+    h(
+      "p.about",
+      null,
+      `These fields get no column, and stay in the column doc: ${left_out.join(", ")}`,
+    ),
+  ];
+}
+
+/** Says why no operator can save this suggestion, if that is so. */
+function whyOnlyCopy({ table_in, database }: Suggestion): string | undefined {
+  if (table_in === "configuration") {
+    return "The page cannot save this, because the table belongs to the configuration file.";
+  }
+  if (database) return "The page can save tables once the configuration names a database for them.";
+}
+
+type Halves = readonly [left: Content, right?: Content];
+
+function toCopy(suggestion: Suggestion): Halves {
+  const lines = linesOf(suggestion);
+  const reason = whyOnlyCopy(suggestion);
+  return [
+    [
+      promises(suggestion, false),
+      wouldExpand(lines) ? whyNoLines() : howToApply(suggestion),
+      columnNotes(suggestion),
+      reason ? state.me.edits_file && h("p.about", null, reason) : howToGetSave(),
+    ],
+    !wouldExpand(lines) && snippet(lines),
+  ];
+}
+
+function toSave({ saving, filter: chosen }: Offer, suggestion: Suggestion): Halves {
+  const { route, filter, retained_key, wait_seconds } = suggestion;
+  const lines = linesOf(suggestion);
+  const edit = { change: "add-route", route } as const;
+  const done = () =>
+    notify(
+      `The table ${route.table} stores ${filter} from the next message on. You can change it under Saved.`,
+    );
+  // The suggestion for another choice is on its way.
+  const disabled = (chosen ?? filter) !== filter;
+  return [
+    [
+      promises(suggestion, true),
+      columnNotes(suggestion),
+      h(
+        "div.buttons",
+        { key: "buttons" },
+        saving.button("Save", {
+          id: "save-history",
+          disabled,
+          onclick: () => saving.send({ edit, done }),
+        }),
+        !disabled && !wouldExpand(lines) && copyButton(lines),
+      ),
+      saving.refusal(edit),
+    ],
+    wouldExpand(lines) ? whyNoLines() : h(
+      "div.by-hand",
+      { key: "by-hand" },
+      h("h3", null, "Or copy it into the configuration"),
+      h("div.snippet", null, h("pre", null, lines)),
+      howToApply(suggestion),
+      retained_key &&
+        h(
+          "p",
+          null,
+          "With the key ",
+          code("retained"),
+          `, a crash loses up to ${wait_seconds} seconds of all retained QoS 0 messages.`,
+        ),
+    ),
+  ];
+}
+
+/** Returns true while the user is about to press Save, when a poll must not change what it stores. */
+function isHeld({ shown, filter, saving }: Offer): boolean {
+  return shown !== undefined && (filter ?? shown.filter) === shown.filter && !saving.wasRefused &&
+    document.querySelector("#save-history:is(:hover, :focus)") !== null;
+}
+
 export function keepHistory(topic: string): Content {
-  const asked = withQuery("messages/suggestion", { topic });
-  const answer = feed<Suggestion>(asked, asked, { everyMs: 15_000 });
-  const { body } = answer;
+  if (lastOffer?.topic !== topic || document.getElementById("keep-history") === null) {
+    lastOffer = { topic, saving: new Saving() };
+  }
+  const offer = lastOffer;
+  const asked = withQuery("messages/suggestion", { topic, filter: offer.filter });
+  const answer = feed<Suggestion>(`suggestion ${topic}`, asked, { everyMs: 15_000 });
+  // The choices go if the topic's messages take another form.
+  if (!answer.body?.choices.some(({ filter }) => filter === offer.filter)) offer.filter = undefined;
+  if (!isHeld(offer)) offer.shown = answer.body;
+  const shown = offer.shown && forItsFile(offer.shown);
+  const saves = shown && maySave() && !whyOnlyCopy(shown);
+  const [left, right] = saves ? toSave(offer, shown) : shown ? toCopy(shown) : [waiting(answer)];
   return h(
     "section.panel.advice.beside",
-    { key: "advice", id: "keep-history" },
+    { key: "advice", id: "keep-history", class: saves && "even" },
     h(
       "div.advice",
       null,
       h("h2", null, "Keep the history of this topic"),
-      !body ? waiting(answer) : [
-        promises(body),
-        howToApply(body),
-        body.yaml.includes("payload: sparkplug") &&
-        h(
-          "p.about",
-          null,
-          "Metrics that are sent by alias get their names at the next birth message.",
-        ),
-        body.left_out.length > 0 &&
-        h(
-          "p.about",
-          null,
-          `These fields get no column, and stay in the column doc: ${body.left_out.join(", ")}`,
-        ),
-      ],
+      shown && choiceList(offer, shown),
+      left,
     ),
-    body && snippet(linesOf(body)),
+    right,
   );
 }

@@ -1,5 +1,6 @@
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
+import { maySave } from "../edits.ts";
 import { bytes } from "../figures.ts";
 import { pinnedPlots } from "../plot/pins.ts";
 import { plotSection, type Problem, statusFeed } from "../plots.ts";
@@ -14,6 +15,8 @@ import { recentTopics } from "./topics.ts";
  */
 export function remedyOf({ kind, subject }: Problem): readonly [view: string, query?: Query] {
   const name = subject || undefined;
+  // The tabs ask this before `me` has answered.
+  const isSavedRule = state.me && maySave() && !state.me.alert_rules?.names.includes(subject);
   const remedies: Record<string, readonly [string, Query?]> = {
     misfit: ["tables", { table: name }],
     missed_birth: ["tables"],
@@ -37,8 +40,8 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     client_id: ["clients", { "clients.filter": name }],
     duplicate_gateway: ["gateways"],
     reload: ["overview"],
-    rule_unmatched: ["tables"],
-    rule_flapping: ["tables"],
+    rule_unmatched: [isSavedRule ? "saved" : "tables"],
+    rule_flapping: [isSavedRule ? "saved" : "tables"],
     slow: ["clients"],
     dropped: ["clients", { "clients.sort": "-waiting" }],
     refused: ["refused", { "refused.filter": name }],

@@ -39,6 +39,7 @@ import {
   waiting,
   words,
 } from "../table.ts";
+import { savedTableNote, whereToFix } from "./saved.ts";
 
 interface Misfit {
   readonly column: string;
@@ -58,7 +59,7 @@ const TABLES: List<TableRow> = {
   route: "ingest",
   key: (row) => row.table,
   link: ({ table }) => h("a.name", { href: withQuery("#tables", { table }) }, table),
-  empty: "No table is configured. Open a topic to get the lines to paste.",
+  empty: "No table is configured. Open a topic to keep its history.",
   columns: [
     words("table", "Table"),
     words(undefined, "Topics", { show: (row) => row.filters.join(", ") || "none" }),
@@ -96,7 +97,7 @@ function seriesSection(open: OpenTable): Content {
     plotSectionOf({ ...source, field }, () => fieldChoice(fields, field, others), { table: open });
 }
 
-function retentionNote({ retention, rollups }: TableRow): Content {
+function retentionNote({ table, retention, rollups }: TableRow): Content {
   return h(
     "p.about",
     { key: "retention", id: "retention" },
@@ -104,6 +105,7 @@ function retentionNote({ retention, rollups }: TableRow): Content {
       ? `The table ${retention.says}.`
       : "No route writes to this table, and it keeps its rows.",
     rollups.map((each) => each.retention && ` The rollup ${each.table} ${each.retention.says}.`),
+    savedTableNote(table),
   );
 }
 
@@ -212,7 +214,7 @@ function lastValues(
   );
 }
 
-function misfitSection(route: string): Content {
+function misfitSection({ table, route }: OpenTable): Content {
   const { body } = feed<{ misfits: Misfit[] }>(`misfits ${route}`, `${route}/misfits`);
   return !!body?.misfits.length && section(
     "misfits",
@@ -241,6 +243,7 @@ function misfitSection(route: string): Content {
         )
       ),
     ),
+    whereToFix(table),
   );
 }
 
@@ -271,7 +274,7 @@ export function tablesView(): Content {
       ? [
         retentionNote(open),
         seriesSection(open),
-        misfitSection(open.route),
+        misfitSection(open),
         lastValues(open, !open.single && groupChoice(table, open)),
         storedRows(open),
       ]

@@ -1,0 +1,226 @@
+// Offers an alert rule for a plot, to save or to copy into the configuration.
+import { filterOfSender } from "../../src/ingest/facts/sender_filter.ts";
+import { code, howToReload, steps } from "../closed.ts";
+import { copyButton, showDetails, snippet } from "../dialogs.ts";
+import { type Content, h } from "../dom.ts";
+import {
+  howToGetSave,
+  maySave,
+  type RuleKeys,
+  savedFeed,
+  type SavedRule,
+  showEditForm,
+  textField,
+  whyNoLines,
+  wouldExpand,
+} from "../edits.ts";
+import type { SelectedTable } from "../open_table.ts";
+import { state } from "../state.ts";
+import {
+  alertTopic,
+  conditionFields,
+  conditionKeys,
+  draftOf,
+  ON_NUMBERS,
+  type RuleCondition,
+  type RuleDraft,
+  subjectOf,
+} from "./rule_form.ts";
+
+/** What a plot shows. `value` is its last reading. */
+interface Plotted {
+  readonly field: string;
+  readonly kind?: string;
+  readonly value?: number | string | boolean | null;
+}
+
+/** A rule's name may have 64 characters. This leaves room for a number. */
+const LONGEST_NAME = 50;
+
+function unusedName(subject: string, condition: RuleCondition): string {
+  const saved = savedFeed().body?.rules.map(({ name }) => name) ?? [];
+  const taken = new Set([...state.me.alert_rules?.names ?? [], ...saved]);
+  const stem = `${subject} ${condition.replace("_for", "")}`.normalize("NFD").replace(/\p{M}/gu, "")
+    .replace(/[^\w-]+/g, "_").slice(-LONGEST_NAME).replace(/^[_-]+/, "");
+  let name = stem;
+  for (let i = 2; taken.has(name); i++) name = `${stem}_${i}`;
+  return name;
+}
+
+/**
+ * Returns the column that a rule on silence watches. Only the device's own time tells a new report
+ * from a dead device's last state that a gateway sends again. The plotted value would not do, since
+ * many devices send a value only when it changes.
+ */
+function timeColumn({ columns }: SelectedTable): string | undefined {
+  return columns.find(({ type }) => type === "TIMESTAMP")?.name;
+}
+
+function ruleOf(source: SelectedTable, field: string, draft: RuleDraft): RuleKeys {
+  const { table, items: [by], bySender, selection: { topic } } = source;
+  const isSilence = draft.condition === "silent_for";
+  const condition = conditionKeys(draft);
+  return {
+    table,
+    // A rule on one kind of message would miss the values of the other.
+    topic: topic && bySender ? filterOfSender(topic) : topic,
+    by,
+    value: isSilence ? timeColumn(source) : field,
+    ...condition,
+    keep_firing_for: condition.for ?? "10m",
+    repeat_interval: "12h",
+  };
+}
+
+function yamlValue(text: string): string {
+  const isPlain = /^(-?\d|[A-Za-z_])[\w./-]*$/.test(text) && text.toLowerCase() !== "null";
+  return isPlain ? text : JSON.stringify(text);
+}
+
+/** Returns the lines to paste. A file can have only one key `alerts`, so its rules get one entry. */
+function ruleLines({ name, rule }: SavedRule): string {
+  const column = state.me.alert_rules?.column;
+  const written = Object.entries(rule)
+    .flatMap(([key, text]) => text === undefined ? [] : `${key}: ${yamlValue(text)}`);
+  const line = `${yamlValue(name)}: {${written.join(", ")}}\n`;
+  if (column !== undefined) return " ".repeat(column - 1) + line;
+  return `${state.me.alert_rules ? "" : "alerts:\n  broker: true\n"}  rules:\n    ${line}`;
+}
+
+/** A rule selects by topic only, and groups by one column, so it may cover more than the plot. */
+function scopeNote({ items: [by, ...others], selection }: SelectedTable): Content {
+  const chosen = selection[`${by}.eq`];
+  const isWider = chosen !== undefined || others.length > 0;
+  return by !== undefined && h(
+    "p",
+    {
+      key: "scope",
+      id: "rule-scope",
+      class: isWider && "warn",
+    },
+    ["The rule applies to every ", code(by), selection.topic ? " on the topic" : " in the table"],
+    chosen !== undefined && [", not only to ", code(String(chosen))],
+    ". Each gets an alert of its own.",
+    others.length > 0 &&
+      [" Readings that differ only in ", code(others.join(" or ")), " share an alert."],
+    isWider &&
+      " To watch one alone, give it a table of its own, as the manual's page “A plant” shows.",
+  );
+}
+
+function ruleNote(source: SelectedTable, rule: RuleKeys): Content {
+  return h(
+    "p.about",
+    { key: "note", id: "rule-note" },
+    rule.topic === undefined && "The rule watches every topic of the table. ",
+    rule.silent_for !== undefined &&
+      ["Only a message with a new time in ", code(rule.value!), " ends a silence. "],
+    `The alert is repeated every ${rule.repeat_interval}, `,
+    `and resolved when all has been well for ${rule.keep_firing_for}.`,
+    timeColumn(source) === undefined && [
+      " To hear of a dead device, add an alert on its status topic. Silence is offered only if the",
+      " table has the device's own time, because a gateway may repeat old values.",
+    ],
+  );
+}
+
+const PHONE_STEP = ["To get a message on a phone, add a webhook for ", code("$SYS/alerts/#"), "."];
+
+function howToApply(): Content {
+  const { files, alert_rules: rules } = state.me;
+  const file = files ? code(files.configuration) : "the configuration file";
+  const key = rules?.column === undefined ? "alerts" : "alerts.rules";
+  return steps(
+    rules ? ["Add the lines under ", code(key), " in ", file, "."] : [
+      ["Add the lines at the end of ", file, ". "],
+      !files && ["If it has ", code("alerts"), ", add only the rule there."],
+    ],
+    howToReload(),
+    PHONE_STEP,
+  );
+}
+
+function byHand(lines: string): Content {
+  return h(
+    "div.by-hand",
+    { key: "by-hand" },
+    h("h3", null, "Or copy it into the configuration"),
+    h("div.snippet", null, h("pre", null, lines)),
+    !state.me.alert_rules &&
+      h(
+        "p",
+        null,
+        code("broker: true"),
+        " adds alerts on the broker's own problems. Save does not.",
+      ),
+    howToApply(),
+  );
+}
+
+function showSaved(saved: SavedRule): void {
+  showDetails(`The alert ${saved.name} is saved`, () => ({
+    more: [
+      h("p", null, "When it fires or is resolved, a message arrives on:"),
+      snippet(alertTopic(saved)),
+      h("p", null, "The overview shows it while it fires. ", PHONE_STEP),
+      h("p", null, "You can change or remove it under ", h("a", { href: "#saved" }, "Saved"), "."),
+    ],
+  }));
+}
+
+function addRule(source: SelectedTable, { field, kind, value }: Plotted): void {
+  const isText = typeof value === "string" ||
+    typeof value !== "number" &&
+      source.columns.some(({ name, type }) => name === field && type === "TEXT");
+  const offered: RuleCondition[] = isText ? ["equals"] : [...ON_NUMBERS];
+  if (timeColumn(source) !== undefined) offered.push("silent_for");
+  const firstDraft = (condition: RuleCondition) =>
+    condition === "silent_for"
+      ? draftOf(condition, "6h")
+      : draftOf(condition, String(value ?? (isText ? "" : 0)), condition === "equals" ? "" : "10m");
+  let draft = firstDraft(
+    isText || kind === "state" || typeof value === "boolean" ? "equals" : "above",
+  );
+  const choose = (condition: RuleCondition) => {
+    const keepsLimit = [condition, draft.condition].every((each) =>
+      ["above", "below"].includes(each)
+    );
+    draft = keepsLimit ? { ...draft, condition } : firstDraft(condition);
+  };
+  let typedName: string | undefined;
+  const form = () => {
+    const rule = ruleOf(source, field, draft);
+    const subject = subjectOf(rule, source);
+    const name = typedName?.trim() ?? unusedName(subject, draft.condition);
+    const fields = [
+      conditionFields(subject, draft, offered, choose),
+      textField("name", "Name", typedName ?? name, (text) => typedName = text),
+      scopeNote(source),
+      ruleNote(source, rule),
+    ];
+    return { name, rule, fields, lines: ruleLines({ name, rule }) };
+  };
+  if (!maySave()) {
+    return showDetails("Add an alert", () => {
+      const { fields, lines } = form();
+      const toCopy = wouldExpand(lines) ? whyNoLines() : [snippet(lines), howToApply()];
+      return { more: [fields, toCopy, howToGetSave()] };
+    });
+  }
+  showEditForm("Add an alert", () => {
+    const { name, rule, fields, lines } = form();
+    return {
+      fields,
+      edit: { change: "add-rule", name, rule },
+      done: () => showSaved({ name, rule }),
+      ...wouldExpand(lines)
+        ? { below: whyNoLines() }
+        : { beside: copyButton(lines), below: byHand(lines) },
+    };
+  });
+}
+
+export function ruleButton(source: SelectedTable, plotted: Plotted): Content {
+  const onclick = () => addRule(source, plotted);
+  return h("button", { key: "alert", id: "add-alert", onclick }, "Add an alert");
+}

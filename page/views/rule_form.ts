@@ -1,0 +1,132 @@
+// The fields of an alert rule's condition, and the dialog that changes a saved rule.
+import { singleValueColumns } from "../../src/config/ingest/single_values.ts";
+import { notify } from "../dialogs.ts";
+import { type Content, type FieldEvent, h } from "../dom.ts";
+import { type RuleKeys, type SavedRule, showEditForm, textField } from "../edits.ts";
+import { isNumeric, type TableRow } from "../open_table.ts";
+import { state } from "../state.ts";
+
+export const CONDITIONS = {
+  above: "is above",
+  below: "is below",
+  equals: "equals",
+  silent_for: "has been silent for",
+};
+
+export type RuleCondition = keyof typeof CONDITIONS;
+
+export const ON_NUMBERS: readonly RuleCondition[] = ["above", "below", "equals"];
+
+export interface RuleDraft {
+  condition: RuleCondition;
+  limit: string;
+  for: string;
+  /** True if the limit began with a line break in it, which an `input` would drop. */
+  readonly hasLines: boolean;
+}
+
+export function draftOf(condition: RuleCondition, limit: string, lasting = ""): RuleDraft {
+  return { condition, limit, for: lasting, hasLines: /[\r\n]/.test(limit) };
+}
+
+/** Returns the conditions of a rule. Only `above` and `below` can stand together. */
+export function conditionsOf(rule: RuleKeys): RuleCondition[] {
+  return (Object.keys(CONDITIONS) as RuleCondition[]).filter((key) => rule[key] !== undefined);
+}
+
+const unlessEmpty = (text: string) => text.trim() || undefined;
+
+export function conditionKeys({ condition, limit, for: lasting }: RuleDraft): RuleKeys {
+  return {
+    [condition]: condition === "equals" ? limit : limit.trim(),
+    for: condition === "silent_for" ? undefined : unlessEmpty(lasting),
+  };
+}
+
+/** Returns the topic on which a rule's alert arrives, or a filter if it can have several. */
+export function alertTopic({ name, rule: { topic = "#", by } }: SavedRule): string {
+  return `$SYS/alerts/${name}/${by !== undefined || /[+#]/.test(topic) ? "#" : topic}`;
+}
+
+/** Returns the last two levels of a topic, or more if the first of them would be a bare number. */
+function lastLevels(topic: string): string {
+  const levels = topic.split("/").filter((level) => !["", "+", "#"].includes(level));
+  const first = levels.slice(0, -1).findLastIndex((level) => !/^\d+$/.test(level));
+  return levels.slice(Math.max(0, first)).join("/");
+}
+
+/** Names what a rule watches. In a table of single values, the topic says that and the column does not. */
+export function subjectOf({ topic = "", value, silent_for }: RuleKeys, table?: TableRow): string {
+  const isTime = table?.columns.some(({ name, type }) => name === value && type === "TIMESTAMP");
+  const isOnDevice = value === undefined || silent_for !== undefined && isTime;
+  if (isOnDevice) return lastLevels(topic) || "a device";
+  return table && singleValueColumns(table.columns) ? lastLevels(topic) || "a value" : value;
+}
+
+export function conditionFields(
+  subject: string,
+  draft: RuleDraft,
+  offered: readonly RuleCondition[],
+  choose: (condition: RuleCondition) => void,
+): Content {
+  const onchange = ({ target }: FieldEvent) => {
+    choose(target.value as RuleCondition);
+    state.draw();
+  };
+  const isSilence = draft.condition === "silent_for";
+  return [
+    h(
+      "label.field",
+      { key: "condition" },
+      h("span", null, `Alert when ${subject}`),
+      h(
+        "select",
+        { name: "condition", value: draft.condition, onchange },
+        offered.map((value) => h("option", { value }, CONDITIONS[value])),
+      ),
+    ),
+    textField(
+      "limit",
+      isSilence ? "This long" : "This value",
+      draft.limit,
+      (text) => draft.limit = text,
+      draft.hasLines ? "textarea" : "input",
+    ),
+    !isSilence && textField(
+      "for",
+      "For this long, such as 10m; empty for at once",
+      draft.for,
+      (text) => draft.for = text,
+    ),
+  ];
+}
+
+/** Opens the form for a saved rule. The keys that it has no field for stay as they are. */
+export function changeRule({ name, rule: was }: SavedRule, subject: string): void {
+  const [first, second] = conditionsOf(was);
+  const draft = draftOf(first, was[first]!, was.for);
+  const offered = first !== "silent_for" && !second && isNumeric(draft.limit)
+    ? ON_NUMBERS
+    : [first];
+  const others = Object.entries({
+    ...second && { below: "Also when below" },
+    keep_firing_for: "Keep firing for",
+    repeat_interval: "Remind every",
+  }).map(([key, label]) => ({ key, label, text: was[key] ?? "" }));
+  showEditForm(`Change the alert ${name}`, () => {
+    const rule = {
+      ...was,
+      [first]: undefined,
+      ...conditionKeys(draft),
+      ...Object.fromEntries(others.map(({ key, text }) => [key, unlessEmpty(text)])),
+    };
+    return {
+      fields: [
+        conditionFields(subject, draft, offered, (condition) => draft.condition = condition),
+        others.map((each) => textField(each.key, each.label, each.text, (to) => each.text = to)),
+      ],
+      edit: { change: "replace-rule", name, rule, was },
+      done: () => notify(`The alert ${name} is changed.`),
+    };
+  });
+}

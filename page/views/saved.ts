@@ -1,0 +1,199 @@
+// The view of the routes and alert rules that the page has saved.
+import { closedView, code, DELETING } from "../closed.ts";
+import { notify } from "../dialogs.ts";
+import { type Content, h } from "../dom.ts";
+import {
+  howToGetSave,
+  maySave,
+  savedFeed,
+  type SavedRetention,
+  type SavedRule,
+  type SavedTable,
+  showEditForm,
+  textField,
+} from "../edits.ts";
+import { type TableRow, tablesQuery } from "../open_table.ts";
+import { feed, state, withQuery } from "../state.ts";
+import { badge, section, waiting } from "../table.ts";
+import { alertTopic, changeRule, CONDITIONS, conditionsOf, subjectOf } from "./rule_form.ts";
+
+const UNTIL_RESTART = "goes on storing until the broker restarts";
+
+function changeRetention({ table, retention_period }: SavedRetention): void {
+  let period = retention_period;
+  showEditForm(`Change the retention of ${table}`, () => ({
+    fields: [
+      textField("retention_period", "Keep rows for", period, (text) => period = text),
+      h("p.about", null, "Write a period such as 12h or 90d, or none for no limit of age."),
+    ],
+    edit: { change: "set-retention", table, retention_period: period.trim() },
+    done: () => notify(`The retention of ${table} is changed.`),
+  }));
+}
+
+function removeRoute({ table, filters }: SavedTable, filter: string): void {
+  const consequence = filters.length > 1
+    ? `The table ${table} keeps its rows, columns, rollups, retention and other routes.`
+    : `This is the last route of the table ${table}, which ${UNTIL_RESTART}. Its rows stay in the database.`;
+  showEditForm(`Remove the route for ${filter}?`, () => ({
+    fields: h("p", null, consequence),
+    edit: { change: "remove-route", table, filter },
+    done: ({ removed_at_restart: waiting }) =>
+      notify(
+        `The route is removed.${waiting.includes(table) ? ` The table ${UNTIL_RESTART}.` : ""}`,
+      ),
+  }));
+}
+
+function removeRule(name: string): void {
+  showEditForm(`Remove the alert ${name}?`, () => ({
+    fields: h("p", null, "If it is firing, it is resolved. The history stays."),
+    edit: { change: "remove-rule", name },
+    done: () => notify(`The alert ${name} is removed.`),
+  }));
+}
+
+function button(label: "Change" | "Remove", what: string, onclick: () => void): Content {
+  return h("button", {
+    class: label === "Remove" && "danger",
+    "aria-label": `${label} ${what}`,
+    onclick,
+  }, label);
+}
+
+function line(key: string, text: Content, ...buttons: Content[]): Content {
+  return h("div.entry", { key }, h("div", null, text), h("div.buttons", null, buttons));
+}
+
+function retentionLine(subject: Content, kept: SavedRetention): Content {
+  const { table, retention_period: period } = kept;
+  const howLong = period === "none" ? "of any age" : `for ${period}`;
+  return line(
+    `retention ${table}`,
+    [subject, ` rows ${howLong}`],
+    button("Change", `the retention of ${table}`, () => changeRetention(kept)),
+  );
+}
+
+function tableLink(table: string): Content {
+  return h("a", { href: withQuery("#tables", { table }) }, table);
+}
+
+function tableItem(saved: SavedTable): Content {
+  const { table, filters, rollups } = saved;
+  return h(
+    "li",
+    { key: table },
+    h("h3", null, tableLink(table)),
+    filters.map((filter) =>
+      line(
+        `route ${filter}`,
+        ["Stores ", code(filter)],
+        button("Remove", `the route for ${filter}`, () => removeRoute(saved, filter)),
+      )
+    ),
+    retentionLine("Keeps", saved),
+    rollups.map((rollup) => retentionLine(`Its rollup ${rollup.table} keeps`, rollup)),
+  );
+}
+
+function removedItem(table: string): Content {
+  return h(
+    "li",
+    { key: table },
+    h("h3", null, tableLink(table), " ", badge("waits for a restart", "warn")),
+    h("p", null, `Its last route is removed, but it ${UNTIL_RESTART}.`),
+  );
+}
+
+function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
+  const { name, rule } = saved;
+  const subject = subjectOf(rule, table);
+  const conditions = conditionsOf(rule).map((key) => `${CONDITIONS[key]} ${rule[key]}`);
+  return h(
+    "li",
+    { key: name },
+    h("h3", null, name),
+    line(
+      "rule",
+      [
+        h("p", null, `When ${subject} ${conditions.join(" or ")}`, rule.for && ` for ${rule.for}`),
+        h(
+          "p.quiet",
+          null,
+          [
+            "Watches ",
+            rule.topic ? code(rule.topic) : "every topic",
+            " in ",
+            tableLink(rule.table!),
+          ],
+          [", and arrives on ", code(alertTopic(saved))],
+        ),
+      ],
+      button("Change", `the alert ${name}`, () => changeRule(saved, subject)),
+      button("Remove", `the alert ${name}`, () => removeRule(name)),
+    ),
+  );
+}
+
+function itemList(id: string, title: string, items: Content[], empty: string): Content {
+  const list = items.length > 0
+    ? h("ul.panel.saved", null, items)
+    : h("p.panel.empty", null, empty);
+  return section(id, title, undefined, list);
+}
+
+export function savedView(): Content {
+  if (!state.me.edits_file) return howToGetSave();
+  if (!maySave()) return closedView("Saved tables and alerts", DELETING);
+  const answer = savedFeed();
+  const known = feed<{ rows: TableRow[] }>("saved tables", tablesQuery(), { everyMs: 15_000 });
+  if (!answer.body || !known.body && !known.error) return waiting(answer);
+  const { file, tables, rules, removed_at_restart } = answer.body;
+  const byName = new Map(known.body?.rows.map((row) => [row.table, row]));
+  return [
+    itemList(
+      "saved-tables",
+      "Saved tables",
+      [...tables.map(tableItem), ...removed_at_restart.map(removedItem)],
+      "No table is saved. Open a topic, and press Save to keep its history.",
+    ),
+    itemList(
+      "saved-rules",
+      "Saved alerts",
+      rules.map((saved) => ruleItem(saved, byName.get(saved.rule.table!))),
+      "No alert is saved. Press Add an alert below the plot of a topic that has a table.",
+    ),
+    h(
+      "p.about",
+      null,
+      "The page keeps these in ",
+      code(file),
+      ". Those of the configuration file are not listed.",
+    ),
+  ];
+}
+
+function isSavedTable(name: string): boolean {
+  return !!savedFeed().body?.tables.some(({ table }) => table === name);
+}
+
+/** Continues a sentence on a table's retention, if the page has saved or removed the table. */
+export function savedTableNote(table: string): Content {
+  if (savedFeed().body?.removed_at_restart.includes(table)) {
+    return ` It is removed, but ${UNTIL_RESTART}.`;
+  }
+  return isSavedTable(table) && [" Change that under ", h("a", { href: "#saved" }, "Saved"), "."];
+}
+
+/** Names the file in which to change a table's columns, if that is not the configuration file. */
+export function whereToFix(table: string): Content {
+  return isSavedTable(table) &&
+    h(
+      "p.about",
+      null,
+      "The page has saved this table. To change its columns, edit ",
+      code(savedFeed().body!.file),
+      " and reload the broker.",
+    );
+}
