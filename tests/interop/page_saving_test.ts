@@ -1,0 +1,190 @@
+/** Saving tables and alerts on the page, in Chromium. Screenshots stay below run/operations. */
+import assert from "node:assert/strict";
+import { example } from "../manual/pages.ts";
+import { subscribed, taken } from "../support/clients.ts";
+import { FirstHour } from "../support/first_hour.ts";
+import { WireClient } from "../support/wire.ts";
+import { Browser } from "./browser.ts";
+
+const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const CHARGE = "N/c0619ab1f2e4/battery/512/Soc";
+const MODE = 'N/c0619ab1f2e4/system/${env:SAGUIN_SITE} "mode"';
+const TEXT = 'off"}\nbroker: ${env:SAGUIN_SITE}';
+const RULE = "battery_512_Soc_below";
+
+Deno.test("history and alerts are saved on the page of a broker from --init", async (t) => {
+  await using hour = new FirstHour();
+  const { device, operator } = await hour.init();
+  await hour.start("-c saguin.yaml");
+  await using browser = Browser.start();
+  Deno.mkdirSync(SHOTS, { recursive: true });
+  const url = `http://127.0.0.1:${hour.page}/`;
+  const open = (place: string, width = 1280) =>
+    browser.open({ url: url + place, user: operator.userName, ...operator, width });
+  const placeOf = (topic: string) => `#topics?${new URLSearchParams({ topic })}`;
+  const send = (topic: string, payload: object) =>
+    hour.publish(device, topic, JSON.stringify(payload));
+  const saved = async () => JSON.parse((await hour.ask(operator, "/v1/operations/edits")).slice(4));
+  const ruleNamed = async (name: string) =>
+    (await saved()).rules.find((each) => each.name === name).rule;
+  const press = (label: string) => browser.click(`button[aria-label^='${label}']`);
+  const typed = (name: string) =>
+    browser.evaluate(`document.querySelector('dialog [name=${name}]').value`);
+  const shot = (name: string) => browser.screenshot(`${SHOTS}saving-${name}.png`);
+  const confirm = async (selector: string, outcome: string) => {
+    await browser.click("#confirm");
+    await browser.until(selector, outcome);
+  };
+  const configuration = () => Deno.readTextFileSync(`${hour.directory}/saguin.yaml`);
+  const before = configuration();
+
+  await t.step("a topic's history is kept and plotted", async () => {
+    await send(CHARGE, { value: 81 });
+    await send("N/c0619ab1f2e4/battery/512/Dc/0/Voltage", { value: 52.1 });
+    await send(MODE, { value: "on" });
+    await open(placeOf(CHARGE));
+    await browser.until(".choices", "^This topic1 topic, about .*below N3 topics, about");
+    await browser.click(".choices [value='N/c0619ab1f2e4/battery/#']");
+    await browser.until("#keep-history", "will store N/c0619ab1f2e4/battery/#, which is 2 topics");
+    assert.deepEqual(await browser.texts("#keep-history button"), ["Save", "Copy"]);
+    await shot("suggestion");
+    await browser.click("#save-history");
+    await browser.until("#notice", "stores N/c0619ab1f2e4/battery/#");
+    await send(CHARGE, { value: 80 });
+    await browser.click("nav a[href='#tables']");
+    await browser.until("#tables-list", "battery/#");
+    await browser.go(url + placeOf(CHARGE));
+    await browser.until("#plot:has(#add-alert) .figures", "^80.*values 1$");
+    assert.deepEqual(await browser.texts("#keep-history"), []);
+    assert.deepEqual((await browser.heard()).complaints, []);
+  });
+
+  await t.step("an alert is refused, corrected and saved, and reaches a subscriber", async () => {
+    using subscriber = await WireClient.connected(hour.port, { ...device, clientId: "phone" });
+    await subscribed(subscriber, "$SYS/alerts/#");
+    await browser.click("#add-alert");
+    await browser.until("dialog label", "^Alert when battery/512/Soc");
+    assert.deepEqual(await browser.texts("dialog option"), ["is above", "is below", "equals"]);
+    await browser.choose("dialog [name=condition]", "below");
+    await browser.fill("dialog [name=limit]", "20");
+    await browser.fill("dialog [name=for]", "soon");
+    await confirm("dialog .failure", "^Not saved: .*soon");
+    assert.deepEqual([await typed("limit"), await typed("name")], ["20", RULE]);
+    await shot("alert");
+    await browser.fill("dialog [name=for]", "");
+    await browser.press("Enter");
+    await browser.until("dialog h2", "is saved");
+    assert.equal(await browser.evaluate("document.activeElement.textContent"), "Close");
+    const topic = await browser.text("dialog pre");
+    await browser.press("Enter");
+    await send(CHARGE, { value: 12 });
+    const { payload } = await taken(subscriber, topic);
+    assert.match(new TextDecoder().decode(payload), /is 12, below 20/);
+
+    await browser.click("#add-alert");
+    await browser.choose("dialog [name=condition]", "below");
+    await browser.until("dialog pre", `${RULE}_2: `);
+  });
+
+  await t.step(
+    "a text that looks like configuration is saved as text, and not copied",
+    async () => {
+      await browser.go(url + placeOf(MODE));
+      await browser.click(".choices label:has-text('This topic')");
+      await browser.until("#keep-history", "will also store .*mode[^]*no lines to copy");
+      assert.deepEqual(await browser.texts("#keep-history :is(button, pre)"), ["Save"]);
+      await browser.click("#save-history");
+      await browser.until("#notice", "mode");
+      await send(MODE, { value: TEXT });
+      await browser.until("#plot:has(#add-alert)", "broker: ");
+      await browser.click("#add-alert");
+      await browser.fill("dialog [name=name]", "mode");
+      assert.deepEqual(await browser.texts("dialog :is(option, button, pre)"), [
+        "equals",
+        "Cancel",
+        "Save",
+      ]);
+      await confirm("dialog h2", "is saved");
+      const { topic, equals } = await ruleNamed("mode");
+      assert.deepEqual([topic, equals], [MODE, TEXT]);
+    },
+  );
+
+  await t.step("a rule on silence watches the device's own time", async () => {
+    const report = () =>
+      send("zigbee2mqtt/hall", { time: new Date().toISOString(), temperature: 21.5 });
+    await report();
+    await browser.go(url + placeOf("zigbee2mqtt/hall"));
+    await browser.until("#keep-history", "time: TIMESTAMP");
+    await browser.click("#save-history");
+    await browser.until("#notice", "stores zigbee2mqtt");
+    await report();
+    await browser.click("#add-alert");
+    await browser.choose("dialog [name=condition]", "silent_for");
+    await confirm("dialog h2", "is saved");
+    const { value, silent_for } = await ruleNamed("zigbee2mqtt_hall_silent");
+    assert.deepEqual([value, silent_for], ["time", "6h"]);
+  });
+
+  await t.step("all of it is there after a restart, also beside the manual's table", async () => {
+    const all = await saved();
+    assert.equal(configuration(), before);
+    hour.edit((text) =>
+      text + example("rfcs/manual/getting-started.md", "Keep a topic's history", "yaml")
+    );
+    await hour.start("-c saguin.yaml");
+    assert.deepEqual(await saved(), all);
+    await open("", 390);
+    await browser.click("#alerts a:has-text('is 12, below 20')");
+    await browser.until("#plot .figures", "min 12.*max 80.*values 2$");
+    await browser.click("#retention a");
+    await browser.until("main", "battery/#.*30d.*400d.*When battery/512/Soc is below 20");
+    assert.equal(await browser.evaluate("document.documentElement.scrollWidth"), 390);
+    await shot("list");
+  });
+
+  await t.step("a shorter retention needs a second answer, and a longer one does not", async () => {
+    const periods = async () => {
+      const [table] = (await saved()).tables;
+      return [table, ...table.rollups].map((each) => each.retention_period);
+    };
+    await press("Change the retention of n");
+    await browser.fill("dialog input", "1d");
+    await confirm("dialog .question", "older than 1d");
+    await browser.fill("dialog input", "7d");
+    assert.deepEqual(await browser.texts("#delete-rows"), []);
+    await confirm("dialog .question", "older than 7d");
+    assert.deepEqual(await periods(), ["30d", "400d"]);
+    await browser.click("#delete-rows");
+    await browser.until("#saved-tables-list", "rows for 7d");
+    await browser.click(".entry:has-text('Its rollup') button");
+    await browser.fill("dialog input", "none");
+    await confirm("#saved-tables-list", "rows of any age");
+    assert.deepEqual(await periods(), ["7d", "none"]);
+  });
+
+  await t.step("a changed rule keeps its other keys", async () => {
+    const { below: _, ...others } = await ruleNamed(RULE);
+    await press(`Change the alert ${RULE}`);
+    await browser.choose("dialog [name=condition]", "above");
+    await browser.fill("dialog [name=limit]", "95");
+    await confirm("#saved-rules-list", "is above 95");
+    assert.deepEqual(await ruleNamed(RULE), { ...others, above: "95" });
+  });
+
+  await t.step("rules and routes are removed, and the last route waits for a restart", async () => {
+    await press("Remove the route for N/c0619ab1f2e4/battery");
+    await confirm("dialog .failure", RULE);
+    await browser.press("Escape");
+    for (const name of [RULE, "mode"]) {
+      await press(`Remove the alert ${name}`);
+      await confirm("#notice", `${name} is removed`);
+    }
+    await press("Remove the route for N/c0619ab1f2e4/battery");
+    await confirm("#notice", "^The route is removed.$");
+    await browser.until("#saved-tables-list", "mode.*7d.*any age");
+    await press("Remove the route for N/");
+    await confirm("#saved-tables-list", "waits for a restart");
+    assert.deepEqual((await saved()).tables.map(({ table }) => table), ["zigbee2mqtt"]);
+  });
+});
