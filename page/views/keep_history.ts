@@ -118,7 +118,7 @@ function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): C
           ? "This topic"
           : filter.endsWith("/#")
           ? ["Everything below ", code(filter.slice(0, -2) || "/")]
-          : code(filter),
+          : ["Topics that match ", code(filter)],
       ),
       h("span.quiet", null, `${some(topics, "topic")}, ${sizeOf(choice)}`),
     );
@@ -276,7 +276,7 @@ export function keepHistory(topic: string): Content {
     lastOffer = { topic, saving: new Saving() };
   }
   const offer = lastOffer;
-  const asked = withQuery("messages/suggestion", { topic, filter: offer.filter });
+  const asked = withQuery("messages/suggestion", { topic, choices: "true", filter: offer.filter });
   const answer = feed<Suggestion>(`suggestion ${topic}`, asked, { everyMs: 15_000 });
   // The choices go if the topic's messages take another form.
   if (!answer.body?.choices.some(({ filter }) => filter === offer.filter)) offer.filter = undefined;

@@ -67,7 +67,8 @@ function ruleOf(source: SelectedTable, field: string, draft: RuleDraft): RuleKey
     by,
     value: isSilence ? timeColumn(source) : field,
     ...condition,
-    keep_firing_for: condition.for ?? "10m",
+    // A mistyped period is refused only for the key that the user has typed.
+    keep_firing_for: condition.for?.match(/^\d+[smhd]$/)?.[0] ?? "10m",
     repeat_interval: "12h",
   };
 }
@@ -118,8 +119,8 @@ function ruleNote(source: SelectedTable, rule: RuleKeys): Content {
     `The alert is repeated every ${rule.repeat_interval}, `,
     `and resolved when all has been well for ${rule.keep_firing_for}.`,
     timeColumn(source) === undefined && [
-      " To hear of a dead device, add an alert on its status topic. Silence is offered only if the",
-      " table has the device's own time, because a gateway may repeat old values.",
+      " To hear of a dead device, add an alert on its status topic. An alert on silence needs the",
+      " device's own time in a TIMESTAMP column, because a gateway may repeat old values.",
     ],
   );
 }

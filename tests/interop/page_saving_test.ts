@@ -11,6 +11,11 @@ const CHARGE = "N/c0619ab1f2e4/battery/512/Soc";
 const MODE = 'N/c0619ab1f2e4/system/${env:SAGUIN_SITE} "mode"';
 const TEXT = 'off"}\nbroker: ${env:SAGUIN_SITE}';
 const RULE = "battery_512_Soc_below";
+const OWN_ROUTE = `    - filter: car/speed
+      table: car_values
+      columns: {number: {type: REAL, from: value}, text: {type: TEXT, from: value}}
+      rollups: [{table: car_values_hourly, every: 1h, by: [_topic], values: [number]}]
+`;
 
 Deno.test("history and alerts are saved on the page of a broker from --init", async (t) => {
   await using hour = new FirstHour();
@@ -35,6 +40,10 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await browser.click("#confirm");
     await browser.until(selector, outcome);
   };
+  const keepHistory = async () => {
+    await browser.click("#save-history");
+    await browser.until("main:not(:has(#keep-history)) .trail", "table ");
+  };
   const configuration = () => Deno.readTextFileSync(`${hour.directory}/saguin.yaml`);
   const before = configuration();
 
@@ -48,14 +57,12 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await browser.until("#keep-history", "will store N/c0619ab1f2e4/battery/#, which is 2 topics");
     assert.deepEqual(await browser.texts("#keep-history button"), ["Save", "Copy"]);
     await shot("suggestion");
-    await browser.click("#save-history");
-    await browser.until("#notice", "stores N/c0619ab1f2e4/battery/#");
+    await keepHistory();
     await send(CHARGE, { value: 80 });
     await browser.click("nav a[href='#tables']");
     await browser.until("#tables-list", "battery/#");
     await browser.go(url + placeOf(CHARGE));
     await browser.until("#plot:has(#add-alert) .figures", "^80.*values 1$");
-    assert.deepEqual(await browser.texts("#keep-history"), []);
     assert.deepEqual((await browser.heard()).complaints, []);
   });
 
@@ -90,11 +97,9 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     "a text that looks like configuration is saved as text, and not copied",
     async () => {
       await browser.go(url + placeOf(MODE));
-      await browser.click(".choices label:has-text('This topic')");
-      await browser.until("#keep-history", "will also store .*mode[^]*no lines to copy");
-      assert.deepEqual(await browser.texts("#keep-history :is(button, pre)"), ["Save"]);
-      await browser.click("#save-history");
-      await browser.until("#notice", "mode");
+      await browser.click(".choices [value$='system/#']");
+      await browser.until("#keep-history", "will also store \\S+system/#[^]*saguin-edits.yaml");
+      await keepHistory();
       await send(MODE, { value: TEXT });
       await browser.until("#plot:has(#add-alert)", "broker: ");
       await browser.click("#add-alert");
@@ -116,8 +121,7 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await report();
     await browser.go(url + placeOf("zigbee2mqtt/hall"));
     await browser.until("#keep-history", "time: TIMESTAMP");
-    await browser.click("#save-history");
-    await browser.until("#notice", "stores zigbee2mqtt");
+    await keepHistory();
     await report();
     await browser.click("#add-alert");
     await browser.choose("dialog [name=condition]", "silent_for");
@@ -130,7 +134,7 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     const all = await saved();
     assert.equal(configuration(), before);
     hour.edit((text) =>
-      text + example("rfcs/manual/getting-started.md", "Keep a topic's history", "yaml")
+      text + example("rfcs/manual/getting-started.md", "Keep a topic's history", "yaml") + OWN_ROUTE
     );
     await hour.start("-c saguin.yaml");
     assert.deepEqual(await saved(), all);
@@ -178,13 +182,19 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await browser.press("Escape");
     for (const name of [RULE, "mode"]) {
       await press(`Remove the alert ${name}`);
-      await confirm("#notice", `${name} is removed`);
+      await confirm("#saved-rules-list", `^(?![^]*${name})`);
     }
     await press("Remove the route for N/c0619ab1f2e4/battery");
-    await confirm("#notice", "^The route is removed.$");
-    await browser.until("#saved-tables-list", "mode.*7d.*any age");
+    await confirm("#saved-tables-list", "^(?!.*(battery|restart)).*system/#.*7d.*any age");
     await press("Remove the route for N/");
     await confirm("#saved-tables-list", "waits for a restart");
     assert.deepEqual((await saved()).tables.map(({ table }) => table), ["zigbee2mqtt"]);
+  });
+
+  await t.step("a further route of the configuration's own table can only be copied", async () => {
+    await send("car/range", { value: 310 });
+    await browser.go(url + placeOf("car/range"));
+    await browser.until("#keep-history", "to the list routes[^]*belongs to the configuration file");
+    assert.deepEqual(await browser.texts("#keep-history button"), ["Copy"]);
   });
 });
