@@ -5,6 +5,7 @@ import type { SingleKind } from "../src/operations/tables/value_kind.ts";
 import {
   isFavourite,
   isLabel,
+  isTimeOfReceipt,
   measuredFirst,
   soundsLikeState,
 } from "../src/operations/topics/measurements.ts";
@@ -261,7 +262,13 @@ export function plottable({ route, columns, items, selection, single, last }: Op
   const devices = (name: string) => rows.filter((row) => row[name] !== null).length;
   for (const name of all) if (devices(name) > 0) known.names.add(name);
   const present = all.filter((name) => known.names.has(name) && !isLabel(name));
-  const fields = present.filter((name) => !texts.includes(name) || soundsLikeState(name));
+  const isClock = (name: string) => {
+    const clocks = rows.filter((row) => isTimeOfReceipt(row[name], timeOf(row)));
+    return 2 * clocks.length > devices(name);
+  };
+  const fields = present.filter((name) =>
+    texts.includes(name) ? soundsLikeState(name) : !isClock(name)
+  );
   // In a table of several kinds of devices, the plot opens on what most of them measure.
   known.first ??= fields.filter(isFavourite).sort((a, b) => devices(b) - devices(a))[0] ??
     fields[0];

@@ -2,6 +2,7 @@
 import {
   isLabel,
   isSideline,
+  isTimeOfReceipt,
   measuredFirst,
   soundsLikeState,
 } from "../../src/operations/topics/measurements.ts";
@@ -110,11 +111,18 @@ function lastMessage(topic: Topic): Content {
   );
 }
 
-/** Returns the fields of the last message that are worth a button, and the other texts. */
-function fieldsOf({ numbers, states }: Topic): [fields: string[], others: string[]] {
+/** Returns the fields of the last message that are worth a button, and the other texts and times. */
+function fieldsOf({ numbers, states, message }: Topic): [fields: string[], others: string[]] {
   const texts = states.map(([name]) => name);
-  const fields = new Set([...numbers.map(([name]) => name), ...texts.filter(soundsLikeState)]);
-  return [[...fields].sort(measuredFirst), texts.filter((name) => !fields.has(name))];
+  const names = numbers.map(([name]) => name);
+  const atMs = Date.parse(message?.at ?? "");
+  const measured = names.filter((_, i) => !isTimeOfReceipt(numbers[i][1], atMs));
+  const wanted = [...measured, ...texts.filter(soundsLikeState)];
+  const fields = new Set(wanted.length > 0 ? wanted : names);
+  return [
+    [...fields].sort(measuredFirst),
+    [...texts, ...names].filter((name) => !fields.has(name)),
+  ];
 }
 
 /** Plots a field from the topic's channel, or else live. */

@@ -15,6 +15,7 @@ const latin1 = (text: string) => Buffer.from(text, "latin1");
 const time = (keys: string) => `t: {type: TIMESTAMP, ${keys}}`;
 const BERLIN = time("time_zone: Europe/Berlin");
 const TIME = "t: TIMESTAMP";
+const SINGLE = "number: {type: REAL, from: payload}, text: {type: TEXT, from: payload}";
 
 /** A misfit is written as its column, its kind and the setting that it suggests. */
 type Sample = readonly [
@@ -54,6 +55,12 @@ export const SAMPLES: readonly Sample[] = [
   ["The Things Stack", "received_at: TIMESTAMP, uplink_message.decoded_payload.t: REAL, rssi: {type: INTEGER, from: 'uplink_message.rx_metadata[0].rssi'}", '{"received_at":"2026-07-01T10:00:00.123456789Z","uplink_message":{"decoded_payload":{"t":4.5},"rx_metadata":[{"rssi":-97}]}}', [NOW + 123, 4.5, -97]],
   ["ChirpStack", "time: TIMESTAMP, deviceInfo.devEui: TEXT, object.level: REAL", '{"time":"2026-07-01T10:00:00.5+00:00","deviceInfo":{"devEui":"0004e30000001234"},"object":{"level":61}}', [NOW + 500, "0004e30000001234", 61]],
   ["Victron", "value: TEXT", '{"value": 52.31999969482422}', ["52.31999969482422"]],
+  ["Victron without a value", "value: REAL", '{"value": null}', [null]],
+  ["TeslaMate's text", SINGLE, "Home", [null, "Home"]],
+  ["TeslaMate's flag", SINGLE, "true", [1, "true"]],
+  ["TeslaMate's cleared topic", SINGLE, "", [null, ""]],
+  ["TeslaMate's location", SINGLE, '{"latitude":54.3}', [null, null]],
+  ["Signal K's position", "value: REAL, value.latitude: REAL", '{"value":{"latitude":54.3}}', [null, 54.3]],
   ["OwnTracks", "tst: TIMESTAMP, lat: REAL", '{"_type":"location","tst":1782900000,"lat":-33.5}', [NOW, -33.5]],
   ["Telegraf JSON", "timestamp: TIMESTAMP, fields.used: REAL", '{"fields":{"used":1e3},"timestamp":1782900000000000000}', [NOW, 1000]],
   ["Telegraf line protocol", "v: REAL", "pump,site=a v=21.5", [null], "doc influx payload: influx"],

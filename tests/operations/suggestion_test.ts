@@ -251,6 +251,7 @@ Deno.test("a plot opens on what the device measures", () => {
       "device_temperature energy power",
       "battery battery_low voltage contact",
       "ts seq battery",
+      "usUnits extraAlarm1 outHumidity outTemp_C",
     ].map((text) => text.split(" "))
   ) assert.equal(names.toSorted(measuredFirst)[0], names.at(-1));
 });

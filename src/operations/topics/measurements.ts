@@ -18,8 +18,8 @@ const COUNTER = /(total|yesterday|today|energy|count)$/i;
 
 const FAVOURITES = [
   /(^|[._])a?power$/i,
-  /(^|[._])(temperature|temp|celsius)$/i,
-  /(^|[._])(humidity|pressure|co2|value|v)$/i,
+  /(^|[._])(temperature|temp|celsius|outTemp(_[CF])?)$/i,
+  /(^|[._])((out)?humidity|pressure|co2|value|v)$/i,
 ];
 
 /** No shorter pause counts as silence. */
