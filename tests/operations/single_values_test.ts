@@ -1,6 +1,8 @@
 /** The tables that are suggested for single values, put in force in a broker. */
 import assert from "node:assert/strict";
 import { parse } from "yaml";
+import { Documents } from "../../src/import/documents.ts";
+import { tablesOf } from "../ingest/devices.ts";
 import { examples } from "../manual/pages.ts";
 import { rulesOf, SECOND, type Sent, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -299,4 +301,10 @@ Deno.test("the rules of suggested tables", async (t) => {
       assert.equal((await site.suggest(topic)).route.columns[column], "REAL", topic);
     }
   });
+});
+
+Deno.test("an import reports no misfit for a text that another column takes", () => {
+  const [table] = tablesOf(["a: REAL, said: {type: TEXT, from: a}, b: REAL"]);
+  const documents = new Documents(table, false, assert.fail);
+  assert.deepEqual(["a", "b"].map((field) => documents.isMisfit(field, '"off"')), [false, true]);
 });
