@@ -22,17 +22,21 @@ function typeOf({ payload = "", payload_encoding: encoding }: Payload) {
 /** What was made of each payload is kept, because moving the pointer redraws the page. */
 const views = new WeakMap<Payload, Content>();
 
+/** The last picture that the browser could not read. Each poll would otherwise try it again. */
+let broken: string | undefined;
+
 /** @param textOf formats a payload that is no picture, or a cut or broken one */
 export function payloadView(message: Payload, textOf = wholePayload, id?: string): Content {
   if (views.has(message)) return views.get(message);
   const { payload = "", payload_cut: isCut } = message;
   const asText = () => h("pre", { id }, textOf(message));
   const onerror = () => {
+    broken = payload;
     views.set(message, asText());
     state.draw();
   };
   const type = typeOf(message);
-  const view = type && !isCut && isWholePicture(bytesOf(payload))
+  const view = type && !isCut && payload !== broken && isWholePicture(bytesOf(payload))
     ? h("img.picture", { id, alt: "The payload", onerror, src: `data:${type};base64,${payload}` })
     : asText();
   views.set(message, view);
@@ -51,13 +55,16 @@ export function lastMessageRoute(topic: string): string {
 }
 
 /** Reads the whole of a picture whose start has been polled, once for each new message. */
-export function pictureFeed<Message extends Payload>(
+export function pictureFeed<Message extends Payload & { readonly bytes: number }>(
   { topic, messages, message }: LastMessage<Message>,
 ): Feed<LastMessage<Message>> | undefined {
   if (!message?.payload_cut || typeOf(message) === undefined) return undefined;
   const route = withQuery("messages/last", { topic });
   return computed<LastMessage<Message> & { restMs: number }>(route, route, async (before) => {
-    if (before?.messages === messages) return { ...before, restMs: 1_000 };
+    // The messages of a topic are not counted if the topic tree has no room for it.
+    if (before?.messages === messages && before.message?.bytes === message.bytes) {
+      return { ...before, restMs: 1_000 };
+    }
     const began = performance.now();
     const signal = AbortSignal.timeout(ONE_PAYLOAD.timeoutMs);
     const last = await ask<LastMessage<Message>>(route, { signal });

@@ -12,10 +12,11 @@ const MOST_READINGS = 20_000;
 /** A row that was stored during one read is found by the next. */
 const OVERLAP_MS = 60_000;
 
-function startOfSearch(points: readonly TracePoint[]): number {
+/** Returns undefined if even the last bucket has too many readings. */
+function startOfSearch(points: readonly TracePoint[]): number | undefined {
   let readings = 0;
   const beyond = points.findLastIndex(({ count }) => (readings += count) > MOST_READINGS);
-  return points[Math.min(beyond + 1, points.length - 1)].at;
+  return points.at(beyond + 1)?.at;
 }
 
 export class ValueGaps {
@@ -29,7 +30,8 @@ export class ValueGaps {
     const { table, range } = this;
     const values = table.single!.number;
     const { route, query } = changesPlan(table, range);
-    const from = this.#readUpTo ?? startOfSearch(trace.points);
+    const edge = Math.floor(now) - OVERLAP_MS;
+    const from = this.#readUpTo ?? startOfSearch(trace.points) ?? edge;
     if (from < Number(query.to ?? Infinity)) {
       const { rows } = await askInTime<QueryAnswer>(
         withQuery(route, { ...table.selection, ...query, from, values, _runs: "presence" }),
@@ -39,7 +41,7 @@ export class ValueGaps {
         ...rows.filter((row) => timeOf(row) >= from),
       ].filter((row, i, all) => row[values] !== all[i - 1]?.[values]);
     }
-    this.#readUpTo = Math.floor(now) - OVERLAP_MS;
+    this.#readUpTo = edge;
     const gaps = this.#runs.flatMap((row, i, { [i + 1]: next }): TimeSpan[] =>
       row[values] === null ? [{ from: timeOf(row), to: next ? timeOf(next) : Infinity }] : []
     );
