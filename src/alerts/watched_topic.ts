@@ -35,6 +35,7 @@ export function watchedTopic(rule: AlertRule, topic: string): WatchedTopic | und
 /** Returns the one kind of message to which the rule's topic, or else its table, is limited. */
 function namedKind({ topic, filters }: AlertRule): SparkplugKind | undefined {
   const kindOf = (filter: string) => sparkplugSender(filter)?.kind;
-  const ofTable = new Set(filters.map(kindOf));
-  return kindOf(topic ?? "") ?? (ofTable.size === 1 ? kindOf(filters[0]) : undefined);
+  const first = kindOf(filters[0]);
+  const isShared = first !== undefined && filters.every((filter) => kindOf(filter) === first);
+  return kindOf(topic ?? "") ?? (isShared ? first : undefined);
 }

@@ -7,6 +7,7 @@ import { intersects } from "../topics/filter.ts";
 import { tableFaults } from "./checks/alerts.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
 import { columnsOf, type IngestTable, type Rollup } from "./ingest/table.ts";
+import { routedTables } from "./resolve/alerts.ts";
 import { Block, Settings } from "./settings.ts";
 
 export interface ConfigurationPair {
@@ -114,7 +115,8 @@ function takeAlerts(next: Settings, now: Settings): void {
     next.blocks.delete("alerts");
     return;
   }
-  const fits = (rule: Block | undefined) => rule && [...tableFaults(rule, next)].length === 0;
+  const tables = routedTables(next);
+  const fits = (rule: Block | undefined) => rule && [...tableFaults(rule, tables)].length === 0;
   const alerts = copyOf(written);
   const rules = written.list("rules").flatMap((rule) =>
     [rule, running.find(({ name }) => name === rule.name)].find(fits) ?? []

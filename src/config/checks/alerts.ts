@@ -1,7 +1,7 @@
 /** Checks that each alert rule has one condition, on a table and columns that exist. */
 import { filterFault, intersects } from "../../topics/filter.ts";
 import { columnsOf, type IngestTable } from "../ingest/table.ts";
-import { ruleColumn, tableNamed } from "../resolve/alerts.ts";
+import { type RoutedTables, routedTables, ruleColumn } from "../resolve/alerts.ts";
 import type { Block, Settings } from "../settings.ts";
 import { list, NUMBER } from "../values/reading.ts";
 import type { Findings } from "../yaml/finding.ts";
@@ -13,9 +13,10 @@ export const BROKER_RULE = "broker";
 type RuleFault = readonly [key: string, says: string];
 
 export function checkAlerts(settings: Settings, findings: Findings): void {
+  const tables = routedTables(settings);
   for (const rule of settings.blocks.get("alerts")?.list("rules") ?? []) {
     const faults = [...nameFaults(rule.name), ...conditionFaults(rule)];
-    for (const [key, says] of [...faults, ...tableFaults(rule, settings)]) {
+    for (const [key, says] of [...faults, ...tableFaults(rule, tables)]) {
       const setting = rule.settings.get(key);
       findings.add(rule.placeOf(key), setting?.path ?? rule.path, says, setting?.text);
     }
@@ -46,26 +47,23 @@ function* conditionFaults(rule: Block): Iterable<RuleFault> {
   else if (!has("value")) yield ["", `has no value; write the column that ${first} is about`];
 }
 
-/** Returns what is wrong with `rule`, given the tables of `settings`. */
-export function* tableFaults(rule: Block, settings: Settings): Iterable<RuleFault> {
+/** Returns what is wrong with `rule`, given the configured tables. */
+export function* tableFaults(rule: Block, tables: RoutedTables): Iterable<RuleFault> {
   const name = rule.text("table");
   if (name === undefined) return;
-  const routes = settings.blocks.get("ingest")?.list("routes") ?? [];
-  const table = tableNamed(settings, name);
-  if (table === undefined) {
-    const names = [...new Set(routes.flatMap((route) => route.text("table") ?? []))];
+  if (!tables.has(name)) {
+    const names = [...tables.keys()];
     const remedy = names.length === 0 ? "add a route for it" : `write ${list(names)}`;
     return yield ["table", `is no table of ingest.routes; ${remedy}`];
   }
+  const { table, filters } = tables.get(name)!;
   yield* columnFaults(rule, table);
   const topic = rule.text("topic");
   if (topic === undefined) return;
   const fault = filterFault(topic);
-  const filters = routes.filter((route) => route.text("table") === name)
-    .flatMap((route) => route.text("filter") ?? []);
   if (fault !== undefined) {
     yield ["topic", `is no topic filter: ${fault}; write whole levels, + for one, # for the rest`];
-  } else if (!filters.some((filter) => intersects(filter, topic))) {
+  } else if (!filters.includes(topic) && !filters.some((filter) => intersects(filter, topic))) {
     yield ["topic", `matches no topic of table ${name}; write one within ${list(filters)}`];
   }
 }

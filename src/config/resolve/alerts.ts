@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
+import { routesIn } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { columnName } from "../ingest/names.ts";
 import {
@@ -52,15 +53,26 @@ export interface RuleColumn {
   readonly source?: ColumnSource;
 }
 
-/** Returns the table that the routes of `settings` define under `name`, if there is one. */
-export function tableNamed(settings: Settings, name: string | undefined): IngestTable | undefined {
-  const routes = routesTo(settings, name);
-  return name !== undefined && routes.length > 0 ? resolveTable(name, routes) : undefined;
+/** A table, and what its routes mean for the rules on it. */
+interface RoutedTable extends Pick<AlertRule, "byOrigin" | "hasSparkplug" | "filters"> {
+  readonly table: IngestTable;
 }
 
-function routesTo(settings: Settings, table: string | undefined): Block[] {
-  const routes = settings.blocks.get("ingest")?.list("routes") ?? [];
-  return routes.filter((route) => route.text("table") === table);
+export type RoutedTables = ReadonlyMap<string, RoutedTable>;
+
+/** Returns the tables that the routes of `settings` define, by name. */
+export function routedTables(settings: Settings): RoutedTables {
+  const tables = new Map<string, RoutedTable>();
+  for (const [name, routes] of Map.groupBy(routesIn(settings), (route) => route.text("table"))) {
+    if (name === undefined) continue;
+    tables.set(name, {
+      table: resolveTable(name, routes),
+      byOrigin: routes.some((each) => each.text("received_at") === "origin"),
+      hasSparkplug: routes.some((each) => each.text("payload") === "sparkplug"),
+      filters: routes.flatMap((each) => each.text("filter") ?? []),
+    });
+  }
+  return tables;
 }
 
 /** Returns what a query means by `word`, or undefined if the table has no such thing. */
@@ -80,17 +92,17 @@ export function resolveAlerts(settings: Settings): AlertsConfiguration | undefin
   const block = settings.blocks.get("alerts");
   if (block === undefined) return undefined;
   const fields = fieldsOf(block, "alerts");
-  const rules = block.list("rules").map((rule) => resolveRule(rule, settings, fields));
+  const tables = routedTables(settings);
+  const rules = block.list("rules").map((rule) => resolveRule(rule, tables, fields));
   return { ...fields, rules };
 }
 
-function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">): AlertRule {
-  const table = tableNamed(settings, rule.text("table"))!;
+function resolveRule(rule: Block, tables: RoutedTables, common: Fields<"alerts">): AlertRule {
+  const { table, ...ofRoutes } = tables.get(rule.text("table")!)!;
   const fields = fieldsOf(rule, "alerts.rules.*");
   const written = { value: rule.text("value"), by: rule.text("by") };
   const [value, by] = [written.value, written.by]
     .map((word) => word === undefined ? undefined : ruleColumn(table, word));
-  const routes = routesTo(settings, table.name);
   const single = singleValuesOf(table);
   return {
     ...fields,
@@ -102,10 +114,8 @@ function resolveRule(rule: Block, settings: Settings, common: Fields<"alerts">):
     value,
     by,
     time: ruleColumn(table, timeColumnOf(table))!,
-    byOrigin: routes.some((each) => each.text("received_at") === "origin"),
-    hasSparkplug: routes.some((each) => each.text("payload") === "sparkplug"),
     isSingleValue: value !== undefined && [single?.number, single?.text].includes(value.name),
-    filters: routes.map((each) => each.text("filter")!),
+    ...ofRoutes,
   };
 }
 

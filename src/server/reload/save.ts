@@ -19,11 +19,15 @@ import { reason } from "../../config/walk.ts";
 import { findingsIn } from "../../config/yaml/finding.ts";
 import { withFiles } from "../../platform/file_timeouts.ts";
 import type { Log } from "../../platform/log/log.ts";
+import { memory } from "../../platform/memory/account.ts";
 import { StagedFile } from "../../platform/staged_file.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/page_size.ts";
 import { lossesIn } from "../dry_run/stored.ts";
 import { tablesToHold } from "./dry_run.ts";
 import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";
+
+/** The YAML library needs up to this many bytes for each byte of a file that it edits. */
+const MEMORY_FACTOR = 150;
 
 /**
  * Updates `running`.
@@ -90,6 +94,9 @@ async function changedFile(file: string, change: EditsChange, running: RunningSe
     ? running.written
     : valid(load(old), "conflict", `${file} was changed by hand, and is invalid: `).settings;
   checkNameIsFree(before, change);
+  if (!memory.hasRoom(MEMORY_FACTOR * old.length)) {
+    throw new ChangeRefused("not_stored", "the broker is short of memory; try again later");
+  }
   const bytes = new TextEncoder().encode(rewritten(new TextDecoder().decode(old), before, change));
   const cause = bytes.length > LARGEST_EDITS_BYTES
     ? `with this change, ${file} `
