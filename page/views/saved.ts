@@ -13,6 +13,7 @@ import {
   textField,
 } from "../edits.ts";
 import { type TableRow, tablesQuery } from "../open_table.ts";
+import { statusFeed } from "../plots.ts";
 import { feed, state, withQuery } from "../state.ts";
 import { badge, section, waiting } from "../table.ts";
 import { alertTopic, changeRule, CONDITIONS, conditionsOf, subjectOf } from "./rule_form.ts";
@@ -106,6 +107,13 @@ function removedItem(table: string): Content {
   );
 }
 
+/** The overview sends the user here for the problems of a saved rule. */
+function problemsOf(rule: string): Content {
+  return statusFeed().body?.problems
+    .filter(({ kind, subject }) => kind.startsWith("rule_") && subject === rule)
+    .map(({ text }) => h("p.warn", null, text));
+}
+
 function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
   const { name, rule } = saved;
   const subject = subjectOf(rule, table);
@@ -114,6 +122,7 @@ function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
     "li",
     { key: name },
     h("h3", null, name),
+    problemsOf(name),
     line(
       "rule",
       [
