@@ -143,6 +143,12 @@ export function inLegend(value: number | null | undefined, decimals?: number): s
   return isShort ? measured(value, decimals) : measured(withFewDecimals(value));
 }
 
+/** Is like `inLegend`, but keeps a reading of up to three decimals whole, such as a meter's kWh. */
+export function inHeadline(value: number | null | undefined, decimals?: number): string {
+  const isShort = typeof value === "number" && value === Number(value.toFixed(3));
+  return (isShort ? measured : inLegend)(value, decimals);
+}
+
 /** How long a channel, a table or a rollup keeps its data. */
 export interface Retention {
   readonly period_ms: number | null;

@@ -2,7 +2,7 @@
 import { chart, MOST_LINES } from "../chart.ts";
 import { errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
-import { inLegend } from "../figures.ts";
+import { inHeadline, inLegend } from "../figures.ts";
 import { change, computed, type Feed, state } from "../state.ts";
 import { waiting } from "../table.ts";
 import { barsPicture } from "./bars.ts";
@@ -175,12 +175,12 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
   const { pointedAt } = state;
   const at = pointedAt! >= curve.from && pointedAt! <= curve.to ? pointedAt : undefined;
   const fields = [...new Set(lines.map(({ data }) => data.field))].join(", ");
-  const reading = (line: PlotLine) => {
+  const reading = (line: PlotLine, digits = inLegend) => {
     const shown = drawn.find(({ index, name }) => index === line.index && name === line.name);
     if (!shown) return "–";
     const unit = units[line.index];
     const format: typeof inLegend = isLarge
-      ? (value, decimals) => withUnit(inLegend(value, decimals), unit)
+      ? (value, decimals) => withUnit(digits(value, decimals), unit)
       : briefFormat(shown, unit);
     const text = picture.reading(shown, at, format);
     if (!isLarge && plot.to === undefined) return [text, staleMark(shown)];
@@ -207,7 +207,7 @@ function chartBlock(plot: Plot, { lines, drawn, picture }: ChartGroup, look: Plo
         "div.reading",
         null,
         (headline || isLarge || !hasLegend) &&
-          h("strong", null, headline ?? (hasLegend ? fields : reading(lines[0]))),
+          h("strong", null, headline ?? (hasLegend ? fields : reading(lines[0], inHeadline))),
         h("span", null, picture.caption(at)),
       ),
       isLarge &&
