@@ -15,12 +15,15 @@ const STYLES = ["style", "lists", "plots", "details", "phone", "records", "savin
 
 const OTHER_SOURCES = [
   "packaging/page.ts",
+  "src/config/ingest/single_values.ts",
   "src/ingest/queries/rises.ts",
   ...filesBelow("src/ingest/queries/counters").sort(),
   "src/operations/tables/csv.ts",
+  "src/operations/tables/value_kind.ts",
   "src/operations/topics/measurements.ts",
   "src/operations/topics/state_runs.ts",
   "src/operations/topics/values.ts",
+  "src/platform/text/digits.ts",
 ];
 
 const read = (path: string) => Deno.readTextFileSync(ROOT + path);

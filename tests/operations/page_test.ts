@@ -32,13 +32,14 @@ Deno.test("the page lets nothing run but its own script, and asks nobody but its
   assert.match(policy, /frame-ancestors 'none'/);
 });
 
-Deno.test("the page writes text and never markup, and changes only by actions, users and deleting", () => {
+Deno.test("the page writes text and never markup, and changes only by actions, users, saving and deleting", () => {
   assert.doesNotMatch(
     inside("script"),
     /innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(|new Function/,
   );
   assert.doesNotMatch(inside("script"), /XMLHttpRequest|sendBeacon|WebSocket/);
-  assert.equal(inside("script").match(/method:/g)?.length, 3);
+  assert.equal(inside("script").match(/method:/g)?.length, 4);
+  assert.match(inside("script"), /\("edits",\{method:"POST"/);
   assert.match(inside("script"), /\{method:"DELETE"\}/);
   assert.match(inside("script"), /\(`\/v1\/users\/\$\{[\w$]+\.verb\}`,\{method:"POST"/);
   assert.match(inside("script"), /\(`\/v1\/actions\/\$\{[\w$]+\}`,\{method:"POST"/);
