@@ -48,12 +48,22 @@ function unusedName(subject: string, condition: RuleCondition): string {
 }
 
 /**
- * Returns the column that a rule on silence watches. Only the device's own time tells a new report
- * from a dead device's last state that a gateway sends again. The plotted value would not do, since
- * many devices send a value only when it changes.
+ * Returns the column that a rule on silence watches. The device's own time tells a new report from
+ * an old one that a gateway sends again. Without it, the rule counts every message, and not those with
+ * the plotted value, since many devices send a value only when it changes.
  */
 function timeColumn({ columns }: SelectedTable): string | undefined {
   return columns.find(({ type }) => type === "TIMESTAMP")?.name;
+}
+
+/** Says why a rule on silence would raise or resolve alerts falsely, if it would. */
+function whyNoSilence(source: SelectedTable): string | undefined {
+  const { single, columns, filters, selection: { topic } } = source;
+  if (timeColumn(source) !== undefined) return undefined;
+  if (single) return "single values are often sent only when they change";
+  const isZigbee = (topic ? [topic] : filters).some((each) => /zigbee2mqtt/i.test(each)) ||
+    columns.some(({ name }) => name === "linkquality");
+  return isZigbee ? "Zigbee2MQTT repeats the states of dead devices when it starts" : undefined;
 }
 
 function ruleOf(source: SelectedTable, field: string, draft: RuleDraft): RuleKeys {
@@ -110,17 +120,18 @@ function scopeNote({ items: [by, ...others], selection }: SelectedTable): Conten
 }
 
 function ruleNote(source: SelectedTable, rule: RuleKeys): Content {
+  const why = whyNoSilence(source);
   return h(
     "p.about",
     { key: "note", id: "rule-note" },
     rule.topic === undefined && "The rule watches every topic of the table. ",
-    rule.silent_for !== undefined &&
-      ["Only a message with a new time in ", code(rule.value!), " ends a silence. "],
+    rule.silent_for !== undefined && rule.value !== undefined &&
+      ["Only a message with a new time in ", code(rule.value), " ends a silence. "],
     `The alert is repeated every ${rule.repeat_interval}, `,
     `and resolved when all has been well for ${rule.keep_firing_for}.`,
-    timeColumn(source) === undefined && [
-      " To hear of a dead device, add an alert on its status topic. An alert on silence needs the",
-      " device's own time in a TIMESTAMP column, because a gateway may repeat old values.",
+    why && [
+      ` There is no alert on silence here, because ${why}.`,
+      " To hear of a dead device, add an alert on its status or availability topic.",
     ],
   );
 }
@@ -174,7 +185,7 @@ function addRule(source: SelectedTable, { field, kind, value }: Plotted): void {
     typeof value !== "number" &&
       source.columns.some(({ name, type }) => name === field && type === "TEXT");
   const offered: RuleCondition[] = isText ? ["equals"] : [...ON_NUMBERS];
-  if (timeColumn(source) !== undefined) offered.push("silent_for");
+  if (whyNoSilence(source) === undefined) offered.push("silent_for");
   const firstDraft = (condition: RuleCondition) =>
     condition === "silent_for"
       ? draftOf(condition, "6h")

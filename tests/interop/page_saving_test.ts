@@ -197,4 +197,25 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await browser.until("#keep-history", "to the list routes[^]*belongs to the configuration file");
     assert.deepEqual(await browser.texts("#keep-history button"), ["Copy"]);
   });
+
+  await t.step(
+    "without a time, silence is offered for a plain sensor and not for Zigbee2MQTT",
+    async () => {
+      await send("zigbee2mqtt/hall", { temperature: 22 });
+      await browser.go(`${url}#tables?table=zigbee&topic=zigbee2mqtt/hall`);
+      await browser.click("#add-alert");
+      await browser.until("#rule-note", "no alert on silence here, because Zigbee2MQTT");
+      assert.deepEqual(await browser.texts("dialog option"), ["is above", "is below", "equals"]);
+      await browser.press("Escape");
+      await send("cellar/freezer", { temperature: -18 });
+      await browser.go(url + placeOf("cellar/freezer"));
+      await keepHistory();
+      await send("cellar/freezer", { temperature: -19 });
+      await browser.click("#add-alert");
+      await browser.choose("dialog [name=condition]", "silent_for");
+      await confirm("dialog h2", "is saved");
+      const { value, silent_for } = await ruleNamed("cellar_freezer_silent");
+      assert.deepEqual([value, silent_for], [undefined, "6h"]);
+    },
+  );
 });
