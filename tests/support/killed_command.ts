@@ -1,13 +1,13 @@
 /** Kills a command at a chosen step of its work, whatever the speed of the machine. */
 import assert from "node:assert/strict";
+import { programCommand } from "./bundled.ts";
 import { CAMPAIGN } from "./campaign.ts";
 import type { Random } from "./random.ts";
 
-const MAIN = new URL("stepping_main.ts", import.meta.url).pathname;
-
 async function stepped(args: readonly string[], fatal: number) {
-  const { code, signal, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--allow-all", "--cached-only", MAIN, `${fatal}`, ...args],
+  const [deno, ...program] = programCommand("tests/support/stepping_main.ts");
+  const { code, signal, stdout, stderr } = await new Deno.Command(deno, {
+    args: [...program, `${fatal}`, ...args],
   }).output();
   const [printed, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
   return { code, signal, printed, errors };

@@ -3,6 +3,7 @@
  * file, and statements of a database. Before the step whose number is the first argument, the process
  * kills itself. If it is not killed, it prints the kind of each step on standard error.
  */
+import { extname } from "node:path/posix";
 import { StatementSync } from "node:sqlite";
 import { run } from "../../src/cli/run.ts";
 import { PostgresqlConnection } from "../../src/storage/postgresql/connection.ts";
@@ -33,7 +34,7 @@ count("name", Deno, "rename", "renameSync", "remove", "removeSync");
 count("statement", StatementSync.prototype, "run", "get");
 count("server", PostgresqlConnection.prototype, "run");
 
-const worker = new URL("../../worker.ts", import.meta.url);
+const worker = new URL(`../../worker${extname(import.meta.url)}`, import.meta.url);
 const code = await run(argv, (name) => new Worker(worker, { type: "module", name }));
 console.error(JSON.stringify(steps));
 Deno.exit(code);

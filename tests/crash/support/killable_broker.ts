@@ -14,6 +14,7 @@ import {
   BrokerProcess,
   configurationText,
 } from "../../support/broker_process.ts";
+import { programCommand } from "../../support/bundled.ts";
 import { within } from "../../support/wait.ts";
 import { cutOff } from "../publisher.ts";
 import { openDatabase } from "../../support/database.ts";
@@ -27,8 +28,6 @@ export interface KillPoint {
   readonly alone?: boolean;
 }
 
-const ENTRY = new URL("./broker_entry.ts", import.meta.url).pathname;
-
 /** A broker on a database whose process the points apply to, until it died. */
 export async function killable(config: BrokerOptions): Promise<BrokerProcess> {
   const text = (place: Parameters<typeof configurationText>[0]) =>
@@ -38,7 +37,13 @@ export async function killable(config: BrokerOptions): Promise<BrokerProcess> {
 
 /** The command line of a broker that looks for its point beside its database. */
 export function killableCommand(directory: string): readonly string[] {
-  return [Deno.execPath(), "run", "--no-check", "--cached-only", "-A", ENTRY, pointOf(directory)];
+  // Like a launcher, this passes the limit on open files, which the broker would otherwise try out.
+  const launcher = ["sh", "-c", 'export SAGUIN_OPEN_FILES=$(ulimit -Hn); exec "$@"', "sh"];
+  return [
+    ...launcher,
+    ...programCommand("tests/crash/support/broker_entry.ts"),
+    pointOf(directory),
+  ];
 }
 
 function pointOf(directory: string): string {
