@@ -39,28 +39,42 @@ const NAMES = new Map(
   ),
 );
 
+const STRICT_UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
 /** Takes fields off the front of a packet; every misfit is an Error. */
 class Fields {
-  #left: Uint8Array;
-  constructor(bytes: Uint8Array) {
-    this.#left = bytes;
+  #at = 0;
+  constructor(private readonly bytes: Uint8Array) {}
+
+  get #left(): number {
+    return this.bytes.length - this.#at;
   }
 
   get empty(): boolean {
-    return this.#left.length === 0;
+    return this.#left === 0;
+  }
+
+  /** Passes so many bytes, and returns where they begin. */
+  #pass(count: number): number {
+    if (count > this.#left) {
+      throw new Error(`server packet: ${count} bytes wanted, ${this.#left} left`);
+    }
+    this.#at += count;
+    return this.#at - count;
+  }
+
+  #view(count: number): Uint8Array {
+    return this.bytes.subarray(this.#pass(count), this.#at);
   }
 
   take(count: number): Uint8Array {
-    if (count > this.#left.length) {
-      throw new Error(`server packet: ${count} bytes wanted, ${this.#left.length} left`);
-    }
-    const taken = this.#left.slice(0, count);
-    this.#left = this.#left.subarray(count);
-    return taken;
+    return this.#view(count).slice();
   }
 
   number(bytes: number): number {
-    return this.take(bytes).reduce((value, byte) => value * 256 + byte, 0);
+    let value = 0;
+    for (let at = this.#pass(bytes); at < this.#at; at++) value = value * 256 + this.bytes[at];
+    return value;
   }
 
   variable(): number {
@@ -81,19 +95,19 @@ class Fields {
   }
 
   text(): string {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(this.data());
+    return STRICT_UTF8.decode(this.#view(this.number(2)));
   }
 
   rest(): Uint8Array {
-    return this.take(this.#left.length);
+    return this.take(this.#left);
   }
 
   end(): void {
-    if (!this.empty) throw new Error(`server packet: ${this.#left.length} bytes too many`);
+    if (!this.empty) throw new Error(`server packet: ${this.#left} bytes too many`);
   }
 
   properties(): MqttProperties {
-    const inner = new Fields(this.take(this.variable()));
+    const inner = new Fields(this.#view(this.variable()));
     const found: Record<string, unknown> = {};
     while (!inner.empty) {
       const id = inner.variable();
@@ -129,7 +143,7 @@ export function parseServerPacket(
   let digits = 1;
   while (digits < bytes.length && bytes[digits] >= 128) digits++;
   if (digits >= bytes.length && digits < 5) return undefined;
-  const length = new Fields(bytes.slice(1, digits + 1)).variable();
+  const length = new Fields(bytes.subarray(1, digits + 1)).variable();
   const size = 1 + digits + length;
   if (bytes.length < size) return undefined;
   const fields = new Fields(bytes.subarray(1 + digits, size));

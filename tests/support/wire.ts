@@ -9,6 +9,7 @@
  * ```
  */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import {
   type ConnectOptions,
   encodeConnect,
@@ -31,6 +32,7 @@ import {
 import { ANSWER_MS, within } from "./wait.ts";
 
 const READ_BYTES = 64 * 1024;
+const DECODER = new TextDecoder();
 
 export type Received<T extends ServerPacket["type"]> = Extract<ServerPacket, { type: T }>;
 
@@ -49,6 +51,7 @@ export class WireClient implements Disposable {
   #unread = new Uint8Array(0);
   /** A read that outlived the wait for it; the next wait takes it over. */
   #reading: Promise<Uint8Array | undefined> | undefined;
+  #buffer: Uint8Array | undefined;
   #closed = false;
 
   private constructor(private readonly socket: Carriage, public level: Level) {}
@@ -151,7 +154,7 @@ export class WireClient implements Disposable {
 
   async expect<T extends ServerPacket["type"]>(type: T, timeoutMs?: number): Promise<Received<T>> {
     const packet = await this.next(timeoutMs);
-    assert.equal(packet.type, type, `got ${shown(packet)}`);
+    expectField(packet, packet.type, type);
     return packet as Received<T>;
   }
 
@@ -199,11 +202,11 @@ export class WireClient implements Disposable {
     timeoutMs?: number,
   ): Promise<Received<"publish">> {
     const packet = await this.expect("publish", timeoutMs);
-    if (topic !== undefined) assert.equal(packet.topic, topic, shown(packet));
+    if (topic !== undefined) expectField(packet, packet.topic, topic);
     if (typeof payload === "string") {
-      assert.equal(new TextDecoder().decode(packet.payload), payload, shown(packet));
+      expectField(packet, DECODER.decode(packet.payload), payload);
     } else if (payload !== undefined) {
-      assert.deepEqual([...packet.payload], [...payload], shown(packet));
+      expectField(packet, Buffer.compare(packet.payload, payload), 0);
     }
     return packet;
   }
@@ -264,7 +267,8 @@ export class WireClient implements Disposable {
   ): Promise<Received<T>> {
     const packet = await this.expect(type);
     const got = packet as Received<"puback">;
-    assert.deepEqual([got.packetId, got.reasonCode], [packetId, reasonCode], shown(packet));
+    expectField(packet, got.packetId, packetId);
+    expectField(packet, got.reasonCode, reasonCode);
     return packet;
   }
 
@@ -286,6 +290,10 @@ export class WireClient implements Disposable {
       }
       this.#reading = undefined;
       if (bytes === undefined) return undefined;
+      if (this.#unread.length === 0) {
+        this.#unread = bytes;
+        continue;
+      }
       const joined = new Uint8Array(this.#unread.length + bytes.length);
       joined.set(this.#unread);
       joined.set(bytes, this.#unread.length);
@@ -295,10 +303,10 @@ export class WireClient implements Disposable {
 
   /** Undefined at the end of the stream, whether it ended with FIN or with RST. Never rejects. */
   async #read(): Promise<Uint8Array | undefined> {
-    const buffer = new Uint8Array(READ_BYTES);
+    const buffer = this.#buffer ??= new Uint8Array(READ_BYTES);
     try {
       const read = await this.socket.read(buffer);
-      return read === null ? undefined : buffer.subarray(0, read);
+      return read === null ? undefined : buffer.slice(0, read);
     } catch {
       return undefined;
     }
@@ -307,6 +315,11 @@ export class WireClient implements Disposable {
 
 /** Neither a packet nor the end of the stream came in time. */
 export class Silence extends Error {}
+
+/** Describing a packet costs more than reading it, so that is done only for a failure. */
+function expectField(packet: ServerPacket, actual: unknown, expected: unknown): void {
+  if (actual !== expected) assert.equal(actual, expected, `got ${shown(packet)}`);
+}
 
 /** A packet in one line, for the message of a failed assertion. */
 function shown(packet: ServerPacket): string {

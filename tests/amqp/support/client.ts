@@ -31,6 +31,7 @@ export interface Connect extends amqp.StartOk {
 }
 
 export class AmqpClient implements Disposable {
+  #buffer: Uint8Array | undefined;
   #unread = new Uint8Array(0);
   /** Methods whose content is not complete, by channel. */
   readonly #contents = new Map<
@@ -137,7 +138,7 @@ export class AmqpClient implements Disposable {
 
   async expect(name: string): Promise<Received> {
     const received = await this.next();
-    assert.equal(received.name, name, describe(received));
+    if (received.name !== name) assert.equal(received.name, name, describe(received));
     return received;
   }
 
@@ -202,10 +203,10 @@ export class AmqpClient implements Disposable {
   }
 
   async #readOnce(): Promise<Uint8Array | undefined> {
-    const buffer = new Uint8Array(READ_BYTES);
+    const buffer = this.#buffer ??= new Uint8Array(READ_BYTES);
     try {
       const count = await this.socket.read(buffer);
-      return count === null ? undefined : buffer.subarray(0, count);
+      return count === null ? undefined : buffer.slice(0, count);
     } catch (error) {
       if (error instanceof Deno.errors.ConnectionReset) return undefined;
       throw error;
