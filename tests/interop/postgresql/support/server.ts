@@ -1,5 +1,7 @@
 /** A real PostgreSQL on loopback, as an unprivileged user, in a folder of its own. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
 import { type PostgresqlUrl, readUrl } from "../../../../src/config/values/postgresql_url.ts";
 import {
   PostgresqlConnection,
@@ -57,7 +59,7 @@ export class Server implements AsyncDisposable {
   static async start(version = versions()[0], settings = "fsync = off"): Promise<Server> {
     const server = new Server(settings);
     server.#programs = await programsOf(version, server.folder);
-    await server.run("initdb", "-N", "-Upostgres", "-EUTF8", "--locale=C", "-Atrust", "data");
+    await server.#initialize();
     Deno.writeTextFileSync(
       `${server.folder}/data/pg_hba.conf`,
       "host all,replication postgres 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n",
@@ -169,6 +171,20 @@ export class Server implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.crash();
     await Deno.remove(this.folder, { recursive: true });
+  }
+
+  /** `initdb` runs once for each build of PostgreSQL, since a copy of its result takes a tenth as long. */
+  async #initialize(): Promise<void> {
+    const { size, mtime } = Deno.statSync(`${this.#programs}/postgres`);
+    const archive = `${ROOT}run/initdb/${Deno.uid()}-${size}-${mtime!.getTime()}.tar`;
+    const tar = (...args: string[]) => output(new Deno.Command("tar", { args, cwd: this.folder }));
+    if (existsSync(archive)) return void await tar("-xf", archive);
+    await this.run("initdb", "-N", "-Upostgres", "-EUTF8", "--locale=C", "-Atrust", "data");
+    Deno.mkdirSync(dirname(archive), { recursive: true });
+    // Other tests must not find a part of the archive.
+    const partial = Deno.makeTempFileSync({ dir: dirname(archive) });
+    await tar("-cf", partial, "data");
+    Deno.renameSync(partial, archive);
   }
 
   #command(program: string, args: string[], streams: "piped" | "null"): Deno.Command {
