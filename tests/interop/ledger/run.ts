@@ -13,6 +13,8 @@ import type { Store } from "./store.ts";
 /** How long a wait goes on while no message is answered and none arrives. Only a failure takes it. */
 export const STANDSTILL_MS = patient(60_000);
 const POLL_MS = 20;
+/** A wait that queries the store pauses longer, because each query opens a connection. */
+export const QUERY_POLL_MS = 250;
 
 /** For so many other publishes, one is added on a stream of the HTTP features. */
 const PUBLISHES_FOR_ONE_OF_HTTP = 8;
@@ -155,15 +157,19 @@ export class Run implements AsyncDisposable {
   }
 
   /** Waits for a condition. It gives up when the broker has ended, or nothing moves any more. */
-  async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
-    if (await this.reaches(condition)) return;
+  async until(
+    what: string,
+    condition: () => boolean | Promise<boolean>,
+    everyMs = POLL_MS,
+  ): Promise<void> {
+    if (await this.reaches(condition, everyMs)) return;
     const offline = this.clients.filter((client) => client.wanted && !client.online);
     const reasons = offline.map(({ name, lastEnd }) => `\n  ${name} is not connected: ${lastEnd}`);
     throw new Error(`waited in vain for ${what}${reasons.join("")}`);
   }
 
   /** As `until`, but it answers false when nothing moves any more. */
-  async reaches(condition: () => boolean | Promise<boolean>): Promise<boolean> {
+  async reaches(condition: () => boolean | Promise<boolean>, everyMs = POLL_MS): Promise<boolean> {
     let [progress, since] = [this.ledger.progress, performance.now()];
     while (!await condition()) {
       assert.ok(this.#stopping || this.broker.running, "the broker ended by itself");
@@ -173,7 +179,7 @@ export class Run implements AsyncDisposable {
       // A run that has failed already only collects more evidence.
       const patience = STANDSTILL_MS / (this.ledger.violations.length > 0 ? 12 : 1);
       if (performance.now() - since > patience) return false;
-      await sleep(POLL_MS);
+      await sleep(everyMs);
     }
     return true;
   }
@@ -283,7 +289,7 @@ export class Run implements AsyncDisposable {
     await this.reaches(async () => {
       for (const hook of this.hooks.poll) await hook();
       return !this.ledger.awaitsArrivals;
-    });
+    }, QUERY_POLL_MS);
     this.ledger.balance();
     if (this.ledger.violations.length > 0) return;
     for (const hook of this.hooks.settled) await hook();

@@ -12,7 +12,7 @@ import { MqttPublisher } from "../clients/mqtt_publisher.ts";
 import { MqttReader, within } from "../clients/mqtt_reader.ts";
 import { type Area, Destination, type Stream } from "../ledger.ts";
 import { type Feature, randomFor } from "../plan.ts";
-import type { Run } from "../run.ts";
+import { QUERY_POLL_MS, type Run } from "../run.ts";
 
 const meters: Area = { name: "meters", kind: "broadcast" };
 const valves: Area = { name: "valves", kind: "broadcast", retain: true };
@@ -79,7 +79,7 @@ export const gateway: Feature = {
       await run.until("the gateway's rows", async () => {
         await read();
         return publisher.unfinished === 0 && table.missing().length === 0;
-      });
+      }, QUERY_POLL_MS);
     };
     const reconnect = async () => {
       link.open = true;

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { within } from "../clients/mqtt_reader.ts";
 import type { Feature } from "../plan.ts";
-import type { Run } from "../run.ts";
+import { QUERY_POLL_MS, type Run } from "../run.ts";
 
 const FIGURES_OF_ROWS = `SELECT source, count(*) AS n, sum(value) AS total, min(value) AS low,
   max(value) AS high FROM readings GROUP BY source ORDER BY source`;
@@ -16,7 +16,7 @@ async function expectEqualFigures(run: Run): Promise<void> {
   const equal = await run.reaches(async () => {
     [rows, rollup] = [await read(FIGURES_OF_ROWS), await read(FIGURES_OF_ROLLUP)];
     return isDeepStrictEqual(rows, rollup);
-  });
+  }, QUERY_POLL_MS);
   if (equal) return;
   run.ledger.fail(`the rows have ${JSON.stringify(rows)}, their rollup ${JSON.stringify(rollup)}`);
 }
