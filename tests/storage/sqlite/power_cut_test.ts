@@ -1,5 +1,6 @@
 /** What a power cut leaves of the write-ahead log: a stretch of it from its beginning. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import type { StoreSpec } from "../../../src/storage/contract.ts";
 import { warnOfDamagedLog } from "../../../src/storage/damage/salvage/damaged_file.ts";
 import { expectNoDamage } from "../../support/damage_reports.ts";
@@ -98,7 +99,7 @@ Deno.test("X32 S84 S197 whatever of the log a power cut leaves, a prefix of the 
       // A block that was being written may hold anything.
       if (dice.roll(2) === 0 && rest.length > 64) {
         const torn = new Uint8Array(dice.roll(4096)).map(() => dice.roll(256));
-        Deno.writeFileSync(`${file}-wal`, new Uint8Array([...rest, ...torn]));
+        Deno.writeFileSync(`${file}-wal`, Buffer.concat([rest, torn]));
       } else Deno.writeFileSync(`${file}-wal`, rest);
       assert.notEqual(warnOfDamagedLog(file, "plant", new RecordedLog()), "lost", `cut at ${cut}`);
       const { findings } = await check(file);

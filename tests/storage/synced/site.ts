@@ -19,14 +19,8 @@ export interface SiteOptions {
 export const DURABLE = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 function copyOf(path: string): Uint8Array {
-  const copy = `${path}.copy`;
-  {
-    using database = openDatabase(path, { readOnly: true });
-    database.exec(`VACUUM INTO '${copy}'`);
-  }
-  const bytes = Deno.readFileSync(copy);
-  Deno.removeSync(copy);
-  return bytes;
+  using database = openDatabase(path, { readOnly: true });
+  return database.serialize();
 }
 
 class Card {
