@@ -3,16 +3,24 @@ import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { FLAGS } from "../../src/cli/flags.ts";
 import { runToEnd } from "../support/broker_process.ts";
+import { command } from "../support/same_thread.ts";
 import { checkConfiguration } from "./configuration.ts";
 import { leadOf, withParents } from "./merging.ts";
 import { type Example, examples, pages, ROOT, writtenYaml } from "./pages.ts";
 
-const checkYaml = (text: string, before: string) => checkConfiguration(text, before, runToEnd);
+/** `tests/compat` runs this file in a release's tree, where only the executable is today's. */
+const IS_RELEASED_COPY = ROOT.includes("/run/compat/");
+
+/** A check in this process saves a start. One that asks a server may leave work behind, so it gets its own. */
+function checkYaml(text: string, before: string): Promise<void> {
+  const needsExecutable = IS_RELEASED_COPY || (text + before).includes("postgresql://");
+  return checkConfiguration(text, before, needsExecutable ? runToEnd : (args) => command(...args));
+}
 
 /** The flags of `saguin` and the targets of `make` that commands in `code` name do exist. */
 function checkNames(code: string): void {
-  for (const [command] of code.matchAll(/\bsaguin --[^|;&#\n]*/g)) {
-    for (const [, flag] of command.matchAll(/ --([\w-]+)/g)) {
+  for (const [line] of code.matchAll(/\bsaguin --[^|;&#\n]*/g)) {
+    for (const [, flag] of line.matchAll(/ --([\w-]+)/g)) {
       assert.ok(FLAGS.some(({ name }) => name === flag), `saguin has no --${flag}`);
     }
   }
