@@ -202,6 +202,7 @@ first-hour: peers
 EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 SAGUIN_BIN=$(TESTED) SAGUIN_CACHE=$(CURDIR)/.packaging/cache
 IF_BUILT = $(if $(wildcard $(TESTED)),$(EXECUTABLE))
 test-executable: bin/saguin peers
+	@$(IF_BUILT) $(DENO) run --allow-all --cached-only tests/warm_cache.ts
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
 release-files: bin/saguin peers
