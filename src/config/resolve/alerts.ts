@@ -39,7 +39,7 @@ export interface AlertRule
   readonly byOrigin: boolean;
   /** True if a route of the table has `payload: sparkplug`. */
   readonly hasSparkplug: boolean;
-  /** True if `value` is one of the two columns of a table of single values. */
+  /** True if `value` is one of the two columns of a table of single values with `store_cleared`. */
   readonly isSingleValue: boolean;
   /** The filters of the table's routes. */
   readonly filters: readonly string[];
@@ -56,6 +56,7 @@ export interface RuleColumn {
 /** A table, and what its routes mean for the rules on it. */
 interface RoutedTable extends Pick<AlertRule, "byOrigin" | "hasSparkplug" | "filters"> {
   readonly table: IngestTable;
+  readonly storesCleared: boolean;
 }
 
 export type RoutedTables = ReadonlyMap<string, RoutedTable>;
@@ -67,6 +68,7 @@ export function routedTables(settings: Settings): RoutedTables {
     if (name === undefined) continue;
     tables.set(name, {
       table: resolveTable(name, routes),
+      storesCleared: routes.some((each) => each.flag("store_cleared")),
       byOrigin: routes.some((each) => each.text("received_at") === "origin"),
       hasSparkplug: routes.some((each) => each.text("payload") === "sparkplug"),
       filters: routes.flatMap((each) => each.text("filter") ?? []),
@@ -98,12 +100,13 @@ export function resolveAlerts(settings: Settings): AlertsConfiguration | undefin
 }
 
 function resolveRule(rule: Block, tables: RoutedTables, common: Fields<"alerts">): AlertRule {
-  const { table, ...ofRoutes } = tables.get(rule.text("table")!)!;
+  const { table, storesCleared, ...ofRoutes } = tables.get(rule.text("table")!)!;
   const fields = fieldsOf(rule, "alerts.rules.*");
   const written = { value: rule.text("value"), by: rule.text("by") };
   const [value, by] = [written.value, written.by]
     .map((word) => word === undefined ? undefined : ruleColumn(table, word));
-  const single = singleValuesOf(table);
+  // Without that key, an empty message may be a request or a Will, and says nothing of the value.
+  const single = storesCleared ? singleValuesOf(table) : undefined;
   return {
     ...fields,
     name: rule.name,
