@@ -111,6 +111,14 @@ function typeOf({ values }: SampledField): "REAL" | "TEXT" {
     : "TEXT";
 }
 
+/** Returns true for a value that is a number on some topics and a text on others, as in Signal K. */
+function hasBothTypes(field: SampledField): boolean {
+  if (field.from !== "value" && field.from !== "payload") return false;
+  const readings = field.values.filter((value) => !FAILED_READING.test(String(value)));
+  return readings.some((value) => typeof value === "number") &&
+    new Set(readings.map((value) => typeOf({ ...field, values: [value] }))).size > 1;
+}
+
 /** Turns any text into letters, digits and `_`. The result may be empty or begin with a digit. */
 export function identifierOf(text: string, longest = LONGEST_COLUMN): string {
   return text.normalize("NFKD").replace(/\p{M}/gu, "").replaceAll("ß", "ss")
@@ -189,9 +197,11 @@ export function suggestColumns(
       .sort(measuredFirst);
   const items = [...listed, ...deviceFields(topic, own)];
   const isTags = tagNames !== undefined && fields.some(({ from }) => isTagValue(from));
+  const mixed = isTags || fields.length === 1 ? undefined : fields.find(hasBothTypes);
   // Tags of all types share one key, and those with texts must not take the plot from the others.
   const typeIn = (field: SampledField) =>
-    isTags && isTagValue(field.from) && field.values.some((value) => typeof value === "number")
+    field === mixed ||
+      isTags && isTagValue(field.from) && field.values.some((value) => typeof value === "number")
       ? "REAL"
       : typeOf(field);
   const isItem = ({ from }: SampledField) => items.includes(from);
@@ -235,6 +245,9 @@ export function suggestColumns(
     taken.add(columnName(name).toLowerCase());
     names.set(field, name);
     columns.set(name, isPlain && name === from ? type : { type, from });
+  }
+  if (mixed && names.has(mixed) && columns.size < MOST_COLUMNS) {
+    columns.set(numbered(`${mixed.from}_text`, isTaken), { type: "TEXT", from: mixed.from });
   }
   const named = (some: readonly SampledField[]) => some.flatMap((field) => names.get(field) ?? []);
   return {
