@@ -4,7 +4,7 @@ import { parse } from "yaml";
 import { Documents } from "../../src/import/documents.ts";
 import { tablesOf } from "../ingest/devices.ts";
 import { examples } from "../manual/pages.ts";
-import { rulesOf, SECOND, type Sent, Server } from "../support/server.ts";
+import { DAY, rulesOf, SECOND, type Sent, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { TREES } from "./topic_trees.ts";
@@ -272,6 +272,30 @@ Deno.test("the rules of suggested tables", async (t) => {
     },
   );
 
+  await rule("a text beside a time does not decide the type of its neighbours", async () => {
+    const sent = ["idle", 21.5].map((
+      value,
+      i,
+    ): Sent => [`zwave/node/49/k${i}`, { time: site.now, value }]);
+    await site.publish(...sent);
+    const { route } = await site.suggest(sent[1][0]);
+    assert.deepEqual((await site.paste(sent[0][0])).route, route);
+    await site.publish(...sent);
+    assert.deepEqual(
+      site.sql(`SELECT coalesce(value, value_text) FROM ${route.table} ORDER BY _id`),
+      ["idle", 21.5],
+    );
+    assert.deepEqual([route.rollups[0].values, await site.misfits(route.table)], [["value"], []]);
+  });
+
+  await rule("a bare number among documents and a bare text keeps its rollup", async () => {
+    await site.publish(
+      ...[{ a: 1 }, { a: 2 }, { a: 3 }, "ok", 4].map((each, i): Sent => [`ebusd/bai/k${i}`, each]),
+    );
+    const { filter, rollups } = (await site.suggest("ebusd/bai/k0")).route;
+    assert.deepEqual([filter, rollups[0].values.sort()], ["ebusd/bai/+", ["a", "payload"]]);
+  });
+
   await rule("a quoted fraction is rolled up, and the time of receipt is not", async () => {
     const dateTime = `${Math.floor(site.now / 1_000) - 80_000}.0`;
     const loop = {
@@ -301,6 +325,24 @@ Deno.test("the rules of suggested tables", async (t) => {
       assert.equal((await site.suggest(topic)).route.columns[column], "REAL", topic);
     }
   });
+});
+
+Deno.test("a removed table is suggested again for its level and form, and loses no row", async () => {
+  await using site = new Site();
+  await site.start();
+  await site.publish(
+    ...([["car/a", 1], ["Car/a", 1], ["car/b", { value: 1 }]] as Sent[]).map(retained),
+  );
+  await site.paste("car/a");
+  await site.publish(["car/a", 2]);
+  site.configure({ more: "" });
+  site.routes.length = 0;
+  await site.restart(99.5 * DAY);
+  assert.equal((await site.suggest("Car/a")).route.table, "car2");
+  assert.equal((await site.suggest("car/b")).route.table, "car_values");
+  const { route } = await site.paste("car/a");
+  assert.deepEqual([route.table, route.retention_period], ["car", "101d"]);
+  assert.equal((await site.answer("ingest/car")).returned, 1);
 });
 
 Deno.test("an import reports no misfit for a text that another column takes", () => {

@@ -1,5 +1,6 @@
 /** The routes below `messages/`, which show the last message and the stored records of one topic. */
 import { Buffer } from "node:buffer";
+import type { Configuration } from "../../config/configuration.ts";
 import type { Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
@@ -37,13 +38,14 @@ import {
   type TimeRange,
   TopicRecords,
 } from "../../broker/channels/append/topic_records.ts";
+import { formerTable } from "./former_table.ts";
 import { isLabel } from "./measurements.ts";
 import type { SeenTopic, SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
 import { formOf, type MessageForm, NearestForm, type PayloadStart } from "./message_form.ts";
 import { isNeighbour, isOfShelly, siblingsOf } from "./siblings.ts";
 import { SingleValueTable } from "./single_value_table.ts";
-import { suitingTables } from "./suiting_tables.ts";
+import { routesByTable, suitingTables } from "./suiting_tables.ts";
 import { suggestRoute, tableProviderOf } from "./suggestion.ts";
 import { newestRow, type TableMessage } from "./table_messages.ts";
 import { numberOf, type PayloadValue } from "./values.ts";
@@ -118,6 +120,7 @@ export class TopicRequest {
     private readonly store: IngestStore | undefined,
     private readonly request: HttpRequest,
     private readonly settings: Settings,
+    private readonly storage: Configuration["storage"],
     private readonly reads: (topic: string) => boolean = () => true,
   ) {
     this.#topic = request.query.get("topic") ?? "";
@@ -400,7 +403,10 @@ export class TopicRequest {
     }
     const widest = table.filters.at(-1)!;
     await this.#visit((other) => matches(widest, other), (seen) => table.add(seen, now));
-    return table.suggest(filter, this.settings, stored, isRetained);
+    const database = this.storage.providers.get(tableProviderOf(this.settings));
+    const unrouted = new Set(stored).difference(routesByTable(this.settings));
+    const former = await formerTable(database, unrouted, table, this.#now);
+    return table.suggest(filter, this.settings, stored, isRetained, former);
   }
 
   #received({ topic, payload, at }: EarlierMessage): ReceivedPayload {

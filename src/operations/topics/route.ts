@@ -1,6 +1,7 @@
 /**
  * The `topics` route, which returns one level of the topic tree, or all topics that match a filter.
  */
+import type { Configuration } from "../../config/configuration.ts";
 import type { Settings } from "../../config/settings.ts";
 import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
 import { Pace } from "../../platform/async/pace.ts";
@@ -81,19 +82,31 @@ export class TopicsRoute {
     });
   }
 
+  lists(topic: string): boolean {
+    return this.#seen.topics.has(topic);
+  }
+
   /** @param reads tells which topics the caller may see, unless it may see all */
   async about(
     route: MessageRoute,
     request: HttpRequest,
     settings: Settings,
+    storage: Configuration["storage"],
     reads?: (topic: string) => boolean,
   ) {
     const { TopicRequest } = await import("./one_topic.ts");
     if (route === "suggestion") await this.#beginReading();
     const tables = this.ingest?.()?.store;
-    return await new TopicRequest(this.broker, this.#seen, tables, request, settings, reads).answer(
-      route,
-    );
+    return await new TopicRequest(
+      this.broker,
+      this.#seen,
+      tables,
+      request,
+      settings,
+      storage,
+      reads,
+    )
+      .answer(route);
   }
 
   /** @param reads tells which topics the caller may see, unless it may see all */

@@ -9,6 +9,7 @@ import { singleValuesOf } from "../../config/ingest/table.ts";
 import { resolveTable } from "../../config/resolve/table.ts";
 import type { Settings } from "../../config/settings.ts";
 import { matches } from "../../topics/filter.ts";
+import type { FormerTable } from "./former_table.ts";
 import { formOf, hasNumber } from "./message_form.ts";
 import type { SeenTopic } from "./seen.ts";
 import { filterLevels } from "./siblings.ts";
@@ -27,6 +28,9 @@ import { tableName } from "./table_name.ts";
 
 /** Only so many first levels of a topic can be chosen. */
 const MOST_LEVELS = 12;
+
+/** So many payloads are parsed of the topics that each choice adds. They stand for the rest. */
+const MOST_PARSED = 2_000;
 
 const DAY_MS = 86_400_000;
 
@@ -56,13 +60,14 @@ export class SingleValueTable {
   readonly filters: readonly string[];
   /** The filter that is suggested first, which takes the topics beside this one. */
   readonly usual: string;
-  readonly #firstLevel: string;
+  readonly firstLevel: string;
   /** For each filter, its topics and what they add in a day. */
   readonly #daily: { topics: number; messages: number; table: number; rollup: number }[];
+  readonly #parsed: { topics: number; numbers: number }[];
   /** True if a table for several keys would also be named after the first level alone. */
   #sharesName = false;
 
-  constructor(topic: string, private readonly key: ValueKey) {
+  constructor(topic: string, readonly key: ValueKey) {
     const levels = filterLevels(topic);
     const [first] = levels;
     const below = levels.slice(0, Math.min(MOST_LEVELS, Math.max(1, levels.length - 1)))
@@ -73,20 +78,28 @@ export class SingleValueTable {
     const wider = first === "+" ? [] : [...beside, ...below];
     this.filters = [...new Set([own, ...wider])];
     this.usual = wider.length > 1 ? wider[0] : own;
-    this.#firstLevel = first;
+    this.firstLevel = first;
+    this.#parsed = this.filters.map(() => ({ topics: 0, numbers: 0 }));
     this.#daily = this.filters.map(() => ({ topics: 0, messages: 0, table: 0, rollup: 0 }));
   }
 
   /** Counts a topic of the widest filter. A route stores messages of every form, so all count. */
   add(seen: SeenTopic, now: number): void {
     const { topic, bytes } = seen;
-    this.#sharesName ||= topic.split("/").length <= 2 && formOf(topic, [seen]) === "other";
+    // Each filter covers those before it.
+    const narrowest = this.filters.findLastIndex((filter) => !matches(filter, topic)) + 1;
+    const parsed = this.#parsed[narrowest];
+    let share = parsed.numbers / MOST_PARSED;
+    if (parsed.topics++ < MOST_PARSED) {
+      this.#sharesName ||= topic.split("/").length <= 2 && formOf(topic, [seen]) === "other";
+      share = Number(hasNumber(seen, this.key));
+      parsed.numbers += share;
+    }
     const perDay = 86_400 * seen.perSecond(now);
     // A binary payload is stored in base64.
     const stored = isUtf8(seen.payload) ? bytes : bytes * 4 / 3;
-    const buckets = hasNumber(seen, this.key) ? Math.min(24, perDay) : 0;
-    for (const [i, daily] of this.#daily.entries()) {
-      if (!matches(this.filters[i], topic)) continue;
+    const buckets = share * Math.min(24, perDay);
+    for (const daily of this.#daily.slice(narrowest)) {
       daily.topics++;
       daily.messages += perDay;
       daily.table += perDay * (stored + ROW_BYTES + 2 * topic.length);
@@ -94,21 +107,34 @@ export class SingleValueTable {
     }
   }
 
-  #newTable(stored: readonly string[]) {
+  #newTable(stored: readonly string[], former: FormerTable | undefined) {
     const ending = this.key === "value" ? "_values" : this.#sharesName ? "_plain" : "";
-    const name = tableName([this.#firstLevel], stored, ending);
+    const name = former?.name ?? tableName([this.firstLevel], stored, ending);
+    // Its former retention is not known, and lines that are pasted delete rows without a question.
+    const period = (days: number, ageMs = 0) =>
+      DAY_MS * Math.max(days, Math.ceil(ageMs / DAY_MS) + 1);
     return {
       name,
       columns: { number: "number", text: "text" },
-      rollup: { name: `${name}_hourly`, every: "1h", retentionPeriodMs: ROLLUP_DAYS * DAY_MS },
-      periodMs: ROW_DAYS * DAY_MS,
+      rollup: {
+        name: `${name}_hourly`,
+        every: "1h",
+        retentionPeriodMs: period(ROLLUP_DAYS, former?.rollupMs),
+      },
+      periodMs: period(ROW_DAYS, former?.rowsMs),
     };
   }
 
-  /** @param filter one of `filters`. The other parameters are those of `suggestRoute`. */
-  suggest(filter: string, settings: Settings, stored: readonly string[], isRetained: boolean) {
-    const existing = existingTable(settings, this.#firstLevel, this.key);
-    const { name, columns, rollup, periodMs } = existing ?? this.#newTable(stored);
+  /** @param filter one of `filters`. The next three are those of `suggestRoute`. */
+  suggest(
+    filter: string,
+    settings: Settings,
+    stored: readonly string[],
+    isRetained: boolean,
+    former?: FormerTable,
+  ) {
+    const existing = existingTable(settings, this.firstLevel, this.key);
+    const { name, columns, rollup, periodMs } = existing ?? this.#newTable(stored, former);
     const further = {
       filter,
       table: name,

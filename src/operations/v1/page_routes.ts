@@ -82,7 +82,8 @@ export function pageAnswers(
     ...Object.fromEntries(MESSAGE_ROUTES.map((name): [string, HttpRoute["answer"]] => [
       `messages/${name}`,
       ({ request, caller }) =>
-        topicsFor(request, caller, MESSAGES).about(name, request, settings(), caller?.reads),
+        topicsFor(request, caller, MESSAGES)
+          .about(name, request, settings(), configuration.storage, caller?.reads),
     ])),
     "messages/channel": async ({ request, caller }) => {
       topicsFor(request, caller, MESSAGES);

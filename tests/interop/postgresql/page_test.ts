@@ -58,3 +58,24 @@ Deno.test("05 17.23 the suggested table works on PostgreSQL, and takes no name t
   );
   assert.equal(await suggested(), `${table}2`);
 });
+
+Deno.test("a removed table of single values is suggested again on PostgreSQL", async () => {
+  await using hour = new FirstHour();
+  const login = { userName: "ada", password: "secret" };
+  const provider = JSON.stringify({ url: server.url, schema: server.schema() });
+  const plain = `broker: {storage: {providers: {main: ${provider}}}}\n`;
+  for (const rows of [1, 2]) {
+    hour.write("saguin.yaml", plain);
+    await hour.start("-c saguin.yaml", { SAGUIN_USER: "ada", SAGUIN_PASSWORD: "secret" });
+    await hour.publish(login, "car/soc", "80");
+    const answer = await hour.ask(login, "/v1/operations/messages/suggestion?topic=car/soc");
+    assert.match(answer, /^200/);
+    const { yaml, route } = JSON.parse(answer.slice(4));
+    assert.deepEqual([route.table, route.retention_period], ["car", "30d"]);
+    hour.write("saguin.yaml", plain + yaml);
+    assert.doesNotMatch(await hour.reload(), /WARN|ERROR/);
+    await hour.publish(login, "car/soc", "79");
+    const stored = await hour.ask(login, "/v1/operations/ingest/car");
+    assert.equal(JSON.parse(stored.slice(4)).returned, rows);
+  }
+});
