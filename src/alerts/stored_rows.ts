@@ -181,9 +181,9 @@ function birthsFirst(topics: LastReadings, { hasSparkplug }: AlertRule): DeviceR
 }
 
 /** @throws StorageFailure */
-export async function hasRows(store: IngestStore, name: string): Promise<boolean> {
+export async function hasRows(store: IngestStore, name: string, topic?: string): Promise<boolean> {
   const table = store.tables.findIndex((each) => each.name === name);
-  return (await store.query({ table, conditions: [], limit: 1 })).rows.length > 0;
+  return (await store.query({ table, topic, conditions: [], limit: 1 })).rows.length > 0;
 }
 
 /** Of two readings with the same time, the one that was found first is the later row. */

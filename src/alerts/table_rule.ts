@@ -49,6 +49,8 @@ export class TableRule {
   matched = false;
   /** True once the table is known to have rows. */
   hasRows = false;
+  /** The rule's topic, while that is known to exist but has no row yet. */
+  awaitedTopic: string | undefined;
   /** The running time at which it last had no room for a device. */
   crowdedAt = -Infinity;
   /** The devices whose older readings count unless a current one comes soon. */
@@ -79,6 +81,7 @@ export class TableRule {
   take(row: WatchedRow, from: Provenance, isLateWill = false): void {
     const { rule, watch } = this;
     this.hasRows = true;
+    if (row.topic === this.awaitedTopic) this.awaitedTopic = undefined;
     const reading = row.readingFor(rule);
     if (reading === undefined) return;
     const known = watch.find(reading);

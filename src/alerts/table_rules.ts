@@ -29,6 +29,8 @@ const RULE_NOTE = /^(?:rule|matched)\/(.*)/;
 
 /** Keeps the rules in force, and brings them new rows, stored rows and deletions. */
 export class TableRules {
+  /** Resolves to true for a topic that has had a message, which shows that its name is no typo. */
+  isKnown: (topic: string) => Promise<boolean> = () => Promise.resolve(false);
   #rules = new Map<string, TableRule>();
   #byTable = new Map<string, TableRule[]>();
   readonly #signatures: Map<string, string>;
@@ -146,9 +148,14 @@ export class TableRules {
       watched.judging = watched.watch.paused = false;
       this.#sign("rule", rule);
       // The check of the configuration cannot know the topics of devices or the keys of payloads.
-      if (watched.matched || !await hasRows(store, table)) continue;
+      if (watched.matched) continue;
+      const topic = watched.awaitedTopic = rule.topic;
+      if (topic && (!await this.isKnown(topic) || await hasRows(store, table, topic))) {
+        watched.awaitedTopic = undefined;
+      }
+      if (!await hasRows(store, table)) continue;
       watched.hasRows = true;
-      if (!isNew) continue;
+      if (!isNew || watched.awaitedTopic) continue;
       this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {
         rule: rule.name,
         table,

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { HOUR, MINUTE, Server } from "../support/server.ts";
 import { CLEARED, SINGLE_TABLES, valuesOn } from "../support/single_values.ts";
+import { until } from "../support/wait.ts";
 
 for (const table of ["bare", "wrapped"]) {
   Deno.test(`limits, texts and booleans fire and resolve on ${table} values`, async () => {
@@ -40,3 +41,39 @@ for (const table of ["bare", "wrapped"]) {
     ]);
   });
 }
+
+Deno.test("without store_cleared, an empty message does not resolve an alert on a key", async () => {
+  await using server = await Server.start({
+    channels: 'told: {type: append, filter: "$SYS/alerts/#"}',
+    more: SINGLE_TABLES.replaceAll("store_cleared: true, ", "") +
+      "alerts: {rules: {leak: {table: wrapped, value: text, equals: wet}}}",
+  });
+  await server.publish(["wrapped/a", { value: "wet" }], ["wrapped/a", ""]);
+  await server.stop();
+  assert.deepEqual(
+    server.payloads("told").map((each) => JSON.parse(each).text.split(": ").at(-1)),
+    [
+      'text of wrapped/a is "wet".',
+    ],
+  );
+});
+
+Deno.test("a rule on a known topic is not called unmatched before that topic has a row", async () => {
+  await using server = await Server.start();
+  await server.publish(...valuesOn("bare/kept", 1), ["bare/live", 1]);
+  const rules = ["kept", "live", "typo"]
+    .map((name) => `${name}: {table: bare, topic: bare/${name}, value: number, above: 5}`);
+  assert.ok(await server.reload({ more: `${SINGLE_TABLES}alerts: {rules: {${rules}}}` }));
+  const unmatched = (names: string) =>
+    until(names, async () => {
+      await server.time.pass(2_000);
+      const texts = await server.problems("rule_unmatched");
+      return texts.map((text) => /rule (\w+)/.exec(text)![1]).join() === names;
+    });
+  await server.publish(["bare/other", 1]);
+  await unmatched("typo");
+  await server.publish(["bare/live", "no number"]);
+  await unmatched("live,typo");
+  await server.restart();
+  await unmatched("live,typo");
+});

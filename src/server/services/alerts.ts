@@ -4,6 +4,7 @@ import type { Broker } from "../../broker/broker.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import type { Scrape } from "../../operations/stats.ts";
+import { currentValue } from "../../operations/topics/current_value.ts";
 import type { Family } from "../../platform/exposition.ts";
 import { type Doubt, type Problem, warning } from "../../platform/problem.ts";
 import type { Timer } from "../../platform/time/timers.ts";
@@ -18,6 +19,8 @@ const REFUSED_SHOWN_MS = 5_000;
 /** The parts of the process that alerts watch. A reload can add tables. */
 export interface AlertSources {
   ingest(): Ingest | undefined;
+  /** Returns true if the topic is in the tree of the page. */
+  isListed(topic: string): boolean;
   problems(): readonly (Problem | Doubt)[];
 }
 
@@ -35,6 +38,8 @@ export class AlertService {
   /** @throws StorageFailure */
   static async open(broker: Broker, sources: AlertSources, configuration: Configuration) {
     const alerts = await Alerts.open(broker, configuration, sources.ingest);
+    alerts.tables.isKnown = async (topic) =>
+      sources.isListed(topic) || await currentValue(broker, topic) !== undefined;
     return new AlertService(broker, sources, configuration, alerts);
   }
 
@@ -113,8 +118,8 @@ export class AlertService {
   /** The texts name no device, because an operator may lack the right to read its table. */
   *#ofRules(): Iterable<Problem> {
     const { tables, time } = this.alerts;
-    for (const { rule: { name }, watch, hasRows, matched, judging } of tables.all) {
-      if (hasRows && !matched && !judging) {
+    for (const { rule: { name }, watch, hasRows, matched, judging, awaitedTopic } of tables.all) {
+      if (hasRows && !matched && !judging && !awaitedTopic) {
         const text =
           `Alert rule ${name} matches no row of its table: check its topic, value and by`;
         yield warning("rule_unmatched", name, text);

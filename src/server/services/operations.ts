@@ -53,6 +53,10 @@ export class OperationsService {
     return this.#listeners.map((listener) => listener.address);
   }
 
+  lists(topic: string): boolean {
+    return this.#dashboard?.topics?.lists(topic) ?? false;
+  }
+
   /** Loads the routes of the run-time users, if there are any. The login sources must be open. */
   async join(): Promise<void> {
     const source = this.identities.sources.get("users") as UserSource | undefined;

@@ -85,6 +85,7 @@ export class Services {
     this.#presence = new PresenceSwitch(() => this.#broker, mqttSockets, amqp);
     this.#alerts = new AlertsSwitch(() => this.#broker, {
       ingest: () => features.ingest?.tables,
+      isListed: (topic) => features.operations?.lists(topic) ?? false,
       problems: () => this.#problems.read(),
     }, configuration);
     this.#sparkplug = new SparkplugSwitch(() => this.#broker, () => features.ingest?.opened);
