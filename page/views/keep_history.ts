@@ -18,7 +18,7 @@ interface Choice {
 
 interface Suggestion extends Choice {
   readonly choices: readonly Choice[];
-  readonly route: { readonly table: string };
+  readonly route: { readonly table: string; readonly retention_period: string };
   /** The file that has the table already. */
   readonly table_in: "configuration" | "edits_file" | null;
   readonly yaml: string;
@@ -175,7 +175,9 @@ function promises(suggestion: Suggestion, saves: boolean): Content {
         table_in ? "by" : "to"
       } `,
       h("strong", null, sizeOf(suggestion)),
-      " of disk. To use less, shorten ",
+      " of disk",
+      route.retention_period === "none" && ` in ${row_days} days, and has no limit of age`,
+      ". To use less, shorten ",
       saves
         ? "its retention afterwards"
         : [table_in ? "the table's " : "the first ", code("retention_period")],

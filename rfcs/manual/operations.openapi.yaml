@@ -634,7 +634,7 @@ paths:
                   left_out: {type: array, items: {type: string}, description: The fields that get no column.}
                   filter: {type: string}
                   topics: {type: integer, description: The number of known topics that the filter matches.}
-                  row_days: {type: integer}
+                  row_days: {type: integer, description: "The days that table_bytes covers: the retention, or 30 if the table has none."}
                   wait_seconds: {type: integer, description: How long QoS 0 rows wait for a commit.}
                   retained_key: {type: [object, "null"], description: Set if the topic needs broker.retained.qos0_commit_interval., properties: {in_yaml: {type: boolean}}}
                   rollup_days: {type: integer, description: It is 0 if there is no number to roll up.}
