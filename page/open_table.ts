@@ -79,6 +79,8 @@ export interface StoredRow {
   readonly topic: string;
   readonly received_at: string;
   readonly doc: unknown;
+  /** In the list of rows, the start of a long payload's text takes the place of `doc`. */
+  readonly doc_start?: string;
 }
 
 export interface StoredRows {

@@ -3,7 +3,7 @@ import { actionButton, exportButton, showDetails, SPREADSHEET } from "./dialogs.
 import { type Content, h } from "./dom.ts";
 import { exact, fullTime, localZone, type Payload } from "./figures.ts";
 import { routeOf, type SelectedTable, type StoredRow, type StoredRows } from "./open_table.ts";
-import { payloadView } from "./payload.ts";
+import { ONE_PAYLOAD, payloadView } from "./payload.ts";
 import { rangeIn, rangeQuery } from "./plot/plot.ts";
 import {
   feed,
@@ -34,12 +34,26 @@ function binaryPayload({ doc }: StoredRow): Payload {
 
 const payloads = new WeakMap<StoredRow, Payload>();
 
-function rowDetails(table: string, row: StoredRow) {
-  const { id, topic, received_at, doc } = row;
+function docView(row: StoredRow): Content {
   if (!payloads.has(row)) payloads.set(row, binaryPayload(row));
+  return payloadView(payloads.get(row)!, () => JSON.stringify(row.doc, null, 2));
+}
+
+/** Reads a row of which the list has only the start. */
+function longDocView(table: string, { id, received_at }: StoredRow): Content {
+  const before = `${Date.parse(received_at)}.${id + 1}`;
+  const route = withQuery(routeOf(table), { before, limit: 1 });
+  const answer = feed<StoredRows>(route, route, { ...ONE_PAYLOAD, reviver: keepDigits });
+  if (!answer.body) return waiting(answer);
+  const row = answer.body.rows.find((row) => row.id === id);
+  return row ? docView(row) : h("p", null, "The row has been deleted.");
+}
+
+function rowDetails(table: string, row: StoredRow) {
+  const { id, topic, received_at } = row;
   return {
     facts: [["Topic", topic], ["Received", fullTime(received_at)]] as const,
-    more: payloadView(payloads.get(row)!, () => JSON.stringify(doc, null, 2)),
+    more: row.doc_start === undefined ? docView(row) : longDocView(table, row),
     buttons: actionButton({
       name: "delete",
       deletes: `${routeOf(table)}/${id}`,
@@ -61,7 +75,14 @@ export function storedRows({ table, route, selection, time }: SelectedTable): Co
   const one = topic !== undefined && /[+#]/.test(topic) ? undefined : topic;
   const answer = feed<StoredRows>(
     `rows ${route}`,
-    withQuery(route, { ...selection, topic: one, ...range, before, limit: 10 }),
+    withQuery(route, {
+      ...selection,
+      topic: one,
+      ...range,
+      before,
+      limit: 10,
+      _long_docs: "start",
+    }),
     { everyMs: 5_000, reviver: keepDigits },
   );
   const { body } = answer;
@@ -93,7 +114,7 @@ export function storedRows({ table, route, selection, time }: SelectedTable): Co
           (row) => h("button.plain.name", { onclick: () => open(row) }, fullTime(row.received_at)),
         ],
         !phone.matches && ["Topic", "wide", (row) => row.topic],
-        ["Payload", "payload", (row) => JSON.stringify(row.doc).slice(0, 300)],
+        ["Payload", "payload", (row) => row.doc_start ?? JSON.stringify(row.doc).slice(0, 300)],
       ]),
       body && cursorPager(before, body.next, (to) => setQuery({ before: to })),
     ),

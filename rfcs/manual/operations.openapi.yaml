@@ -1035,6 +1035,7 @@ paths:
         - {name: to, in: query, description: "The end of the time range, which is excluded.", schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: before, in: query, description: The next of the previous answer., schema: {type: string}}
+        - {name: _long_docs, in: query, description: "With start, a row whose doc has over 8,192 characters has doc_start instead, with the first 300 as text.", schema: {type: string, enum: [start]}}
         - name: columns
           in: query
           description: "Conditions: <column>= or .eq=, .gt=, .gte=, .lt= and .lte=."

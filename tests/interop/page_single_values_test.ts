@@ -75,5 +75,27 @@ Deno.test("the page shows each topic by its own values", async (t) => {
     await publish("camera", Buffer.from("ffd8ffda0000ffd9", "hex"));
     await browser.until("#message pre", "^hex ff d8 ff da");
   });
+
+  await t.step(
+    "a table's list polls only the start of a picture, and its row shows it",
+    async () => {
+      const png = Deno.readFileSync(new URL("../../rfcs/manual/page.png", import.meta.url));
+      await publish("bare/camera", png);
+      await publish("bare/limit", "81");
+      await go("tables?table=bare");
+      await browser.until("#rows-list", "payload_b64");
+      const polled = (await browser.heard()).requests.findLast((url) =>
+        url.includes("ingest/bare?")
+      )!;
+      const bytesOf = async (route: string) => JSON.stringify(await start.read(route)).length;
+      assert.ok(await bytesOf(polled.split("/operations/")[1]) < 2_000);
+      assert.ok(await bytesOf("ingest/bare") > png.length);
+      await browser.click("#rows-list tr:has-text('bare/camera') button");
+      await until(
+        "the row's picture",
+        () => browser.evaluate("document.querySelector('dialog img')?.naturalWidth > 0"),
+      );
+    },
+  );
   assert.deepEqual((await browser.heard()).complaints, []);
 });

@@ -111,10 +111,12 @@ export class TableRoutes {
     const now = toMilliseconds(this.broker.context.clock.wall());
     const { store } = ingest;
     if (kind === undefined) {
+      const cutsLong = query.has("_long_docs", "start");
+      query.delete("_long_docs", "start");
       const { table, keys, notes } = await tableWithKeys(store, place, "rows", query);
       const source = keys.length === 0 ? store : new KeyReader(store, place, keys);
       const rows = await source.query(readQuery(place, table, query, now));
-      return rowsResponse(name, rows, this.#spool, notes);
+      return rowsResponse(name, rows, this.#spool, notes, cutsLong);
     }
     if (kind === "misfits") {
       const counts = ingest.tables[place];

@@ -25,6 +25,11 @@ import {
 
 const ROWS = 100;
 const MOST_ROWS = 1_000;
+
+/** The page polls the newest rows, which may be a camera's pictures. It gets the start of these. */
+const LONG_DOC = 8_192;
+const START_OF_DOC = 300;
+
 const UTC = new Zone("UTC");
 
 const PARAMETERS = PARAMETERS_OF.rows;
@@ -72,8 +77,9 @@ export async function rowsResponse(
   { rows, next }: IngestAnswer,
   spool: Spool,
   notes: readonly string[],
+  cutsLong: boolean,
 ): Promise<HttpResponse> {
-  const list = rows.map(rowOf).join(",");
+  const list = rows.map((row) => rowOf(row, cutsLong)).join(",");
   const where = next === undefined ? null : `${next.receivedAt}.${next.id}`;
   const text = `{"table":${JSON.stringify(table)},"rows":[${list}],"returned":${rows.length},` +
     `"next":${JSON.stringify(where)}${
@@ -86,14 +92,18 @@ export async function rowsResponse(
   };
 }
 
-function rowOf({ id, topic, receivedAt, messageId, doc, isJson }: IngestedRow): string {
+function rowOf(row: IngestedRow, cutsLong: boolean): string {
+  const { id, topic, receivedAt, messageId, doc, isJson } = row;
   const head = JSON.stringify({
     id,
     topic,
     received_at: momentText(receivedAt),
     message_id: messageId,
   });
-  return `${head.slice(0, -1)},"doc":${isJson ? doc : JSON.stringify(doc)}}`;
+  const payload = cutsLong && doc.length > LONG_DOC
+    ? `"doc_start":${JSON.stringify(doc.slice(0, START_OF_DOC))}`
+    : `"doc":${isJson ? doc : JSON.stringify(doc)}`;
+  return `${head.slice(0, -1)},${payload}}`;
 }
 
 /** Returns the number unchanged if it is outside the range of `Date`. */
