@@ -246,8 +246,10 @@ function historyOf(topic: Topic): [plot: Content, rows?: Content] {
   if (!open) return [h("div.panel.large.unknown", null, waiting({}))];
   // The table has the topic's numbers even if the last message, such as a Will, has another form.
   const hasNumbers = open.last.body?.row_marks.at(0)?.kind === "number";
-  if (open.single && !topic.has_history && !hasNumbers) return [ownPlot(topic, chosen)];
-  return [tablePlot(topic, open, chosen), topic.channel_type !== "append" && storedRows(open)];
+  const isOtherForm = open.single && !topic.has_history && !hasNumbers;
+  // A message of another form fills no column, but its row has the payload.
+  const plotted = isOtherForm ? { ...open, single: undefined, columns: [] } : open;
+  return [tablePlot(topic, plotted, chosen), topic.channel_type !== "append" && storedRows(open)];
 }
 
 function showRecord(topic: string, row: TopicRecord): void {

@@ -59,6 +59,17 @@ Deno.test("the page shows each topic by its own values", async (t) => {
     await expectRule("value: number, above: 80");
   });
 
+  await t.step(
+    "a topic of another form is plotted from its rows, and has a suggestion",
+    async () => {
+      for (const temp of [3, 5]) await publish("bare/room", JSON.stringify({ temp, rh: 40 }));
+      await go("topics?topic=bare/room&field=temp");
+      await browser.until("#plot", "min 3[^]*The plot reads the rows");
+      await browser.until("#rows-list", '"temp":3');
+      await browser.until("#keep-history", "temp: REAL");
+    },
+  );
+
   await t.step("a picture is shown, and a cut or broken one as bytes", async () => {
     const url = await browser.evaluate<string>(
       "Object.assign(document.createElement('canvas'), {width: 1920}).toDataURL('image/jpeg')",
