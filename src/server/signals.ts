@@ -24,7 +24,7 @@ export class Signals {
     this.#handlers = [
       ["SIGTERM", () => this.#stop()],
       ["SIGINT", () => this.#stop()],
-      ["SIGHUP", () => this.#reload()],
+      ["SIGHUP", () => this.askForReload()],
       ["SIGUSR1", () => this.#userSignal()],
       ["SIGUSR2", () => log.warn("SIGUSR2 does nothing; SIGHUP is the reload signal")],
     ];
@@ -60,7 +60,7 @@ export class Signals {
     this.#resolve(STOPPED);
   }
 
-  #reload(): void {
+  askForReload(): void {
     if (this.#running && !this.#stopping) this.reload();
     else this.#reloadAsked = true;
   }

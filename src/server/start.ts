@@ -23,6 +23,7 @@ import { awaitLeases, standBy } from "./standby.ts";
 import { StopSteps } from "./stop_steps.ts";
 import { placeTemporaryFiles } from "./temporary_files.ts";
 import { loadEarlierImports } from "./earlier_imports.ts";
+import { checkEditsFile } from "./warnings/edits_file.ts";
 import { findFormerChannels } from "./warnings/former_channels.ts";
 import { settingWarnings } from "./warnings/settings.ts";
 import { SalvageInterrupted } from "../storage/damage/recovery/recovery.ts";
@@ -155,6 +156,9 @@ export async function startBroker(
       (await import("./banner.ts")).printBanner(broker, reloads.inForce, services.addresses);
     }
     const tried = warnOfFewDescriptors(maxConnections, () => admission.open, log);
+    void tried.then(() =>
+      checkEditsFile({ settings, configuration }, () => stop.askForReload(), log)
+    );
     const code = await stop.requested;
     // Stop offering jobs now. MQTT workers stay connected while bridges and AMQP clients close, and
     // would keep taking jobs.

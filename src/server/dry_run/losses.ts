@@ -31,6 +31,7 @@ export interface Loss {
   readonly ofTime?: boolean;
   /** True if retention deletes the rows or figures. */
   readonly deletes?: boolean;
+  readonly hasNoRoute?: boolean;
 }
 
 /**
@@ -76,6 +77,7 @@ class LossSearch {
       return this.#add(
         `table ${this.name} has no route, so queries do not reach its rows and figures; ` +
           "keep a route to it, or drop it and its rollups with SQL",
+        { hasNoRoute: true },
       );
     }
   }
@@ -198,7 +200,7 @@ class LossSearch {
     return rows.length > 0;
   }
 
-  #add(says: string, cause?: Pick<Loss, "ofTime" | "deletes">): void {
+  #add(says: string, cause?: Omit<Loss, "table" | "says">): void {
     this.losses.push({ table: this.name, says, ...cause });
   }
 }

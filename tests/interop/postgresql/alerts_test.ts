@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { assertModel } from "../../alerts/model.ts";
 import { assertStoredReadings } from "../../alerts/stored_readings.ts";
 import { AlertSite } from "../../alerts/site.ts";
+import type { SiteOptions } from "../../alerts/site.ts";
 import { assertLastOfManyNodes } from "../../alerts/dead_nodes.ts";
 import {
   assertChangesEndWithDeaths,
@@ -12,6 +13,7 @@ import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { cheapHash } from "../../auth/cheap_hash.ts";
 import { Receiver } from "../../bridge/receiver.ts";
+import { basic } from "../../support/http.ts";
 import { freePort } from "../../support/ports.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -157,4 +159,43 @@ Deno.test("K11 a member of a pair keeps other alerts back until it has its lease
     assert.deepEqual(topicsAt(phone), []);
   });
   await until("the alert", () => phone.accepted.length > 0);
+});
+
+Deno.test("a standby takes up what the page has saved, and warns if that file is lost", async () => {
+  let file = "";
+  const options: SiteOptions = {
+    url: server.url,
+    providerKeys: `schema: ${server.schema()}`,
+    standby: true,
+    edit(document, directory) {
+      document.broker.operations.edits_file = file ||= `${directory}/edits.yaml`;
+      const operator = `operator:${cheapHash("secret")}:everything\n`;
+      Deno.writeTextFileSync(`${directory}/operators`, operator);
+    },
+  };
+  await using one = await AlertSite.start(undefined, options);
+  await one.broker.line(/the broker is running/);
+  await using two = await AlertSite.start(undefined, options);
+  await two.broker.line(/the broker stands by/);
+  for (
+    const change of [
+      { change: "add-route", route: { filter: "cold/#", table: "cold", columns: { t: "REAL" } } },
+      { change: "add-rule", name: "warm", rule: { table: "cold", value: "t", above: 8 } },
+    ]
+  ) {
+    const answer = await fetch(`http://127.0.0.1:${one.operations}/v1/operations/edits`, {
+      method: "POST",
+      headers: { "content-type": "application/json", ...basic("operator", "secret") },
+      body: JSON.stringify(change),
+    });
+    assert.equal(answer.status, 200, await answer.text());
+  }
+  await one.publish(["cold/a", { t: 1 }]);
+  await one.broker.stop();
+  await two.broker.line(/msg="reloaded/, 60_000);
+  await two.publish(["cold/a", { t: 9 }]);
+  await two.expect("warm/cold/a firing 9");
+  Deno.removeSync(file);
+  await two.restart("stop");
+  await two.broker.line(/file is missing or empty.*edits.yaml tables=cold\b/, 60_000);
 });
