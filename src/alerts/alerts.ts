@@ -118,7 +118,10 @@ export class Alerts {
   ): Promise<Alerts> {
     const { context, publisher, providers } = core;
     // The notes are committed ahead of the rows that cause them only if both share a database.
-    const first = providers.get(configuration.ingest?.storage ?? configuration.retained.storage)!;
+    const ofTables = configuration.ingest?.storage ?? configuration.storageForTables;
+    // A reload may name a provider for future tables that only a restart opens.
+    const first = ofTables && providers.get(ofTables) ||
+      providers.get(configuration.retained.storage)!;
     const databases = [...providers.keys()].sort().map((name) => providers.get(name)!)
       .filter(({ kind }) => kind !== "memory");
     const provider = first.kind === "memory" ? databases.at(0) ?? first : first;

@@ -5,6 +5,7 @@ import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../../topics/dead_letter.t
 import { isFault } from "../../topics/filter.ts";
 import { type Address, parseAddress } from "../values/address.ts";
 import { pairsIn } from "../values/pairs.ts";
+import { editsFileOf, routesIn } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { resolveAlerts } from "./alerts.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
@@ -63,8 +64,8 @@ export function resolve(settings: Settings, file: string): Configuration {
     ...resolvePresence(broker),
     limits: fieldsOf(broker.block("limits"), "broker.limits"),
     amqp: resolveAmqp(broker),
-    ...settings.blocks.get("ingest")?.list("routes").length === 0
-      ? { ingest: undefined, storageForTables: text(settings.block("ingest"), "storage") }
+    ...routesIn(settings).length === 0
+      ? { ingest: undefined, ...storageForTables(settings) }
       : { ingest: resolveIngest(settings.blocks.get("ingest")) },
     ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
@@ -163,6 +164,14 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
 }
 
 /** The settings of routes that write to the same table are merged. */
+function storageForTables(settings: Settings): Pick<Configuration, "storageForTables"> {
+  if (editsFileOf(settings) === undefined) return {};
+  const name = (settings.at("ingest.storage") ?? settings.at("broker.storage.default"))?.text;
+  const isDatabase = settings.block("broker").block("storage").list("providers")
+    .some((provider) => provider.name === name && provider.text("type") !== "memory");
+  return isDatabase ? { storageForTables: name } : {};
+}
+
 function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefined {
   if (ingest === undefined) return undefined;
   const blocks = ingest.list("routes");
