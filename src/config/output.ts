@@ -24,6 +24,7 @@ function blockLines(block: Block, schema: SchemaNode, root: Settings): string[] 
       continue;
     }
     const under = block.blocks.get(name);
+    if (under !== undefined && isSaved(root, under)) continue;
     if (under !== undefined) lines.push(...headed(`${name}:`, blockLines(under, child, root)));
     else if (block.lists.has(name)) {
       const items = block.list(name).filter((item) => !isSaved(root, item));

@@ -86,6 +86,13 @@ Deno.test("saved routes and rules", async (context) => {
     assert.equal((await client.expect("publish")).topic, "$SYS/alerts/warm/cold/a");
   });
 
+  await step("a subscription to statistics that are off is still refused", async () => {
+    using client = await WireClient.connected(site.port);
+    const subscriptions = [{ filter: "$SYS/#" }, { filter: "$SYS/broker/#" }];
+    await client.subscribe({ packetId: 1, subscriptions });
+    assert.deepEqual([...(await client.expect("suback")).reasonCodes], [0, 0x87]);
+  });
+
   await step("a later route joins the table, and a repeated request changes nothing", async () => {
     await site.save(retention("cold", "60d"));
     const saved = await site.save(route("cold", "cold/b"));
@@ -264,4 +271,26 @@ Deno.test("nothing is saved without the key, which a reload can add", async () =
   assert.equal((await site.post(route("a"))).status, 404);
   assert.ok(await site.reload({ editsFile: "edits.yaml" }));
   assert.equal((await site.save(route("a"))).file, site.edits);
+});
+
+Deno.test("the first table and its alerts go to a provider that nothing else uses", async () => {
+  for (const [byDefault, more] of [["store", "ingest: {storage: big}"], ["big", ""]]) {
+    const broker = "session: {storage: store}\nretained: {storage: store}";
+    await using site = new Site({ editsFile: "edits.yaml", broker, more });
+    const text = Deno.readTextFileSync(site.file).replace(/default: store/, `default: ${byDefault}`)
+      .replace("providers:", "$&\n      big: {type: sqlite, file_path: big.db}");
+    Deno.writeTextFileSync(site.file, text);
+    await site.start();
+    await site.save(route("cold"));
+    await site.save(rule("warm", "cold"));
+    await site.publish(["cold/a", { t: 3 }]);
+    const firingSince = () =>
+      until("the alert", async () => {
+        await site.time.pass(1_000);
+        return (await site.answer("alerts")).alerts[0]?.since;
+      });
+    const since = await firingSince();
+    await site.restart(HOUR);
+    assert.equal(await firingSince(), since);
+  }
 });

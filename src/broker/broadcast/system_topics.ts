@@ -1,6 +1,6 @@
 import type { Timer } from "../../platform/time/timers.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
-import { isAlert, isPresence, isSystem, matches } from "../../topics/filter.ts";
+import { ALERTS, intersects, isAlert, isPresence, isSystem, matches } from "../../topics/filter.ts";
 import { VERSION } from "../../version.ts";
 import type { Context } from "../context.ts";
 import type { Session } from "../session/session.ts";
@@ -31,8 +31,10 @@ interface SystemTopicSources {
 export class SystemTopics {
   /** True if `broker.presence` is written. Its topics are stored, so they are not served here. */
   hasPresence = false;
-  /** True if `alerts` is written. Its topics are stored too. */
+  /** True if alerts are on. Their topics are stored too. */
   hasAlerts = false;
+  /** True if only the edits file turns alerts on, which opens no other part of `$SYS`. */
+  areAlertsImplied = false;
   readonly #startedAt: number;
   /** Maps each `$SYS` topic to the value that was last sent to all its subscribers. */
   readonly #lastSent = new Map<string, string>();
@@ -51,10 +53,10 @@ export class SystemTopics {
     this.#startedAt = context.clock.monotonic();
   }
 
-  /** True if the broker publishes any topic under `$SYS`. */
-  get exist(): boolean {
+  /** Returns true if there is a `$SYS` tree for a subscriber of `filter`. */
+  existFor(filter: string): boolean {
     return this.intervalMs !== undefined || this.#given.size > 0 || this.hasPresence ||
-      this.hasAlerts;
+      this.hasAlerts && (!this.areAlertsImplied || intersects(filter, `${ALERTS}#`));
   }
 
   /** Returns true if the topics of `filter` are stored and delivered like those of clients. */

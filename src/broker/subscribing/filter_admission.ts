@@ -47,7 +47,10 @@ export class FilterAdmission {
   constructor(
     private readonly routes: Routes<Channel>,
     private readonly limits: Limits,
-    private readonly systemTopics: { readonly exist: boolean; stores(filter: string): boolean },
+    private readonly systemTopics: {
+      existFor(filter: string): boolean;
+      stores(filter: string): boolean;
+    },
   ) {}
 
   packet(
@@ -123,9 +126,9 @@ export class FilterAdmission {
       return notAllowed("nothing is delivered under that topic of $saguin/");
     }
     const stored = this.systemTopics.stores(filter);
-    if (isSystem(filter) && !stored && (inside || !this.systemTopics.exist)) {
+    if (isSystem(filter) && !stored && (inside || !this.systemTopics.existFor(filter))) {
       return notAllowed(
-        this.systemTopics.exist
+        this.systemTopics.existFor(filter)
           ? "$SYS is not shared"
           : "there is no $SYS tree; broker.mqtt.sys_interval turns it on",
       );

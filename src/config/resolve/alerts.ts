@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { routesIn } from "../edits/saved.ts";
+import { isSaved, routesIn } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { columnName } from "../ingest/names.ts";
 import {
@@ -17,6 +17,8 @@ import { resolveTable } from "./table.ts";
 
 export interface AlertsConfiguration extends Fields<"alerts"> {
   readonly rules: readonly AlertRule[];
+  /** Set if the main file has no `alerts`, and only the edits file turns them on. */
+  readonly isImplied?: boolean;
 }
 
 export type AlertCondition =
@@ -96,7 +98,7 @@ export function resolveAlerts(settings: Settings): AlertsConfiguration | undefin
   const fields = fieldsOf(block, "alerts");
   const tables = routedTables(settings);
   const rules = block.list("rules").map((rule) => resolveRule(rule, tables, fields));
-  return { ...fields, rules };
+  return { ...fields, rules, ...isSaved(settings, block) && { isImplied: true } };
 }
 
 function resolveRule(rule: Block, tables: RoutedTables, common: Fields<"alerts">): AlertRule {

@@ -55,6 +55,7 @@ export class AlertsSwitch {
 
   async #apply(): Promise<void> {
     this.broker().system.hasAlerts = this.configuration.alerts !== undefined;
+    this.broker().system.areAlertsImplied = this.configuration.alerts?.isImplied === true;
     await this.service?.configure(this.configuration, this.#routedSince);
   }
 }
