@@ -79,7 +79,10 @@ function howToApply(
         ".",
       ]
       : hasFile
-      ? ["Add the lines at the end of ", file, "."]
+      ? [
+        ["Add the lines at the end of ", file, ". "],
+        ["If it has ", code("ingest"), " already, add ", code("routes"), " there."],
+      ]
       : ["Save the lines as ", file, ". If that file exists, add them to it."],
     retained_key?.in_yaml === false && [
       ["This topic is retained. Under ", code("broker"), " in the configuration file, add "],
