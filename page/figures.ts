@@ -143,9 +143,9 @@ export function inLegend(value: number | null | undefined, decimals?: number): s
   return isShort ? measured(value, decimals) : measured(withFewDecimals(value));
 }
 
-/** Is like `inLegend`, but keeps a reading of up to three decimals whole, such as a meter's kWh. */
+/** Is like `inLegend`, but keeps a reading of up to eight decimals whole, such as a latitude. */
 export function inHeadline(value: number | null | undefined, decimals?: number): string {
-  const isShort = typeof value === "number" && value === Number(value.toFixed(3));
+  const isShort = typeof value === "number" && value === Number(value.toFixed(8));
   return (isShort ? measured : inLegend)(value, decimals);
 }
 

@@ -34,7 +34,7 @@ Deno.test("the page shows each topic by its own values", async (t) => {
 
   await t.step("a number has a line and a limit, and a text a timeline and equals", async () => {
     await go("topics?topic=wrapped/soc");
-    await browser.until("[data-kind=measurement] .reading", "^51.2346ended");
+    await browser.until("[data-kind=measurement] .reading", "^51.23456789ended");
     await expectRule("value: number, above: 51.2");
     await go("topics?topic=wrapped/place");
     await browser.until("[data-kind=state]", "1 × Home[^]*\\(none\\)");
