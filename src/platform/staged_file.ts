@@ -23,6 +23,8 @@ export class StagedFile implements AsyncDisposable {
     using file = await Deno.open(this.#beside, { write: true, createNew: true, mode: 0o644 });
     this.#isStaged = true;
     if (old?.mode) await Deno.chmod(this.#beside, old.mode & 0o777);
+    // One run as root must not lock out the service's user.
+    if (old && Deno.uid() === 0) await Deno.chown(this.#beside, old.uid, old.gid);
     for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
     await file.sync();
   }

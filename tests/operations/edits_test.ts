@@ -110,7 +110,7 @@ Deno.test("saved routes and rules", async (context) => {
 
   await step("removing the first route leaves the columns, rollups and retention", async () => {
     const removal = { change: "remove-route", table: "cold", filter: "cold/a" };
-    await site.refuses(removal, 400, /still needed.*warm/);
+    await site.refuses(removal, 400, /remove these alerts: warm"/);
     const { tables: [before] } = await site.save({ change: "remove-rule", name: "warm" });
     assert.deepEqual((await site.save(removal)).tables, [{ ...before, filters: ["cold/b"] }]);
     await site.publish(["cold/a", { t: 4 }]);
@@ -122,6 +122,7 @@ Deno.test("saved routes and rules", async (context) => {
   await step("a shorter retention needs consent", async () => {
     await site.refuses(retention("cold_hourly", "400d"), 409, /deletes_rows.*cold_hourly/);
     await site.refuses(retention("cold", "5d"), 409, /deletes_rows.*older than 5d/);
+    await site.refuses(retention("cold", "6m"), 409, /older than 6 minutes/);
     await site.save({ ...retention("cold", "5d"), delete_rows: true });
     await until("the retention", async () => {
       await site.time.pass(HOUR / 60);
@@ -190,7 +191,7 @@ Deno.test("saves beside a main file and other operators", async (context) => {
         [retention("own", "1d"), 404, /no table own is saved/],
         [{ change: "remove-rule", name: "mine" }, 404, /no rule/],
         [{ change: "remove-route", table: "own", filter: "own/#" }, 404, /no route/],
-        [retention("a", "soon"), 400, /retention_period.*soon/],
+        [retention("a", "soon"), 400, /"retention_period.*soon/],
         [route("a_hourly"), 400, /needs the name a_hourly/],
         [route("never", "$share/g/x"), 400, /can never match/],
         [route("deep", "x", { index: [[[[[["t"]]]]]] }), 400, /too deeply/],

@@ -29,6 +29,9 @@ import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";
 /** The YAML library needs up to this many bytes for each byte of a file that it edits. */
 const MEMORY_FACTOR = 150;
 
+/** The line and column of an error, which say nothing about a file that was never written. */
+const POSITION = /^\d+:\d+ /;
+
 /**
  * Updates `running`.
  * @throws ChangeRefused
@@ -92,18 +95,17 @@ async function changedFile(file: string, change: EditsChange, running: RunningSe
     .catch(failure(`${file} cannot be read`));
   const before = isDeepStrictEqual(old, sources.get(file))
     ? running.written
-    : valid(load(old), "conflict", `${file} was changed by hand, and is invalid: `).settings;
+    : valid(load(old), "conflict", ([fault]) =>
+      `${file} was changed by hand, and is invalid: ${fault}`).settings;
   checkNameIsFree(before, change);
   if (!memory.hasRoom(MEMORY_FACTOR * old.length)) {
     throw new ChangeRefused("not_stored", "the broker is short of memory; try again later");
   }
   const bytes = new TextEncoder().encode(rewritten(new TextDecoder().decode(old), before, change));
-  const cause = bytes.length > LARGEST_EDITS_BYTES
-    ? `with this change, ${file} `
-    : change.change === "remove-route"
-    ? "the route is still needed, so first remove what uses it: "
-    : "";
-  const now = valid(load(bytes), "invalid", cause, file);
+  const now = valid(load(bytes), "invalid", (faults) => {
+    if (bytes.length > LARGEST_EDITS_BYTES) return `with this change, ${file} ${faults[0]}`;
+    return inTermsOfForm(change, faults.map((fault) => fault.replace(POSITION, "")));
+  }, file);
 
   // The next start reads the main file as it is on disk, and this change must not make it fail.
   if (await isEdited(sources, file)) {
@@ -112,7 +114,12 @@ async function changedFile(file: string, change: EditsChange, running: RunningSe
     const edited = await onDisk(old);
     if ("settings" in edited) {
       checkNameIsFree(edited.settings, change);
-      valid(await onDisk(bytes), "conflict", `${main} has been edited, and would be invalid: `);
+      valid(
+        await onDisk(bytes),
+        "conflict",
+        ([fault]) =>
+          `${main} has been edited, and would be invalid: ${fault.replace(POSITION, "")}`,
+      );
     }
   }
   return { bytes, now };
@@ -131,16 +138,28 @@ function isEdited(sources: Settings["sources"], editsFile: string): Promise<bool
 function valid(
   loading: Loading,
   kind: ChangeRefused["kind"],
-  cause: string,
+  reasonOf: (faults: readonly string[]) => string,
   strictFile?: string,
 ): ConfigurationPair {
   const findings = "findings" in loading
     ? findingsIn(loading.findings)
     : findingsIn(loading.harmless ?? "").filter(({ file }) => file === strictFile);
   if ("settings" in loading && findings.length === 0) return loading;
-  // The positions are those of a file that was never written.
-  const sentences = findings.slice(0, 3).map(({ finding }) => finding.replace(/^\d+:\d+ /, ""));
-  throw new ChangeRefused(kind, cause + sentences.join(". "));
+  throw new ChangeRefused(kind, reasonOf(findings.map(({ finding }) => finding)));
+}
+
+/** Words the errors of a configuration for somebody who has filled in a form and sees no YAML. */
+function inTermsOfForm(change: EditsChange, faults: readonly string[]): string {
+  const rules = new Set(
+    faults.flatMap((fault) => /^alerts\.rules\.(\S+)\.\w+ /.exec(fault)?.[1] ?? []),
+  );
+  if (change.change === "remove-route" && rules.size > 0) {
+    return `the route is still needed, so first remove these alerts: ${[...rules].join(", ")}`;
+  }
+  return faults.slice(0, 3).map((fault) =>
+    ("name" in change ? fault.replace(`alerts.rules.${change.name}.`, "") : fault)
+      .replace(/^(alerts\.rules|ingest\.routes\[\d+\](\.rollups\[\d+\])?)\./, "")
+  ).join(". ");
 }
 
 /** Refuses a shorter retention, also for a table that a removed route has left in the database. */
@@ -157,7 +176,7 @@ async function checkRowsStay(
   const before = periods(inForce.settings);
   const after = periods(editsInForce(inForce, now, room));
   const losses = [...after].filter(([name, ms]) => ms < (before.get(name) ?? 0)).map(([name, ms]) =>
-    `the rows of ${name} that are older than ${writeDuration(ms)} are deleted for good`
+    `the rows of ${name} that are older than ${periodText(ms)} are deleted for good`
   );
   const added = new Set(after.keys()).difference(before);
   if (added.size > 0) {
@@ -169,6 +188,11 @@ async function checkRowsStay(
     }
   }
   if (losses.length > 0) throw new ChangeRefused("deletes_rows", losses.join(", and "));
+}
+
+/** Somebody who types `6m` may mean months. */
+function periodText(ms: number): string {
+  return writeDuration(ms).replace(/m$/, ms === 60_000 ? " minute" : " minutes");
 }
 
 /** Only the removal of a table may wait for a restart. Whatever else is saved works at once. */
