@@ -193,10 +193,12 @@ export class IngestedCopies implements Copies {
     if (this.#faults?.some(([, fault]) => fault.needsBirth)) {
       this.onMissingBirth?.(this.message.topic);
     }
+    const mayBeBare = this.#routes.length > 1 &&
+      this.#routes.some(({ table }) => this.tables[table].takesBareValues);
     for (const row of this.rows) {
       if (row.kind !== "ingest") continue;
       const document = row.message === this.#read?.row ? this.#read.document : undefined;
-      this.tables[row.table].accepted(row.message, !this.#others?.has(row), document);
+      this.tables[row.table].accepted(row.message, !this.#others?.has(row), document, mayBeBare);
     }
   }
 

@@ -124,6 +124,8 @@ export class TableCounts {
   /** For each column, the others that read its key or a part of its value. */
   #sharing!: ReadonlyMap<Column, readonly Column[]>;
   #hasSingleValues = false;
+  /** True for a table of single values that reads bare payloads. */
+  takesBareValues = false;
 
   /**
    * @param longestIndexed the database's size limit for a value in an indexed text column, in bytes
@@ -151,6 +153,7 @@ export class TableCounts {
       ),
     ]));
     this.#hasSingleValues = singleValuesOf(table) !== undefined;
+    this.takesBareValues = singleValuesOf(table)?.key === "payload";
     this.#indexed = new Set([
       ...indexesOf(table).flatMap(({ columns }) => columns),
       ...(table.rollups ?? []).flatMap(({ by }) => by),
@@ -160,11 +163,13 @@ export class TableCounts {
   /**
    * @param isReading true if the row should hold a measurement. It is then reported as a problem if
    *   all its columns are empty.
+   * @param mayBeBare true if a table for bare values stores the message too
    */
   accepted(
     { topic, payload, timestamp }: BorrowedMessage,
     isReading = true,
     document?: Document,
+    mayBeBare = false,
   ): void {
     this.rows++;
     const at = toMilliseconds(timestamp);
@@ -211,6 +216,7 @@ export class TableCounts {
         ? adviceForBinary(payload, topic)
         : adviceForPayload(parsed, this.#paths, wrapped === true);
     }
+    if (mayBeBare && advice?.kind === "not_an_object" && typeof value.payload !== "object") return;
     this.#recentOf("doc").add(topic, advice);
     if (advice) this.#count("doc", advice, topic, exampleOf(payload), at);
   }
