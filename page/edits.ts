@@ -52,6 +52,11 @@ export function savedFeed(): Feed<Saved> {
   return maySave() ? feed<Saved>("edits", "edits", { everyMs: 5_000 }) : {};
 }
 
+/** Returns true if the table has lost its last route, and stores messages only until a restart. */
+export function isRemoved(table: string): boolean {
+  return savedFeed().body?.removed_at_restart.includes(table) ?? false;
+}
+
 /** Says what turns Save on, unless it is on. */
 export function howToGetSave(): Content {
   return !maySave() && h(

@@ -172,6 +172,13 @@ export function tableFeed(name: string): Feed<unknown> & { readonly table?: Tabl
   return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
 }
 
+/** Compares two names of a field, each of which may be a path or the name of a column. */
+export function isSameField(one: string, other: string): boolean {
+  const plain = (name: string) =>
+    name.replace(/^\["/, "").replace(/[.[\]"_]+/g, "_").replace(/_$/, "");
+  return plain(one) === plain(other);
+}
+
 /** Commands have no sender of their own, and a table of one kind of message has nothing to join. */
 function joinsSenders({ sparkplug, filters }: TableRow, topic = ""): boolean {
   const [first, ...rest] = filters.map((filter) => sparkplugSender(filter)?.kind);

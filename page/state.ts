@@ -273,6 +273,11 @@ export function dropUndrawn(): void {
   }
 }
 
+export function readAgain(key: string): void {
+  const polling = feeds.get(key);
+  if (polling) polling.asked = undefined;
+}
+
 export function readAllAgain(): void {
   for (const each of feeds.values()) each.asked = undefined;
 }

@@ -1,6 +1,7 @@
 // The large plot of a table's or a topic's view, with its toolbars.
 import { MOST_LINES } from "../chart.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
+import { isRemoved } from "../edits.ts";
 import { notes, type SelectedTable } from "../open_table.ts";
 import { place, setQuery } from "../state.ts";
 import { ruleButton } from "../views/new_rule.ts";
@@ -143,7 +144,7 @@ export function plotSectionOf(
             all,
             groups.flatMap(({ picture }) => picture.note ?? []),
           ),
-        table && !stored.source &&
+        table && !stored.source && !isRemoved(table.table) &&
           ruleButton(table, { field: stored.field, kind: data?.kind, value }),
       ),
     ),

@@ -1,24 +1,29 @@
 // Offers the table that keeps the history of a topic, to save or to copy into the configuration.
+import { type FilterChoice, isMostlyOtherForm } from "../../src/operations/topics/choice.ts";
 import { code, howToReload, startWithFile, steps } from "../closed.ts";
 import { copyButton, notify, snippet } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
-import { howToGetSave, maySave, savedFeed, Saving, whyNoLines, wouldExpand } from "../edits.ts";
+import {
+  howToGetSave,
+  isRemoved,
+  maySave,
+  savedFeed,
+  Saving,
+  whyNoLines,
+  wouldExpand,
+} from "../edits.ts";
 import { bytes, exact, some } from "../figures.ts";
-import { feed, state, withQuery } from "../state.ts";
+import { isSameField } from "../open_table.ts";
+import { feed, readAgain, state, withQuery } from "../state.ts";
 import { waiting } from "../table.ts";
 
-/** The topics that a route could store, and what they would take. */
-interface Choice {
-  readonly filter: string;
-  readonly topics: number;
-  readonly messages_per_day: number;
-  readonly table_bytes: number;
-  readonly rollup_bytes: number;
-}
-
-interface Suggestion extends Choice {
-  readonly choices: readonly Choice[];
-  readonly route: { readonly table: string; readonly retention_period: string };
+interface Suggestion extends FilterChoice {
+  readonly choices: readonly FilterChoice[];
+  readonly route: {
+    readonly table: string;
+    readonly retention_period: string;
+    readonly columns?: Readonly<Record<string, string | { readonly from: string }>>;
+  };
   /** The file that has the table already. */
   readonly table_in: "configuration" | "edits_file" | null;
   readonly yaml: string;
@@ -35,6 +40,8 @@ interface Suggestion extends Choice {
 /** What the user has chosen and seen for the open topic. */
 interface Offer {
   readonly topic: string;
+  readonly field?: string;
+  kinds: number;
   saving: Saving;
   filter?: string;
   shown?: Suggestion;
@@ -98,12 +105,12 @@ function howToApply(
   );
 }
 
-function sizeOf({ table_bytes, rollup_bytes }: Choice): string {
+function sizeOf({ table_bytes, rollup_bytes }: FilterChoice): string {
   return `about ${bytes(table_bytes + rollup_bytes).replace(/(?<=\d\d)\.\d/, "")}`;
 }
 
 function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): Content {
-  const line = (choice: Choice) => {
+  const line = (choice: FilterChoice) => {
     const { filter, topics } = choice;
     const onchange = () => {
       Object.assign(offer, { filter, saving: new Saving() });
@@ -122,6 +129,12 @@ function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): C
           : filter.endsWith("/#")
           ? ["Everything below ", code(filter.slice(0, -2) || "/")]
           : ["Topics that match ", code(filter)],
+        isMostlyOtherForm(choice) &&
+          h(
+            "div.quiet",
+            null,
+            "Most of its size is messages that fill no column, such as pictures or other JSON.",
+          ),
       ),
       h("span.quiet", null, `${some(topics, "topic")}, ${sizeOf(choice)}`),
     );
@@ -142,7 +155,11 @@ function promises(suggestion: Suggestion, saves: boolean): Content {
       "p",
       null,
       [
-        ["The table ", code(route.table), table_in ? " will also store " : " will store "],
+        [
+          "The table ",
+          code(route.table),
+          table_in && !isRemoved(route.table) ? " will also store " : " will store ",
+        ],
         code(filter),
         topics > 1 && `, which is ${some(topics, "topic")} so far`,
       ],
@@ -236,6 +253,8 @@ function toSave({ saving, filter: chosen }: Offer, suggestion: Suggestion): Halv
     );
   // The suggestion for another choice is on its way.
   const disabled = (chosen ?? filter) !== filter;
+  // The lines of a further route need the table's first one.
+  const hasLines = !isRemoved(route.table);
   return [
     [
       promises(suggestion, true),
@@ -248,11 +267,11 @@ function toSave({ saving, filter: chosen }: Offer, suggestion: Suggestion): Halv
           disabled,
           onclick: () => saving.send({ edit, done }),
         }),
-        !disabled && !wouldExpand(lines) && copyButton(lines),
+        !disabled && hasLines && !wouldExpand(lines) && copyButton(lines),
       ),
       saving.refusal(edit),
     ],
-    wouldExpand(lines) ? whyNoLines() : h(
+    wouldExpand(lines) ? whyNoLines() : hasLines && h(
       "div.by-hand",
       { key: "by-hand" },
       h("h3", null, "Or copy it into the configuration"),
@@ -276,17 +295,48 @@ function isHeld({ shown, filter, saving }: Offer): boolean {
     document.querySelector("#save-history:is(:hover, :focus)") !== null;
 }
 
-export function keepHistory(topic: string): Content {
-  if (lastOffer?.topic !== topic || document.getElementById("keep-history") === null) {
-    lastOffer = { topic, saving: new Saving() };
+/** A new field gets its column even while the pointer rests on Save. */
+function addsColumns(shown?: Suggestion, next?: Suggestion): boolean {
+  const [before, after] = [shown, next].map((each) =>
+    new Set(Object.keys(each?.route.columns ?? {}))
+  );
+  return shown?.filter === next?.filter && after.size > before.size &&
+    [...before].every((name) => after.has(name));
+}
+
+function hasColumn({ route }: Suggestion, field: string): boolean {
+  return Object.entries(route.columns ?? {}).some(([name, column]) =>
+    isSameField(typeof column === "string" ? name : column.from, field)
+  );
+}
+
+export interface OfferedTopic {
+  readonly topic: string;
+  readonly tables: readonly string[];
+  /** The number of messages that have brought a new key while the topic was open. */
+  readonly kinds: number;
+}
+
+/** @param field one that the topic's tables have no column for. The offer is then for this topic alone. */
+export function keepHistory({ topic, tables, kinds }: OfferedTopic, field?: string): Content {
+  const key = `suggestion ${field === undefined ? "around" : "alone"} ${topic}`;
+  if (lastOffer?.kinds !== kinds) readAgain(key);
+  if (
+    lastOffer?.topic !== topic || lastOffer.field !== field ||
+    document.getElementById("keep-history") === null
+  ) {
+    lastOffer = { topic, field, kinds, saving: new Saving() };
   }
-  const offer = lastOffer;
-  const asked = withQuery("messages/suggestion", { topic, choices: "true", filter: offer.filter });
-  const answer = feed<Suggestion>(`suggestion ${topic}`, asked, { everyMs: 15_000 });
+  const offer = Object.assign(lastOffer, { kinds });
+  const filter = offer.filter ?? (field && topic);
+  const asked = withQuery("messages/suggestion", { topic, choices: "true", filter });
+  const answer = feed<Suggestion>(key, asked, { everyMs: 15_000 });
   // The choices go if the topic's messages take another form.
   if (!answer.body?.choices.some(({ filter }) => filter === offer.filter)) offer.filter = undefined;
-  if (!isHeld(offer)) offer.shown = answer.body;
+  if (!isHeld(offer) || addsColumns(offer.shown, answer.body)) offer.shown = answer.body;
   const shown = offer.shown && forItsFile(offer.shown);
+  if (field !== undefined && !(shown && hasColumn(shown, field))) return undefined;
+  const removed = tables.find(isRemoved);
   const saves = shown && maySave() && !whyOnlyCopy(shown);
   const [left, right] = saves ? toSave(offer, shown) : shown ? toCopy(shown) : [waiting(answer)];
   return h(
@@ -295,7 +345,16 @@ export function keepHistory(topic: string): Content {
     h(
       "div.advice",
       null,
-      h("h2", null, "Keep the history of this topic"),
+      h("h2", null, `Keep the history of ${field ?? "this topic"}`),
+      field && h("p", null, "No table has a column for it, which an alert and a rollup need."),
+      removed &&
+        h(
+          "p",
+          null,
+          "The table ",
+          code(removed),
+          " was removed. It stores messages only until a restart, and takes no alert.",
+        ),
       shown && choiceList(offer, shown),
       left,
     ),

@@ -16,9 +16,11 @@ import {
   SPREADSHEET,
 } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
+import { isRemoved, maySave } from "../edits.ts";
 import { bytes, exact, fullTime, localZone, type Payload, payloadText } from "../figures.ts";
 import {
   isNumber,
+  isSameField,
   type OpenTable,
   openTable,
   plottable,
@@ -34,7 +36,7 @@ import type { TopicFields } from "../plot/topic_source.ts";
 import { storedRows } from "../rows.ts";
 import { feed, phone, place, setQuery, withQuery } from "../state.ts";
 import { ago, badge, cursorPager, plainTable, section, trail, waiting } from "../table.ts";
-import { keepHistory } from "./keep_history.ts";
+import { keepHistory, type OfferedTopic } from "./keep_history.ts";
 
 interface TopicMessage extends Payload {
   readonly at: string;
@@ -46,11 +48,9 @@ interface TopicMessage extends Payload {
   readonly table?: string;
 }
 
-interface Topic extends TopicFields {
-  readonly topic: string;
+interface Topic extends TopicFields, OfferedTopic {
   readonly channel: string | null;
   readonly channel_type: string | null;
-  readonly tables: readonly string[];
   /** False if no table has a column for the topic's values. */
   readonly has_history: boolean;
   readonly publishable: boolean;
@@ -152,11 +152,10 @@ let opened: { topic: string; field?: string } | undefined;
 
 /** Returns the column that stores a field of the last message. */
 function columnOf({ columns }: OpenTable, { states }: Topic, field: string): string | undefined {
-  const plain = (name: string) => name.replace(/[.[\]_]+/g, "_").replace(/_$/, "");
   const isState = states.some(([name]) => name === field);
   return columns.find((column) =>
     !column.level && (isNumber(column) || isState && column.type === "TEXT") &&
-    plain(column.path?.join(".") ?? column.name) === plain(field)
+    isSameField(column.path?.join(".") ?? column.name, field)
   )?.name;
 }
 
@@ -177,18 +176,40 @@ function valuePlot(topic: Topic, open: OpenTable, chosen: PlotSource, footer: Co
   return singleValuePlot(open, chosen, { current, choice, footer });
 }
 
+function isQuotedNumber({ quoted, states }: Topic, field: string): boolean {
+  return new Map(quoted).has(field) && !new Map(states).has(field);
+}
+
+interface TopicHistory {
+  readonly plot: Content;
+  readonly rows?: Content;
+  /** The plotted field, if the topic has tables and none has a column for it. */
+  readonly lacking?: string;
+}
+
+/** Returns the columns of the topic's tables that read a field, or undefined while that is not known. */
+function columnsFor({ tables }: Topic, field: string) {
+  const known = tables.flatMap((name) => tableFeed(name).table ?? []);
+  return known.length < tables.length
+    ? undefined
+    : known.filter(({ table }) => !isRemoved(table)).flatMap((table) =>
+      table.columns.filter(({ path }) => path && isSameField(path.join("."), field))
+        .map((column) => ({ table, column }))
+    );
+}
+
 /** Plots a field from the topic's table if that has it, or else from its channel or live. */
-function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
+function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHistory {
   const isStored = topic.channel_type === "append";
   const link = (label: string, source?: string) =>
     h("p.about", null, h("button.plain.link", { onclick: () => setQuery({ source }) }, label));
   if (isStored && chosen.source === "channel") {
-    return ownPlot(topic, chosen, link(`Plot the table ${open.table}`));
+    return { plot: ownPlot(topic, chosen, link(`Plot the table ${open.table}`)) };
   }
   const footer = isStored && link(`Plot the records of the channel ${topic.channel}`, "channel");
-  if (open.single) return valuePlot(topic, open, chosen, footer);
+  if (open.single) return { plot: valuePlot(topic, open, chosen, footer) };
   const found = plottable(open);
-  if (!found) return h("div.panel.large.unknown", null, waiting({}));
+  if (!found) return { plot: h("div.panel.large.unknown", null, waiting({})) };
   // A table with a row for each item of a message names its numbers in another way.
   const hasRowPerMessage = open.items.length === 0 ||
     fieldsOf(topic).flat().some((field) => open.items.includes(field));
@@ -212,14 +233,24 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): Content {
     ...others,
     ...ownTexts,
   ]);
-  if (column === undefined && (isStored || !hasRows || wanted === "")) {
-    return ownPlot(topic, { ...chosen, field: wanted }, undefined, hasRows ? choice : undefined);
-  }
-  return plotSectionOf(
-    { ...chosen, table: open.table, field: column ?? wanted, source: column ? undefined : "rows" },
-    () => [choice, column && h("div.ranges", null, timeChoice(open))],
-    { table: open, footer },
+  const readers = column === undefined && wanted !== "" ? columnsFor(topic, wanted) : undefined;
+  const lacking = readers?.length === 0 ? wanted : undefined;
+  const further = readers?.find(({ table, column }) =>
+    table.table !== open.table &&
+    (isNumber(column) || column.type === "TEXT" && !isQuotedNumber(topic, wanted))
   );
+  const table = further ? openTable(further.table, chosen) : open;
+  const field = further?.column.name ?? column;
+  if (field === undefined && (isStored || !hasRows || wanted === "")) {
+    const buttons = hasRows ? choice : undefined;
+    return { plot: ownPlot(topic, { ...chosen, field: wanted }, undefined, buttons), lacking };
+  }
+  const plot = plotSectionOf(
+    { ...chosen, table: table.table, field: field ?? wanted, source: field ? undefined : "rows" },
+    () => [choice, field && h("div.ranges", null, timeChoice(table))],
+    { table, footer },
+  );
+  return { plot, lacking };
 }
 
 /** The first table suits the last message. An empty message suits any, so then the rows decide. */
@@ -233,23 +264,28 @@ function tableOf({ tables, message }: Topic, chosen: PlotSource): string | undef
 }
 
 /** Returns the topic's plot, and its rows if a table has it. */
-function historyOf(topic: Topic): [plot: Content, rows?: Content] {
+function historyOf(topic: Topic): TopicHistory {
   const chosen = sourceIn(place().query);
   const name = tableOf(topic, chosen);
-  if (name === undefined) return [ownPlot(topic, chosen)];
+  if (name === undefined) return { plot: ownPlot(topic, chosen) };
   const { table, error } = tableFeed(name);
   const open = table && openTable(table, chosen);
   const failure = error ?? open?.last.error;
   if (failure) {
-    return [ownPlot(topic, chosen, h("p.about", null, `Table ${name}: `, errorText(failure)))];
+    return {
+      plot: ownPlot(topic, chosen, h("p.about", null, `Table ${name}: `, errorText(failure))),
+    };
   }
-  if (!open) return [h("div.panel.large.unknown", null, waiting({}))];
+  if (!open) return { plot: h("div.panel.large.unknown", null, waiting({})) };
   // The table has the topic's numbers even if the last message, such as a Will, has another form.
   const hasNumbers = open.last.body?.row_marks.at(0)?.kind === "number";
   const isOtherForm = open.single && !topic.has_history && !hasNumbers;
   // A message of another form fills no column, but its row has the payload.
   const plotted = isOtherForm ? { ...open, single: undefined, columns: [] } : open;
-  return [tablePlot(topic, plotted, chosen), topic.channel_type !== "append" && storedRows(open)];
+  return {
+    ...tablePlot(topic, plotted, chosen),
+    rows: topic.channel_type !== "append" && storedRows(open),
+  };
 }
 
 function showRecord(topic: string, row: TopicRecord): void {
@@ -329,15 +365,20 @@ function buttons(
   ];
 }
 
+function offerFor(topic: Topic, lacking: string | undefined): Content {
+  if (!topic.message || !topic.publishable || topic.channel_type === "queue") return undefined;
+  if (!topic.has_history || isRemoved(topic.tables[0])) return keepHistory(topic);
+  return lacking !== undefined && maySave() && keepHistory(topic, lacking);
+}
+
 export function topicView(topic: string): Content {
   const answer = feed<Topic>(`topic ${topic}`, lastMessageRoute(topic), {
     everyMs: 1_000,
   });
   const { body } = answer;
   const stored = body?.channel_type === "append";
-  const [plot, rows] = body ? historyOf(body) : [];
-  const offer = body?.message && body.publishable && !body.has_history &&
-    body.channel_type !== "queue" && keepHistory(topic);
+  const { plot, rows, lacking }: Partial<TopicHistory> = body ? historyOf(body) : {};
+  const offer = body && offerFor(body, lacking);
   return [
     trail("Topics", topic, [
       body?.tables.map((table) =>

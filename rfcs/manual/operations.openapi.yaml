@@ -487,6 +487,7 @@ paths:
                   channel: {type: [string, "null"]}
                   channel_type: {type: [string, "null"]}
                   tables: {type: array, items: {type: string}, description: "The tables that store the topic, first one that suits it."}
+                  kinds: {type: integer, description: "How many messages have brought a new key while the topic was open, up to 64."}
                   has_history: {type: boolean, description: "False if no table stores the topic, or only tables for another form of message."}
                   publishable: {type: boolean}
                   has_retained: {type: boolean}
@@ -602,7 +603,7 @@ paths:
       summary: Suggest a table for a topic and its siblings.
       parameters:
         - {name: topic, in: query, required: true, schema: {type: string}}
-        - {name: filter, in: query, description: "One of the choices, if the topic has any.", schema: {type: string}}
+        - {name: filter, in: query, description: "One of the choices. If the topic has none, its own name asks for a table without its siblings.", schema: {type: string}}
         - name: choices
           in: query
           description: Without this or filter, a single value below shellies/ gets a table for that quantity of all Shellies.
@@ -629,11 +630,13 @@ paths:
                         topics: {type: integer}
                         messages_per_day: {type: number}
                         table_bytes: {type: number}
+                        other_form_bytes: {type: number, description: The part of table_bytes for messages that fill no column.}
                         rollup_bytes: {type: number}
                   by: {type: array, items: {type: string}, description: The columns that tell the readings of one topic apart.}
                   left_out: {type: array, items: {type: string}, description: The fields that get no column.}
                   filter: {type: string}
                   topics: {type: integer, description: The number of known topics that the filter matches.}
+                  other_form_bytes: {type: number, description: That of the chosen choice.}
                   row_days: {type: integer, description: "The days that table_bytes covers: the retention, or 30 if the table has none."}
                   wait_seconds: {type: integer, description: How long QoS 0 rows wait for a commit.}
                   retained_key: {type: [object, "null"], description: Set if the topic needs broker.retained.qos0_commit_interval., properties: {in_yaml: {type: boolean}}}

@@ -191,6 +191,34 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     assert.deepEqual((await saved()).tables.map(({ table }) => table), ["zigbee2mqtt"]);
   });
 
+  await t.step("a removed table is saved again before the restart", async () => {
+    await send(MODE, { value: "on" });
+    await browser.go(url + placeOf(MODE));
+    await browser.until("main:not(:has(#add-alert)) #keep-history", "was removed[^]*will store");
+    assert.deepEqual(await browser.texts("#keep-history button"), ["Save"]);
+    await keepHistory();
+    await browser.until("#plot:has(#add-alert)", "broker: ");
+    assert.deepEqual((await saved()).removed_at_restart, []);
+  });
+
+  await t.step(
+    "a later device's field gets a table for that topic alone, and an alert",
+    async () => {
+      const topic = "zigbee2mqtt/plug";
+      await send(topic, { power: 55, state: "ON" });
+      await browser.go(url + placeOf(topic));
+      await browser.until("#keep-history", "history of power[^]*will store zigbee2mqtt/plug");
+      await send(topic, { power: 55, current: 0.2 });
+      await browser.until("#keep-history", "current: REAL");
+      await keepHistory();
+      await send(topic, { power: 56, state: "ON" });
+      await browser.until("#plot:has(#add-alert) .figures", "^56");
+      await browser.click("#add-alert");
+      await browser.until("dialog pre", "table: zigbee2mqtt_plug.*value: power");
+      await browser.press("Escape");
+    },
+  );
+
   await t.step("a further route of the configuration's own table can only be copied", async () => {
     await send("car/range", { value: 310 });
     await browser.go(url + placeOf("car/range"));

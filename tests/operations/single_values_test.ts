@@ -195,12 +195,64 @@ Deno.test("the rules of suggested tables", async (t) => {
   await rule("a picture counts in the size of a choice, and a text not in its rollup", async () => {
     const picture = new Uint8Array(60_000).fill(0xff);
     await site.publish(["cam/door/state", "idle"], ["cam/door/jpeg", picture], ["cam/fps", "5"]);
-    const [alone, door, all] = (await site.paste("cam/door/state")).choices;
+    const [alone, door, all] =
+      (await site.paste("cam/door/state", { filter: "cam/door/#" })).choices;
     assert.ok(door.table_bytes > 30 * alone.messages_per_day * 80_000);
     assert.deepEqual([door.rollup_bytes, all.rollup_bytes > 0], [0, true]);
     assert.deepEqual((await site.suggest("cam/door/jpeg")).choices, []);
     await site.publish(["cam/door/jpeg", picture], ["cam/door/event", '{"a":1,"a":2}']);
     assert.deepEqual(await site.misfits("cam"), []);
+  });
+
+  await rule("no choice is preselected whose size is mostly another form", async () => {
+    const { filter, choices: [alone, door] } = await site.suggest("cam/door/state");
+    assert.deepEqual([filter, alone.other_form_bytes], ["cam/door/state", 0]);
+    assert.ok(door.other_form_bytes > 0.9 * door.table_bytes);
+  });
+
+  await rule("a bare value with its own table is no misfit in a table beside it", async () => {
+    await site.publish(["wx/loop", { a: 1, b: 2 }]);
+    assert.equal((await site.paste("wx/loop")).filter, "wx/+");
+    await site.publish(["wx/a", 1]);
+    await site.paste("wx/a", { filter: "wx/a" });
+    await site.publish(["wx/a", 2]);
+    assert.deepEqual((await site.answer("ingest/wx/misfits")).misfits.map((m) => m.count), [1]);
+  });
+
+  await rule("the main file's table takes a further route, also without a rollup", async () => {
+    const [number, text] = ["REAL", "TEXT"].map((type) => ({ type, from: "payload" }));
+    await site.add([{ filter: "evcc/site/#", table: "evcc", columns: { number, text } }]);
+    await site.publish(["evcc/lp/power", 4]);
+    const { route, table_in, rollup_bytes } = await site.paste("evcc/lp/power");
+    assert.deepEqual([route.table, table_in, rollup_bytes], ["evcc", "configuration", 0]);
+  });
+
+  await rule("named items can have any type, whichever came first", async () => {
+    const values = [4.1, "moored", { latitude: 54.3 }];
+    for (const [i, first] of values.entries()) {
+      const topic = `ship${i}`;
+      const delta = (value): Sent => [topic, {
+        updates: [{ values: [{ path: typeof value, value }] }],
+      }];
+      await site.publish(delta(first));
+      const { route } = await site.paste(topic, { filter: topic });
+      await site.publish(...values.map(delta));
+      assert.deepEqual(await site.misfits(topic), []);
+      assert.ok(route.rollups[0].values.includes("value"));
+      assert.deepEqual(
+        site.sql(`SELECT coalesce(value, value_text) FROM ${topic} ORDER BY _id LIMIT 2`),
+        values.slice(0, 2),
+      );
+    }
+  });
+
+  await rule("each message with a new key is counted at once", async () => {
+    const counts = [];
+    for (const payload of [{ a: 1 }, { a: 2 }, { a: 3, b: 1 }, { a: 4 }]) {
+      await site.publish(["mast", payload]);
+      counts.push((await site.open("mast")).kinds);
+    }
+    assert.deepEqual(counts, [1, 1, 2, 2]);
   });
 
   await rule("a Shelly's values get choices for a caller that asks for them", async () => {
@@ -306,7 +358,8 @@ Deno.test("the rules of suggested tables", async (t) => {
       sim: "894902000012",
     };
     await site.publish(["weather/loop", loop]);
-    const { columns, rollups } = (await site.suggest("weather/loop")).route;
+    const { filter, columns, rollups } = (await site.suggest("weather/loop")).route;
+    assert.equal(filter, "weather/loop");
     assert.deepEqual([rollups[0].values, columns.sim], [["out", "rain"], "TEXT"]);
     assert.equal((await site.open("weather/loop")).first_to_plot, "out");
   });

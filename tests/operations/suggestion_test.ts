@@ -63,7 +63,13 @@ Deno.test("the suggested route fits the shape of a device's payloads", () => {
   });
   assert.deepEqual(suggested("kepware/a", KEPWARE), {
     each: "values",
-    columns: { id: "TEXT", v: "REAL", t: "TIMESTAMP", timestamp: "REAL" },
+    columns: {
+      id: "TEXT",
+      v: "REAL",
+      v_text: { type: "TEXT", from: "v" },
+      t: "TIMESTAMP",
+      timestamp: "REAL",
+    },
   });
   assert.deepEqual(suggested("a", '[{"kw":1}]'), { each: "$", columns: { kw: "REAL" } });
   assert.deepEqual(suggested("a", '{"sim":89490200001234567890,"ts":12,"rx":[{"rssi":-70}]}'), {

@@ -40,12 +40,16 @@ export class EarlierMessages {
       .filter((each, i) => i < MOST_RECENT || each.isNewKind);
   }
 
+  /** Counts the messages that were the first with some key, as if `last` had been added. */
+  kindsWith(last: Uint8Array): number {
+    return Math.min(MOST_KINDS, this.#kinds + Number(this.#hasNewKey(last, new Set(this.#keys))));
+  }
+
   /**
    * Notes each key of JSON or line protocol, with its parent and the type of its value. This runs
    * for every publish on the topic, so it reads the bytes once and parses nothing.
    */
-  #hasNewKey(payload: Uint8Array): boolean {
-    const keys = this.#keys;
+  #hasNewKey(payload: Uint8Array, keys = this.#keys): boolean {
     const before = keys.size;
     const parents: number[] = [];
     let [parent, key, word] = [1, 1, 1];

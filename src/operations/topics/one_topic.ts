@@ -43,7 +43,7 @@ import { isLabel } from "./measurements.ts";
 import type { SeenTopic, SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
 import { formOf, type MessageForm, NearestForm, type PayloadStart } from "./message_form.ts";
-import { isNeighbour, isOfShelly, siblingsOf } from "./siblings.ts";
+import { filterLevels, isNeighbour, isOfShelly, siblingsOf } from "./siblings.ts";
 import { SingleValueTable } from "./single_value_table.ts";
 import { routesByTable, suitingTables } from "./suiting_tables.ts";
 import { suggestRoute, tableProviderOf } from "./suggestion.ts";
@@ -224,6 +224,7 @@ export class TopicRequest {
       publishable: kind !== "refused" && kind !== "control",
       has_retained: hasValue,
       messages,
+      kinds: this.seen.kinds(this.#topic),
       message,
       numbers: [...numbers],
       states: [...statesIn(whole)],
@@ -397,8 +398,8 @@ export class TopicRequest {
       return await this.#forSeveralKeys(filled, stored, isRetained);
     }
     const table = new SingleValueTable(topic, form);
-    const filter = this.request.query.get("filter") || table.usual;
-    if (!table.filters.includes(filter)) {
+    const filter = this.request.query.get("filter") || undefined;
+    if (filter !== undefined && !table.filters.includes(filter)) {
       throw new HttpError(400, "filter is not among the choices for this topic");
     }
     const widest = table.filters.at(-1)!;
@@ -420,7 +421,8 @@ export class TopicRequest {
     const isWhole = ({ payload, bytes }: SeenTopic) =>
       bytes > 0 && bytes <= SIBLING_BYTES && payload.length === bytes;
     const neighbours = await this.#others((other) => isNeighbour(levels, other), MOST_NEIGHBOURS);
-    const siblings = siblingsOf(
+    const isAlone = this.request.query.get("filter") === topic;
+    const siblings = isAlone ? { filter: filterLevels(topic).join("/") } : siblingsOf(
       own[0] ?? { topic, payload: new Uint8Array() },
       neighbours.filter(isWhole),
     );

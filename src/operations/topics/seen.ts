@@ -132,6 +132,14 @@ export class SeenTopics {
     return this.topics.get(topic) === this.#watched ? this.#earlier.messages : [];
   }
 
+  /** Counts the messages that have brought a new key since a topic has been viewed. */
+  kinds(topic: string): number {
+    const seen = this.#watched;
+    return seen?.topic === topic
+      ? this.#earlier.kindsWith(seen.payload.subarray(0, WHOLE_BYTES))
+      : 0;
+  }
+
   #keepEarlier(seen: SeenTopic): void {
     const { bytes, buffer, at } = seen;
     const isWhole = bytes > 0 && bytes <= Math.min(buffer.length, WHOLE_BYTES);

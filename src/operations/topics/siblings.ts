@@ -24,6 +24,7 @@ const KNOWN: readonly Siblings[] = [
   { filter: "+/events/rpc", name: "shelly" },
   { filter: "v3/+/devices/+/up", name: "lorawan" },
   { filter: "ie/d/j/simatic/v1/+/dp/r/+/+", name: "siemens" },
+  { filter: "weather/loop", name: "weather" },
 ];
 
 /** Matches a level that says what kind of message this is, and so names no device. */

@@ -9,6 +9,7 @@ import { singleValuesOf } from "../../config/ingest/table.ts";
 import { resolveTable } from "../../config/resolve/table.ts";
 import type { Settings } from "../../config/settings.ts";
 import { matches } from "../../topics/filter.ts";
+import { isMostlyOtherForm } from "./choice.ts";
 import type { FormerTable } from "./former_table.ts";
 import { formOf, hasNumber } from "./message_form.ts";
 import type { SeenTopic } from "./seen.ts";
@@ -34,8 +35,8 @@ const MOST_PARSED = 2_000;
 
 const DAY_MS = 86_400_000;
 
-/** Returns the table that already takes single values of this form from below the first level. */
-function existingTable(settings: Settings, firstLevel: string, key: ValueKey) {
+/** Yields the tables that already take single values of this form from below the first level. */
+function* existingTables(settings: Settings, firstLevel: string, key: ValueKey) {
   for (const [name, routes] of routesByTable(settings)) {
     const isBelow = routes.some((route) => route.text("filter")!.split("/")[0] === firstLevel);
     if (!isBelow || !routes.every(isPlainRoute)) continue;
@@ -45,9 +46,9 @@ function existingTable(settings: Settings, firstLevel: string, key: ValueKey) {
     const rollup = table.rollups?.find(({ by, values }) =>
       by.includes("_topic") && values.includes(columns.number)
     );
-    if (rollup === undefined) continue;
     const isInEdits = routes.every((route) => isSaved(settings, route));
-    return { name, columns, rollup, isInEdits, periodMs: routes[0].number("retention_period") };
+    if (rollup === undefined && isInEdits) continue;
+    yield { name, columns, rollup, isInEdits, periodMs: routes[0].number("retention_period") };
   }
 }
 
@@ -58,11 +59,9 @@ function periodText(ms: number | undefined): string {
 export class SingleValueTable {
   /** What the user can choose, from the topic alone to everything below its first level. */
   readonly filters: readonly string[];
-  /** The filter that is suggested first, which takes the topics beside this one. */
-  readonly usual: string;
   readonly firstLevel: string;
   /** For each filter, its topics and what they add in a day. */
-  readonly #daily: { topics: number; messages: number; table: number; rollup: number }[];
+  readonly #daily: Record<"topics" | "messages" | "table" | "otherForm" | "rollup", number>[];
   readonly #parsed: { topics: number; numbers: number }[];
   /** True if a table for several keys would also be named after the first level alone. */
   #sharesName = false;
@@ -72,15 +71,19 @@ export class SingleValueTable {
     const [first] = levels;
     const below = levels.slice(0, Math.min(MOST_LEVELS, Math.max(1, levels.length - 1)))
       .map((_, i) => [...levels.slice(0, i + 1), "#"].join("/")).reverse();
-    // A whole tree can be large, so it is never the first suggestion.
     const beside = levels.length === 2 ? [`${first}/+`] : [];
     const own = levels.join("/");
     const wider = first === "+" ? [] : [...beside, ...below];
     this.filters = [...new Set([own, ...wider])];
-    this.usual = wider.length > 1 ? wider[0] : own;
     this.firstLevel = first;
     this.#parsed = this.filters.map(() => ({ topics: 0, numbers: 0 }));
-    this.#daily = this.filters.map(() => ({ topics: 0, messages: 0, table: 0, rollup: 0 }));
+    this.#daily = this.filters.map(() => ({
+      topics: 0,
+      messages: 0,
+      table: 0,
+      otherForm: 0,
+      rollup: 0,
+    }));
   }
 
   /** Counts a topic of the widest filter. A route stores messages of every form, so all count. */
@@ -90,19 +93,26 @@ export class SingleValueTable {
     const narrowest = this.filters.findLastIndex((filter) => !matches(filter, topic)) + 1;
     const parsed = this.#parsed[narrowest];
     let share = parsed.numbers / MOST_PARSED;
+    // Beyond the parsed topics, a picture is still known by its bytes.
+    const isBinary = !isUtf8(seen.payload);
+    let isOtherForm = isBinary;
     if (parsed.topics++ < MOST_PARSED) {
-      this.#sharesName ||= topic.split("/").length <= 2 && formOf(topic, [seen]) === "other";
+      const form = formOf(topic, [seen]) ?? this.key;
+      isOtherForm = form !== this.key;
+      this.#sharesName ||= topic.split("/").length <= 2 && form === "other";
       share = Number(hasNumber(seen, this.key));
       parsed.numbers += share;
     }
     const perDay = 86_400 * seen.perSecond(now);
     // A binary payload is stored in base64.
-    const stored = isUtf8(seen.payload) ? bytes : bytes * 4 / 3;
+    const stored = isBinary ? bytes * 4 / 3 : bytes;
+    const rowBytes = perDay * (stored + ROW_BYTES + 2 * topic.length);
     const buckets = share * Math.min(24, perDay);
     for (const daily of this.#daily.slice(narrowest)) {
       daily.topics++;
       daily.messages += perDay;
-      daily.table += perDay * (stored + ROW_BYTES + 2 * topic.length);
+      daily.table += rowBytes;
+      if (isOtherForm) daily.otherForm += rowBytes;
       daily.rollup += buckets * (BUCKET_BYTES + topic.length + VALUE_BYTES);
     }
   }
@@ -125,16 +135,32 @@ export class SingleValueTable {
     };
   }
 
-  /** @param filter one of `filters`. The next three are those of `suggestRoute`. */
+  /** @param chosen one of `filters`, if the user has chosen. The next three are those of `suggestRoute`. */
   suggest(
-    filter: string,
+    chosen: string | undefined,
     settings: Settings,
     stored: readonly string[],
     isRetained: boolean,
     former?: FormerTable,
   ) {
-    const existing = existingTable(settings, this.firstLevel, this.key);
+    const tables = [...existingTables(settings, this.firstLevel, this.key)];
+    const existing = tables.find(({ rollup }) => rollup) ?? tables.at(0);
     const { name, columns, rollup, periodMs } = existing ?? this.#newTable(stored, former);
+    // A table that deletes nothing has no final size, so it is estimated for the usual periods.
+    const days = (ms: number | undefined, usual: number) => ms === undefined ? usual : ms / DAY_MS;
+    const rowDays = days(periodMs, ROW_DAYS);
+    const rollupDays = rollup ? days(rollup.retentionPeriodMs, ROLLUP_DAYS) : 0;
+    const choices = this.#daily.map((daily, i) => ({
+      filter: this.filters[i],
+      topics: daily.topics,
+      messages_per_day: Math.round(daily.messages),
+      table_bytes: Math.round(SLACK * rowDays * daily.table),
+      other_form_bytes: Math.round(SLACK * rowDays * daily.otherForm),
+      rollup_bytes: Math.round(SLACK * rollupDays * daily.rollup),
+    }));
+    // A whole tree can be large, so it is never the first suggestion.
+    const filter = chosen ??
+      this.filters[choices.length > 2 && !isMostlyOtherForm(choices[1]) ? 1 : 0];
     const further = {
       filter,
       table: name,
@@ -148,7 +174,7 @@ export class SingleValueTable {
         [columns.text]: { type: "TEXT", from: this.key },
       },
       retention_period: periodText(periodMs),
-      rollups: [{
+      rollups: rollup && [{
         table: rollup.name,
         every: rollup.every,
         by: ["_topic"],
@@ -156,17 +182,6 @@ export class SingleValueTable {
         retention_period: periodText(rollup.retentionPeriodMs),
       }],
     };
-    // A table that deletes nothing has no final size, so it is estimated for the usual periods.
-    const days = (ms: number | undefined, usual: number) => ms === undefined ? usual : ms / DAY_MS;
-    const rowDays = days(periodMs, ROW_DAYS);
-    const rollupDays = days(rollup.retentionPeriodMs, ROLLUP_DAYS);
-    const choices = this.#daily.map((daily, i) => ({
-      filter: this.filters[i],
-      topics: daily.topics,
-      messages_per_day: Math.round(daily.messages),
-      table_bytes: Math.round(SLACK * rowDays * daily.table),
-      rollup_bytes: Math.round(SLACK * rollupDays * daily.rollup),
-    }));
     return {
       ...linesToPaste(existing ? further : route, settings, isRetained),
       route,

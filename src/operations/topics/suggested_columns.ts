@@ -119,6 +119,18 @@ function hasBothTypes(field: SampledField): boolean {
     new Set(readings.map((value) => typeOf({ ...field, values: [value] }))).size > 1;
 }
 
+function hasNumbers({ values }: SampledField): boolean {
+  return values.some((value) => typeof value === "number");
+}
+
+/** Finds where tags have their value. The field is new if all values were objects, such as positions. */
+function tagValueOf(fields: readonly SampledField[]): SampledField | undefined {
+  const found = fields.filter(({ from }) => isTagValue(from));
+  if (found.length > 0) return found.find(hasNumbers) ?? found[0];
+  const from = fields.map(({ path }) => String(path[0])).find(isTagValue);
+  return from === undefined ? undefined : { from, path: [from], values: [], timely: 0, clocked: 0 };
+}
+
 /** Turns any text into letters, digits and `_`. The result may be empty or begin with a digit. */
 export function identifierOf(text: string, longest = LONGEST_COLUMN): string {
   return text.normalize("NFKD").replace(/\p{M}/gu, "").replaceAll("ß", "ss")
@@ -196,12 +208,13 @@ export function suggestColumns(
     : fields.map(({ from }) => from).filter((from) => hasItems && ITEM_NAME.test(from))
       .sort(measuredFirst);
   const items = [...listed, ...deviceFields(topic, own)];
-  const isTags = tagNames !== undefined && fields.some(({ from }) => isTagValue(from));
-  const mixed = isTags || fields.length === 1 ? undefined : fields.find(hasBothTypes);
+  const tagValue = tagNames && tagValueOf(fields);
+  const isTags = tagValue !== undefined;
+  if (isTags && !fields.includes(tagValue)) fields.push(tagValue);
+  const mixed = tagValue ?? (fields.length === 1 ? undefined : fields.find(hasBothTypes));
   // Tags of all types share one key, and those with texts must not take the plot from the others.
   const typeIn = (field: SampledField) =>
-    field === mixed ||
-      isTags && isTagValue(field.from) && field.values.some((value) => typeof value === "number")
+    field === mixed || isTags && isTagValue(field.from) && hasNumbers(field)
       ? "REAL"
       : typeOf(field);
   const isItem = ({ from }: SampledField) => items.includes(from);
@@ -247,7 +260,8 @@ export function suggestColumns(
     columns.set(name, isPlain && name === from ? type : { type, from });
   }
   if (mixed && names.has(mixed) && columns.size < MOST_COLUMNS) {
-    columns.set(numbered(`${mixed.from}_text`, isTaken), { type: "TEXT", from: mixed.from });
+    const name = numbered(`${columnName(names.get(mixed)!)}_text`, isTaken);
+    columns.set(name, { type: "TEXT", from: mixed.from });
   }
   const named = (some: readonly SampledField[]) => some.flatMap((field) => names.get(field) ?? []);
   return {
