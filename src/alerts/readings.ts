@@ -107,6 +107,14 @@ export class WatchedRow {
     };
   }
 
+  /** Returns true if the rule watches a single value, and the row is empty or has `null` for it. */
+  saysNoValue({ isSingleValue, value }: AlertRule): boolean {
+    if (!isSingleValue || !value?.source || "level" in value.source) return false;
+    this.#read();
+    const document = this.#parsed as Record<string, unknown> | null;
+    return document?.payload === "" || document?.[value.source.path[0]] === null;
+  }
+
   /** Returns null if the row has no value that the rule may judge. */
   #valueFor(rule: AlertRule, { ends }: WatchedTopic): ReadingValue | null | undefined {
     const cell = rule.value && (this.#cell(rule.value) ?? this.#emptyText(rule));

@@ -181,9 +181,14 @@ function birthsFirst(topics: LastReadings, { hasSparkplug }: AlertRule): DeviceR
 }
 
 /** @throws StorageFailure */
-export async function hasRows(store: IngestStore, name: string, topic?: string): Promise<boolean> {
+export async function newestRow(
+  store: IngestStore,
+  name: string,
+  topic?: string,
+): Promise<WatchedRow | undefined> {
   const table = store.tables.findIndex((each) => each.name === name);
-  return (await store.query({ table, topic, conditions: [], limit: 1 })).rows.length > 0;
+  const row = (await store.query({ table, topic, conditions: [], limit: 1 })).rows.at(0);
+  return row && storedRow(row.topic, row.receivedAt, row.messageId, row.doc);
 }
 
 /** Of two readings with the same time, the one that was found first is the later row. */

@@ -49,7 +49,7 @@ export class TableRule {
   matched = false;
   /** True once the table is known to have rows. */
   hasRows = false;
-  /** The rule's topic, while that is known to exist but has no row yet. */
+  /** The rule's topic, while that is known to exist but has no row yet, or says it has no value. */
   awaitedTopic: string | undefined;
   /** The running time at which it last had no room for a device. */
   crowdedAt = -Infinity;
@@ -81,7 +81,9 @@ export class TableRule {
   take(row: WatchedRow, from: Provenance, isLateWill = false): void {
     const { rule, watch } = this;
     this.hasRows = true;
-    if (row.topic === this.awaitedTopic) this.awaitedTopic = undefined;
+    if (!this.matched && row.topic === rule.topic) {
+      this.awaitedTopic = row.saysNoValue(rule) ? row.topic : undefined;
+    }
     const reading = row.readingFor(rule);
     if (reading === undefined) return;
     const known = watch.find(reading);

@@ -17,7 +17,7 @@ import { erasedTest } from "./erased.ts";
 import { type DeviceName, WatchedRow } from "./readings.ts";
 import { endStrays } from "./recall.ts";
 import type { Senders } from "./senders.ts";
-import { hasRows, lastReadings, storedDevices } from "./stored_rows.ts";
+import { lastReadings, newestRow, storedDevices } from "./stored_rows.ts";
 import { TableRule } from "./table_rule.ts";
 import type { WatchDependencies } from "./watch.ts";
 import { watchedTopic } from "./watched_topic.ts";
@@ -150,10 +150,14 @@ export class TableRules {
       // The check of the configuration cannot know the topics of devices or the keys of payloads.
       if (watched.matched) continue;
       const topic = watched.awaitedTopic = rule.topic;
-      if (topic && (!await this.isKnown(topic) || await hasRows(store, table, topic))) {
-        watched.awaitedTopic = undefined;
+      if (topic) {
+        const row = await newestRow(store, table, topic);
+        const isAwaited = row
+          ? row.topic === topic && row.saysNoValue(rule)
+          : await this.isKnown(topic);
+        if (!isAwaited) watched.awaitedTopic = undefined;
       }
-      if (!await hasRows(store, table)) continue;
+      if (!await newestRow(store, table)) continue;
       watched.hasRows = true;
       if (!isNew || watched.awaitedTopic) continue;
       this.context.log.warn("a new alert rule finds no reading; check its topic, value and by", {

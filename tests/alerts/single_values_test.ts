@@ -58,6 +58,43 @@ Deno.test("without store_cleared, an empty message does not resolve an alert on 
   );
 });
 
+Deno.test("a rule is not called unmatched while its topic says that it has no value", async () => {
+  await using server = await Server.start({ more: SINGLE_TABLES });
+  const nothing = [...valuesOn("wrapped/a", null), ...valuesOn("wrapped/b", CLEARED)];
+  await server.publish(...nothing, ["wrapped/c", { other: 1 }]);
+  const rules = ["a", "b", "c"]
+    .map((name) => `${name}: {table: wrapped, topic: wrapped/${name}, value: number, above: 5}`);
+  assert.ok(await server.reload({ more: `${SINGLE_TABLES}alerts: {rules: {${rules}}}` }));
+  const unmatched = async () => {
+    await server.time.pass(2_000);
+    return (await server.problems("rule_unmatched")).map((text) => /rule (\w+)/.exec(text)![1]);
+  };
+  await until("the warning", async () => (await unmatched()).includes("c"));
+  assert.deepEqual(await unmatched(), ["c"]);
+  await server.publish(...nothing);
+  assert.deepEqual(await unmatched(), ["c"]);
+});
+
+Deno.test("a cleared text and a raised limit resolve their alerts after keep_firing_for", async () => {
+  const channels = 'told: {type: append, filter: "$SYS/alerts/#"}';
+  const withLimit = (limit: number) => ({
+    channels,
+    more: `${SINGLE_TABLES}alerts:
+  rules:
+    home: {table: bare, value: text, equals: Home, keep_firing_for: 10m}
+    warm: {table: bare, value: number, above: ${limit}, keep_firing_for: 10m}`,
+  });
+  await using server = await Server.start(withLimit(25));
+  await server.publish(...valuesOn("bare/place", "Home", CLEARED), ["bare/hall", 30]);
+  assert.ok(await server.reload(withLimit(40)));
+  await server.time.leap(11 * MINUTE);
+  await server.stop();
+  assert.deepEqual(server.payloads("told").slice(2).map((each) => JSON.parse(each).text), [
+    "Resolved home: bare/place is empty.",
+    "Resolved warm: bare/hall is 30.",
+  ]);
+});
+
 Deno.test("a rule on a known topic is not called unmatched before that topic has a row", async () => {
   await using server = await Server.start();
   await server.publish(...valuesOn("bare/kept", 1), ["bare/live", 1]);
