@@ -2,7 +2,7 @@
 import { MOST_LINES } from "../chart.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { isRemoved } from "../edits.ts";
-import { notes, type SelectedTable } from "../open_table.ts";
+import { notes, type OpenTable } from "../open_table.ts";
 import { place, setQuery } from "../state.ts";
 import { ruleButton } from "../views/new_rule.ts";
 import { addButton } from "./add_value.ts";
@@ -67,7 +67,7 @@ function addedValue(plot: Plot, index: number, data: SourceData | undefined): Co
 
 interface SectionOptions {
   /** The table of the first source, for an alert. */
-  readonly table?: SelectedTable;
+  readonly table?: OpenTable;
   /** The column for pins and alerts, if the first source only stands in for it. */
   readonly stored?: PlotSource;
   /** The value that an alert's form begins with if the plot has none. */

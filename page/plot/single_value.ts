@@ -1,9 +1,9 @@
 // Plots one topic of a table of single values, from the column that suits the topic's own values.
 import { kindOfValues, type SingleKind } from "../../src/operations/tables/value_kind.ts";
 import { type Content, h } from "../dom.ts";
-import type { OpenTable, QueryAnswer } from "../open_table.ts";
-import { feed, withQuery } from "../state.ts";
+import type { OpenTable } from "../open_table.ts";
 import { waiting } from "../table.ts";
+import { hasStoredNumbers, noRowNote } from "./before_rows.ts";
 import type { PlotSource } from "./plot.ts";
 import { plotSectionOf } from "./section.ts";
 
@@ -12,16 +12,6 @@ interface SingleValueView {
   readonly current?: { readonly value: string | number; readonly source: "channel" | "live" };
   readonly choice?: Content;
   readonly footer?: Content;
-}
-
-/** Returns whether the table or its rollup has any number of the topic, once that is known. */
-function hasNumbers({ route, selection, single }: OpenTable): boolean | undefined {
-  const values = single!.number;
-  const query = { ...selection, values, every: "1mo", figures: "count" };
-  const asked = withQuery(`${route}/series`, query);
-  const { body, error } = feed<QueryAnswer>(asked, asked, { everyMs: Infinity });
-  // The plot of the table says why it cannot be read.
-  return error ? true : body?.rows.some((row) => Number(row[`${values}_count`]) > 0);
 }
 
 export function singleValuePlot(
@@ -36,7 +26,7 @@ export function singleValuePlot(
   const row = last.body.rows.at(0);
   const own = last.body.row_marks.at(0)?.kind ?? kindOfValues([current?.value ?? null]);
   const isClear = own === "text" || own !== undefined && row !== undefined;
-  const hasOlder = !isClear && hasNumbers(open);
+  const hasOlder = !isClear && hasStoredNumbers(open, single.number);
   if (hasOlder === undefined) return unknown;
   const text = row?.[single.text] ?? current?.value;
   const guess = own ?? (hasOlder || text === undefined ? "number" : "text");
@@ -51,6 +41,5 @@ export function singleValuePlot(
     ...{ topic: chosen.topic, field: single.key, source: current.source, figure: chosen.figure },
     kind: chosen.kind ?? (kind === "text" ? "state" : "measurement"),
   };
-  const note = `The table ${table} has no row of this topic yet. It stores the next message.`;
-  return plotSectionOf(meanwhile, () => choice, { ...options, footer: h("p.about", null, note) });
+  return plotSectionOf(meanwhile, () => choice, { ...options, footer: noRowNote(table) });
 }

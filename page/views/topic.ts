@@ -28,6 +28,7 @@ import {
   timeChoice,
 } from "../open_table.ts";
 import { lastMessageRoute, ONE_PAYLOAD, payloadView, pictureFeed } from "../payload.ts";
+import { hasNoRow, hasStoredNumbers, noRowNote } from "../plot/before_rows.ts";
 import { fieldChoice } from "../plot/controls.ts";
 import { type PlotSource, rangeIn, rangeQuery, sourceIn } from "../plot/plot.ts";
 import { plotSectionOf } from "../plot/section.ts";
@@ -198,6 +199,33 @@ function columnsFor({ tables }: Topic, field: string) {
     );
 }
 
+/**
+ * Plots the field behind a column from the topic's channel or live, for a topic without rows.
+ * Returns undefined if the last message lacks the field, or if a rollup has its history.
+ */
+function plotBeforeRows(topic: Topic, open: OpenTable, stored: PlotSource): Content {
+  const [field, lastValue] = [...topic.states, ...topic.numbers]
+    .find(([name]) => columnOf(open, topic, name) === stored.field) ?? [];
+  if (field === undefined) return undefined;
+  const hasOlder = open.rollups.some(({ values }) => values.includes(stored.field)) &&
+    hasStoredNumbers(open, stored.field);
+  if (hasOlder === undefined) return h("div.panel.large.unknown", null, waiting({}));
+  const [fields, others] = fieldsOf(topic);
+  const source = topic.channel_type === "append" ? "channel" : "live";
+  return hasOlder ? undefined : plotSectionOf(
+    {
+      topic: topic.topic,
+      field,
+      kind: stored.kind,
+      figure: stored.figure,
+      line: stored.line,
+      source,
+    },
+    () => fieldChoice(fields, field, others),
+    { table: open, stored, lastValue, footer: noRowNote(open.table) },
+  );
+}
+
 /** Plots a field from the topic's table if that has it, or else from its channel or live. */
 function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHistory {
   const isStored = topic.channel_type === "append";
@@ -245,8 +273,10 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHist
     const buttons = hasRows ? choice : undefined;
     return { plot: ownPlot(topic, { ...chosen, field: wanted }, undefined, buttons), lacking };
   }
-  const plot = plotSectionOf(
-    { ...chosen, table: table.table, field: field ?? wanted, source: field ? undefined : "rows" },
+  const source = field ? undefined : "rows";
+  const stored: PlotSource = { ...chosen, table: table.table, field: field ?? wanted, source };
+  const plot = hasNoRow(table) && plotBeforeRows(topic, table, stored) || plotSectionOf(
+    stored,
     () => [choice, field && h("div.ranges", null, timeChoice(table))],
     { table, footer },
   );
