@@ -1,5 +1,6 @@
 // Offers an alert rule for a plot, to save or to copy into the configuration.
 import { filterOfSender } from "../../src/ingest/facts/sender_filter.ts";
+import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import { code, howToReload, steps } from "../closed.ts";
 import { copyButton, showDetails, snippet } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -14,17 +15,21 @@ import {
   whyNoLines,
   wouldExpand,
 } from "../edits.ts";
-import type { SelectedTable } from "../open_table.ts";
+import type { OpenTable, SelectedTable } from "../open_table.ts";
+import { hasNoRow } from "../plot/before_rows.ts";
 import { state } from "../state.ts";
 import {
   alertTopic,
+  columnFor,
   conditionFields,
   conditionKeys,
   draftOf,
+  KEEP_FIRING,
   ON_NUMBERS,
   type RuleCondition,
   type RuleDraft,
   subjectOf,
+  unlessEmpty,
 } from "./rule_form.ts";
 
 /** What a plot shows. `value` is its last reading. */
@@ -66,19 +71,27 @@ function whyNoSilence(source: SelectedTable): string | undefined {
   return isZigbee ? "Zigbee2MQTT repeats the states of dead devices when it starts" : undefined;
 }
 
-function ruleOf(source: SelectedTable, field: string, draft: RuleDraft): RuleKeys {
+/** Follows a valid `for`, so that a mistyped period is refused only for the key that has it. */
+function usualKeepFiring(draft: RuleDraft): string {
+  return conditionKeys(draft).for?.match(/^\d+[smhd]$/)?.[0] ?? "10m";
+}
+
+function ruleOf(
+  source: SelectedTable,
+  field: string,
+  draft: RuleDraft,
+  keepFiring: string,
+): RuleKeys {
   const { table, items: [by], bySender, selection: { topic } } = source;
   const isSilence = draft.condition === "silent_for";
-  const condition = conditionKeys(draft);
   return {
     table,
     // A rule on one kind of message would miss the values of the other.
     topic: topic && bySender ? filterOfSender(topic) : topic,
     by,
-    value: isSilence ? timeColumn(source) : field,
-    ...condition,
-    // A mistyped period is refused only for the key that the user has typed.
-    keep_firing_for: condition.for?.match(/^\d+[smhd]$/)?.[0] ?? "10m",
+    value: isSilence ? timeColumn(source) : columnFor(draft, field, source),
+    ...conditionKeys(draft),
+    keep_firing_for: unlessEmpty(keepFiring),
     repeat_interval: "12h",
   };
 }
@@ -127,12 +140,20 @@ function ruleNote(source: SelectedTable, rule: RuleKeys): Content {
     rule.topic === undefined && "The rule watches every topic of the table. ",
     rule.silent_for !== undefined && rule.value !== undefined &&
       ["Only a message with a new time in ", code(rule.value), " ends a silence. "],
-    `The alert is repeated every ${rule.repeat_interval}, `,
-    `and resolved when all has been well for ${rule.keep_firing_for}.`,
+    `The alert is repeated every ${rule.repeat_interval}.`,
     why && [
       ` There is no alert on silence here, because ${why}.`,
       " To hear of a dead device, add an alert on its status or availability topic.",
     ],
+  );
+}
+
+function firstRowNote(source: OpenTable): Content {
+  return hasNoRow(source) && h(
+    "p",
+    { key: "first-row" },
+    `The table has no row ${source.selection.topic ? "of this topic " : ""}yet, `,
+    "so the rule begins with the next message. It does not judge a value that came before.",
   );
 }
 
@@ -169,9 +190,10 @@ function byHand(lines: string): Content {
   );
 }
 
-function showSaved(saved: SavedRule): void {
+function showSaved(saved: SavedRule, source: OpenTable): void {
   showDetails(`The alert ${saved.name} is saved`, () => ({
     more: [
+      firstRowNote(source),
       h("p", null, "When it fires or is resolved, a message arrives on:"),
       snippet(alertTopic(saved)),
       h("p", null, "The overview shows it while it fires. ", PHONE_STEP),
@@ -180,7 +202,7 @@ function showSaved(saved: SavedRule): void {
   }));
 }
 
-function addRule(source: SelectedTable, { field, kind, value }: Plotted): void {
+function addRule(source: OpenTable, { field, kind, value }: Plotted): void {
   const isText = typeof value === "string" ||
     typeof value !== "number" &&
       source.columns.some(({ name, type }) => name === field && type === "TEXT");
@@ -189,7 +211,9 @@ function addRule(source: SelectedTable, { field, kind, value }: Plotted): void {
   const firstDraft = (condition: RuleCondition) =>
     condition === "silent_for"
       ? draftOf(condition, "6h")
-      : draftOf(condition, String(value ?? (isText ? "" : 0)), condition === "equals" ? "" : "10m");
+      : condition === "equals"
+      ? draftOf(condition, String(value ?? (isText ? "" : 0)))
+      : draftOf(condition, String(withFewDecimals(Number(value ?? 0))), "10m");
   let draft = firstDraft(
     isText || kind === "state" || typeof value === "boolean" ? "equals" : "above",
   );
@@ -200,14 +224,18 @@ function addRule(source: SelectedTable, { field, kind, value }: Plotted): void {
     draft = keepsLimit ? { ...draft, condition } : firstDraft(condition);
   };
   let typedName: string | undefined;
+  let typedKeepFiring: string | undefined;
   const form = () => {
-    const rule = ruleOf(source, field, draft);
+    const keepFiring = typedKeepFiring ?? usualKeepFiring(draft);
+    const rule = ruleOf(source, field, draft, keepFiring);
     const subject = subjectOf(rule, source);
     const name = typedName?.trim() ?? unusedName(subject, draft.condition);
     const fields = [
       conditionFields(subject, draft, offered, choose),
+      textField("keep_firing_for", KEEP_FIRING, keepFiring, (text) => typedKeepFiring = text),
       textField("name", "Name", typedName ?? name, (text) => typedName = text),
       scopeNote(source),
+      firstRowNote(source),
       ruleNote(source, rule),
     ];
     return { name, rule, fields, lines: ruleLines({ name, rule }) };
@@ -224,7 +252,7 @@ function addRule(source: SelectedTable, { field, kind, value }: Plotted): void {
     return {
       fields,
       edit: { change: "add-rule", name, rule },
-      done: () => showSaved({ name, rule }),
+      done: () => showSaved({ name, rule }, source),
       ...wouldExpand(lines)
         ? { below: whyNoLines() }
         : { beside: copyButton(lines), below: byHand(lines) },
@@ -232,7 +260,7 @@ function addRule(source: SelectedTable, { field, kind, value }: Plotted): void {
   });
 }
 
-export function ruleButton(source: SelectedTable, plotted: Plotted): Content {
+export function ruleButton(source: OpenTable, plotted: Plotted): Content {
   const onclick = () => addRule(source, plotted);
   return h("button", { key: "alert", id: "add-alert", onclick }, "Add an alert");
 }

@@ -34,13 +34,28 @@ export function conditionsOf(rule: RuleKeys): RuleCondition[] {
   return (Object.keys(CONDITIONS) as RuleCondition[]).filter((key) => rule[key] !== undefined);
 }
 
-const unlessEmpty = (text: string) => text.trim() || undefined;
+export const KEEP_FIRING = "Keep firing for this long after all is well; empty to end at once";
+
+export const unlessEmpty = (text: string) => text.trim() || undefined;
 
 export function conditionKeys({ condition, limit, for: lasting }: RuleDraft): RuleKeys {
   return {
     [condition]: condition === "equals" ? limit : limit.trim(),
     for: condition === "silent_for" ? undefined : unlessEmpty(lasting),
   };
+}
+
+/** Returns the column to watch. A single value has two, of which only one may suit the limit. */
+export function columnFor(
+  { condition, limit }: RuleDraft,
+  column: string | undefined,
+  table: TableRow | undefined,
+): string | undefined {
+  const single = table && singleValueColumns(table.columns);
+  const isSingle = single && (column === single.number || column === single.text);
+  if (!isSingle || condition === "silent_for") return column;
+  if (condition !== "equals") return single.number;
+  return isNumeric(limit) || /^(true|false)$/i.test(limit) ? column : single.text;
 }
 
 /** Returns the topic on which a rule's alert arrives, or a filter if it can have several. */
@@ -102,7 +117,8 @@ export function conditionFields(
 }
 
 /** Opens the form for a saved rule. The keys that it has no field for stay as they are. */
-export function changeRule({ name, rule: was }: SavedRule, subject: string): void {
+export function changeRule({ name, rule: was }: SavedRule, table: TableRow | undefined): void {
+  const subject = subjectOf(was, table);
   const [first, second] = conditionsOf(was);
   const draft = draftOf(first, was[first]!, was.for);
   const offered = first !== "silent_for" && !second && isNumeric(draft.limit)
@@ -110,12 +126,13 @@ export function changeRule({ name, rule: was }: SavedRule, subject: string): voi
     : [first];
   const others = Object.entries({
     ...second && { below: "Also when below" },
-    keep_firing_for: "Keep firing for",
+    keep_firing_for: KEEP_FIRING,
     repeat_interval: "Remind every",
   }).map(([key, label]) => ({ key, label, text: was[key] ?? "" }));
   showEditForm(`Change the alert ${name}`, () => {
     const rule = {
       ...was,
+      value: columnFor(draft, was.value, table),
       [first]: undefined,
       ...conditionKeys(draft),
       ...Object.fromEntries(others.map(({ key, text }) => [key, unlessEmpty(text)])),

@@ -1,4 +1,5 @@
 // The view of the routes and alert rules that the page has saved.
+import { singleValueColumns } from "../../src/config/ingest/single_values.ts";
 import { closedView, code, DELETING } from "../closed.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -32,12 +33,24 @@ function changeRetention({ table, retention_period }: SavedRetention): void {
   }));
 }
 
-function removeRoute({ table, filters }: SavedTable, filter: string): void {
-  const consequence = filters.length > 1
-    ? `The table ${table} keeps its rows, columns, rollups, retention and other routes.`
-    : `This is the last route of the table ${table}, which ${UNTIL_RESTART}. Its rows stay in the database.`;
+function afterLastRoute(table: string, known: TableRow | undefined): string[] {
+  return [
+    `This is the last route of the table ${table}, which ${UNTIL_RESTART}.`,
+    "After the restart its rows stay in the database, but the page no longer shows them, and no " +
+    "retention deletes them. If you do not need them, first press Delete history at its topics.",
+    known && singleValueColumns(known.columns)
+      ? "To get them back, open one of its topics. The page suggests this table with its rows again."
+      : `To get them back, add a route for the table ${table} to the configuration file. ` +
+        "That route's retention then applies to them.",
+  ];
+}
+
+function removeRoute({ table, filters }: SavedTable, filter: string, known?: TableRow): void {
+  const consequences = filters.length > 1
+    ? [`The table ${table} keeps its rows, columns, rollups, retention and other routes.`]
+    : afterLastRoute(table, known);
   showEditForm(`Remove the route for ${filter}?`, () => ({
-    fields: h("p", null, consequence),
+    fields: consequences.map((text) => h("p", null, text)),
     edit: { change: "remove-route", table, filter },
     done: ({ removed_at_restart: waiting }) =>
       notify(
@@ -80,7 +93,7 @@ function tableLink(table: string): Content {
   return h("a", { href: withQuery("#tables", { table }) }, table);
 }
 
-function tableItem(saved: SavedTable): Content {
+function tableItem(saved: SavedTable, known: TableRow | undefined): Content {
   const { table, filters, rollups } = saved;
   return h(
     "li",
@@ -90,7 +103,7 @@ function tableItem(saved: SavedTable): Content {
       line(
         `route ${filter}`,
         ["Stores ", code(filter)],
-        button("Remove", `the route for ${filter}`, () => removeRoute(saved, filter)),
+        button("Remove", `the route for ${filter}`, () => removeRoute(saved, filter, known)),
       )
     ),
     retentionLine("Keeps", saved),
@@ -137,9 +150,11 @@ function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
             tableLink(rule.table!),
           ],
           [", and arrives on ", code(alertTopic(saved))],
+          rule.keep_firing_for &&
+            `. It keeps firing for ${rule.keep_firing_for} after all is well.`,
         ),
       ],
-      button("Change", `the alert ${name}`, () => changeRule(saved, subject)),
+      button("Change", `the alert ${name}`, () => changeRule(saved, table)),
       button("Remove", `the alert ${name}`, () => removeRule(name)),
     ),
   );
@@ -164,7 +179,10 @@ export function savedView(): Content {
     itemList(
       "saved-tables",
       "Saved tables",
-      [...tables.map(tableItem), ...removed_at_restart.map(removedItem)],
+      [
+        ...tables.map((saved) => tableItem(saved, byName.get(saved.table))),
+        ...removed_at_restart.map(removedItem),
+      ],
       "No table is saved. Open a topic, and press Save to keep its history.",
     ),
     itemList(

@@ -1,7 +1,7 @@
 import { isLabel, measuredFirst } from "../../src/operations/topics/measurements.ts";
 import { closedNote, closedView, MESSAGES, PAYLOADS } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
-import { count, measured, type Payload, payloadText, rate, some } from "../figures.ts";
+import { count, inHeadline, type Payload, payloadText, rate, some } from "../figures.ts";
 import { payloadView } from "../payload.ts";
 import { feed, place, state, withQuery } from "../state.ts";
 import {
@@ -132,7 +132,7 @@ function gistOf(row: TopicRow): string {
     return payloadText(row);
   }
   return numbers.sort(([a], [b]) => measuredFirst(a, b)).slice(0, 2)
-    .map(([name, value]) => `${name} ${measured(value)}`).join(" · ") || payloadText(row);
+    .map(([name, value]) => `${name} ${inHeadline(value)}`).join(" · ") || payloadText(row);
 }
 
 /** Draws a card for each of the topics that had a message last. One click opens a topic's plot. */

@@ -174,6 +174,11 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await browser.fill("dialog [name=limit]", "95");
     await confirm("#saved-rules-list", "is above 95");
     assert.deepEqual(await ruleNamed(RULE), { ...others, above: "95" });
+    await press(`Change the alert ${RULE}`);
+    await browser.choose("dialog [name=condition]", "equals");
+    await browser.fill("dialog [name=limit]", "full");
+    await confirm("#saved-rules-list", "equals full");
+    assert.deepEqual(await ruleNamed(RULE), { ...others, value: "text", equals: "full" });
   });
 
   await t.step("rules and routes are removed, and the last route waits for a restart", async () => {
@@ -187,6 +192,7 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     await press("Remove the route for N/c0619ab1f2e4/battery");
     await confirm("#saved-tables-list", "^(?!.*(battery|restart)).*system/#.*7d.*any age");
     await press("Remove the route for N/");
+    await browser.until("dialog", "no retention deletes them[^]*suggests this table with its rows");
     await confirm("#saved-tables-list", "waits for a restart");
     assert.deepEqual((await saved()).tables.map(({ table }) => table), ["zigbee2mqtt"]);
   });
@@ -246,4 +252,30 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
       assert.deepEqual([value, silent_for], [undefined, "6h"]);
     },
   );
+
+  await t.step("a topic with several keys keeps its plot until it has a row", async () => {
+    await send("porch/door", { contact: true, battery: 97 });
+    await browser.go(url + placeOf("porch/door"));
+    await keepHistory();
+    await browser.until("#plot:has([data-kind=state])", "true[^]*It stores the next message");
+    await browser.click("#add-alert");
+    await browser.until("dialog", "begins with the next message[^]*value: contact, equals: true");
+    await browser.press("Escape");
+    await browser.click("#plot button:text-is('battery')");
+    await browser.until("#plot", "97last value[^]*It stores the next message");
+  });
+
+  await t.step("a topic without a value gets a rule on a text, which ends at once", async () => {
+    await send("van/gear", { value: null });
+    await browser.go(url + placeOf("van/gear"));
+    await keepHistory();
+    await browser.click("#add-alert");
+    await browser.choose("dialog [name=condition]", "equals");
+    await browser.fill("dialog [name=limit]", "D");
+    assert.equal(await typed("keep_firing_for"), "10m");
+    await browser.fill("dialog [name=keep_firing_for]", "");
+    await confirm("dialog", "is saved[^]*begins with the next message");
+    const { value, keep_firing_for } = await ruleNamed("van_gear_equals");
+    assert.deepEqual([value, keep_firing_for], ["text", undefined]);
+  });
 });

@@ -35,10 +35,13 @@ Deno.test("the page shows each topic by its own values", async (t) => {
   await t.step("a number has a line and a limit, and a text a timeline and equals", async () => {
     await go("topics?topic=wrapped/soc");
     await browser.until("[data-kind=measurement] .reading", "^51.23456789ended");
-    await expectRule("value: number, above: 51.2");
+    await expectRule("value: number, above: 51.2346,");
     await go("topics?topic=wrapped/place");
     await browser.until("[data-kind=state]", "1 × Home[^]*\\(none\\)");
     await expectRule("value: text, equals: Home");
+    await publish("meter", '{"power": 19.0028624843485}');
+    await go("overview");
+    await browser.until("main", "power 19.0029");
   });
 
   await t.step("the table shows each value once", async () => {
