@@ -42,6 +42,8 @@ async function startGateway(peer: { port: number }, filter?: string): Promise<Se
   if (peer instanceof BadLink) await until("the link", () => peer.isListening);
   const gateway = await Server.start({ ...BROKER, ...bridgeTo(peer, filter) });
   await bridgeIs(gateway, "state", "connected");
+  // A leap of the clock would time out the comparison of values with which a link begins.
+  await bridgeIs(gateway, "healing", false);
   return gateway;
 }
 
