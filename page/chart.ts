@@ -111,7 +111,8 @@ function axes(live: Chart["live"]): uPlot.Axis[] {
       ...common,
       show: !isTimeline,
       size(_plot, labels) {
-        const width = 16 + 7.5 * Math.max(2, ...(labels ?? []).map(({ length }) => length));
+        const letters = Math.max(2, ...(labels ?? []).map(({ length }) => length));
+        const width = Math.ceil(16 + 7.5 * letters);
         if (isTimeline) return 0;
         if (width !== live.labelsWidth) requestAnimationFrame(alignStacks);
         live.labelsWidth = width;
