@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { intersects } from "../topics/filter.ts";
 import { tableFaults } from "./checks/alerts.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
+import { rulesIn } from "./edits/saved.ts";
 import { columnsOf, type IngestTable, type Rollup } from "./ingest/table.ts";
 import { routedTables } from "./resolve/alerts.ts";
 import { Block, Settings } from "./settings.ts";
@@ -109,7 +110,7 @@ export function growsInto(table: IngestTable, next: IngestTable): boolean {
 
 /** A rule whose table or column waits for a restart stays as it is until then. */
 function takeAlerts(next: Settings, now: Settings): void {
-  const running = next.blocks.get("alerts")?.list("rules") ?? [];
+  const running = rulesIn(next);
   const written = now.blocks.get("alerts");
   if (written === undefined) {
     next.blocks.delete("alerts");

@@ -1,5 +1,6 @@
 /** Checks that each alert rule has one condition, on a table and columns that exist. */
 import { filterFault, intersects } from "../../topics/filter.ts";
+import { rulesIn } from "../edits/saved.ts";
 import { columnsOf, type IngestTable } from "../ingest/table.ts";
 import { type RoutedTables, routedTables, ruleColumn } from "../resolve/alerts.ts";
 import type { Block, Settings } from "../settings.ts";
@@ -14,7 +15,7 @@ type RuleFault = readonly [key: string, says: string];
 
 export function checkAlerts(settings: Settings, findings: Findings): void {
   const tables = routedTables(settings);
-  for (const rule of settings.blocks.get("alerts")?.list("rules") ?? []) {
+  for (const rule of rulesIn(settings)) {
     const faults = [...nameFaults(rule.name), ...conditionFaults(rule)];
     for (const [key, says] of [...faults, ...tableFaults(rule, tables)]) {
       const setting = rule.settings.get(key);

@@ -66,7 +66,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     amqp: resolveAmqp(broker),
     ...routesIn(settings).length === 0
       ? { ingest: undefined, ...storageForTables(settings) }
-      : { ingest: resolveIngest(settings.blocks.get("ingest")) },
+      : { ingest: resolveIngest(settings.block("ingest")) },
     ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),
@@ -163,7 +163,6 @@ function resolveAmqp(broker: Block): AmqpConfiguration | undefined {
   };
 }
 
-/** The settings of routes that write to the same table are merged. */
 function storageForTables(settings: Settings): Pick<Configuration, "storageForTables"> {
   if (editsFileOf(settings) === undefined) return {};
   const name = (settings.at("ingest.storage") ?? settings.at("broker.storage.default"))?.text;
@@ -172,8 +171,8 @@ function storageForTables(settings: Settings): Pick<Configuration, "storageForTa
   return isDatabase ? { storageForTables: name } : {};
 }
 
-function resolveIngest(ingest: Block | undefined): IngestConfiguration | undefined {
-  if (ingest === undefined) return undefined;
+/** The settings of routes that write to the same table are merged. */
+function resolveIngest(ingest: Block): IngestConfiguration {
   const blocks = ingest.list("routes");
   const routes = blocks.map((block): IngestRoute => ({
     filter: text(block, "filter"),

@@ -1,3 +1,4 @@
+import { routesIn } from "../../config/edits/saved.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { retentionsOf, type StatedRetention } from "../../config/retention.ts";
 import type { Settings } from "../../config/settings.ts";
@@ -5,12 +6,11 @@ import type { Ingest } from "../../ingest/ingest.ts";
 import { Buckets, Zone } from "../../platform/time/buckets.ts";
 
 export function ingestRoutesOf(settings: Settings) {
-  return (settings.blocks.get("ingest")?.list("routes") ?? []).map((route) => (
+  return routesIn(settings).map((route) => (
     {
       filter: route.text("filter")!,
       table: route.text("table")!,
       payload: route.text("payload"),
-      place: route.place,
     }
   ));
 }

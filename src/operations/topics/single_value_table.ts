@@ -8,6 +8,7 @@ import type { ValueKey } from "../../config/ingest/single_values.ts";
 import { singleValuesOf } from "../../config/ingest/table.ts";
 import { resolveTable } from "../../config/resolve/table.ts";
 import type { Settings } from "../../config/settings.ts";
+import { writeDuration } from "../../config/values/units.ts";
 import { matches } from "../../topics/filter.ts";
 import { isMostlyOtherForm } from "./choice.ts";
 import type { FormerTable } from "./former_table.ts";
@@ -53,7 +54,7 @@ function* existingTables(settings: Settings, firstLevel: string, key: ValueKey) 
 }
 
 function periodText(ms: number | undefined): string {
-  return ms === undefined ? "none" : ms % DAY_MS === 0 ? `${ms / DAY_MS}d` : `${ms / 1_000}s`;
+  return ms === undefined ? "none" : writeDuration(ms);
 }
 
 export class SingleValueTable {
