@@ -40,6 +40,7 @@ export interface TableRow {
   readonly table: string;
   readonly filters: readonly string[];
   readonly sparkplug?: true;
+  readonly store_cleared?: true;
   readonly columns: readonly TableColumn[];
   readonly rows: number;
   readonly misfits: number;
@@ -205,8 +206,13 @@ export function selected(table: TableRow, { topic, by, is, time }: PlotSource): 
       : usual).map(({ name }) => name);
   const bySender = joinsSenders(table, topic);
   const selection = { topic, ...items[0] && { [`${items[0]}.eq`]: is } };
-  const single = items.length === 0 ? singleValueColumns(table.columns) : undefined;
+  const single = items.length === 0 ? singleOf(table) : undefined;
   return { ...table, route: routeOf(table.table), items, bySender, single, selection, time };
+}
+
+/** As in alerts, the columns count as one value only with `store_cleared`. Other tables show each. */
+export function singleOf({ columns, store_cleared }: TableRow): SingleValueColumns | undefined {
+  return store_cleared && singleValueColumns(columns);
 }
 
 /** Returns true if one topic of a table of single values is selected. */

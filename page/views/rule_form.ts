@@ -1,9 +1,8 @@
 // The fields of an alert rule's condition, and the dialog that changes a saved rule.
-import { singleValueColumns } from "../../src/config/ingest/single_values.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { type RuleKeys, type SavedRule, showEditForm, textField } from "../edits.ts";
-import { isNumeric, type TableRow } from "../open_table.ts";
+import { isNumeric, singleOf, type TableRow } from "../open_table.ts";
 import { state } from "../state.ts";
 
 export const CONDITIONS = {
@@ -51,7 +50,7 @@ export function columnFor(
   column: string | undefined,
   table: TableRow | undefined,
 ): string | undefined {
-  const single = table && singleValueColumns(table.columns);
+  const single = table && singleOf(table);
   const isSingle = single && (column === single.number || column === single.text);
   if (!isSingle || condition === "silent_for") return column;
   if (condition !== "equals") return single.number;
@@ -75,7 +74,7 @@ export function subjectOf({ topic = "", value, silent_for }: RuleKeys, table?: T
   const isTime = table?.columns.some(({ name, type }) => name === value && type === "TIMESTAMP");
   const isOnDevice = value === undefined || silent_for !== undefined && isTime;
   if (isOnDevice) return lastLevels(topic) || "a device";
-  return table && singleValueColumns(table.columns) ? lastLevels(topic) || "a value" : value;
+  return table && singleOf(table) ? lastLevels(topic) || "a value" : value;
 }
 
 export function conditionFields(

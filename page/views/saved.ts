@@ -1,5 +1,4 @@
 // The view of the routes and alert rules that the page has saved.
-import { singleValueColumns } from "../../src/config/ingest/single_values.ts";
 import { closedView, code, DELETING } from "../closed.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -13,7 +12,7 @@ import {
   showEditForm,
   textField,
 } from "../edits.ts";
-import { type TableRow, tablesQuery } from "../open_table.ts";
+import { singleOf, type TableRow, tablesQuery } from "../open_table.ts";
 import { statusFeed } from "../plots.ts";
 import { feed, state, withQuery } from "../state.ts";
 import { badge, section, waiting } from "../table.ts";
@@ -38,7 +37,7 @@ function afterLastRoute(table: string, known: TableRow | undefined): string[] {
     `This is the last route of the table ${table}, which ${UNTIL_RESTART}.`,
     "After the restart its rows stay in the database, but the page no longer shows them, and no " +
     "retention deletes them. If you do not need them, first press Delete history at its topics.",
-    known && singleValueColumns(known.columns)
+    known && singleOf(known)
       ? "To get them back, open one of its topics. The page suggests this table with its rows again."
       : `To get them back, add a route for the table ${table} to the configuration file. ` +
         "That route's retention then applies to them.",

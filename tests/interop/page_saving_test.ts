@@ -233,6 +233,15 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
   });
 
   await t.step(
+    "that table has no store_cleared, so the page shows each of its columns",
+    async () => {
+      await send("car/speed", { value: 50 });
+      await browser.go(`${url}#tables?table=car_values`);
+      await browser.until("thead", "number[^]*text");
+    },
+  );
+
+  await t.step(
     "without a time, silence is offered for a plain sensor and not for Zigbee2MQTT",
     async () => {
       await send("zigbee2mqtt/hall", { temperature: 22 });

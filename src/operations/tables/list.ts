@@ -11,6 +11,7 @@ export function ingestRoutesOf(settings: Settings) {
       filter: route.text("filter")!,
       table: route.text("table")!,
       payload: route.text("payload"),
+      storesCleared: route.flag("store_cleared"),
     }
   ));
 }
@@ -51,6 +52,7 @@ export function tableRows(ingest: Ingest | undefined, settings: Settings): objec
       table: table.name,
       filters,
       sparkplug: routes.get(table.name)?.some(isSparkplug) || undefined,
+      store_cleared: routes.get(table.name)?.some((route) => route.storesCleared) || undefined,
       columns: columnsOf(table).map(({ name, type, source }) => (
         { name, type, ..."level" in source ? { level: source.level } : { path: source.path } }
       )),
