@@ -1,6 +1,6 @@
 import { columnsOf } from "../config/ingest/table.ts";
 import type { AlertRule } from "../config/resolve/alerts.ts";
-import type { IngestStore, RowChoice } from "../storage/ingest.ts";
+import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import { matches } from "../topics/filter.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import { storedDevices } from "./stored_rows.ts";

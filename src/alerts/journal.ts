@@ -4,7 +4,7 @@ import type { Publisher } from "../broker/publishing/publish.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
 import { errorText } from "../platform/log/log.ts";
 import type { LatestStore, Provider } from "../storage/contract.ts";
-import { type MessageRecordRow, retainedText, storeRows } from "../storage/notes.ts";
+import { type MessageRecordRow, retainedText, storeRows } from "../storage/notes/rows.ts";
 import type { NoteOf } from "../storage/notes/kind.ts";
 import { NoteStore, type WrittenNote } from "../storage/notes/store.ts";
 import {

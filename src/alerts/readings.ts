@@ -10,7 +10,7 @@ import {
   OVERTAKEN,
 } from "../ingest/payloads/sparkplug_marks.ts";
 import { queriedColumn } from "../ingest/queries/document_keys.ts";
-import { LONGEST_CELL } from "../storage/ingest.ts";
+import { LONGEST_CELL } from "../storage/contract/ingest.ts";
 import { RowValues, valueAt } from "../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../storage/tables/times.ts";
 import type { Document } from "../storage/tables/document.ts";

@@ -1,9 +1,9 @@
 /** Keeps the retained messages of alerts true. Nothing that is done here reaches a subscriber. */
-import { messagesOf } from "../storage/value_pages.ts";
+import { messagesOf } from "../storage/paging/value_pages.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
 import type { LatestStore } from "../storage/contract.ts";
-import { retainedText, storeRows } from "../storage/notes.ts";
+import { retainedText, storeRows } from "../storage/notes/rows.ts";
 import { jsonIn } from "../storage/notes/kind.ts";
 import { ALERT_MESSAGE } from "../storage/notes/table_kinds.ts";
 import type { Message } from "../storage/record.ts";

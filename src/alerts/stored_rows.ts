@@ -9,7 +9,7 @@ import {
   type IngestPlace,
   type IngestStore,
   type RowChoice,
-} from "../storage/ingest.ts";
+} from "../storage/contract/ingest.ts";
 import { crc32c } from "../storage/snapshot/crc32c.ts";
 import { meets } from "./conditions.ts";
 import { deviceKey, type DeviceReading, type RowFacts, WatchedRow } from "./readings.ts";

@@ -7,7 +7,7 @@ import { errorText } from "../platform/log/log.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import type { WillNotes } from "../ingest/facts/wills.ts";
 import { isWill } from "../broker/will_mark.ts";
-import type { IngestStore, RowChoice } from "../storage/ingest.ts";
+import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import type { Document } from "../storage/tables/document.ts";
 import { isAlert } from "../topics/filter.ts";

@@ -1,6 +1,6 @@
 import { errorText, type Log } from "../platform/log/log.ts";
 import type { Timer, Timers } from "../platform/time/timers.ts";
-import type { AmqpStore } from "../storage/amqp.ts";
+import type { AmqpStore } from "../storage/contract/amqp.ts";
 import { type StorageFailure, Unstorable } from "../storage/contract.ts";
 
 /** The interval of test writes while storage refuses publishes. */

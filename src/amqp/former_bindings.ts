@@ -7,7 +7,7 @@
  * brokers skip.
  */
 import { createHash } from "node:crypto";
-import type { StoredBinding } from "../storage/amqp.ts";
+import type { StoredBinding } from "../storage/contract/amqp.ts";
 import { type Binding, CROSSING_EXCHANGE, Exchange } from "./exchanges/exchange.ts";
 import type { RouteTrace } from "./exchanges/walk.ts";
 import { AmqpQueue } from "./queues/queue.ts";

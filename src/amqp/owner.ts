@@ -10,7 +10,7 @@
  * No user name holds a control character, so no client can choose such a text.
  */
 import { type Carried, NO_RIGHTS } from "../auth/rights.ts";
-import { areRights } from "../storage/login_text.ts";
+import { areRights } from "../storage/sessions/login_text.ts";
 
 const SEPARATOR = "\x1f";
 

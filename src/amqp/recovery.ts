@@ -1,5 +1,5 @@
 import { toMilliseconds } from "../platform/time/clock.ts";
-import { INDEX_NUMBERS, type StoredDefinition } from "../storage/amqp.ts";
+import { INDEX_NUMBERS, type StoredDefinition } from "../storage/contract/amqp.ts";
 import { StorageFailure } from "../storage/contract.ts";
 import type { DefinitionTable } from "./definitions/table.ts";
 import { demandExchangeType, demandOtherHost } from "./stored_names.ts";

@@ -6,7 +6,7 @@ import type { Clock } from "../platform/time/clock.ts";
 import type { Ids } from "../platform/ids.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
 import type { Timers } from "../platform/time/timers.ts";
-import type { AmqpChange, AmqpStore } from "../storage/amqp.ts";
+import type { AmqpChange, AmqpStore } from "../storage/contract/amqp.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { Alarm } from "./alarm.ts";
 import type { TuneOffer } from "./connection/tuning.ts";

@@ -1,7 +1,7 @@
 import type { Copying } from "../broker/publishing/copies.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import type { Provider } from "../storage/contract.ts";
-import { BRIDGE_NOTES } from "../storage/notes.ts";
+import { BRIDGE_NOTES } from "../storage/notes/rows.ts";
 import { RETRY_BUDGET } from "../storage/notes/bridge_kinds.ts";
 import { isSystem } from "../topics/filter.ts";
 import { BridgeContext } from "./context.ts";

@@ -5,7 +5,7 @@ import {
 } from "../broker/peers/gateways/health_format.ts";
 import type { Peers } from "../broker/peers/peers.ts";
 import { ageOf, isUndated, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
-import { retainedText } from "../storage/notes.ts";
+import { retainedText } from "../storage/notes/rows.ts";
 import { NO_HEADERS } from "../storage/record.ts";
 import { VERSION } from "../version.ts";
 import type { PeerConnection } from "./client/connection.ts";

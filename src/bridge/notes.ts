@@ -4,7 +4,7 @@ import type { Provider } from "../storage/contract.ts";
 import type { NoteKind } from "../storage/notes/kind.ts";
 import { NoteStore, type WrittenNote } from "../storage/notes/store.ts";
 
-export { retainedText } from "../storage/notes.ts";
+export { retainedText } from "../storage/notes/rows.ts";
 
 export class Note<T> {
   /** True if the last read found the note garbled. */

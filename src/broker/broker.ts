@@ -42,7 +42,7 @@ import { ConsumerGroups } from "./channels/groups/consumer_groups.ts";
 import { OptionalSpace } from "./publishing/optional_space.ts";
 import { SystemTopics } from "./broadcast/system_topics.ts";
 import type { Presence } from "./presence/presence.ts";
-import { BRIDGE_NOTES, OPERATIONS_NOTES } from "../storage/notes.ts";
+import { BRIDGE_NOTES, OPERATIONS_NOTES } from "../storage/notes/rows.ts";
 import { Peers } from "./peers/peers.ts";
 import { ClientRequests } from "./client_requests.ts";
 import { WaitingRows } from "./publishing/waiting_rows.ts";

@@ -11,7 +11,7 @@ import {
   type Nanoseconds,
 } from "../platform/time/clock.ts";
 import type { AppendStore, LatestStore, Provider, Removed } from "../storage/contract.ts";
-import { storeRows } from "../storage/notes.ts";
+import { storeRows } from "../storage/notes/rows.ts";
 import { RETENTION_MARKS, UNDATED_DELETION } from "../storage/notes/broker_kinds.ts";
 import { NoteStore } from "../storage/notes/store.ts";
 import type { Offset } from "../storage/record.ts";

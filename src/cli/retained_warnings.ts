@@ -20,7 +20,7 @@ import { FileKind } from "../storage/snapshot/format.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { counted } from "./counted.ts";
-import { openStored } from "../storage/open_stored.ts";
+import { openStored } from "../storage/opening/open_stored.ts";
 
 interface RetainedWarnings {
   readonly warnings: readonly string[];

@@ -1,6 +1,6 @@
 /** Knows which lines of a file the earlier runs have stored, and whether they read them alike. */
 import type { ImportPass } from "../ingest/maintenance/imported.ts";
-import { IMPORTED_ID } from "../storage/ingest.ts";
+import { IMPORTED_ID } from "../storage/contract/ingest.ts";
 import type { Documents } from "./documents.ts";
 import { cited, type FileReading, type ImportFlags, ImportStopped, shellWord } from "./reading.ts";
 import { type TopicChoice, Topics } from "./topics.ts";

@@ -4,7 +4,7 @@
  * with its key already has one of its values.
  */
 import { columnsOf, type DocumentPath, indexesOf } from "../config/ingest/table.ts";
-import type { IngestStore, IngestTable } from "../storage/ingest.ts";
+import type { IngestStore, IngestTable } from "../storage/contract/ingest.ts";
 import { RowValues } from "../storage/tables/column_values.ts";
 import type { Documents } from "./documents.ts";
 

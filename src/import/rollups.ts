@@ -5,7 +5,7 @@ import { EVERY_ROW, removeChosen, ROWS_A_WRITE } from "../ingest/maintenance/rem
 import { wholeBuckets } from "../ingest/rollups/refill.ts";
 import { RollupSource } from "../ingest/rollups/source.ts";
 import { Buckets, Zone } from "../platform/time/buckets.ts";
-import type { IngestStore, RollupRow } from "../storage/ingest.ts";
+import type { IngestStore, RollupRow } from "../storage/contract/ingest.ts";
 import { BUCKET } from "../storage/tables/figures.ts";
 
 /**

@@ -3,8 +3,8 @@ import { toMilliseconds } from "../platform/time/clock.ts";
 import { appended } from "../platform/collections/appended.ts";
 import { memory } from "../platform/memory/account.ts";
 import type { Provider, PublishRow, StorageFailure } from "../storage/contract.ts";
-import type { IngestStore } from "../storage/ingest.ts";
-import type { MessageRecordRow } from "../storage/notes.ts";
+import type { IngestStore } from "../storage/contract/ingest.ts";
+import type { MessageRecordRow } from "../storage/notes/rows.ts";
 import {
   type BorrowedMessage,
   NO_HEADERS,

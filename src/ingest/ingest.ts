@@ -5,7 +5,7 @@ import { type IngestTable, timeColumnOf } from "../config/ingest/table.ts";
 import { appended } from "../platform/collections/appended.ts";
 import type { ProblemWarning } from "../platform/problem.ts";
 import type { Provider } from "../storage/contract.ts";
-import type { IngestStore, RowChoice } from "../storage/ingest.ts";
+import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import { matches } from "../topics/filter.ts";
 import { SubscriptionTree } from "../topics/tree.ts";

@@ -4,7 +4,7 @@
  */
 import type { IngestRoute } from "../config/configuration.ts";
 import { columnsOf, type IngestTable } from "../config/ingest/table.ts";
-import type { IngestStore } from "../storage/ingest.ts";
+import type { IngestStore } from "../storage/contract/ingest.ts";
 import type { Advice } from "./misfit_advice.ts";
 import { EVERY_ROW } from "./maintenance/removal.ts";
 

@@ -10,7 +10,7 @@ import {
 } from "../config/ingest/table.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import type { Log } from "../platform/log/log.ts";
-import type { IngestStore } from "../storage/ingest.ts";
+import type { IngestStore } from "../storage/contract/ingest.ts";
 import { type BorrowedMessage, utf8Length } from "../storage/record.ts";
 import { numberOf, RowValues } from "../storage/tables/column_values.ts";
 import { type Document, documentOf } from "../storage/tables/document.ts";

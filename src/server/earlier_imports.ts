@@ -1,7 +1,7 @@
 import type { Broker } from "../broker/broker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { errorText } from "../platform/log/log.ts";
-import { IMPORTED_LINE_NOTES } from "../storage/notes.ts";
+import { IMPORTED_LINE_NOTES } from "../storage/notes/rows.ts";
 import { importedOffsets, removeUnsavedNotes } from "../storage/notes/imported_lines.ts";
 import { hasEarlierStore } from "./earlier_store.ts";
 

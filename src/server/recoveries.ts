@@ -15,7 +15,7 @@ import { inUse } from "./places.ts";
 import type { Services } from "./services/services.ts";
 import type { Signals } from "./signals.ts";
 import { editSchema } from "../storage/sqlite/tables/index_list.ts";
-import { SELECT_USERS } from "../storage/notes.ts";
+import { SELECT_USERS } from "../storage/notes/rows.ts";
 import { FileSystemFailure } from "../storage/damage/blocks.ts";
 
 const PROGRESS_EVERY_MS = 5_000;

@@ -11,7 +11,7 @@ import type { Refusal } from "../broker/refusals/reason.ts";
 import { RESERVED_PREFIX } from "../broker/session/delivery.ts";
 import { SPARKPLUG_SENDER } from "../broker/sparkplug_sender.ts";
 import type { Problem } from "../platform/problem.ts";
-import { eraseValues } from "../storage/emptying.ts";
+import { eraseValues } from "../storage/paging/emptying.ts";
 import { type BorrowedMessage, type Message, NO_PROPERTIES } from "../storage/record.ts";
 import { CERTIFICATES } from "../topics/filter.ts";
 import { CertificateWrites } from "./certificate_writes.ts";

@@ -10,16 +10,16 @@
  */
 import type { ClockStep } from "../platform/time/stepping_clock.ts";
 import type { Nanoseconds } from "../platform/time/clock.ts";
-import type { AmqpRow, AmqpStore } from "./amqp.ts";
-import type { GarbledStates } from "./garbled_state.ts";
-import type { IngestRow, IngestStore, IngestTable } from "./ingest.ts";
+import type { AmqpRow, AmqpStore } from "./contract/amqp.ts";
+import type { GarbledStates } from "./contract/garbled_state.ts";
+import type { IngestRow, IngestStore, IngestTable } from "./contract/ingest.ts";
 import type { SessionStore } from "./contract/sessions.ts";
 import type { NoteMark } from "./contract/commit_note.ts";
 import type { Flushes } from "./contract/flushes.ts";
 import type { Priority } from "./contract/priority.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "./record.ts";
-import type { AcknowledgedRanges } from "./acknowledged_ranges.ts";
-import type { AnyStore, StoredChannelSummary } from "./unconfigured.ts";
+import type { AcknowledgedRanges } from "./sessions/acknowledged_ranges.ts";
+import type { AnyStore, StoredChannelSummary } from "./opening/unconfigured.ts";
 import type { Log } from "../platform/log/log.ts";
 
 export type * from "./contract/commit_note.ts";

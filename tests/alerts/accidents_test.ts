@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import * as YAML from "yaml";
 import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";

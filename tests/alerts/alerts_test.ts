@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import * as YAML from "yaml";
 import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
-import { IMPORTED_ID } from "../../src/storage/ingest.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { IMPORTED_ID } from "../../src/storage/contract/ingest.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { Watcher } from "../broker/presence/watcher.ts";

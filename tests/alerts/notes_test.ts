@@ -1,6 +1,6 @@
 /** What a start makes of the notes that an earlier run has left, or lost. */
 import { DatabaseSync } from "node:sqlite";
-import { ALERT_NOTES } from "../../src/storage/notes.ts";
+import { ALERT_NOTES } from "../../src/storage/notes/rows.ts";
 import { AlertSite } from "./site.ts";
 
 const HOT = { table: "plant", value: "temp", above: 30 };

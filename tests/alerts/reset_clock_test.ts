@@ -1,7 +1,7 @@
 /** Devices whose clocks restart in the year 2000, on a broker's clock that the test moves. */
 import assert from "node:assert/strict";
 import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published } from "../support/clients.ts";
 import { HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";

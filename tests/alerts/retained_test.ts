@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { removeResolved } from "../../src/alerts/retained.ts";
-import { messagesOf } from "../../src/storage/value_pages.ts";
+import { messagesOf } from "../../src/storage/paging/value_pages.ts";
 import { LatestRig } from "../broker/channels/latest_rig.ts";
 
 const HOUR = 3_600_000;

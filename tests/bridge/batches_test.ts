@@ -8,7 +8,7 @@ import { BatchReader } from "../../src/mqtt/peers/batch_reader.ts";
 import { BatchWriter } from "../../src/mqtt/peers/batch_writer.ts";
 import { PacketWriter } from "../../src/mqtt/codec/encode.ts";
 import { MalformedPacket } from "../../src/mqtt/codec/fault.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 
 const optional = <T>(arbitrary: fc.Arbitrary<T>) => fc.option(arbitrary, { nil: undefined });
 const QOS = fc.constantFrom(0, 1, 2);

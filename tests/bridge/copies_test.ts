@@ -4,7 +4,7 @@ import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
 import { OwnTimes } from "../../src/broker/peers/own_times.ts";
 import { fromMilliseconds } from "../../src/platform/time/clock.ts";
 import { randomIds } from "../../src/platform/ids.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published, subscribed } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";

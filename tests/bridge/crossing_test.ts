@@ -1,7 +1,7 @@
 /** Two changes of one topic pass each other on the link of a rule with `direction: both`. */
 import assert from "node:assert/strict";
 import { TwoWayLink, UnseenChange } from "../../src/broker/peers/two_way.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { healed, retained, storedAt } from "./disks.ts";

@@ -1,7 +1,7 @@
 /** The labels for another saguin count towards the Maximum Packet Size of a group's member. */
 import assert from "node:assert/strict";
 import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published, subscribed } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
 import { Site } from "./sites.ts";

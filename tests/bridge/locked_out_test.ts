@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import { status, TestBackEnd } from "../auth/http/back_end.ts";
 import { published } from "../support/clients.ts";
 import { acl, EVERYTHING, Guarded, SECRET } from "../support/guarded.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { ProgressStore } from "../../src/broker/peers/progress_store.ts";
 import { emptyNote } from "../../src/broker/peers/received_progress.ts";
-import { storeRows } from "../../src/storage/notes.ts";
+import { storeRows } from "../../src/storage/notes/rows.ts";
 import { LAST_SALVAGE, LAST_SALVAGE_TOPIC } from "../../src/storage/notes/bridge_kinds.ts";
 import { NoteStore } from "../../src/storage/notes/store.ts";
 import {

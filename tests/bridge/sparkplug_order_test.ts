@@ -7,7 +7,7 @@ import { BridgeOutbox } from "../../src/bridge/outbound/outbox.ts";
 import type { SequenceNumbers } from "../../src/broker/peers/topic_order.ts";
 import { Reason } from "../../src/broker/refusals/reason.ts";
 import { PacketType } from "../../src/mqtt/packet.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 import type { Message, QoS } from "../../src/storage/record.ts";
 
 const PEERS = ["saguin", "older saguin", "MQTT 5", "MQTT 3.1.1"] as const;

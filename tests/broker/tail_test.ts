@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Tail } from "../../src/broker/tail.ts";
-import { retainedText } from "../../src/storage/notes.ts";
+import { retainedText } from "../../src/storage/notes/rows.ts";
 
 Deno.test("a cached record does not keep the read buffer of its publisher in memory", () => {
   const readBuffer = new Uint8Array(65_536).fill(7);

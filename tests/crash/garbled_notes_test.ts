@@ -1,7 +1,7 @@
 /** Brokers and commands on a database in which a note is garbled. */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
-import { ALERT_NOTES } from "../../src/storage/notes.ts";
+import { ALERT_NOTES } from "../../src/storage/notes/rows.ts";
 import { Site as UserSite } from "../auth/users/site.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { Ear, lineOf, numbered, publish, rule, Site, to } from "../bridge/sites.ts";

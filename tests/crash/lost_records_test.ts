@@ -1,6 +1,6 @@
 /** Readers of a log in which placeholders stand for records that were lost to damage. */
 import assert from "node:assert/strict";
-import { lost } from "../../src/storage/erased.ts";
+import { lost } from "../../src/storage/logs/erased.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { Ear, numbered, publish, rule, Site, to } from "../bridge/sites.ts";

@@ -7,7 +7,7 @@ import { IngestMaintenance } from "../../src/ingest/maintenance/maintenance.ts";
 import { KeptRollup } from "../../src/ingest/rollups/rollup.ts";
 import { readDeletion } from "../../src/operations/tables/parameters.ts";
 import { StorageFailure } from "../../src/storage/contract.ts";
-import { noteRow, storeRows } from "../../src/storage/notes.ts";
+import { noteRow, storeRows } from "../../src/storage/notes/rows.ts";
 import { NoteStore } from "../../src/storage/notes/store.ts";
 import { IMPORT_PASSES } from "../../src/storage/notes/table_kinds.ts";
 import { accepted, LEAST, load } from "../config/support.ts";

@@ -1,7 +1,7 @@
 /** Changes to tables beside the publishes: new indexes, deletions, other programs. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import type { IngestTable } from "../../src/storage/ingest.ts";
+import type { IngestTable } from "../../src/storage/contract/ingest.ts";
 import { IngestRows } from "../../src/storage/sqlite/tables/rows.ts";
 import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { runToEnd, temporaryPlace } from "../support/broker_process.ts";

@@ -14,7 +14,7 @@ import { Births } from "../../src/ingest/payloads/sparkplug_births.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
 import { LogfmtLog } from "../../src/platform/log/log.ts";
 import { WaitingEntries } from "../../src/storage/database/writes/waiting_entries.ts";
-import { storeRows } from "../../src/storage/notes.ts";
+import { storeRows } from "../../src/storage/notes/rows.ts";
 import { findings, LEAST, load } from "../config/support.ts";
 import { message, STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { EVERY_ROW, removeChosen } from "../../src/ingest/maintenance/removal.ts";
 import type { Provider } from "../../src/storage/contract.ts";
-import type { IngestScan, IngestStore } from "../../src/storage/ingest.ts";
+import type { IngestScan, IngestStore } from "../../src/storage/contract/ingest.ts";
 import { rowOf, submit, WITH_COLUMNS } from "../storage/sqlite/support/ingest.ts";
 
 const ROWS = 24_000;

@@ -12,7 +12,7 @@ import {
 import { SortedRuns } from "../../src/ingest/queries/sorted_runs.ts";
 import { Spool } from "../../src/listeners/http/spool.ts";
 import { TemporaryFileFailure } from "../../src/platform/temporary_file.ts";
-import type { Cell, ScannedRow } from "../../src/storage/ingest.ts";
+import type { Cell, ScannedRow } from "../../src/storage/contract/ingest.ts";
 
 const readings = fc.array(
   fc.record({

@@ -6,7 +6,7 @@ import { Births } from "../../src/ingest/payloads/sparkplug_births.ts";
 import { packDeclarations } from "../../src/ingest/payloads/sparkplug_declarations.ts";
 import { LogfmtLog } from "../../src/platform/log/log.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
-import { storeRows } from "../../src/storage/notes.ts";
+import { storeRows } from "../../src/storage/notes/rows.ts";
 import { STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../support/broker_process.ts";

@@ -5,7 +5,7 @@ import { History } from "../../src/operations/history/history.ts";
 import { list } from "../../src/operations/v1/listing.ts";
 import { SeenTopics } from "../../src/operations/topics/seen.ts";
 import { systemClock } from "../../src/platform/time/clock.ts";
-import { OPERATIONS_NOTES } from "../../src/storage/notes.ts";
+import { OPERATIONS_NOTES } from "../../src/storage/notes/rows.ts";
 import { deadLetterTopic, jobTopic } from "../../src/topics/dead_letter.ts";
 import { published, publishedTwice } from "../support/clients.ts";
 import { House } from "../support/house.ts";

@@ -4,7 +4,7 @@ import { searchBackwards, searchForwards } from "../../src/operations/records/lo
 import { addOlderTopics } from "../../src/operations/topics/older_topics.ts";
 import { SeenTopics } from "../../src/operations/topics/seen.ts";
 import { countMove } from "../../src/operations/v1/channels/seek_counts.ts";
-import { lost } from "../../src/storage/erased.ts";
+import { lost } from "../../src/storage/logs/erased.ts";
 import { Guarded } from "../support/guarded.ts";
 import { ask } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { ProviderLock } from "../../src/storage/lock.ts";
+import { ProviderLock } from "../../src/storage/opening/lock.ts";
 
 Deno.test("a lock whose file was replaced while it was being taken is not believed", () => {
   const directory = Deno.makeTempDirSync();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { inRanges, subtract, unite } from "../../src/storage/offset_ranges.ts";
+import { inRanges, subtract, unite } from "../../src/storage/logs/offset_ranges.ts";
 
 const END = 30;
 const ranges = fc.array(fc.tuple(fc.nat(END), fc.oneof(fc.nat(END), fc.constant(Infinity))), {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { UnresolvedDeadLetters } from "../../src/broker/channels/queue/unresolved_dead_letters.ts";
 import { jobsOf } from "../../src/operations/v1/channels/messages.ts";
-import { storeRows } from "../../src/storage/notes.ts";
+import { storeRows } from "../../src/storage/notes/rows.ts";
 import { message } from "./conformance/subject.ts";
 
 const RECORDS = 900;

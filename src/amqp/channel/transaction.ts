@@ -1,4 +1,4 @@
-import type { AmqpDropRow } from "../../storage/amqp.ts";
+import type { AmqpDropRow } from "../../storage/contract/amqp.ts";
 import type { AcceptedPublish } from "../publishing/publishing.ts";
 import { QueueEntry } from "../queues/entry.ts";
 import { AmqpQueue } from "../queues/queue.ts";

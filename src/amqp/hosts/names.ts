@@ -2,7 +2,7 @@
  * Builds names that are unique across all virtual hosts. The database, the metrics and the
  * operations page use these names. In the default host, a queue or exchange keeps its own name.
  */
-import { type AmqpChange, VHOST_PREFIX } from "../../storage/amqp.ts";
+import { type AmqpChange, VHOST_PREFIX } from "../../storage/contract/amqp.ts";
 
 /** Do not use it for the default host, which has no prefix. */
 export function prefixOf(vhost: string): string {

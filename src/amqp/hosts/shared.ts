@@ -1,7 +1,7 @@
 import type { AckDrain } from "../../broker/drain.ts";
 import type { Log } from "../../platform/log/log.ts";
 import type { Timers } from "../../platform/time/timers.ts";
-import type { AmqpStore } from "../../storage/amqp.ts";
+import type { AmqpStore } from "../../storage/contract/amqp.ts";
 import { Alarm } from "../alarm.ts";
 import { AmqpCounters } from "../counters.ts";
 import { Removals } from "../queues/removals.ts";

@@ -1,6 +1,6 @@
 /** Lets an operator list, delete and retry the ready messages of a queue. */
 import { Pace } from "../../platform/async/pace.ts";
-import { REMOVED } from "../../storage/amqp.ts";
+import { REMOVED } from "../../storage/contract/amqp.ts";
 import type { AmqpMessage } from "../message.ts";
 import { furtherKeys } from "../publishing/further_keys.ts";
 import { Publication } from "../publishing/publication.ts";

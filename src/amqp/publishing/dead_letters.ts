@@ -2,7 +2,7 @@ import { Fifo } from "../../platform/collections/fifo.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import { RETRY_MS } from "../../platform/async/retry.ts";
-import type { AmqpStore } from "../../storage/amqp.ts";
+import type { AmqpStore } from "../../storage/contract/amqp.ts";
 import { Unstorable } from "../../storage/contract.ts";
 import type { Alarm } from "../alarm.ts";
 import type { DeathReason } from "../counters.ts";

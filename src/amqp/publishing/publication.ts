@@ -3,7 +3,7 @@ import type { PublishCallback } from "../../broker/publishing/publish.ts";
 import type { Refusal as MqttRefusal } from "../../broker/refusals/reason.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import type { Log } from "../../platform/log/log.ts";
-import type { AmqpCopyRow } from "../../storage/amqp.ts";
+import type { AmqpCopyRow } from "../../storage/contract/amqp.ts";
 import type { Provider, PublishEntry, StorageFailure } from "../../storage/contract.ts";
 import type { AmqpCounters, MissCause } from "../counters.ts";
 import { type AmqpMessage, bodyBytes, wholeContent, WORTH_SHARING_BYTES } from "../message.ts";

@@ -1,4 +1,4 @@
-import type { AmqpDropRow } from "../../storage/amqp.ts";
+import type { AmqpDropRow } from "../../storage/contract/amqp.ts";
 import type { StorageFailure } from "../../storage/contract.ts";
 import { CROSSING_EXCHANGE, DEFAULT_EXCHANGE } from "../exchanges/exchange.ts";
 import type { WithheldCopy } from "../exchanges/route_guard.ts";

@@ -1,4 +1,4 @@
-import type { AmqpStore } from "../../storage/amqp.ts";
+import type { AmqpStore } from "../../storage/contract/amqp.ts";
 import { type AmqpMessage, bodyBytes, WORTH_SHARING_BYTES } from "../message.ts";
 import type { QueueEntry } from "./entry.ts";
 import { OBJECT_BYTES, type Residence } from "./residence.ts";

@@ -3,7 +3,7 @@ import type { Clock } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import { logAndWait, retryDelay } from "../../platform/async/retry.ts";
-import { type AmqpStore, DROPPED, type Fate, REMOVED } from "../../storage/amqp.ts";
+import { type AmqpStore, DROPPED, type Fate, REMOVED } from "../../storage/contract/amqp.ts";
 import type { AmqpCounters, DeathReason } from "../counters.ts";
 import { type AmqpMessage, bodyBytes } from "../message.ts";
 import { type AmqpRefusal, refuse, Reply } from "../reply.ts";

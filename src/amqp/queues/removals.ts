@@ -1,5 +1,5 @@
 import type { AckDrain, Flushable } from "../../broker/drain.ts";
-import { type AmqpStore, type Fate, MESSAGES_PER_REMOVAL } from "../../storage/amqp.ts";
+import { type AmqpStore, type Fate, MESSAGES_PER_REMOVAL } from "../../storage/contract/amqp.ts";
 import type { Priority } from "../../storage/contract.ts";
 
 /** This many waiting removals are written at once, without waiting for the commit interval. */

@@ -9,7 +9,7 @@ import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { ClientTls } from "../../platform/tls/client_files.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { storeRows } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes/rows.ts";
 import { TOKEN_KEYS } from "../../storage/notes/broker_kinds.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import {

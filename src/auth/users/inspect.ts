@@ -5,8 +5,8 @@
 import type { Configuration } from "../../config/configuration.ts";
 import { Findings } from "../../config/yaml/finding.ts";
 import type { ReadFile } from "../../config/named_files.ts";
-import { openStored } from "../../storage/open_stored.ts";
-import { SELECT_USERS } from "../../storage/notes.ts";
+import { openStored } from "../../storage/opening/open_stored.ts";
+import { SELECT_USERS } from "../../storage/notes/rows.ts";
 import { loadCredentials } from "../credentials.ts";
 import { parseUser } from "./store.ts";
 import type { StoredUser } from "./user.ts";

@@ -4,7 +4,7 @@
  */
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { ChannelImage, Provider } from "../../storage/contract.ts";
-import { retainedText, storeRows, USER_NOTES } from "../../storage/notes.ts";
+import { retainedText, storeRows, USER_NOTES } from "../../storage/notes/rows.ts";
 import { RUN_TIME_USER, userTopicOf } from "../../storage/notes/broker_kinds.ts";
 import { NoteStore, parseRights } from "../../storage/notes/store.ts";
 import { FIRST_OFFSET, type Message } from "../../storage/record.ts";

@@ -1,5 +1,5 @@
 import type { ClientAccess } from "../../auth/acl/access.ts";
-import { newestRecords } from "../../storage/newest_records.ts";
+import { newestRecords } from "../../storage/paging/newest_records.ts";
 import { arrivalOf, type RelayedRequest } from "../../broker/peers/relays.ts";
 import { JointWrite, SINGLY_AFTER_FAILURE } from "../../broker/publishing/joint_write.ts";
 import type { Refusal } from "../../broker/refusals/reason.ts";

@@ -3,7 +3,7 @@ import { placeIn } from "../../broker/peers/places.ts";
 import { leavesValue } from "../../broker/peers/values.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { BRIDGE_NOTES } from "../../storage/notes.ts";
+import { BRIDGE_NOTES } from "../../storage/notes/rows.ts";
 import { RETAINED_HASH } from "../../storage/notes/bridge_kinds.ts";
 import type { Incoming } from "../client/server_packets.ts";
 import type { BridgeContext } from "../context.ts";

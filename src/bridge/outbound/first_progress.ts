@@ -1,5 +1,5 @@
 /** Works out from a stored note how `SentProgress` begins when its rule starts. */
-import { subtract } from "../../storage/offset_ranges.ts";
+import { subtract } from "../../storage/logs/offset_ranges.ts";
 import type { Offset } from "../../storage/record.ts";
 import { endedAt, newStream, type PeerStream } from "./peer_stream.ts";
 import type { StreamNote } from "./stream_note.ts";

@@ -13,8 +13,8 @@
 import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/time/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { Serial } from "../../platform/async/serial.ts";
-import { ERASED_TOPIC, isLost } from "../../storage/erased.ts";
-import { storeRows } from "../../storage/notes.ts";
+import { ERASED_TOPIC, isLost } from "../../storage/logs/erased.ts";
+import { storeRows } from "../../storage/notes/rows.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { otherEventOf } from "../../topics/presence_order.ts";
 import { HeldNotes } from "./held_notes.ts";

@@ -2,7 +2,7 @@ import type { LatestChannel } from "../../broker/channels/latest/channel.ts";
 import { type BridgeRule, keptStore } from "../../config/resolve/bridges.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
-import { BRIDGE_NOTES } from "../../storage/notes.ts";
+import { BRIDGE_NOTES } from "../../storage/notes/rows.ts";
 import { decodedLevel, RULE_LIST, VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import type { Offset } from "../../storage/record.ts";

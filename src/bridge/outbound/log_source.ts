@@ -9,7 +9,7 @@ import { saveTo, StoredPosition } from "../../broker/channels/append/stored_posi
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { inRanges, type OffsetRanges } from "../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges } from "../../storage/logs/offset_ranges.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import { HeldTopics } from "./held_topics.ts";

@@ -1,5 +1,5 @@
 /** The records that a bridge must send again. */
-import type { OffsetRanges } from "../../storage/offset_ranges.ts";
+import type { OffsetRanges } from "../../storage/logs/offset_ranges.ts";
 import type { Offset } from "../../storage/record.ts";
 
 export interface PeerLoss {

@@ -1,4 +1,4 @@
-import { type OffsetRanges, subtract } from "../../storage/offset_ranges.ts";
+import { type OffsetRanges, subtract } from "../../storage/logs/offset_ranges.ts";
 import type { StreamClaim, StreamVerdict } from "../../broker/peers/progress_format.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { PeerLoss } from "./peer_loss.ts";

@@ -1,5 +1,5 @@
 /** Works out where a rule goes on that has lost its position. */
-import { type OffsetRanges, subtract, unite } from "../../storage/offset_ranges.ts";
+import { type OffsetRanges, subtract, unite } from "../../storage/logs/offset_ranges.ts";
 import {
   MOST_RANGES,
   type ProgressNote,

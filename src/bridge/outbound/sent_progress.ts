@@ -24,7 +24,7 @@ import {
   sizeOf,
   subtract,
   unite,
-} from "../../storage/offset_ranges.ts";
+} from "../../storage/logs/offset_ranges.ts";
 import {
   impliedVersion,
   MOST_RANGES,

@@ -1,5 +1,5 @@
 import { leavesValue } from "../../broker/peers/values.ts";
-import { BRIDGE_NOTES } from "../../storage/notes.ts";
+import { BRIDGE_NOTES } from "../../storage/notes/rows.ts";
 import { jsonIn } from "../../storage/notes/kind.ts";
 import { type Message, ownedMessage, recordSize } from "../../storage/record.ts";
 import { isAlert } from "../../topics/filter.ts";

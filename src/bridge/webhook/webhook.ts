@@ -5,7 +5,7 @@ import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { WebhookConfiguration } from "../../config/resolve/webhooks.ts";
 import { ageOf, toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { BRIDGE_NOTES } from "../../storage/notes.ts";
+import { BRIDGE_NOTES } from "../../storage/notes/rows.ts";
 import { VALUES_RECEIVER } from "../../storage/notes/bridge_kinds.ts";
 import { BridgeBase } from "../base.ts";
 import { Note } from "../notes.ts";

@@ -7,7 +7,7 @@ import {
   ownedMessage,
   recordSize,
 } from "../../storage/record.ts";
-import { isSharedPayload } from "../../storage/shared_payload.ts";
+import { isSharedPayload } from "../../storage/logs/shared_payload.ts";
 import { Tail } from "../tail.ts";
 import type { Context } from "../context.ts";
 import { isOnlyForNow } from "../session/delivery.ts";

@@ -2,7 +2,7 @@ import { StorageClosed } from "../../storage/contract.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { logAndRetry } from "../../platform/async/retry.ts";
 import type { Message, Offset } from "../../storage/record.ts";
-import { payloadOffsetOf, withPayload } from "../../storage/shared_payload.ts";
+import { payloadOffsetOf, withPayload } from "../../storage/logs/shared_payload.ts";
 import { readAhead, type ReadPage } from "../read_ahead.ts";
 import type { BroadcastLog } from "./log.ts";
 

@@ -8,7 +8,7 @@ import {
   type StorageFailure,
 } from "../../storage/contract.ts";
 import { type Message, recordSize, type StoredRecord } from "../../storage/record.ts";
-import { referenceOf } from "../../storage/shared_payload.ts";
+import { referenceOf } from "../../storage/logs/shared_payload.ts";
 import { HeadStart } from "./head_start.ts";
 import { LatestScan } from "./latest_scan.ts";
 import type { Context } from "../context.ts";

@@ -1,7 +1,11 @@
 import type { AppendStore, Provider, StorageFailure } from "../../storage/contract.ts";
 import { type Message, type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
-import { SharedBytes } from "../../storage/shared_bytes.ts";
-import { payloadOffsetOf, sharedPayloadOf, withPayload } from "../../storage/shared_payload.ts";
+import { SharedBytes } from "../../storage/logs/shared_bytes.ts";
+import {
+  payloadOffsetOf,
+  sharedPayloadOf,
+  withPayload,
+} from "../../storage/logs/shared_payload.ts";
 
 /** A retained payload of at least this size is stored once for all persistent sessions. */
 export const SHARED_FROM_BYTES = 4096;
@@ -34,7 +38,7 @@ interface PayloadLog {
 /**
  * Stores a large retained payload only once, even if many persistent sessions wait for it. Each
  * session's queued message refers to that copy. The copy is deleted when no message refers to it.
- * `storage/shared_payload.ts` describes the stored format.
+ * `storage/logs/shared_payload.ts` describes the stored format.
  */
 export class SharedPayloads {
   readonly #byValue = new Map<Offset, SharedPayload>();

@@ -4,11 +4,11 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { LatestStore } from "../../storage/contract.ts";
-import { eraseValues } from "../../storage/emptying.ts";
+import { eraseValues } from "../../storage/paging/emptying.ts";
 import { MOST_FILTERS } from "../../storage/index/selector.ts";
 import type { Offset } from "../../storage/record.ts";
 import { DEAD_LETTER_SUFFIX, deadLetterFiltersOf } from "../../topics/dead_letter.ts";
-import { type OffsetRanges, sizeOf, unite } from "../../storage/offset_ranges.ts";
+import { type OffsetRanges, sizeOf, unite } from "../../storage/logs/offset_ranges.ts";
 import { readAhead } from "../read_ahead.ts";
 import type { AppendChannel } from "./append/channel.ts";
 import type { Channel } from "./channel.ts";

@@ -3,7 +3,7 @@
  */
 import { errorText } from "../../platform/log/log.ts";
 import { type LatestStore, type Provider, sessionReader } from "../../storage/contract.ts";
-import { groupReader } from "../../storage/readers.ts";
+import { groupReader } from "../../storage/sessions/readers.ts";
 import type { Offset } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
 import type { Standing } from "../channels/append/acknowledged.ts";

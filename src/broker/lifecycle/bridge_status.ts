@@ -5,7 +5,7 @@ import {
   StorageFailure,
   type StoredWill,
 } from "../../storage/contract.ts";
-import { storeRows } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes/rows.ts";
 import { NO_HEADERS, NO_PROPERTIES, type Offset } from "../../storage/record.ts";
 import type { Copying } from "../publishing/copies.ts";
 import { type Publisher, storageRefusal } from "../publishing/publish.ts";

@@ -3,8 +3,8 @@
  * stopped, so that each session can resend them.
  */
 import { type InFlight, sessionReader } from "../../storage/contract.ts";
-import { ERASED_TOPIC, isLost } from "../../storage/erased.ts";
-import { groupReader } from "../../storage/readers.ts";
+import { ERASED_TOPIC, isLost } from "../../storage/logs/erased.ts";
+import { groupReader } from "../../storage/sessions/readers.ts";
 import {
   type Message,
   NO_HEADERS,

@@ -1,5 +1,5 @@
 import { sessionReader } from "../../storage/contract.ts";
-import { clientOfReader } from "../../storage/readers.ts";
+import { clientOfReader } from "../../storage/sessions/readers.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import { inBatches } from "../channels/append/retention.ts";

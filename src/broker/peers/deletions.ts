@@ -2,7 +2,7 @@ import { fromMilliseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
-import { retainedText, storeRows } from "../../storage/notes.ts";
+import { retainedText, storeRows } from "../../storage/notes/rows.ts";
 import {
   type BorrowedMessage,
   type Message,

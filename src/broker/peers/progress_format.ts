@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import type { Offset } from "../../storage/record.ts";
-import type { OffsetRanges } from "../../storage/offset_ranges.ts";
+import type { OffsetRanges } from "../../storage/logs/offset_ranges.ts";
 
 /** The receiver sends each `VersionReport` on this topic, as numbers with spaces between them. */
 export const PROGRESS_TOPIC = "$p";

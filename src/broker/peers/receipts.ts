@@ -7,8 +7,8 @@
  */
 import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
-import { newestRecords } from "../../storage/newest_records.ts";
-import { RECEIPTS, retainedText } from "../../storage/notes.ts";
+import { newestRecords } from "../../storage/paging/newest_records.ts";
+import { RECEIPTS, retainedText } from "../../storage/notes/rows.ts";
 import { type BorrowedMessage, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";

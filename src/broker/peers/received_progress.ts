@@ -3,7 +3,7 @@
  * `progress.ts` connects them to the databases and the link.
  */
 import type { Offset } from "../../storage/record.ts";
-import { inRanges, type OffsetRanges, subtract, unite } from "../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges, subtract, unite } from "../../storage/logs/offset_ranges.ts";
 import {
   impliedVersion,
   MOST_RANGES,

@@ -21,7 +21,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
 import type { BorrowedMessage, Headers, QoS } from "../../storage/record.ts";
-import { newestRecords } from "../../storage/newest_records.ts";
+import { newestRecords } from "../../storage/paging/newest_records.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import { EXPIRES_HEADER, ID_HEADER, publishedHeaders } from "../session/delivery.ts";
 import type { Delivery } from "../session/link.ts";

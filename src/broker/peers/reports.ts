@@ -13,7 +13,7 @@ import { createHash } from "node:crypto";
 import { adjustForClockStep, fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { LatestStore } from "../../storage/contract.ts";
-import { type MessageRecordRow, storeRows } from "../../storage/notes.ts";
+import { type MessageRecordRow, storeRows } from "../../storage/notes/rows.ts";
 import { CLOCK_SETBACKS, KNOWN_REPORTS } from "../../storage/notes/bridge_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
@@ -40,7 +40,7 @@ import {
 import { OwnTimes, type Setback } from "./own_times.ts";
 import type { TopicValues } from "./values.ts";
 import { firstReceivedMs } from "../first_receipt.ts";
-import { messagesOf } from "../../storage/value_pages.ts";
+import { messagesOf } from "../../storage/paging/value_pages.ts";
 
 /**
  * What a value from a bridge is to this broker:

@@ -7,7 +7,7 @@ import type { Context } from "../context.ts";
 import type { Routes } from "../routes.ts";
 import { isExpired } from "../session/delivery.ts";
 import type { RecordedDeletions } from "./deletions.ts";
-import { messagesOf, PAGE_BYTES } from "../../storage/value_pages.ts";
+import { messagesOf, PAGE_BYTES } from "../../storage/paging/value_pages.ts";
 
 const NEWEST_VALUES = 16;
 const EMPTY = new Uint8Array();

@@ -1,6 +1,6 @@
 import type { Provider } from "../../storage/contract.ts";
 import { recordSize } from "../../storage/record.ts";
-import type { MessageRecordRow } from "../../storage/notes.ts";
+import type { MessageRecordRow } from "../../storage/notes/rows.ts";
 import type { Destination } from "../destination.ts";
 import type { Refusal } from "../refusals/reason.ts";
 import type { Route } from "../routes.ts";

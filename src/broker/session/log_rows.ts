@@ -1,5 +1,5 @@
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
-import type { AcknowledgedRanges } from "../../storage/acknowledged_ranges.ts";
+import type { AcknowledgedRanges } from "../../storage/sessions/acknowledged_ranges.ts";
 import type { InFlight, SessionStore, WindowChange } from "../../storage/contract.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";

@@ -11,7 +11,7 @@ import {
   isOwnStore,
   OvertakenByRetention,
 } from "../../storage/channels/channel_data.ts";
-import { ERASED_TOPIC, isLost } from "../../storage/erased.ts";
+import { ERASED_TOPIC, isLost } from "../../storage/logs/erased.ts";
 import { matchesAny } from "../../storage/index/selector.ts";
 import { CLOSED_DEAD_LETTERS } from "../../storage/notes/broker_kinds.ts";
 import { parseNote } from "../../storage/notes/kind.ts";

@@ -15,7 +15,7 @@ import {
   type ChannelData,
   OvertakenByRetention,
 } from "../../storage/channels/channel_data.ts";
-import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import { firstDeathSince } from "../../broker/channels/queue/dead_letter_search.ts";
 import { bufferCollector } from "../../platform/memory/garbage.ts";

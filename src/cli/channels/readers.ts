@@ -3,8 +3,8 @@ import { owedRanges } from "../../broker/channels/append/acknowledged.ts";
 import type { ChannelCounters, ChannelData } from "../../storage/channels/channel_data.ts";
 import { decodedLevel, HELD_TOPIC, VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
 import { type NoteKind, parseNote } from "../../storage/notes/kind.ts";
-import { sizeOf, subtract } from "../../storage/offset_ranges.ts";
-import { clientOfReader, groupOfReader } from "../../storage/readers.ts";
+import { sizeOf, subtract } from "../../storage/logs/offset_ranges.ts";
+import { clientOfReader, groupOfReader } from "../../storage/sessions/readers.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import { matches } from "../../topics/filter.ts";
 

@@ -7,7 +7,7 @@ import { StorageFailure } from "../../storage/contract.ts";
 import { ownerWarning } from "../../platform/file_owner.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { refuseForeignLog } from "../../storage/damage/foreign_log.ts";
-import { ProviderLock } from "../../storage/lock.ts";
+import { ProviderLock } from "../../storage/opening/lock.ts";
 import { sourceDatabase } from "../../storage/migrate/places.ts";
 import { describeLosses, describeNeeds } from "../../storage/damage/salvage/report.ts";
 import { salvage } from "../../storage/damage/salvage/salvage.ts";

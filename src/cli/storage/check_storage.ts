@@ -6,7 +6,7 @@ import { StorageFailure } from "../../storage/contract.ts";
 import type { Target } from "../../storage/postgresql/connection.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
 import { refuseForeignLog } from "../../storage/damage/foreign_log.ts";
-import { refuseUnfinishedDatabase } from "../../storage/unfinished.ts";
+import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";

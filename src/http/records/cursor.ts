@@ -7,7 +7,7 @@
 import { Buffer } from "node:buffer";
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { crc32 } from "node:zlib";
-import { type OffsetRanges, sizeOf, subtract } from "../../storage/offset_ranges.ts";
+import { type OffsetRanges, sizeOf, subtract } from "../../storage/logs/offset_ranges.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 
 export interface RecordCursor {

@@ -7,7 +7,7 @@ import { offsetOfTarget } from "../../broker/control/seek.ts";
 import type { SeekTarget } from "../../broker/control/seek_target.ts";
 import { readAhead } from "../../broker/read_ahead.ts";
 import { type Clock, withoutStep } from "../../platform/time/clock.ts";
-import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import { checksumOfReceived, checksumOfSkipped, isSigned, type RecordCursor } from "./cursor.ts";
 import type { ReadStart } from "./parameters.ts";

@@ -8,7 +8,7 @@ import { setImmediate } from "node:timers";
 import type { AppendChannel } from "../../broker/channels/append/channel.ts";
 import { AppendCursor } from "../../broker/channels/append/cursor.ts";
 import type { Context } from "../../broker/context.ts";
-import { inRanges, type OffsetRanges } from "../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges } from "../../storage/logs/offset_ranges.ts";
 import { type Offset, recordSize, type StoredRecord } from "../../storage/record.ts";
 import {
   checksumOfReceived,

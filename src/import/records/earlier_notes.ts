@@ -1,5 +1,5 @@
 /** Lists the notes that earlier imports into a channel have left, and reads one at a time. */
-import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import { IMPORTED_LINES } from "../../storage/notes/broker_kinds.ts";
 import { parseNote } from "../../storage/notes/kind.ts";
 import { type NotedLines, witnessOf } from "./ledger.ts";

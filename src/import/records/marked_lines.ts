@@ -7,7 +7,7 @@
  * - that record is gone, and the line fits the note's witness or stands close to a proven line.
  */
 import { hash } from "node:crypto";
-import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import { LINE_DIGEST_LENGTH, MARK_LENGTH } from "../../storage/notes/broker_kinds.ts";
 import type { Message } from "../../storage/record.ts";
 import { ImportStopped } from "../reading.ts";

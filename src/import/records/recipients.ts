@@ -2,7 +2,7 @@
 import { readerOf } from "../../bridge/outbound/rule.ts";
 import type { ChannelConfiguration, Configuration } from "../../config/configuration.ts";
 import { sessionReader } from "../../storage/contract.ts";
-import { groupReader } from "../../storage/readers.ts";
+import { groupReader } from "../../storage/sessions/readers.ts";
 import type { Message } from "../../storage/record.ts";
 import { sharedInner } from "../../topics/filter.ts";
 import { SubscriptionTree } from "../../topics/tree.ts";

@@ -1,5 +1,5 @@
 /** Says what the next start will delete of an import, and what the import pushes out. */
-import { diedAt } from "../../storage/death_time.ts";
+import { diedAt } from "../../storage/jobs/death_time.ts";
 import type {
   AppendChannelConfiguration,
   ChannelConfiguration,

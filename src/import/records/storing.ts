@@ -1,7 +1,7 @@
 /** Stores the batches of an import, each in one transaction with the note of its lines. */
 import type { ChannelConfiguration } from "../../config/configuration.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { type MessageRecordRow, storeRows } from "../../storage/notes.ts";
+import { type MessageRecordRow, storeRows } from "../../storage/notes/rows.ts";
 import { IMPORTED_LINES } from "../../storage/notes/broker_kinds.ts";
 import { importedOffsetsRow } from "../../storage/notes/imported_lines.ts";
 import { NoteStore } from "../../storage/notes/store.ts";

@@ -5,7 +5,12 @@
  * again, and of a quiet one only the Will.
  */
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
-import { type Cell, DOCUMENT, type IngestScan, type ScannedRow } from "../../storage/ingest.ts";
+import {
+  type Cell,
+  DOCUMENT,
+  type IngestScan,
+  type ScannedRow,
+} from "../../storage/contract/ingest.ts";
 import { crc32c } from "../../storage/snapshot/crc32c.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";

@@ -1,7 +1,7 @@
 /** What is in memory of the Wills of one table. */
 import { columnsOf, indexesOf, type IngestTable } from "../../config/ingest/table.ts";
 import { adjustForClockStep, type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
-import type { Cell } from "../../storage/ingest.ts";
+import type { Cell } from "../../storage/contract/ingest.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import type { TABLE_WILL } from "../../storage/notes/table_kinds.ts";
 import type { BorrowedMessage } from "../../storage/record.ts";

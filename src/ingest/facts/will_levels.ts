@@ -3,7 +3,7 @@
  * levels has them at hand, whereas a row's topic or a Will's id would take another read.
  */
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
-import type { Cell, IngestScan, ScannedRow } from "../../storage/ingest.ts";
+import type { Cell, IngestScan, ScannedRow } from "../../storage/contract/ingest.ts";
 import { chosenLevels } from "../../storage/tables/newest_by.ts";
 import { topicLevel } from "../../topics/level.ts";
 import { type KnownWill, notedCell } from "./known_wills.ts";

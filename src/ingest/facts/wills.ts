@@ -16,8 +16,8 @@ import {
   type IngestScan,
   type IngestStore,
   type ScannedRow,
-} from "../../storage/ingest.ts";
-import { type MessageRecordRow, storeRows } from "../../storage/notes.ts";
+} from "../../storage/contract/ingest.ts";
+import { type MessageRecordRow, storeRows } from "../../storage/notes/rows.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import { TABLE_WILL } from "../../storage/notes/table_kinds.ts";
 import type { BorrowedMessage } from "../../storage/record.ts";

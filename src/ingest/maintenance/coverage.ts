@@ -1,5 +1,5 @@
 /** Judges a range of ids or times by its two ends, where the rows within it can no longer be read. */
-import type { IngestCondition } from "../../storage/ingest.ts";
+import type { IngestCondition } from "../../storage/contract/ingest.ts";
 
 /** Whether every number of a range meets some comparisons, a part of it may, or none does. */
 export type RangeCoverage = "whole" | "part" | "none";

@@ -1,7 +1,7 @@
 /** Notes how many expired rows of imports each bucket counts, so that an undo can still judge it. */
 import { type Provider, StorageFailure } from "../../storage/contract.ts";
-import { type Cell, IMPORTED_ID, type ScannedRow } from "../../storage/ingest.ts";
-import { storeRows } from "../../storage/notes.ts";
+import { type Cell, IMPORTED_ID, type ScannedRow } from "../../storage/contract/ingest.ts";
+import { storeRows } from "../../storage/notes/rows.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import { EXPIRED_ROWS, EXPIRING_IDS, EXPIRY_NOTED_FROM } from "../../storage/notes/table_kinds.ts";
 import { Groups } from "../queries/tally.ts";

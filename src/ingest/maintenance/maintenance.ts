@@ -10,7 +10,7 @@ import { Serial } from "../../platform/async/serial.ts";
 import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import { type Provider, StorageFailure } from "../../storage/contract.ts";
-import type { IngestStore, RowChoice } from "../../storage/ingest.ts";
+import type { IngestStore, RowChoice } from "../../storage/contract/ingest.ts";
 import { expireImported, pruneExpired, unlessFull } from "./expired_imports.ts";
 import { hadImportsAtStart, oldestImported } from "./imported.ts";
 import { expiredOf, forgetPasses, isUndo, type KeptSpan, spansOf } from "./undo.ts";

@@ -1,4 +1,4 @@
-import type { IngestScan, IngestStore, RowChoice } from "../../storage/ingest.ts";
+import type { IngestScan, IngestStore, RowChoice } from "../../storage/contract/ingest.ts";
 
 /** Small, because publishes must wait for the transaction that deletes or updates these rows. */
 export const ROWS_A_WRITE = 250;

@@ -3,7 +3,7 @@ import type { IngestTableConfiguration } from "../../config/configuration.ts";
 import { datedFrom, toMilliseconds, withoutStep } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
-import { IMPORTED_ID, type IngestStore } from "../../storage/ingest.ts";
+import { IMPORTED_ID, type IngestStore } from "../../storage/contract/ingest.ts";
 import { EVERY_ROW, removeAll } from "./removal.ts";
 import type { UndatedRetention } from "../../broker/undated.ts";
 

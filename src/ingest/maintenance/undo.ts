@@ -6,7 +6,7 @@ import {
   IMPORTED_ID,
   type IngestCondition,
   type RowChoice,
-} from "../../storage/ingest.ts";
+} from "../../storage/contract/ingest.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import { EXPIRY_NOTED_FROM } from "../../storage/notes/table_kinds.ts";
 import { Groups } from "../queries/tally.ts";

@@ -13,7 +13,7 @@ import { memory } from "../../platform/memory/account.ts";
 import { type ProblemWarning, warning } from "../../platform/problem.ts";
 import { quoted } from "../../platform/text/visible.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { type MessageRecordRow, retainedText, storeRows } from "../../storage/notes.ts";
+import { type MessageRecordRow, retainedText, storeRows } from "../../storage/notes/rows.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import {

@@ -1,7 +1,7 @@
 /** Copies Sparkplug births from a table's rows, which is where early releases kept them. */
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { storeRows } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes/rows.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import { BIRTHS_RECALLED } from "../../storage/notes/table_kinds.ts";
 import { type Births, BIRTHS_AT_ONCE, type BirthWrites } from "./sparkplug_births.ts";

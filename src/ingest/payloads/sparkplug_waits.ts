@@ -4,7 +4,7 @@
  */
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { type MessageRecordRow, storeRows } from "../../storage/notes.ts";
+import { type MessageRecordRow, storeRows } from "../../storage/notes/rows.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import { BIRTH_WAITS } from "../../storage/notes/table_kinds.ts";
 

@@ -1,5 +1,5 @@
 /** Lets a query group by Sparkplug's senders. A sender goes by the topic of its data, as in alerts. */
-import type { IngestScan, RowChoice, ScannedRow } from "../../storage/ingest.ts";
+import type { IngestScan, RowChoice, ScannedRow } from "../../storage/contract/ingest.ts";
 import { sparkplugSender } from "../facts/sender.ts";
 import { filterOfSender } from "../facts/sender_filter.ts";
 

@@ -1,5 +1,5 @@
 /** Collects the rows that a query reads, in the form that each kind of query needs. */
-import type { Cell, ScannedRow } from "../../storage/ingest.ts";
+import type { Cell, ScannedRow } from "../../storage/contract/ingest.ts";
 import type { Entry } from "./sorted_runs.ts";
 import { combineFigures, Groups, type Kept, Tally } from "./tally.ts";
 

@@ -23,7 +23,7 @@ import {
   type IngestStore,
   LONGEST_CELL,
   type ScannedRow,
-} from "../../storage/ingest.ts";
+} from "../../storage/contract/ingest.ts";
 import { numberOf, RowValues } from "../../storage/tables/column_values.ts";
 import { matches } from "../../topics/filter.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";

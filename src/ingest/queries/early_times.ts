@@ -8,7 +8,7 @@ import {
   type IngestStore,
   PLACED_AT,
   type ScannedRow,
-} from "../../storage/ingest.ts";
+} from "../../storage/contract/ingest.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 
 export function timestampColumn(table: IngestTable, name: string): Column | undefined {

@@ -1,5 +1,5 @@
 import { type Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
-import type { Cell, ScannedRow } from "../../storage/ingest.ts";
+import type { Cell, ScannedRow } from "../../storage/contract/ingest.ts";
 import { readFigures } from "../../storage/tables/figures.ts";
 import type { Aggregates } from "./collectors.ts";
 import type { Increases, SpanReader } from "./increases.ts";

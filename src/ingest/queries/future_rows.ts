@@ -8,7 +8,7 @@
  * Rows can arrive out of date order. The row that arrived last is not always the row with the
  * highest believable date, so checking only that one is not enough.
  */
-import type { Cell, IngestScan, ScannedRow } from "../../storage/ingest.ts";
+import type { Cell, IngestScan, ScannedRow } from "../../storage/contract/ingest.ts";
 
 const MOST_SERIES = 1_000;
 

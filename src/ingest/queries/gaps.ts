@@ -1,5 +1,5 @@
 import { StorageFailure } from "../../storage/contract.ts";
-import type { IngestStore, ScannedRow } from "../../storage/ingest.ts";
+import type { IngestStore, ScannedRow } from "../../storage/contract/ingest.ts";
 import { withPlace } from "./early_times.ts";
 import type { TableQuery } from "./query.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";

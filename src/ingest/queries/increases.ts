@@ -4,7 +4,7 @@
  */
 import { columnsOf, type IngestTable, type Rollup } from "../../config/ingest/table.ts";
 import { EARLIEST, LATEST } from "../../platform/time/buckets.ts";
-import type { Cell, IngestScan, RowChoice, ScannedRow } from "../../storage/ingest.ts";
+import type { Cell, IngestScan, RowChoice, ScannedRow } from "../../storage/contract/ingest.ts";
 import type { Figures } from "../../storage/tables/figures.ts";
 import type { EveryRow } from "./collectors.ts";
 import type { CounterGuess, IncreaseFigure } from "./counters/kinds.ts";

@@ -11,7 +11,7 @@ import type {
   IngestTable,
   RollupState,
   ScannedRow,
-} from "../../storage/ingest.ts";
+} from "../../storage/contract/ingest.ts";
 import { BUCKET, figureColumns } from "../../storage/tables/figures.ts";
 import { FIRST_VALID_TIME, MOST_AHEAD_MS } from "../../storage/tables/times.ts";
 import type { AfterWills } from "../facts/after_wills.ts";

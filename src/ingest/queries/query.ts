@@ -1,6 +1,6 @@
 import type { Column } from "../../config/ingest/table.ts";
 import type { Zone } from "../../platform/time/buckets.ts";
-import type { Cell, RowChoice } from "../../storage/ingest.ts";
+import type { Cell, RowChoice } from "../../storage/contract/ingest.ts";
 import { INCREASES } from "./counters/kinds.ts";
 
 /** A query that names no figures gets these. */

@@ -1,6 +1,6 @@
 /** Limits the memory of query results, and moves a large result to a temporary file. */
 import { memory } from "../../platform/memory/account.ts";
-import type { Cell } from "../../storage/ingest.ts";
+import type { Cell } from "../../storage/contract/ingest.ts";
 import type { Charge, Collector } from "./collectors.ts";
 import { QueryLimitExceeded } from "./query.ts";
 import { blocksOf, type Entry, SortedRuns } from "./sorted_runs.ts";

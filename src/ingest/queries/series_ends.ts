@@ -2,7 +2,7 @@
  * Ends each series of `changes` with the row that `last` answers with, where a Will decides that. The
  * Will moves to its time of receipt. Another row keeps its place, and is repeated at the end.
  */
-import type { Cell, IngestScan, ScannedRow } from "../../storage/ingest.ts";
+import type { Cell, IngestScan, ScannedRow } from "../../storage/contract/ingest.ts";
 import { type AfterWills, MOST_OUTDATED } from "../facts/after_wills.ts";
 import type { KnownWill, TableWills } from "../facts/known_wills.ts";
 import { sparkplugSender } from "../facts/sender.ts";

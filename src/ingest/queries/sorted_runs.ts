@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { TemporaryFile } from "../../platform/temporary_file.ts";
-import type { Cell } from "../../storage/ingest.ts";
+import type { Cell } from "../../storage/contract/ingest.ts";
 import { decodeBlock, encodeBlock } from "./block_text.ts";
 import { compareGroups } from "./tally.ts";
 

@@ -1,4 +1,4 @@
-import type { Cell, RollupRow } from "../../storage/ingest.ts";
+import type { Cell, RollupRow } from "../../storage/contract/ingest.ts";
 import { type Figures, merged } from "../../storage/tables/figures.ts";
 import { type IncreaseFigure, INCREASES } from "./counters/kinds.ts";
 

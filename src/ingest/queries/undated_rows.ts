@@ -4,8 +4,8 @@ import { columnsOf, indexesOf, type IngestTable } from "../../config/ingest/tabl
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
-import type { IngestScan, IngestStore } from "../../storage/ingest.ts";
-import { UNDATED_ROW_NOTES } from "../../storage/notes.ts";
+import type { IngestScan, IngestStore } from "../../storage/contract/ingest.ts";
+import { UNDATED_ROW_NOTES } from "../../storage/notes/rows.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import { UNDATED_SPANS } from "../../storage/notes/table_kinds.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";

@@ -2,7 +2,7 @@
  * Finds out whether an answer lacks rows because they are dated before 1975. It reads only the
  * witnesses, which are the rows that `UndatedSpans` names, so that a note never costs a scan.
  */
-import type { IngestScan, ScannedRow } from "../../storage/ingest.ts";
+import type { IngestScan, ScannedRow } from "../../storage/contract/ingest.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import { inOrder } from "./collectors.ts";

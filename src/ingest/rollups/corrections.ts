@@ -1,5 +1,5 @@
 import { LATEST } from "../../platform/time/buckets.ts";
-import type { IngestScan, RollupRow, RollupState } from "../../storage/ingest.ts";
+import type { IngestScan, RollupRow, RollupState } from "../../storage/contract/ingest.ts";
 import {
   BUCKET,
   type Correction,

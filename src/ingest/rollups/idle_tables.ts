@@ -1,4 +1,4 @@
-import type { IngestStore } from "../../storage/ingest.ts";
+import type { IngestStore } from "../../storage/contract/ingest.ts";
 
 /**
  * The tables whose rollups are up to date. One read of the database watches them all, because other

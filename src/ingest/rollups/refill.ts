@@ -1,6 +1,6 @@
 import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
 import { LATEST } from "../../platform/time/buckets.ts";
-import type { RollupRow, RollupState } from "../../storage/ingest.ts";
+import type { RollupRow, RollupState } from "../../storage/contract/ingest.ts";
 import { figureCells, merged, readFigures } from "../../storage/tables/figures.ts";
 import { type Entry, SortedRuns } from "../queries/sorted_runs.ts";
 import { Tally } from "../queries/tally.ts";

@@ -9,7 +9,7 @@ import type {
   RollupRow,
   RollupState,
   RowChoice,
-} from "../../storage/ingest.ts";
+} from "../../storage/contract/ingest.ts";
 import { BUCKET, type Correction } from "../../storage/tables/figures.ts";
 import { covers } from "../../topics/filter.ts";
 import { scanPlaced, timestampColumn } from "../queries/early_times.ts";

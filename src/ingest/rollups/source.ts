@@ -1,6 +1,6 @@
 import type { IngestTable, Rollup } from "../../config/ingest/table.ts";
 import { type Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
-import type { Cell, IngestScan, IngestStore, ScannedRow } from "../../storage/ingest.ts";
+import type { Cell, IngestScan, IngestStore, ScannedRow } from "../../storage/contract/ingest.ts";
 import { withPlace } from "../queries/early_times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import type { Tally } from "../queries/tally.ts";

@@ -8,7 +8,7 @@ import { adjustForClockStep, type Nanoseconds, toMilliseconds } from "../../plat
 import { errorText } from "../../platform/log/log.ts";
 import type { Timer } from "../../platform/time/timers.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { storeRows } from "../../storage/notes.ts";
+import { storeRows } from "../../storage/notes/rows.ts";
 import { METRIC_HISTORY } from "../../storage/notes/broker_kinds.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 

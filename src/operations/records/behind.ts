@@ -12,7 +12,7 @@ import type { Session } from "../../broker/session/session.ts";
 import { Pace } from "../../platform/async/pace.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { sessionReader, StorageFailure } from "../../storage/contract.ts";
-import { inRanges, type OffsetRanges, sizeOf, subtract } from "../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges, sizeOf, subtract } from "../../storage/logs/offset_ranges.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { OperationsCore } from "../core.ts";
 import { pagesOf } from "./log_search.ts";

@@ -5,7 +5,7 @@
 import { Pace } from "../../platform/async/pace.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import type { AppendStore, QueueStore } from "../../storage/contract.ts";
-import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import { matchesAny } from "../../storage/index/selector.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 

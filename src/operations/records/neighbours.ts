@@ -5,7 +5,7 @@ import { HttpError } from "../../listeners/http/message.ts";
 import { Pace } from "../../platform/async/pace.ts";
 import { adjustForClockStep, type Clock, type Nanoseconds } from "../../platform/time/clock.ts";
 import type { LatestStore, QueueStore } from "../../storage/contract.ts";
-import { FirstFew } from "../../storage/first_few.ts";
+import { FirstFew } from "../../platform/first_few.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import {
   type FoundRows,

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ColumnType } from "../../config/ingest/table.ts";
 import type { QueryResult } from "../../ingest/queries/query.ts";
 import { EARLIEST, LATEST, type Zone } from "../../platform/time/buckets.ts";
-import type { Cell } from "../../storage/ingest.ts";
+import type { Cell } from "../../storage/contract/ingest.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";
 import type { Spool } from "../../listeners/http/spool.ts";
 import { type CsvFormat, csvHeader, csvLine, csvTime } from "./csv.ts";

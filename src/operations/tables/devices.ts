@@ -8,7 +8,7 @@ import type { TableWills } from "../../ingest/facts/known_wills.ts";
 import { sparkplugSender } from "../../ingest/facts/sender.ts";
 import type { QueryResult, TableQuery } from "../../ingest/queries/query.ts";
 import { compareGroups } from "../../ingest/queries/tally.ts";
-import { type Cell, type IngestStore, LONGEST_CELL } from "../../storage/ingest.ts";
+import { type Cell, type IngestStore, LONGEST_CELL } from "../../storage/contract/ingest.ts";
 import { isSilence } from "../topics/measurements.ts";
 import { ENOUGH_READINGS, StateRuns } from "../topics/state_runs.ts";
 import { BadParameter, readLimit, single, splitKeys } from "./parameters.ts";

@@ -9,7 +9,7 @@ import {
   MOST_KEYS,
   queriedColumn,
 } from "../../ingest/queries/document_keys.ts";
-import type { IngestStore } from "../../storage/ingest.ts";
+import type { IngestStore } from "../../storage/contract/ingest.ts";
 import {
   BadParameter,
   NUMBER,

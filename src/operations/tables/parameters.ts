@@ -17,7 +17,7 @@ import { FIGURES, type TableQuery, USUAL_FIGURES } from "../../ingest/queries/qu
 import { EARLIEST, LATEST, widthFault, Zone, zoneFault } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { parseRfc3339 } from "../../platform/time/rfc3339.ts";
-import type { IngestCondition, RowChoice } from "../../storage/ingest.ts";
+import type { IngestCondition, RowChoice } from "../../storage/contract/ingest.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { CSV_FORMATS, type CsvFormat } from "./csv.ts";
 import { keepsNulls } from "./runs.ts";

@@ -6,7 +6,7 @@ import {
   isHistoricalRow,
   isOutdatedRow,
 } from "../../ingest/payloads/sparkplug_marks.ts";
-import type { IngestQuery, IngestStore } from "../../storage/ingest.ts";
+import type { IngestQuery, IngestStore } from "../../storage/contract/ingest.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 

@@ -16,7 +16,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { TemporaryFileFailure } from "../../platform/temporary_file.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { flushProviders } from "../../storage/contract/flushes.ts";
-import type { RowChoice } from "../../storage/ingest.ts";
+import type { RowChoice } from "../../storage/contract/ingest.ts";
 import type { Actions } from "../actions.ts";
 import {
   type HttpRequest,

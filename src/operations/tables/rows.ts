@@ -10,7 +10,7 @@ import type {
   IngestPlace,
   IngestQuery,
   IngestTable,
-} from "../../storage/ingest.ts";
+} from "../../storage/contract/ingest.ts";
 import type { HttpResponse } from "../../listeners/http/message.ts";
 import type { Spool } from "../../listeners/http/spool.ts";
 import {

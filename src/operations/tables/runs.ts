@@ -1,7 +1,7 @@
 /** Answers `changes` with `_runs`, which a timeline needs to show when a device was silent. */
 import type { AnswerRow, QueryResult, TableQuery } from "../../ingest/queries/query.ts";
 import { compareGroups } from "../../ingest/queries/tally.ts";
-import type { Cell } from "../../storage/ingest.ts";
+import type { Cell } from "../../storage/contract/ingest.ts";
 import { StateRuns } from "../topics/state_runs.ts";
 
 /** The values of `_runs` with which a row without a value has the state NULL, and each cell's state. */

@@ -5,8 +5,8 @@ import type { ValueKey } from "../../config/ingest/single_values.ts";
 import type { IngestTable, Rollup } from "../../config/ingest/table.ts";
 import { HttpError } from "../../listeners/http/message.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { openStored } from "../../storage/open_stored.ts";
-import type { StoredData } from "../../storage/stored_data.ts";
+import { openStored } from "../../storage/opening/open_stored.ts";
+import type { StoredData } from "../../storage/contract/stored_data.ts";
 import { BUCKET } from "../../storage/tables/figures.ts";
 import { definitionOf, readDefinition } from "../../storage/tables/rollup_definition.ts";
 

@@ -5,7 +5,7 @@ import type { Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
-import type { IngestStore } from "../../storage/ingest.ts";
+import type { IngestStore } from "../../storage/contract/ingest.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { matches, topicFault } from "../../topics/filter.ts";
 import {

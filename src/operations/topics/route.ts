@@ -13,7 +13,7 @@ import { memory } from "../../platform/memory/account.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
 import { addOlderTopics } from "./older_topics.ts";
 import { type SeenTopic, SeenTopics } from "./seen.ts";
-import { ERASED_TOPIC } from "../../storage/erased.ts";
+import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import type { OperationsCore } from "../core.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";

@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { EVERY_ROW } from "../../ingest/maintenance/removal.ts";
 import { withInvalidValues } from "../../ingest/payloads/invalid_values.ts";
-import type { IngestStore } from "../../storage/ingest.ts";
+import type { IngestStore } from "../../storage/contract/ingest.ts";
 
 /** The topic tree gets this many topics of each table, those that reported last. */
 const MOST_TOPICS = 500;

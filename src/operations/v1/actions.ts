@@ -3,7 +3,7 @@ import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
 import { single } from "../../listeners/request_head.ts";
 import { flushProviders } from "../../storage/contract/flushes.ts";
-import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/readers.ts";
+import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/sessions/readers.ts";
 import { forgetStream } from "../../storage/notes/sent_streams.ts";
 import type { Actions } from "../actions.ts";
 import type { Dashboard, DashboardDependencies } from "../dashboard.ts";

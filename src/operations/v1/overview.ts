@@ -5,7 +5,7 @@
 import { totalOf } from "../../broker/diagnostics/counter_table.ts";
 import type { CountersCopy } from "../../broker/diagnostics/counters.ts";
 import type { Clock } from "../../platform/time/clock.ts";
-import { FirstFew } from "../../storage/first_few.ts";
+import { FirstFew } from "../../platform/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
 import { Pace } from "../../platform/async/pace.ts";
 import type { ChannelStats, ProviderStats, SessionTotals, StatsCollector } from "../stats.ts";

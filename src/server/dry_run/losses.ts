@@ -11,7 +11,7 @@ import {
 } from "../../config/ingest/table.ts";
 import { writeDuration } from "../../config/values/units.ts";
 import { Buckets, Zone } from "../../platform/time/buckets.ts";
-import type { StoredData } from "../../storage/stored_data.ts";
+import type { StoredData } from "../../storage/contract/stored_data.ts";
 import { numberOf, RowValues } from "../../storage/tables/column_values.ts";
 import { BUCKET } from "../../storage/tables/figures.ts";
 import { readDefinition, type RollupDefinition } from "../../storage/tables/rollup_definition.ts";

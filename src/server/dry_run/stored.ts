@@ -2,7 +2,7 @@
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import { type Loss, lossesOf } from "./losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
-import { openStored } from "../../storage/open_stored.ts";
+import { openStored } from "../../storage/opening/open_stored.ts";
 import { openInPlace } from "../../storage/sqlite/workers/connection.ts";
 
 /** @throws Error if the tables cannot be read */

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Broker } from "../../broker/broker.ts";
 import type { Configuration } from "../../config/configuration.ts";
-import { ALERT_NOTES } from "../../storage/notes.ts";
+import { ALERT_NOTES } from "../../storage/notes/rows.ts";
 import { ALERTS } from "../../topics/filter.ts";
 import type { Prepare } from "../reload/reload.ts";
 import type { AlertService, AlertSources } from "./alerts.ts";

@@ -13,7 +13,7 @@ import type { StoreKind } from "../../storage/contract.ts";
 import { ENTRIES } from "../../storage/database/unclaimed.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
 import { openLeavingNoFile } from "../../storage/sqlite/workers/connection.ts";
-import { channelsOfStores, entriesIn } from "../../storage/unconfigured.ts";
+import { channelsOfStores, entriesIn } from "../../storage/opening/unconfigured.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
 
 type Inspector = "start" | "check";
@@ -134,7 +134,7 @@ async function unconfiguredIn(
     const { unconfiguredSnapshots } = await import("../../storage/snapshot/unconfigured_files.ts");
     return await unconfiguredSnapshots(new FileDirectory(provider.snapshotDir), configured);
   }
-  const { openStored } = await import("../../storage/open_stored.ts");
+  const { openStored } = await import("../../storage/opening/open_stored.ts");
   // A copy of the file at each start would wear an SD card.
   const openFile = (path: string) => openLeavingNoFile(path, by === "start");
   await using data = await openStored(provider, { openFile });

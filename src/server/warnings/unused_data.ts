@@ -60,7 +60,7 @@ async function isEmpty(
   { session, retained }: Configuration,
 ): Promise<boolean> {
   if (provider.type !== "memory") {
-    return !await (await import("../../storage/open_stored.ts")).holdsData(provider);
+    return !await (await import("../../storage/opening/open_stored.ts")).holdsData(provider);
   }
   if (provider.snapshotDir !== undefined) return !hasSnapshots(provider.snapshotDir);
   // A provider for a few channels that keeps nothing is empty at each start on purpose.

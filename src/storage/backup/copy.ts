@@ -19,7 +19,7 @@ import { countFailedChecksums } from "../sqlite/checksums/tables.ts";
 import { freeSpaceOf } from "../sqlite/free_space.ts";
 import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema.ts";
-import { PARTIAL } from "../unfinished.ts";
+import { PARTIAL } from "../opening/unfinished.ts";
 import { copyFiles } from "./files_copy.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
 import { repeatingAfterPause } from "../damage/second_read.ts";

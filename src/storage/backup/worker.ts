@@ -11,7 +11,7 @@ import {
 } from "./copy.ts";
 import { backupName, backupsAmong } from "./names.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../sqlite/damage.ts";
-import { PARTIAL } from "../unfinished.ts";
+import { PARTIAL } from "../opening/unfinished.ts";
 import { failsCheck } from "../damage/check/lasting_findings.ts";
 import { pauseThread } from "../damage/second_read.ts";
 

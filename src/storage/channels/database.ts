@@ -1,14 +1,14 @@
 /** The channels of a SQLite file or a PostgreSQL schema, of this release or an earlier one. */
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { readRanges } from "../acknowledged_ranges.ts";
+import { readRanges } from "../sessions/acknowledged_ranges.ts";
 import { StorageFailure, type StoreKind } from "../contract.ts";
 import { TOPIC_COLUMN } from "../database/packing.ts";
-import { ERASED_TOPIC } from "../erased.ts";
+import { ERASED_TOPIC } from "../logs/erased.ts";
 import { literalsOf } from "../index/levels.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { matchesAny } from "../index/selector.ts";
 import type { Offset, StoredRecord } from "../record.ts";
-import type { StoredData } from "../stored_data.ts";
+import type { StoredData } from "../contract/stored_data.ts";
 import { MESSAGE_TABLE, PAGE_ROWS, StoredRows } from "./database_rows.ts";
 import {
   type ChannelContents,

@@ -12,7 +12,7 @@ import {
 import type { Offset } from "../record.ts";
 import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../sqlite/checksums/columns.ts";
 import { nameOfMessage, nameOfValue, rowPasses } from "../sqlite/checksums/rows.ts";
-import type { StoredData } from "../stored_data.ts";
+import type { StoredData } from "../contract/stored_data.ts";
 import type { RecordOrDamage } from "./channel_data.ts";
 
 /** A page has at most 16 MiB of payloads, because each large one is a page of its own. */

@@ -18,8 +18,8 @@ import {
   sizeOf,
 } from "../sqlite/workers/connection.ts";
 import { schemaFault } from "../sqlite/workers/schema.ts";
-import type { StoredData } from "../stored_data.ts";
-import { refuseUnfinishedDatabase, unfinishedSnapshots } from "../unfinished.ts";
+import type { StoredData } from "../contract/stored_data.ts";
+import { refuseUnfinishedDatabase, unfinishedSnapshots } from "../opening/unfinished.ts";
 import { DatabaseChannels } from "./database.ts";
 import { SnapshotChannels } from "./snapshots.ts";
 import type { ChannelData } from "./channel_data.ts";

@@ -2,7 +2,7 @@ import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Message, Offset, QoS } from "../record.ts";
 import type { Flushes } from "./flushes.ts";
 import type { Priority } from "./priority.ts";
-import type { AcknowledgedRanges } from "../acknowledged_ranges.ts";
+import type { AcknowledgedRanges } from "../sessions/acknowledged_ranges.ts";
 
 export interface StoredSubscription {
   readonly filter: string;

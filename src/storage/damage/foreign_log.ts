@@ -3,7 +3,7 @@ import { behindLinks, inodeAt } from "../../platform/files.ts";
 import { isLocked } from "../../platform/locked_files.ts";
 import { StorageFailure } from "../contract.ts";
 import { isDamaged } from "../sqlite/result_codes.ts";
-import { SALVAGING } from "../unfinished.ts";
+import { SALVAGING } from "../opening/unfinished.ts";
 import { holdsHeaderOfCopy, neverHadLog } from "./log_file.ts";
 import {
   firstReadFailure,

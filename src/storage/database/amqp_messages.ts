@@ -1,4 +1,9 @@
-import type { AmqpChange, AmqpPosition, AmqpSettlement, StoredAmqpMessage } from "../amqp.ts";
+import type {
+  AmqpChange,
+  AmqpPosition,
+  AmqpSettlement,
+  StoredAmqpMessage,
+} from "../contract/amqp.ts";
 
 /** The writes to the AMQP tables that are not part of a publish. */
 export type AmqpWrite =

@@ -1,5 +1,5 @@
 import { CONTINUES, IS_DOCUMENT } from "./ingest_messages.ts";
-import type { AmqpCopy } from "../amqp.ts";
+import type { AmqpCopy } from "../contract/amqp.ts";
 import type { ExtensionRow } from "../contract.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES } from "../record.ts";
 import { RowKind } from "./messages.ts";

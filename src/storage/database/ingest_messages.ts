@@ -1,5 +1,11 @@
 import type { Column } from "../../config/ingest/table.ts";
-import type { IngestedRow, IngestPlace, IngestQuery, IngestScan, RollupChange } from "../ingest.ts";
+import type {
+  IngestedRow,
+  IngestPlace,
+  IngestQuery,
+  IngestScan,
+  RollupChange,
+} from "../contract/ingest.ts";
 
 /** The table, column and index names come from the configuration. */
 export interface IngestRead extends Omit<IngestQuery, "table"> {

@@ -3,7 +3,7 @@ import type { Clock, Nanoseconds } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import type { Timers } from "../../platform/time/timers.ts";
-import type { AmqpStore } from "../amqp.ts";
+import type { AmqpStore } from "../contract/amqp.ts";
 import {
   type AppendStore,
   BROADCAST_LOG,
@@ -20,11 +20,15 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
-import { emptyStore } from "../emptying.ts";
-import { GarbledStates } from "../garbled_state.ts";
-import type { IngestStore, IngestTable } from "../ingest.ts";
+import { emptyStore } from "../paging/emptying.ts";
+import { GarbledStates } from "../contract/garbled_state.ts";
+import type { IngestStore, IngestTable } from "../contract/ingest.ts";
 import { QueueLeases } from "../jobs/leases.ts";
-import { type AnyStore, channelsOfStores, type StoredChannelSummary } from "../unconfigured.ts";
+import {
+  type AnyStore,
+  channelsOfStores,
+  type StoredChannelSummary,
+} from "../opening/unconfigured.ts";
 import { applyCounters, ChannelState } from "./channel_state.ts";
 import type { AddedStores, OpenedContents, StoredHold } from "./messages.ts";
 import { Restamping } from "./restamping.ts";

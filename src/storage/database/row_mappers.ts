@@ -2,9 +2,9 @@
  * Converts the rows that SQLite and PostgreSQL return into the values of the storage contract. A
  * row is an array, and its integers may be Numbers or BigInts.
  */
-import { readRanges } from "../acknowledged_ranges.ts";
+import { readRanges } from "../sessions/acknowledged_ranges.ts";
 import type { InFlight, JobSketch, Position, StoredSubscription } from "../contract.ts";
-import { readOrigin } from "../in_flight.ts";
+import { readOrigin } from "../sessions/in_flight.ts";
 import type { Offset } from "../record.ts";
 import type { ChannelPosition, JobsAnswer, LoadedSessions, StoredHold } from "./messages.ts";
 import { type MessageRow, packRows } from "./packing.ts";

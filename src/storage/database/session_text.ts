@@ -1,6 +1,6 @@
 /** Encodes and decodes the parts of a session that are stored as JSON columns. */
 import type { Login, StoredSubscription, StoredWill } from "../contract.ts";
-import { parseLogin } from "../login_text.ts";
+import { parseLogin } from "../sessions/login_text.ts";
 import { decodeBase64, encodeBase64 } from "./base64.ts";
 
 export function storedLogin(clientId: string, text: string): Login {

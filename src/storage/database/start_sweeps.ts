@@ -1,7 +1,7 @@
 import type { Log } from "../../platform/log/log.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { BROADCAST_LOG, type Hold, type PulledBackPosition } from "../contract.ts";
-import { readerEnded } from "../readers.ts";
+import { readerEnded } from "../sessions/readers.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import type { ChannelPosition, StoredHold } from "./messages.ts";
 import type { ReadPool } from "./read_pool.ts";

@@ -1,4 +1,4 @@
-import { erased, ERASED_SIZE } from "../erased.ts";
+import { erased, ERASED_SIZE } from "../logs/erased.ts";
 import { adjustForClockStep, type Nanoseconds } from "../../platform/time/clock.ts";
 import {
   type AppendStore,
@@ -12,8 +12,8 @@ import {
   type Selection,
   StorageFailure,
 } from "../contract.ts";
-import { GROUP_START } from "../readers.ts";
-import { FirstFew } from "../first_few.ts";
+import { GROUP_START } from "../sessions/readers.ts";
+import { FirstFew } from "../../platform/first_few.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { select } from "../index/selector.ts";
 import { ByteWriter } from "../snapshot/byte_writer.ts";
@@ -28,7 +28,7 @@ import {
   recordSize,
   type StoredRecord,
 } from "../record.ts";
-import { isSharedPayload, payloadOffsetOf } from "../shared_payload.ts";
+import { isSharedPayload, payloadOffsetOf } from "../logs/shared_payload.ts";
 import { MemoryStore, overBound } from "./memory_store.ts";
 import { RecordList } from "./record_list.ts";
 import type { ChannelSnapshot } from "./state.ts";

@@ -1,6 +1,6 @@
 import { adjustForClockStep, type Nanoseconds } from "../../platform/time/clock.ts";
 import { type AppendStore, type Job, type JobSketch, StorageFailure } from "../contract.ts";
-import { FirstFew } from "../first_few.ts";
+import { FirstFew } from "../../platform/first_few.ts";
 import { JobAges, type JobSummary, SUMMARY_JOBS } from "../index/job_ages.ts";
 import { NEVER } from "../index/value_summary.ts";
 import type { JobRows } from "../jobs/leases.ts";

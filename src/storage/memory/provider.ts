@@ -16,12 +16,12 @@ import {
   StorageFailure,
   type StoreSpec,
 } from "../contract.ts";
-import { emptyStore } from "../emptying.ts";
-import { GarbledStates } from "../garbled_state.ts";
+import { emptyStore } from "../paging/emptying.ts";
+import { GarbledStates } from "../contract/garbled_state.ts";
 import { recordSize } from "../record.ts";
 import { QueueLeases } from "../jobs/leases.ts";
-import { readerEnded } from "../readers.ts";
-import { ProviderLock } from "../lock.ts";
+import { readerEnded } from "../sessions/readers.ts";
+import { ProviderLock } from "../opening/lock.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { type SnapshotSettings, SnapshotStore } from "../snapshot/snapshot_store.ts";
 import {
@@ -29,7 +29,7 @@ import {
   rewriteSnapshot,
   unconfiguredSnapshots,
 } from "../snapshot/unconfigured_files.ts";
-import type { AnyStore, StoredChannelSummary } from "../unconfigured.ts";
+import type { AnyStore, StoredChannelSummary } from "../opening/unconfigured.ts";
 import { MemoryAppendStore } from "./append_store.ts";
 import { ByteCount } from "./byte_count.ts";
 import { MemoryJobRows } from "./job_rows.ts";

@@ -15,7 +15,7 @@ import {
 import type { Offset } from "../record.ts";
 import type { ByteCount } from "./byte_count.ts";
 import { filterCharge, sessionCharge } from "./session_charge.ts";
-import { type AcknowledgedRanges, rangesField } from "../acknowledged_ranges.ts";
+import { type AcknowledgedRanges, rangesField } from "../sessions/acknowledged_ranges.ts";
 
 interface StoredSession {
   /** Its subscriptions may be outdated, so read it through `recordOf`. */

@@ -12,10 +12,10 @@ import {
   replaceFile,
   syncDirectory,
 } from "../../platform/files.ts";
-import { ProviderLock } from "../lock.ts";
+import { ProviderLock } from "../opening/lock.ts";
 import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
 import { createSchema, SCHEMA_VERSION } from "../sqlite/workers/schema.ts";
-import { MOVING } from "../unfinished.ts";
+import { MOVING } from "../opening/unfinished.ts";
 import { BESIDE_DATABASE, freeForDatabase, lookAt, refusal } from "./places.ts";
 import type { MigrationStamp } from "./report.ts";
 

@@ -14,7 +14,7 @@ import {
 import { STOP_MARKS } from "../database/stop_marks.ts";
 import { sqliteCode } from "../sqlite/result_codes.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../record.ts";
-import { withoutSessionCursors } from "../readers.ts";
+import { withoutSessionCursors } from "../sessions/readers.ts";
 import { type ChannelsFile, channelsFiles, LOG_FILE } from "../snapshot/file_names.ts";
 import { STORE_KINDS } from "../snapshot/format.ts";
 import { openToInspect } from "../sqlite/workers/connection.ts";
@@ -40,7 +40,7 @@ import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";
 import { tablesHaveUserData } from "./user_data.ts";
 import { demandWholeLog } from "./whole_logs.ts";
-import { readRanges } from "../acknowledged_ranges.ts";
+import { readRanges } from "../sessions/acknowledged_ranges.ts";
 import { advisedText } from "../sqlite/damage.ts";
 import {
   failedMessages,

@@ -14,7 +14,7 @@ import { StoredChannels } from "../sqlite/workers/writes/stored_channels.ts";
 import { atomically } from "../sqlite/workers/upgrade.ts";
 import type { DatabaseDraft } from "./database_draft.ts";
 import type { MigrationStamp } from "./report.ts";
-import { rangesText } from "../acknowledged_ranges.ts";
+import { rangesText } from "../sessions/acknowledged_ranges.ts";
 import { insertWithChecksum } from "../sqlite/checksums/tables.ts";
 
 type ImportValue = string | number | bigint | null | Uint8Array;

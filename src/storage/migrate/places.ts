@@ -3,7 +3,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
 import { refuseForeignLog } from "../damage/foreign_log.ts";
-import { refuseUnfinishedDatabase } from "../unfinished.ts";
+import { refuseUnfinishedDatabase } from "../opening/unfinished.ts";
 
 /** The side files that a SQLite database has while it is in use, or after a crash. */
 export const BESIDE_DATABASE = ["-wal", "-shm", "-journal"];

@@ -1,7 +1,7 @@
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { BROADCAST_LOG, type StorageExport, type StorageImage } from "../contract.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
-import { withoutSessionCursors } from "../readers.ts";
+import { withoutSessionCursors } from "../sessions/readers.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "../snapshot/decode.ts";
 import type { SnapshotDirectory } from "../snapshot/directory.ts";
 import { moment, openFile } from "../snapshot/file_header.ts";
@@ -15,7 +15,7 @@ import {
 import { FileKind, SnapshotFault } from "../snapshot/format.ts";
 import { newestWrite } from "../snapshot/load.ts";
 import { checkChannel, joinSessions } from "../snapshot/consistency.ts";
-import { unfinishedSnapshots } from "../unfinished.ts";
+import { unfinishedSnapshots } from "../opening/unfinished.ts";
 import { refusal } from "./places.ts";
 
 /** Exports the data that a stopped broker's memory provider would load at its next start. */

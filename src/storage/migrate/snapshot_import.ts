@@ -1,6 +1,6 @@
 import { removeIfThere } from "../../platform/files.ts";
 import type { StorageImage, StorageImport } from "../contract.ts";
-import { withSessionCursors } from "../readers.ts";
+import { withSessionCursors } from "../sessions/readers.ts";
 import type { SnapshotDirectory } from "../snapshot/directory.ts";
 import {
   type ChannelsFile,

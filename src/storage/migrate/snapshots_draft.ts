@@ -12,7 +12,7 @@ import { inheritOwner, makeOwnedFolder } from "../../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { ProviderLock } from "../lock.ts";
+import { ProviderLock } from "../opening/lock.ts";
 import { FileDirectory, type NewFile } from "../snapshot/directory.ts";
 import { openFile } from "../snapshot/file_header.ts";
 import {
@@ -22,7 +22,7 @@ import {
   MANIFEST_FILE,
 } from "../snapshot/file_names.ts";
 import { FileKind, SnapshotFault } from "../snapshot/format.ts";
-import { MOVING_FILE } from "../unfinished.ts";
+import { MOVING_FILE } from "../opening/unfinished.ts";
 import { NOTE_FILE } from "./page_size_note.ts";
 import { lookAt, refusal } from "./places.ts";
 import { anythingMoved, type MigrationOutcome } from "./report.ts";

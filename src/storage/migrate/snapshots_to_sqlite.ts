@@ -1,4 +1,4 @@
-import { ProviderLock } from "../lock.ts";
+import { ProviderLock } from "../opening/lock.ts";
 import { LOCK_FILE } from "../snapshot/file_names.ts";
 import { DatabaseDraft } from "./database_draft.ts";
 import { DatabaseImport } from "./database_import.ts";

@@ -6,7 +6,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../config/ingest/names.ts";
 import type { ColumnType } from "../../config/ingest/table.ts";
 import { behindLinks } from "../../platform/files.ts";
-import { ProviderLock } from "../lock.ts";
+import { ProviderLock } from "../opening/lock.ts";
 import { sqliteCode } from "../sqlite/result_codes.ts";
 import { upgradeTables } from "../postgresql/ownership/claim.ts";
 import { sqlState, type Target } from "../postgresql/connection.ts";

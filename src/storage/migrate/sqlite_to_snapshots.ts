@@ -1,5 +1,5 @@
 import { behindLinks } from "../../platform/files.ts";
-import { ProviderLock } from "../lock.ts";
+import { ProviderLock } from "../opening/lock.ts";
 import { DatabaseExport } from "./database_export.ts";
 import { isFileDiskFailure } from "./disk_failures.ts";
 import { NOTE_FILE } from "./page_size_note.ts";

@@ -12,7 +12,7 @@ import {
   TABLE_WILL_NOTES,
   TOKEN_KEY_NOTES,
   UNDATED_ROW_NOTES,
-} from "../notes.ts";
+} from "../notes/rows.ts";
 import { FIRST_OFFSET } from "../record.ts";
 import { DELETED_TIMES } from "../notes/deleted_times.ts";
 

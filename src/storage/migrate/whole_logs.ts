@@ -1,5 +1,5 @@
 /** Keeps a migration from handing on a channel with a gap as if it were sound. */
-import { ownGapsOf } from "../gaps.ts";
+import { ownGapsOf } from "../logs/gaps.ts";
 import { BrokenInvariant } from "../sqlite/damage.ts";
 
 /** Selects the arguments of `demandWholeLog` for each log. */

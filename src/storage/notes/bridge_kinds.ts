@@ -1,6 +1,6 @@
 /** The notes of a bridge, and those of a broker that receives from one. */
 import { createHash } from "node:crypto";
-import { BRIDGE_NOTES } from "../notes.ts";
+import { BRIDGE_NOTES } from "./rows.ts";
 import { filterFault } from "../../topics/filter.ts";
 import { templateFault } from "../../topics/template.ts";
 import { noteKind } from "./kind.ts";

@@ -1,7 +1,7 @@
 /** The notes about logins, clients, retention and what operators see. */
 import { createHash } from "node:crypto";
 import { userFault } from "../../passwords/user_fault.ts";
-import { IMPORTED_LINE_NOTES, OPERATIONS_NOTES, TOKEN_KEY_NOTES, USER_NOTES } from "../notes.ts";
+import { IMPORTED_LINE_NOTES, OPERATIONS_NOTES, TOKEN_KEY_NOTES, USER_NOTES } from "./rows.ts";
 import { noteKind } from "./kind.ts";
 import {
   count,

@@ -10,8 +10,8 @@ import { EARLIEST_TRUE_TIME, type Nanoseconds, toMilliseconds } from "../../plat
 import { afterStep, type ClockStep } from "../../platform/time/stepping_clock.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import type { DeletedTimes } from "../contract.ts";
-import { diedAt, type MessageTimes } from "../death_time.ts";
-import { retainedText } from "../notes.ts";
+import { diedAt, type MessageTimes } from "../jobs/death_time.ts";
+import { retainedText } from "./rows.ts";
 import { FIRST_OFFSET, type Message, type Offset } from "../record.ts";
 import { noteKind, parseNote } from "./kind.ts";
 import { count, fields } from "./shapes.ts";

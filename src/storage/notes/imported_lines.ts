@@ -1,6 +1,6 @@
 import type { AppendStore, Provider } from "../contract.ts";
-import type { MessageRecordRow } from "../notes.ts";
-import { type OffsetRanges, subtract, unite } from "../offset_ranges.ts";
+import type { MessageRecordRow } from "./rows.ts";
+import { type OffsetRanges, subtract, unite } from "../logs/offset_ranges.ts";
 import type { Offset } from "../record.ts";
 import { IMPORTED_LINES, IMPORTED_OFFSETS } from "./broker_kinds.ts";
 import { parseNote } from "./kind.ts";

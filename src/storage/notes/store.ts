@@ -9,9 +9,9 @@
 import { errorText } from "../../platform/log/log.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { type LatestStore, type Provider, StorageFailure } from "../contract.ts";
-import { type MessageRecordRow, noteRow, retainedText, storeRows } from "../notes.ts";
+import { type MessageRecordRow, noteRow, retainedText, storeRows } from "./rows.ts";
 import type { Offset, StoredRecord } from "../record.ts";
-import { PAGE_BYTES } from "../value_pages.ts";
+import { PAGE_BYTES } from "../paging/value_pages.ts";
 import { isLostNote, type NoteKind, parseNote, type StoredValueText } from "./kind.ts";
 
 const PAGE_NOTES = 256;

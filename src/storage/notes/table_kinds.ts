@@ -1,6 +1,6 @@
 /** The notes about tables, their imports and their alerts. */
 import { inflateRawSync } from "node:zlib";
-import { ALERT_NOTES, TABLE_WILL_NOTES, UNDATED_ROW_NOTES } from "../notes.ts";
+import { ALERT_NOTES, TABLE_WILL_NOTES, UNDATED_ROW_NOTES } from "./rows.ts";
 import { noteKind } from "./kind.ts";
 import {
   count,

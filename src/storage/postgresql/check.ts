@@ -2,11 +2,11 @@
  * Checks that the tables of a schema are consistent with each other. The check reads one snapshot
  * and writes nothing.
  */
-import { VHOST_PREFIX } from "../amqp.ts";
-import { IN_BROADCAST_LOG } from "../in_flight.ts";
+import { VHOST_PREFIX } from "../contract/amqp.ts";
+import { IN_BROADCAST_LOG } from "../sessions/in_flight.ts";
 import { quoted } from "../../config/ingest/names.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
-import { rangesEnd, readRanges } from "../acknowledged_ranges.ts";
+import { rangesEnd, readRanges } from "../sessions/acknowledged_ranges.ts";
 import { type CheckedChannel, OffsetCheck } from "../damage/check/entries.ts";
 import { NoteCheck } from "../damage/check/notes.ts";
 import { FAULT, type Fault, faultSql, IN_LOG, none } from "../damage/check/faults.ts";
@@ -24,10 +24,10 @@ import {
 } from "../damage/check/rollups.ts";
 import { checkReference, referenceIn, referencesSql } from "../damage/check/shared_payloads.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
-import { BRIDGE_NOTES } from "../notes.ts";
+import { BRIDGE_NOTES } from "../notes/rows.ts";
 import { parseHeaders, parseProperties } from "../database/message_text.ts";
 import { parseWill, storedLogin } from "../database/session_text.ts";
-import { ERASED_TOPIC } from "../erased.ts";
+import { ERASED_TOPIC } from "../logs/erased.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { SELECT_NOTES } from "../notes/catalogue.ts";
 import { recordSize } from "../record.ts";

@@ -1,5 +1,5 @@
 /** The rows of the notes that `notes/deleted_times.ts` describes. */
-import { DIED_AT } from "../death_time.ts";
+import { DIED_AT } from "../jobs/death_time.ts";
 import {
   DELETED_TIMES,
   DeletedRecords,

@@ -24,7 +24,7 @@ import { PostgresqlReader } from "./reads/reader.ts";
 import { PostgresqlReads } from "./reads/reads.ts";
 import { PostgresqlSegments } from "./reads/segments.ts";
 import { ValueAges } from "./reads/value_ages.ts";
-import type { IngestStore, IngestTable } from "../ingest.ts";
+import type { IngestStore, IngestTable } from "../contract/ingest.ts";
 import { PostgresqlIngest } from "./tables/store.ts";
 import { impatient } from "./tables/locks.ts";
 import { openTables } from "./tables/opening.ts";

@@ -2,7 +2,7 @@
 import type { PostgresqlProviderConfiguration } from "../../config/configuration.ts";
 import type { ServerAddress } from "../../config/values/postgresql_url.ts";
 import { connectTcp } from "../../platform/net/connect.ts";
-import { Unreadable } from "../stored_data.ts";
+import { Unreadable } from "../contract/stored_data.ts";
 
 const REACH_MS = 1_000;
 

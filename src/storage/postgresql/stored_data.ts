@@ -5,7 +5,7 @@
 import type { PostgresqlProviderConfiguration } from "../../config/configuration.ts";
 import type { IngestTable } from "../../config/ingest/table.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { type OpeningRequest, type StoredData, Unreadable } from "../stored_data.ts";
+import { type OpeningRequest, type StoredData, Unreadable } from "../contract/stored_data.ts";
 import {
   ConnectionLost,
   findServer,

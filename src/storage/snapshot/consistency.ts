@@ -4,7 +4,7 @@ import type { ChannelSnapshot } from "../memory/state.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { DecodedSession } from "./decode.ts";
 import { SnapshotFault } from "./format.ts";
-import { areValidRanges, rangesEnd, rangesField } from "../acknowledged_ranges.ts";
+import { areValidRanges, rangesEnd, rangesField } from "../sessions/acknowledged_ranges.ts";
 
 /**
  * Yields the inconsistencies that a checksum cannot show, each to follow the channel's name. Reads

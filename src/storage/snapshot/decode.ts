@@ -21,10 +21,10 @@ import {
   SnapshotFault,
   STORE_KINDS,
 } from "./format.ts";
-import { rangesField } from "../acknowledged_ranges.ts";
-import { readOrigin } from "../in_flight.ts";
-import { parseLogin } from "../login_text.ts";
-import { groupStartMark } from "../readers.ts";
+import { rangesField } from "../sessions/acknowledged_ranges.ts";
+import { readOrigin } from "../sessions/in_flight.ts";
+import { parseLogin } from "../sessions/login_text.ts";
+import { groupStartMark } from "../sessions/readers.ts";
 
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;

@@ -1,6 +1,6 @@
 import type { Log } from "../../platform/log/log.ts";
 import { StorageFailure, type StoreSpec } from "../contract.ts";
-import { demandLockFile } from "../lock.ts";
+import { demandLockFile } from "../opening/lock.ts";
 import { FileDirectory } from "./directory.ts";
 import { channelFile, LOCK_FILE } from "./file_names.ts";
 import { otherKind, SnapshotLoader } from "./load.ts";

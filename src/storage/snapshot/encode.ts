@@ -9,7 +9,7 @@ import type {
   StoredSubscription,
   StoredWill,
 } from "../contract.ts";
-import { originText } from "../in_flight.ts";
+import { originText } from "../sessions/in_flight.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
 import {
   type BorrowedMessage,

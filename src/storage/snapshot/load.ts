@@ -8,8 +8,8 @@ import {
   type StoreSpec,
 } from "../contract.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
-import { withoutSessionCursors } from "../readers.ts";
-import { unfinishedSnapshots } from "../unfinished.ts";
+import { withoutSessionCursors } from "../sessions/readers.ts";
+import { unfinishedSnapshots } from "../opening/unfinished.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "./decode.ts";
 import type { SnapshotDirectory } from "./directory.ts";
 import { moment, openFile } from "./file_header.ts";

@@ -2,7 +2,7 @@ import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { errorText } from "../../platform/log/log.ts";
 import type { GroupImage, SessionImage } from "../contract.ts";
 import type { ChannelSnapshot, ProviderState } from "../memory/state.ts";
-import { withSessionCursors } from "../readers.ts";
+import { withSessionCursors } from "../sessions/readers.ts";
 import { ByteWriter } from "./byte_writer.ts";
 import { crc32c } from "./crc32c.ts";
 import { DirectorySync, type SnapshotDirectory } from "./directory.ts";

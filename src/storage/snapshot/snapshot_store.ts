@@ -1,7 +1,7 @@
 import type { Clock, Nanoseconds } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { StorageFailure, type StoreSpec } from "../contract.ts";
-import { ProviderLock } from "../lock.ts";
+import { ProviderLock } from "../opening/lock.ts";
 import type { ChannelSnapshot, ProviderState } from "../memory/state.ts";
 import type { SnapshotDirectory } from "./directory.ts";
 import { LOCK_FILE } from "./file_names.ts";

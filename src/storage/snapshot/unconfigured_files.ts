@@ -3,7 +3,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { isOwnStore } from "../channels/channel_data.ts";
 import type { StoreSpec } from "../contract.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
-import type { StoredChannelSummary } from "../unconfigured.ts";
+import type { StoredChannelSummary } from "../opening/unconfigured.ts";
 import { ChannelFile } from "./channel_file.ts";
 import { checkChannel } from "./consistency.ts";
 import { decodeChannels, decodeManifest } from "./decode.ts";

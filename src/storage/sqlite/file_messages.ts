@@ -8,7 +8,7 @@ import type {
   ResetLog,
   WriteGroup,
 } from "../database/messages.ts";
-import type { IngestTable } from "../ingest.ts";
+import type { IngestTable } from "../contract/ingest.ts";
 import type { OpenedFile } from "./file_identity.ts";
 
 export interface OpenWriter {

@@ -12,7 +12,7 @@ import { columnsOf as storedColumns, isIngestTable } from "../damage/check/inges
 import { errorOf } from "../database/writes/outcomes.ts";
 import { isReadOnly, sqliteCode } from "./result_codes.ts";
 import { copyRows, SESSION_TABLES } from "../migrate/upgraded_tables.ts";
-import { type OpeningRequest, type StoredData, Unreadable } from "../stored_data.ts";
+import { type OpeningRequest, type StoredData, Unreadable } from "../contract/stored_data.ts";
 import { definitionOf, storedDefinition } from "./tables/column_sql.ts";
 import { IngestRows } from "./tables/rows.ts";
 import { createIngestTables } from "./tables/schema.ts";

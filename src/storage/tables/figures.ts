@@ -2,7 +2,7 @@
  * Stores and merges aggregates, such as the count, sum, minimum and maximum of a numeric column
  * over a time interval.
  */
-import type { RollupChange, RollupRow } from "../ingest.ts";
+import type { RollupChange, RollupRow } from "../contract/ingest.ts";
 
 export interface Figures {
   count: number;

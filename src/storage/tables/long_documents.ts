@@ -2,7 +2,7 @@
  * A batch of a scan has only the short documents, and the sizes of the others. These are read
  * afterwards, a few at a time, so that the memory of a batch is limited.
  */
-import type { Cell, ScannedRow } from "../ingest.ts";
+import type { Cell, ScannedRow } from "../contract/ingest.ts";
 
 export const SHORT_DOCUMENT_BYTES = 2_048;
 const BYTES_A_READ = 512 * 1024;

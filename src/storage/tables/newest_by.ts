@@ -1,6 +1,6 @@
 /** A level is a part of the topic, so an index on the topic can find the newest row of each level. */
 import type { Column } from "../../config/ingest/table.ts";
-import type { Cell, IngestScan } from "../ingest.ts";
+import type { Cell, IngestScan } from "../contract/ingest.ts";
 
 /** The allowed values of each topic level that a scan restricts. */
 export type ChosenLevels =

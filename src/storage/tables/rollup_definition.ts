@@ -4,7 +4,7 @@
  */
 import { type IngestTable, type Rollup, timeColumnOf, typesOf } from "../../config/ingest/table.ts";
 import { writeDuration } from "../../config/values/units.ts";
-import type { RollupChange, RollupState } from "../ingest.ts";
+import type { RollupChange, RollupState } from "../contract/ingest.ts";
 
 export interface RollupDefinition {
   readonly of: string;

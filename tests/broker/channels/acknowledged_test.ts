@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Acknowledged, type Standing } from "../../../src/broker/channels/append/acknowledged.ts";
-import { rangesText, readRanges } from "../../../src/storage/acknowledged_ranges.ts";
+import { rangesText, readRanges } from "../../../src/storage/sessions/acknowledged_ranges.ts";
 import { seeded } from "../../support/random.ts";
 
 const END = 60;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { fromMilliseconds } from "../../../src/platform/time/clock.ts";
-import { storeRows } from "../../../src/storage/notes.ts";
+import { storeRows } from "../../../src/storage/notes/rows.ts";
 import { message } from "../../storage/conformance/subject.ts";
 import { openDatabase } from "../../support/database.ts";
 import { outcomeOf } from "../../support/in_process.ts";

@@ -1,7 +1,7 @@
 /** The checker follows the references from retained messages to their shared payloads. */
 import assert from "node:assert/strict";
 import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
-import { referenceOf, sharedPayloadOf } from "../../../src/storage/shared_payload.ts";
+import { referenceOf, sharedPayloadOf } from "../../../src/storage/logs/shared_payload.ts";
 import { openDatabase } from "../../support/database.ts";
 import { appended, message, STORES, submit } from "../conformance/subject.ts";
 import { inDirectory, writeSnapshots } from "../migrate/support.ts";

@@ -1,7 +1,7 @@
 /** A provider with an indexed log, a table with three rollups, a session and AMQP queues. */
 import { KeptRollup } from "../../../src/ingest/rollups/rollup.ts";
 import { BROADCAST_LOG, type Provider } from "../../../src/storage/contract.ts";
-import type { IngestTable } from "../../../src/storage/ingest.ts";
+import type { IngestTable } from "../../../src/storage/contract/ingest.ts";
 import { fillAmqp } from "../../interop/postgresql/support/twins.ts";
 import { appended, message, submit } from "../conformance/subject.ts";
 import { session } from "../snapshot/fixture.ts";

@@ -1,6 +1,6 @@
 /** What a migration refuses, what it reports and goes on after, and what it leaves as it was. */
 import assert from "node:assert/strict";
-import { ProviderLock } from "../../../src/storage/lock.ts";
+import { ProviderLock } from "../../../src/storage/opening/lock.ts";
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { Dice } from "../conformance/random_steps.ts";

@@ -11,7 +11,7 @@ import {
   type PublishProperties,
   type QoS,
 } from "../../../src/storage/record.ts";
-import { retainedText } from "../../../src/storage/notes.ts";
+import { retainedText } from "../../../src/storage/notes/rows.ts";
 import { decodeChannels } from "../../../src/storage/snapshot/decode.ts";
 import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { openFile } from "../../../src/storage/snapshot/file_header.ts";

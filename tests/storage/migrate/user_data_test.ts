@@ -7,7 +7,7 @@ import { anythingMoved } from "../../../src/storage/migrate/report.ts";
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { tablesHaveUserData } from "../../../src/storage/migrate/user_data.ts";
-import { OPERATIONS_NOTES, retainedText, USER_NOTES } from "../../../src/storage/notes.ts";
+import { OPERATIONS_NOTES, retainedText, USER_NOTES } from "../../../src/storage/notes/rows.ts";
 import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema.ts";
 import { openDatabase } from "../../support/database.ts";
 import { inDirectory, readSnapshots, RecordedReport, STAMP, writeSnapshots } from "./support.ts";

@@ -8,7 +8,7 @@ import { systemClock } from "../../../src/platform/time/clock.ts";
 import { checkSnapshots } from "../../../src/storage/damage/check/check_snapshots.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import { MemoryProvider } from "../../../src/storage/memory/provider.ts";
-import { retainedText, storeRows } from "../../../src/storage/notes.ts";
+import { retainedText, storeRows } from "../../../src/storage/notes/rows.ts";
 import { SENT_STREAM } from "../../../src/storage/notes/bridge_kinds.ts";
 import { RUN_TIME_USER } from "../../../src/storage/notes/broker_kinds.ts";
 import {

@@ -1,7 +1,12 @@
 /** The AMQP tables of a sqlite provider: rows of publishes, changes of what is declared, and a crash. */
 import assert from "node:assert/strict";
-import { type AmqpCopyRow, DROPPED, INDEX_NUMBERS, REMOVED } from "../../../src/storage/amqp.ts";
-import type { AmqpStore, StoredAmqpMessage } from "../../../src/storage/amqp.ts";
+import {
+  type AmqpCopyRow,
+  DROPPED,
+  INDEX_NUMBERS,
+  REMOVED,
+} from "../../../src/storage/contract/amqp.ts";
+import type { AmqpStore, StoredAmqpMessage } from "../../../src/storage/contract/amqp.ts";
 import { type Provider, type PublishRow, StorageFailure } from "../../../src/storage/contract.ts";
 import { seeded } from "../../support/random.ts";
 import { openProvider } from "./support/amqp_provider.ts";

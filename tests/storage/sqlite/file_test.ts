@@ -59,7 +59,7 @@ Deno.test("S87 S88 S152 no statement attaches, compacts, or replaces a row unsee
     }
   }
   assert.deepEqual(found, [
-    `storage/lock.ts: "INSERT OR REPLACE INTO holder VALUES (1, ?, datetime('now'))"`,
+    `storage/opening/lock.ts: "INSERT OR REPLACE INTO holder VALUES (1, ?, datetime('now'))"`,
   ]);
 });
 

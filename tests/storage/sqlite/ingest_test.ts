@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { checkDatabase } from "../../../src/storage/damage/check/check_database.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
-import type { IngestTable } from "../../../src/storage/ingest.ts";
+import type { IngestTable } from "../../../src/storage/contract/ingest.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { documentOf } from "../../../src/storage/tables/document.ts";
 import { IngestRows } from "../../../src/storage/sqlite/tables/rows.ts";

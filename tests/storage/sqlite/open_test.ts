@@ -277,7 +277,7 @@ Deno.test("S154 S155 a held lock keeps another process out too, and one left beh
       args: [
         "eval",
         `import { ProviderLock } from ${
-          JSON.stringify(new URL("../../../src/storage/lock.ts", import.meta.url).href)
+          JSON.stringify(new URL("../../../src/storage/opening/lock.ts", import.meta.url).href)
         };
         ProviderLock.take(Deno.args[0], "other"); console.log("held"); setInterval(() => {}, 1000);`,
         `${file}.lock`,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { withDone } from "../../../src/broker/channels/append/acknowledged.ts";
-import { MOST_STRETCHES } from "../../../src/storage/acknowledged_ranges.ts";
+import { MOST_STRETCHES } from "../../../src/storage/sessions/acknowledged_ranges.ts";
 import {
   durable,
   left,

@@ -2,9 +2,9 @@ import {
   type AcknowledgedRanges,
   MOST_STRETCHES,
   rangesField,
-} from "../../../storage/acknowledged_ranges.ts";
+} from "../../../storage/sessions/acknowledged_ranges.ts";
 import type { Offset } from "../../../storage/record.ts";
-import { type OffsetRanges, subtract } from "../../../storage/offset_ranges.ts";
+import { type OffsetRanges, subtract } from "../../../storage/logs/offset_ranges.ts";
 
 /** The lowest unacknowledged offset, and the ranges of higher offsets that are acknowledged. */
 export interface Standing {

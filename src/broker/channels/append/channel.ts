@@ -6,7 +6,7 @@ import {
   recordSize,
   type StoredRecord,
 } from "../../../storage/record.ts";
-import { GROUP_START } from "../../../storage/readers.ts";
+import { GROUP_START } from "../../../storage/sessions/readers.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";
 import { SubscriptionTree } from "../../../topics/tree.ts";
@@ -14,7 +14,7 @@ import { AppendConsumer } from "./consumer.ts";
 import { Tail, TAIL_RECORDS } from "../../tail.ts";
 import type { Passing } from "../../diagnostics/losses.ts";
 import { owedRanges, type Standing, withDoneRanges } from "./acknowledged.ts";
-import { type OffsetRanges, subtract } from "../../../storage/offset_ranges.ts";
+import { type OffsetRanges, subtract } from "../../../storage/logs/offset_ranges.ts";
 import { PositionRounds } from "./position_rounds.ts";
 import { inBatches, type PositionedReader } from "./retention.ts";
 import { ageOf, fromMilliseconds } from "../../../platform/time/clock.ts";

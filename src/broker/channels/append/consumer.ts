@@ -18,7 +18,7 @@ import { logAndRetry } from "../../../platform/async/retry.ts";
 import { Acknowledged, type ReaderProgress, type Standing } from "./acknowledged.ts";
 import type { RowOrigin } from "../../session/channel_rows.ts";
 import { OpenDeliveries } from "./open_deliveries.ts";
-import type { OffsetRanges } from "../../../storage/offset_ranges.ts";
+import type { OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
 import type { PositionedReader } from "./retention.ts";
 import { saveTo, StoredPosition } from "./stored_position.ts";
 import { sendUnstored } from "../unstored.ts";

@@ -1,5 +1,5 @@
 import { type AppendStore, StorageFailure } from "../../../storage/contract.ts";
-import { ERASED_TOPIC, isLost } from "../../../storage/erased.ts";
+import { ERASED_TOPIC, isLost } from "../../../storage/logs/erased.ts";
 import { matchesAny } from "../../../storage/index/selector.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import { readAhead, type ReadPage } from "../../read_ahead.ts";

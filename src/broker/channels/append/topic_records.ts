@@ -5,7 +5,7 @@ import {
   fromMilliseconds,
   toMilliseconds,
 } from "../../../platform/time/clock.ts";
-import { inRanges, type OffsetRanges } from "../../../storage/offset_ranges.ts";
+import { inRanges, type OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
 import type { AppendChannel } from "./channel.ts";
 import type { AppendStore } from "../../../storage/contract.ts";
 import type { Message, Offset, StoredRecord } from "../../../storage/record.ts";

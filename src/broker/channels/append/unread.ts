@@ -1,4 +1,4 @@
-import type { OffsetRanges } from "../../../storage/offset_ranges.ts";
+import type { OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
 import type { Message, Offset } from "../../../storage/record.ts";
 
 /** What a reader of an append channel has yet to finish. */

@@ -1,7 +1,7 @@
 /** Says what a channel that has left the configuration still holds, for the check, the log and the page. */
 import type { ChannelConfiguration } from "../../../config/configuration.ts";
 import { some } from "../../../platform/text/some.ts";
-import { ENTRY_NOUNS, type StoredChannelSummary } from "../../../storage/unconfigured.ts";
+import { ENTRY_NOUNS, type StoredChannelSummary } from "../../../storage/opening/unconfigured.ts";
 import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
 
 /** A channel that a provider has stored, and that the configuration does not place there. */

@@ -1,6 +1,6 @@
 import { errorText } from "../../../platform/log/log.ts";
 import { logAndWait } from "../../../platform/async/retry.ts";
-import { storeRows } from "../../../storage/notes.ts";
+import { storeRows } from "../../../storage/notes/rows.ts";
 import type { Offset, StoredRecord } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";

@@ -2,7 +2,7 @@ import { StorageClosed } from "../../../storage/contract.ts";
 import type { ShareConfiguration } from "../../../config/configuration.ts";
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import { errorText } from "../../../platform/log/log.ts";
-import { groupReader } from "../../../storage/readers.ts";
+import { groupReader } from "../../../storage/sessions/readers.ts";
 import {
   type BorrowedMessage,
   type Message,

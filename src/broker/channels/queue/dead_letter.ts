@@ -14,7 +14,7 @@ import type { Context } from "../../context.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import { Serial } from "../../../platform/async/serial.ts";
 import { retryLater } from "../../../platform/async/retry.ts";
-import { DIED_AT } from "../../../storage/death_time.ts";
+import { DIED_AT } from "../../../storage/jobs/death_time.ts";
 
 type DeadLetterReason = "attempts_exhausted" | "expired";
 

@@ -11,7 +11,7 @@ import {
 import type { AppendStore } from "../../../storage/contract.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { UndatedRetention } from "../../undated.ts";
-import { diedAt } from "../../../storage/death_time.ts";
+import { diedAt } from "../../../storage/jobs/death_time.ts";
 
 const MOST_A_PAGE = 256;
 const PAGE_BYTES = 1024 * 1024;

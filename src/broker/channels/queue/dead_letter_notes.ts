@@ -1,9 +1,9 @@
 /** The two stored lists that say what has become of a queue's dead letters. */
 import type { AppendStore, Provider } from "../../../storage/contract.ts";
-import { type MessageRecordRow, storeRows } from "../../../storage/notes.ts";
+import { type MessageRecordRow, storeRows } from "../../../storage/notes/rows.ts";
 import { CLOSED_DEAD_LETTERS, PURGED_DEAD_LETTERS } from "../../../storage/notes/broker_kinds.ts";
 import { NoteStore } from "../../../storage/notes/store.ts";
-import type { OffsetRanges } from "../../../storage/offset_ranges.ts";
+import type { OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
 
 const KINDS = { closed: CLOSED_DEAD_LETTERS, purged: PURGED_DEAD_LETTERS };
 

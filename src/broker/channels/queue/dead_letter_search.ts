@@ -11,8 +11,8 @@ import {
   toMilliseconds,
 } from "../../../platform/time/clock.ts";
 import { epochOf } from "../../../platform/time/stepping_clock.ts";
-import { diedAt } from "../../../storage/death_time.ts";
-import { ERASED_TOPIC, isLost } from "../../../storage/erased.ts";
+import { diedAt } from "../../../storage/jobs/death_time.ts";
+import { ERASED_TOPIC, isLost } from "../../../storage/logs/erased.ts";
 import type { Message, Offset } from "../../../storage/record.ts";
 import { isFutureButBefore, type SearchableLog } from "../future_records.ts";
 

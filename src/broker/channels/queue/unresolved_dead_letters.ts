@@ -3,12 +3,12 @@ import { errorText } from "../../../platform/log/log.ts";
 import { Pace } from "../../../platform/async/pace.ts";
 import { Serial } from "../../../platform/async/serial.ts";
 import { type QueueStore, StorageFailure } from "../../../storage/contract.ts";
-import { type MessageRecordRow } from "../../../storage/notes.ts";
+import { type MessageRecordRow } from "../../../storage/notes/rows.ts";
 import type { BorrowedMessage, Message, Offset, StoredRecord } from "../../../storage/record.ts";
 import { jobTopic } from "../../../topics/dead_letter.ts";
 import type { AppendChannel } from "../append/channel.ts";
-import { ERASED_TOPIC, isLost } from "../../../storage/erased.ts";
-import { type OffsetRanges, unite } from "../../../storage/offset_ranges.ts";
+import { ERASED_TOPIC, isLost } from "../../../storage/logs/erased.ts";
+import { type OffsetRanges, unite } from "../../../storage/logs/offset_ranges.ts";
 import { DeadLetterNotes } from "./dead_letter_notes.ts";
 
 const BATCH = 256;

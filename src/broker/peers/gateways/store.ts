@@ -2,7 +2,7 @@ import { Serial } from "../../../platform/async/serial.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { adjustForClockStep, type Nanoseconds } from "../../../platform/time/clock.ts";
 import type { Timer } from "../../../platform/time/timers.ts";
-import { storeRows } from "../../../storage/notes.ts";
+import { storeRows } from "../../../storage/notes/rows.ts";
 import { gatewayTopicOf, KNOWN_GATEWAY } from "../../../storage/notes/bridge_kinds.ts";
 import type { NoteOf } from "../../../storage/notes/kind.ts";
 import { NoteStore } from "../../../storage/notes/store.ts";

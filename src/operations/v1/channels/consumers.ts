@@ -1,5 +1,5 @@
 import type { AppendChannel } from "../../../broker/channels/append/channel.ts";
-import { GROUP_START } from "../../../storage/readers.ts";
+import { GROUP_START } from "../../../storage/sessions/readers.ts";
 import { type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
 import { MOST_ROWS, timestamp } from "../rows.ts";
 import type { Channel } from "../../../broker/channels/channel.ts";

@@ -1,7 +1,7 @@
 import type { ShareGroup } from "../../../broker/share/group.ts";
 import type { GroupReader } from "../../../broker/channels/groups/reader.ts";
 import { HttpError } from "../../../listeners/http/message.ts";
-import { FirstFew } from "../../../storage/first_few.ts";
+import { FirstFew } from "../../../platform/first_few.ts";
 import type { OperationsCore } from "../../core.ts";
 import type { Behind, RecordsBehind } from "../../records/behind.ts";
 import { visitAll } from "../listing.ts";

@@ -1,5 +1,5 @@
 import type { PositionLoss, PositionLosses } from "../../../broker/diagnostics/losses.ts";
-import { FirstFew } from "../../../storage/first_few.ts";
+import { FirstFew } from "../../../platform/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
 import { MOST_ROWS, timestamp } from "../rows.ts";
 

@@ -11,7 +11,7 @@ import type { Session } from "../../../broker/session/session.ts";
 import { HttpError, type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
 import { withoutStep } from "../../../platform/time/clock.ts";
 import { sessionReader, StorageFailure } from "../../../storage/contract.ts";
-import { clientOfReader, groupOfReader } from "../../../storage/readers.ts";
+import { clientOfReader, groupOfReader } from "../../../storage/sessions/readers.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { OperationsCore } from "../../core.ts";
 import { type CountedReader, countMove } from "./seek_counts.ts";

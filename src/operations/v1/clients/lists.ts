@@ -2,7 +2,7 @@
 import type { AppendChannel } from "../../../broker/channels/append/channel.ts";
 import { adjustForClockStep, toMilliseconds } from "../../../platform/time/clock.ts";
 import { sessionReader } from "../../../storage/contract.ts";
-import { clientOfReader, GROUP_START, groupReader } from "../../../storage/readers.ts";
+import { clientOfReader, GROUP_START, groupReader } from "../../../storage/sessions/readers.ts";
 import { queuedFor } from "../../stats.ts";
 import { HttpError } from "../../../listeners/http/message.ts";
 import type { BridgeRow } from "../../views.ts";

@@ -1,6 +1,6 @@
 import type { Counters } from "../../../broker/diagnostics/counters.ts";
 import type { RefusedClient, RefusedClients } from "../../../broker/refusals/refused_clients.ts";
-import { FirstFew } from "../../../storage/first_few.ts";
+import { FirstFew } from "../../../platform/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
 import { MOST_ROWS, timestamp } from "../rows.ts";
 

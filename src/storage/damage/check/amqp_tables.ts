@@ -1,5 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
-import { VHOST_PREFIX } from "../../amqp.ts";
+import { VHOST_PREFIX } from "../../contract/amqp.ts";
 import { AMQP_TABLES } from "../../sqlite/workers/amqp_schema.ts";
 import { partVersion } from "../../sqlite/workers/upgrade.ts";
 import { FAULT, type Fault, faultSql, garbledArguments, none } from "./faults.ts";

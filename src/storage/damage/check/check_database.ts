@@ -22,7 +22,7 @@ import { checkNoteRows } from "./notes.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";
 import { SegmentCheck } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
-import { rangesEnd, readRanges } from "../../acknowledged_ranges.ts";
+import { rangesEnd, readRanges } from "../../sessions/acknowledged_ranges.ts";
 import { SALVAGE_ADVICE, showsDamage } from "../../sqlite/damage.ts";
 import { checkChecksums } from "./checksums.ts";
 

@@ -2,7 +2,7 @@ import type { Nanoseconds } from "../../../platform/time/clock.ts";
 import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED } from "../../contract.ts";
 import type { ChannelSnapshot } from "../../memory/state.ts";
-import { isPayloadPart, isSharedPayload } from "../../shared_payload.ts";
+import { isPayloadPart, isSharedPayload } from "../../logs/shared_payload.ts";
 import { decodeChannels, decodeManifest, decodeSessions } from "../../snapshot/decode.ts";
 import type { SnapshotDirectory } from "../../snapshot/directory.ts";
 import { moment, openFile } from "../../snapshot/file_header.ts";
@@ -16,7 +16,7 @@ import {
 } from "../../snapshot/file_names.ts";
 import { FileKind, SnapshotFault } from "../../snapshot/format.ts";
 import { contradictions, joinSessions } from "../../snapshot/consistency.ts";
-import { unfinishedSnapshots } from "../../unfinished.ts";
+import { unfinishedSnapshots } from "../../opening/unfinished.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
 import { NoteCheck } from "./notes.ts";
 import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } from "./report.ts";

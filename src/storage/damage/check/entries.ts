@@ -1,5 +1,5 @@
 import type { StoreKind } from "../../contract.ts";
-import { ownGapsOf } from "../../gaps.ts";
+import { ownGapsOf } from "../../logs/gaps.ts";
 import type { Headers, Offset } from "../../record.ts";
 import type { CheckFindings } from "./report.ts";
 

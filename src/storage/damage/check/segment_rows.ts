@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { Nanoseconds } from "../../../platform/time/clock.ts";
-import { ERASED_TOPIC } from "../../erased.ts";
+import { ERASED_TOPIC } from "../../logs/erased.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
 import { cached } from "../../sqlite/workers/statements.ts";

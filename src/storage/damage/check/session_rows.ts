@@ -7,8 +7,8 @@ import { hasTable } from "../../sqlite/workers/upgrade.ts";
 import { FAULT, faultSql } from "./faults.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
 import { checkReference, referenceIn, referencesSql } from "./shared_payloads.ts";
-import { IN_BROADCAST_LOG, readOrigin } from "../../in_flight.ts";
-import { parseLogin } from "../../login_text.ts";
+import { IN_BROADCAST_LOG, readOrigin } from "../../sessions/in_flight.ts";
+import { parseLogin } from "../../sessions/login_text.ts";
 import { schemaVersion } from "../../sqlite/workers/schema.ts";
 import { checkedRows } from "./each_row.ts";
 

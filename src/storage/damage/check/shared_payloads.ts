@@ -4,7 +4,7 @@
  * payload. `../shared_payload.ts` describes the format.
  */
 import { BROADCAST_LOG } from "../../contract.ts";
-import { IN_BROADCAST_LOG } from "../../in_flight.ts";
+import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
 import type { Offset } from "../../record.ts";
 import type { CheckFindings } from "./report.ts";
 

@@ -17,7 +17,7 @@ import { makeOwnedFolder } from "../../../platform/file_owner.ts";
 import { syncDirectory } from "../../../platform/files.ts";
 import { BESIDE_DATABASE, lookAt } from "../../migrate/places.ts";
 import { KEPT_LOG } from "../salvage/damaged_file.ts";
-import { SALVAGING } from "../../unfinished.ts";
+import { SALVAGING } from "../../opening/unfinished.ts";
 
 function placesOf(path: string) {
   const folder = path + SALVAGING;

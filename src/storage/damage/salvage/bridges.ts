@@ -1,7 +1,7 @@
 /** Leaves a note of the salvage for the bridges that send to this broker. */
 import { BROADCAST_LOG } from "../../contract.ts";
 import { columns } from "../../migrate/database_import.ts";
-import { RECEIPTS, retainedText } from "../../notes.ts";
+import { RECEIPTS, retainedText } from "../../notes/rows.ts";
 import { LAST_SALVAGE, LAST_SALVAGE_TOPIC } from "../../notes/bridge_kinds.ts";
 import { FIRST_OFFSET } from "../../record.ts";
 import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema.ts";

@@ -1,10 +1,10 @@
 /** Works out each channel's counters from all that has survived, and fills the gaps of its log. */
 import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
-import { rangesEnd, readRanges } from "../../acknowledged_ranges.ts";
+import { rangesEnd, readRanges } from "../../sessions/acknowledged_ranges.ts";
 import { BROADCAST_LOG, type StoreKind } from "../../contract.ts";
-import { lost } from "../../erased.ts";
-import { ownGapsOf } from "../../gaps.ts";
-import { IN_BROADCAST_LOG } from "../../in_flight.ts";
+import { lost } from "../../logs/erased.ts";
+import { ownGapsOf } from "../../logs/gaps.ts";
+import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
 import { TABLES } from "../check/check_database.ts";
 import { columns } from "../../migrate/database_import.ts";
 import { FIRST_OFFSET, type Offset } from "../../record.ts";

@@ -2,13 +2,13 @@
  * Tells the lost records of a log that somebody still needed from those that all its readers had passed.
  * The topic of a lost record is unknown, so a reader needs each one ahead of it, whatever its filter.
  */
-import { readRanges } from "../../acknowledged_ranges.ts";
+import { readRanges } from "../../sessions/acknowledged_ranges.ts";
 import { BROADCAST_LOG } from "../../contract.ts";
-import { readOrigin } from "../../in_flight.ts";
-import { BRIDGE_NOTES } from "../../notes.ts";
+import { readOrigin } from "../../sessions/in_flight.ts";
+import { BRIDGE_NOTES } from "../../notes/rows.ts";
 import { decodedLevel, HELD_TOPIC, SENT_STREAM } from "../../notes/bridge_kinds.ts";
 import { parseNote, type StoredValueText } from "../../notes/kind.ts";
-import { clientOfReader, GROUP_START, groupOfReader } from "../../readers.ts";
+import { clientOfReader, GROUP_START, groupOfReader } from "../../sessions/readers.ts";
 import type { Offset } from "../../record.ts";
 import { trustedPositions } from "../../sqlite/checksums/positions.ts";
 import { iterate } from "../../sqlite/workers/statements.ts";

@@ -1,6 +1,6 @@
 /** Removes garbled notes, and marks the lost ones whose owners must send records again. */
 import { columns } from "../../migrate/database_import.ts";
-import { retainedText } from "../../notes.ts";
+import { retainedText } from "../../notes/rows.ts";
 import { garbledKind, kindOfNote, SELECT_NOTES } from "../../notes/catalogue.ts";
 import { LOST_NOTE } from "../../notes/kind.ts";
 import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema.ts";

@@ -2,7 +2,7 @@
  * Finds the losses that could give somebody a right. A session or an AMQP queue is none of them: it
  * has its owner in its own row, and all that it held is removed with it.
  */
-import { TOKEN_KEY_NOTES, USER_NOTES } from "../../notes.ts";
+import { TOKEN_KEY_NOTES, USER_NOTES } from "../../notes/rows.ts";
 import { hasTable } from "../../sqlite/workers/upgrade.ts";
 import { type DamagedFile, KEPT_LOG } from "./damaged_file.ts";
 import type { RightAtRisk } from "./report.ts";

@@ -10,7 +10,7 @@ import { AMQP_TABLES } from "../../sqlite/workers/amqp_schema.ts";
 import { pragma } from "../../sqlite/workers/connection.ts";
 import { OLDEST_SCHEMA, upgradeSchema } from "../../sqlite/workers/schema.ts";
 import { atomically, hasTable, versionAfter } from "../../sqlite/workers/upgrade.ts";
-import { PARTIAL } from "../../unfinished.ts";
+import { PARTIAL } from "../../opening/unfinished.ts";
 import { dropDoubtfulReceipts, noteSalvageForBridges } from "./bridges.ts";
 import { repairChannels } from "./channels.ts";
 import { DamagedFile, NothingReadable } from "./damaged_file.ts";

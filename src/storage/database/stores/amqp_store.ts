@@ -6,11 +6,11 @@ import type {
   StoredAmqpMessage,
   StoredAmqpObjects,
   StoredMessageIndex,
-} from "../../amqp.ts";
+} from "../../contract/amqp.ts";
 import type { Flushes } from "../../contract.ts";
 import { type AmqpMessagesAnswer, type AmqpRead, unpackMessages } from "../amqp_messages.ts";
 import type { ReadPool } from "../read_pool.ts";
-import { SharedBytes } from "../../shared_bytes.ts";
+import { SharedBytes } from "../../logs/shared_bytes.ts";
 import type { WriteQueue } from "../writes/queue.ts";
 
 export class DatabaseAmqp implements AmqpStore {

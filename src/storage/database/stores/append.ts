@@ -16,8 +16,8 @@ import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
 import type { RecordPack } from "../packing.ts";
 import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
-import { clientOfReader, GROUP_START } from "../../readers.ts";
-import { isLost } from "../../erased.ts";
+import { clientOfReader, GROUP_START } from "../../sessions/readers.ts";
+import { isLost } from "../../logs/erased.ts";
 import { deletedTimesIn, type DeletedTimesRow } from "../../notes/deleted_times.ts";
 import { isOwnStore } from "../../channels/channel_data.ts";
 

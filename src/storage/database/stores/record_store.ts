@@ -1,6 +1,6 @@
 import { type Flushes, type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
-import { SharedBytes } from "../../shared_bytes.ts";
+import { SharedBytes } from "../../logs/shared_bytes.ts";
 import type { ChannelState } from "../channel_state.ts";
 import { type RecordPack, unpackRecords } from "../packing.ts";
 import type { StateHolder } from "../writes/publish_group.ts";

@@ -2,7 +2,7 @@
  * Prepares a standby broker while it waits, so that it can take over quickly and without errors.
  */
 import type { StoreSpec } from "../../contract.ts";
-import type { IngestTable } from "../../ingest.ts";
+import type { IngestTable } from "../../contract/ingest.ts";
 import { type ConnectionOptions, PostgresqlConnection, type Target } from "../connection.ts";
 import { GatheringRunner } from "../gathering.ts";
 import { checkKinds } from "../opening.ts";

@@ -10,7 +10,7 @@ import {
   indexesOf,
   type IngestTable,
 } from "../../../config/ingest/table.ts";
-import type { Cell } from "../../ingest.ts";
+import type { Cell } from "../../contract/ingest.ts";
 import { utf8Length } from "../../record.ts";
 import { RowValues } from "../../tables/column_values.ts";
 

@@ -6,7 +6,7 @@ import {
   type IngestTable,
   type TableIndex,
 } from "../../../config/ingest/table.ts";
-import type { IndexProgress } from "../../ingest.ts";
+import type { IndexProgress } from "../../contract/ingest.ts";
 import { catchUpIds } from "../sequences.ts";
 import { rowsOf, type Runner, type Statement, transposed, unnest } from "../statement.ts";
 import type { PostgresqlTransactions } from "../transactions.ts";

@@ -10,7 +10,7 @@ import {
   type IngestScan,
   LONGEST_CELL,
   PLACED_AT,
-} from "../../ingest.ts";
+} from "../../contract/ingest.ts";
 import { repairedPath } from "../../tables/column_values.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
 import type { ChosenLevels } from "../../tables/newest_by.ts";

@@ -12,7 +12,7 @@ import {
   type RollupChange,
   type RollupState,
   type ScannedRow,
-} from "../../ingest.ts";
+} from "../../contract/ingest.ts";
 import { withLongDocuments } from "../../tables/long_documents.ts";
 import { chosenLevels, newestByTopic, newestLevels } from "../../tables/newest_by.ts";
 import { stateOf } from "../../tables/rollup_definition.ts";

@@ -1,5 +1,5 @@
 import { quoted } from "../../../config/ingest/names.ts";
-import type { IngestCondition } from "../../ingest.ts";
+import type { IngestCondition } from "../../contract/ingest.ts";
 import type { Scalar } from "../statement.ts";
 import { storable } from "./cells.ts";
 

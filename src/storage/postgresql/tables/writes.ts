@@ -4,7 +4,7 @@ import { toMilliseconds } from "../../../platform/time/clock.ts";
 import { epochOf } from "../../../platform/time/stepping_clock.ts";
 import type { Write } from "../../database/messages.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
-import type { RollupChange } from "../../ingest.ts";
+import type { RollupChange } from "../../contract/ingest.ts";
 import { CONTINUES, IS_DOCUMENT } from "../../database/ingest_messages.ts";
 import { documentOf } from "../../tables/document.ts";
 import { BUCKET, changedColumns, changedFigures, figureCells } from "../../tables/figures.ts";

@@ -6,7 +6,7 @@ import {
   MESSAGES_PER_REMOVAL,
   REMOVED,
   type StoredAmqpObjects,
-} from "../../amqp.ts";
+} from "../../contract/amqp.ts";
 import type { AmqpWrite } from "../../database/amqp_messages.ts";
 import { columnsOf, keyed, type Rows, type Statement, unnest } from "../statement.ts";
 import { type Plan, plan } from "./plan.ts";

@@ -4,9 +4,9 @@
  * Every scan starts at the channel's oldest stored offset. This skips the index entries of deleted
  * rows, which remain until the next vacuum.
  */
-import { payloadsInFlightSql } from "../../shared_payload.ts";
-import { IN_BROADCAST_LOG } from "../../in_flight.ts";
-import { ERASED_SIZE, ERASED_TOPIC } from "../../erased.ts";
+import { payloadsInFlightSql } from "../../logs/shared_payload.ts";
+import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
+import { ERASED_SIZE, ERASED_TOPIC } from "../../logs/erased.ts";
 import { ofChannel, updateChannel } from "../generations.ts";
 import { TABLE_OF_KIND } from "../schema.ts";
 import type { ChannelState } from "../../database/channel_state.ts";

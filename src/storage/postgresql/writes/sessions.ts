@@ -2,7 +2,7 @@
  * Builds the statements that store sessions, their in-flight messages and read positions, and
  * shared subscription groups.
  */
-import { rangesText } from "../../acknowledged_ranges.ts";
+import { rangesText } from "../../sessions/acknowledged_ranges.ts";
 import {
   BROADCAST_LOG,
   type GroupImage,
@@ -12,7 +12,7 @@ import {
   type StoredSubscription,
   type WindowChange,
 } from "../../contract.ts";
-import { originText } from "../../in_flight.ts";
+import { originText } from "../../sessions/in_flight.ts";
 import type { Write } from "../../database/messages.ts";
 import { optionsOf, willText } from "../../database/session_text.ts";
 import { columnsOf, demand, keyed, Raised, type Statement, unnest } from "../statement.ts";

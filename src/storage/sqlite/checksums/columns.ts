@@ -3,7 +3,7 @@
  * the file again. It leaves them NULL, which means that a message is served unchecked.
  */
 import type { DatabaseSync } from "node:sqlite";
-import { ERASED_TOPIC } from "../../erased.ts";
+import { ERASED_TOPIC } from "../../logs/erased.ts";
 import { rewriteTables } from "../tables/appended_columns.ts";
 
 const COLUMNS = {

@@ -2,7 +2,7 @@
 import type { AmqpMessageRow } from "../../database/amqp_messages.ts";
 import { parseHeaders, parseProperties } from "../../database/message_text.ts";
 import { type MessageRow, TOPIC_COLUMN } from "../../database/packing.ts";
-import { ERASED_TOPIC, LOST_MARK } from "../../erased.ts";
+import { ERASED_TOPIC, LOST_MARK } from "../../logs/erased.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, topicPasses } from "./checksum.ts";
 import type { Offset } from "../../record.ts";
 

@@ -16,7 +16,7 @@ import {
   type RollupChange,
   type RollupState,
   type ScannedRow,
-} from "../../ingest.ts";
+} from "../../contract/ingest.ts";
 import type { IngestPiece } from "../../database/ingest_messages.ts";
 import type { ReadPool } from "../../database/read_pool.ts";
 import type { WriteQueue } from "../../database/writes/queue.ts";

@@ -16,7 +16,7 @@ import {
   StorageHeld,
   type StoreSpec,
 } from "../../contract.ts";
-import { ProviderLock } from "../../lock.ts";
+import { ProviderLock } from "../../opening/lock.ts";
 import { applyCounters, ChannelState } from "../../database/channel_state.ts";
 import { FileWatch } from "./file_watch.ts";
 import { LogFlusher, type SyncedFile } from "./log_flusher.ts";
@@ -29,12 +29,12 @@ import { availableBeside, SpaceWatch } from "./space_watch.ts";
 import { Threads } from "./threads.ts";
 import type { WorkerLink } from "./worker_link.ts";
 import { WriteQueue } from "../../database/writes/queue.ts";
-import type { IngestStore, IngestTable } from "../../ingest.ts";
+import type { IngestStore, IngestTable } from "../../contract/ingest.ts";
 import { SqliteIngest } from "./ingest_store.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
 import { SALVAGE_ADVICE, StorageDamaged } from "../damage.ts";
 import { setLogAside, settleSwap } from "../../damage/recovery/swap.ts";
-import { refuseUnfinishedDatabase } from "../../unfinished.ts";
+import { refuseUnfinishedDatabase } from "../../opening/unfinished.ts";
 import type { Recovery } from "../../damage/recovery/recovery.ts";
 import { ChecksumFailures } from "./failed_checksums.ts";
 import { firstLook } from "../../damage/first_look.ts";

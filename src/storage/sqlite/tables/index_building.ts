@@ -13,7 +13,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import { indexesOf, type IngestTable, type TableIndex } from "../../../config/ingest/table.ts";
-import type { IndexProgress } from "../../ingest.ts";
+import type { IndexProgress } from "../../contract/ingest.ts";
 import { editSchema, indexOn, isInSchema } from "./index_list.ts";
 import { cached } from "../workers/statements.ts";
 

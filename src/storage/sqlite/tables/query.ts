@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
-import type { IngestCondition, IngestedRow, IngestPlace } from "../../ingest.ts";
+import type { IngestCondition, IngestedRow, IngestPlace } from "../../contract/ingest.ts";
 import type { IngestPiece, IngestRead } from "../../database/ingest_messages.ts";
 import { isInSchema } from "./index_list.ts";
 import { Where } from "./where.ts";

@@ -5,7 +5,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
 import { type IngestTable, type Rollup, typesOf } from "../../../config/ingest/table.ts";
-import type { RollupChange, RollupState } from "../../ingest.ts";
+import type { RollupChange, RollupState } from "../../contract/ingest.ts";
 import {
   BUCKET,
   changedColumns,

@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { IngestStamps } from "./stamps.ts";
-import type { IngestTable } from "../../ingest.ts";
+import type { IngestTable } from "../../contract/ingest.ts";
 import { documentOf } from "../../tables/document.ts";
 import { beginsWith, indexesOf } from "../../../config/ingest/table.ts";
 import { CONTINUES, IS_DOCUMENT, type TableWrite } from "../../database/ingest_messages.ts";

@@ -13,7 +13,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import type { Column } from "../../../config/ingest/table.ts";
 import { matches } from "../../../topics/filter.ts";
-import { DOCUMENT, type IngestScan, LONGEST_CELL, PLACED_AT } from "../../ingest.ts";
+import { DOCUMENT, type IngestScan, LONGEST_CELL, PLACED_AT } from "../../contract/ingest.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
 import { chosenLevels, newestByTopic, newestLevels } from "../../tables/newest_by.ts";
 import { definitionOf, jsonValueSql, placedSql } from "./column_sql.ts";

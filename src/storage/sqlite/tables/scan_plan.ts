@@ -1,6 +1,6 @@
 import { matches } from "../../../topics/filter.ts";
 import { topicLevel } from "../../../topics/level.ts";
-import type { IngestScan } from "../../ingest.ts";
+import type { IngestScan } from "../../contract/ingest.ts";
 import type { ChosenLevels } from "../../tables/newest_by.ts";
 import type { StoredIndex } from "./index_list.ts";
 

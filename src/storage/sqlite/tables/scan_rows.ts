@@ -1,7 +1,7 @@
 /** Turns a piece of a scan, as a worker sends it, into rows. */
 import type { Column } from "../../../config/ingest/table.ts";
 import { topicLevel } from "../../../topics/level.ts";
-import { LONGEST_CELL, type ScannedRow } from "../../ingest.ts";
+import { LONGEST_CELL, type ScannedRow } from "../../contract/ingest.ts";
 import { numberIn } from "../../tables/column_values.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
 import type { ScanPiece } from "./scan.ts";

@@ -5,7 +5,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import type { Column, TableIndex } from "../../../config/ingest/table.ts";
-import type { IngestScan } from "../../ingest.ts";
+import type { IngestScan } from "../../contract/ingest.ts";
 import { BUCKET } from "../../tables/figures.ts";
 import { chosenLevels } from "../../tables/newest_by.ts";
 import { cached } from "../workers/statements.ts";

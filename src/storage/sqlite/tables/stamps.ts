@@ -2,7 +2,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import { type Nanoseconds, toMilliseconds } from "../../../platform/time/clock.ts";
 import { type ClockStep, epochOf } from "../../../platform/time/stepping_clock.ts";
-import type { IngestTable } from "../../ingest.ts";
+import type { IngestTable } from "../../contract/ingest.ts";
 import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
 import { cached } from "../workers/statements.ts";
 

@@ -1,5 +1,5 @@
 import { quoted } from "../../../config/ingest/names.ts";
-import type { IngestCondition } from "../../ingest.ts";
+import type { IngestCondition } from "../../contract/ingest.ts";
 
 /** A value to bind to a statement. A byte array is compared as the text that it encodes. */
 export type SqlValue = string | number | bigint | Uint8Array | null;

@@ -1,6 +1,6 @@
 /** Reads AMQP names and routing keys. The driver stores a whole text, but reads only up to a NUL. */
 import type { DatabaseSync } from "node:sqlite";
-import { VHOST_PREFIX } from "../../amqp.ts";
+import { VHOST_PREFIX } from "../../contract/amqp.ts";
 
 /** The empty name, in any virtual host. No client can ask for a queue by it. */
 const NAMELESS = new RegExp(`^(${RegExp.escape(VHOST_PREFIX)}[^/]+/)?$`);

@@ -3,7 +3,7 @@
  * version of a page makes such gaps, and SQLite does not notice them.
  */
 import type { DatabaseSync } from "node:sqlite";
-import { ownGapsOf } from "../../gaps.ts";
+import { ownGapsOf } from "../../logs/gaps.ts";
 import type { Offset } from "../../record.ts";
 import { BrokenInvariant, reportDamage } from "../damage.ts";
 import { cached } from "./statements.ts";

@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import type { StoreKind } from "../../contract.ts";
-import { groupStartMark } from "../../readers.ts";
+import { groupStartMark } from "../../sessions/readers.ts";
 import { SCHEMA_STEPS } from "./schema_steps.ts";
 import { atomically, runSteps, type Upgrading, versionAfter } from "./upgrade.ts";
 import { addChecksumColumns } from "../checksums/columns.ts";

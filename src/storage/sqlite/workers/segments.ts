@@ -5,7 +5,7 @@ import type { Offset } from "../../record.ts";
 import type { TimeAnswer } from "../../database/messages.ts";
 import { prepareAll, type Statements } from "./connection.ts";
 import { LARGE_PAYLOAD_BYTES } from "../../database/packing.ts";
-import { ERASED_TOPIC } from "../../erased.ts";
+import { ERASED_TOPIC } from "../../logs/erased.ts";
 import { topicPasses } from "../checksums/checksum.ts";
 import { RECORD_CHECKSUM } from "../checksums/columns.ts";
 import { LogGaps } from "./missing_records.ts";

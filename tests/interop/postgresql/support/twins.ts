@@ -1,13 +1,13 @@
 /** What is done alike to a file and to a schema, so that their answers can be compared. */
 import assert from "node:assert/strict";
-import { type AmqpCopy, DROPPED, REMOVED } from "../../../../src/storage/amqp.ts";
+import { type AmqpCopy, DROPPED, REMOVED } from "../../../../src/storage/contract/amqp.ts";
 import type { Provider, PublishRow } from "../../../../src/storage/contract.ts";
 import type {
   ColumnType,
   IngestAnswer,
   IngestScan,
   IngestTable,
-} from "../../../../src/storage/ingest.ts";
+} from "../../../../src/storage/contract/ingest.ts";
 import { BUCKET } from "../../../../src/storage/tables/figures.ts";
 import { message, STORES } from "../../../storage/conformance/subject.ts";
 import { testProvider } from "../../../storage/sqlite/support/provider.ts";

@@ -1,4 +1,4 @@
-import type { AmqpStore } from "../../../../src/storage/amqp.ts";
+import type { AmqpStore } from "../../../../src/storage/contract/amqp.ts";
 import type {
   SqliteProvider,
   SqliteProviderOptions,

@@ -1,5 +1,5 @@
 /** On a full disk: takes a lock there twice, and says how each went. Arguments: the directory. */
-import { ProviderLock } from "../../../../src/storage/lock.ts";
+import { ProviderLock } from "../../../../src/storage/opening/lock.ts";
 
 const [directory] = Deno.args;
 const path = directory + "/broker.db.lock";

@@ -5,7 +5,7 @@ import {
   type PublishRow,
   StorageFailure,
 } from "../../../../src/storage/contract.ts";
-import type { IngestTable } from "../../../../src/storage/ingest.ts";
+import type { IngestTable } from "../../../../src/storage/contract/ingest.ts";
 import { NO_HEADERS, NO_PROPERTIES } from "../../../../src/storage/record.ts";
 import type { AmqpHouse } from "./amqp_provider.ts";
 

@@ -1,5 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
-import { INDEX_NUMBERS, type StoredMessageIndex } from "../../../amqp.ts";
+import { INDEX_NUMBERS, type StoredMessageIndex } from "../../../contract/amqp.ts";
 import {
   type AmqpMessageRow,
   type AmqpMessagesAnswer,

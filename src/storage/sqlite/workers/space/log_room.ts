@@ -1,6 +1,6 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import { payloadsInFlightSql } from "../../../shared_payload.ts";
-import { IN_BROADCAST_LOG } from "../../../in_flight.ts";
+import { payloadsInFlightSql } from "../../../logs/shared_payload.ts";
+import { IN_BROADCAST_LOG } from "../../../sessions/in_flight.ts";
 import { BROADCAST_LOG } from "../../../contract.ts";
 import type { Offset } from "../../../record.ts";
 import { type SizedRow, storedSize } from "../opening.ts";

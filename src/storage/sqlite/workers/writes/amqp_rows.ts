@@ -11,7 +11,7 @@ import {
   type StoredBinding,
   type StoredDefinition,
   type StoredExchange,
-} from "../../../amqp.ts";
+} from "../../../contract/amqp.ts";
 import type { AmqpWrite } from "../../../database/amqp_messages.ts";
 import { RowKind } from "../../../database/messages.ts";
 import type { Unpacker } from "../../../database/packing.ts";

@@ -17,7 +17,7 @@ import { willWithChecksum } from "../../checksums/sessions.ts";
 import { BrokenInvariant, reportDamage } from "../../damage.ts";
 import { storedSessions } from "../reads/sessions.ts";
 import type { StoredChannels } from "./stored_channels.ts";
-import { IN_BROADCAST_LOG, originText } from "../../../in_flight.ts";
+import { IN_BROADCAST_LOG, originText } from "../../../sessions/in_flight.ts";
 import { WriteRefused } from "./refused.ts";
 import { SubscriptionRows } from "./subscription_rows.ts";
 

@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
-import { ERASED_SIZE, ERASED_TOPIC } from "../../../erased.ts";
-import { ownGapsOf } from "../../../gaps.ts";
+import { ERASED_SIZE, ERASED_TOPIC } from "../../../logs/erased.ts";
+import { ownGapsOf } from "../../../logs/gaps.ts";
 import { BrokenInvariant, reportDamage } from "../../damage.ts";
 import { positionChecksum } from "../../checksums/positions.ts";
 import { Stamps } from "./stamps.ts";
@@ -13,7 +13,7 @@ import { TABLES_OF_STORES } from "../../../database/unclaimed.ts";
 import type { PublishRows } from "./publish_rows.ts";
 import { SessionWrites } from "./sessions.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
-import { rangesText } from "../../../acknowledged_ranges.ts";
+import { rangesText } from "../../../sessions/acknowledged_ranges.ts";
 import type { Position, Removed } from "../../../contract.ts";
 import { parseHeaders } from "../../../database/message_text.ts";
 import { DeletedRecords, type DeletionTime } from "../../../notes/deleted_times.ts";

@@ -2,11 +2,11 @@
  * The database only stores and finds rows. The code in `src/ingest` computes time buckets and
  * aggregates, and decodes binary payloads.
  */
-import type { Column, IngestTable } from "../config/ingest/table.ts";
-import type { BorrowedMessage } from "./record.ts";
-import type { Correction, Figures } from "./tables/figures.ts";
+import type { Column, IngestTable } from "../../config/ingest/table.ts";
+import type { BorrowedMessage } from "../record.ts";
+import type { Correction, Figures } from "../tables/figures.ts";
 
-export type { ColumnType, IngestTable } from "../config/ingest/table.ts";
+export type { ColumnType, IngestTable } from "../../config/ingest/table.ts";
 
 /** Committed in one transaction with all other writes of the same publish. */
 export interface IngestRow {

@@ -3,7 +3,7 @@
  * messages in durable queues. The database only stores rows. The broker's AMQP code does the
  * ordering, expiry and routing. In-memory storage does not implement this interface.
  */
-import type { Nanoseconds } from "../platform/time/clock.ts";
+import type { Nanoseconds } from "../../platform/time/clock.ts";
 
 /**
  * A message as it is stored in one durable queue. A message that is routed to several queues has

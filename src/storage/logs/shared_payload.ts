@@ -13,9 +13,9 @@
  * No other record has both `groupCopy` and `onlyFor`. The records are ordinary in all other ways,
  * so snapshots, migrations and `max_bytes` need not know them.
  */
-import { BROADCAST_LOG } from "./contract.ts";
-import { IN_BROADCAST_LOG } from "./in_flight.ts";
-import type { BorrowedMessage, Message, Offset } from "./record.ts";
+import { BROADCAST_LOG } from "../contract.ts";
+import { IN_BROADCAST_LOG } from "../sessions/in_flight.ts";
+import type { BorrowedMessage, Message, Offset } from "../record.ts";
 
 export function sharedPayloadOf(message: Message): Message {
   return { ...message, groupCopy: true, onlyFor: "-", qos: 0 };

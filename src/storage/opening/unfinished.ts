@@ -2,8 +2,8 @@
  * The signs of a migration, restore or salvage that was cut off. A broker creates a missing store,
  * so without these it would start empty, or with a part of the data, and say nothing.
  */
-import { behindLinks, inodeAt } from "../platform/files.ts";
-import { StorageFailure } from "./contract.ts";
+import { behindLinks, inodeAt } from "../../platform/files.ts";
+import { StorageFailure } from "../contract.ts";
 
 /** A migrated database has this suffix until it is complete and flushed to disk. */
 export const MOVING = ".moving";

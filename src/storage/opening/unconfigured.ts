@@ -1,7 +1,7 @@
 /** What the providers share about the stores that have data but are not in the configuration. */
-import { withoutDeadLetterSuffix } from "../topics/dead_letter.ts";
-import { isOwnStore } from "./channels/channel_data.ts";
-import type { AppendStore, LatestStore, QueueStore, StoreSpec } from "./contract.ts";
+import { withoutDeadLetterSuffix } from "../../topics/dead_letter.ts";
+import { isOwnStore } from "../channels/channel_data.ts";
+import type { AppendStore, LatestStore, QueueStore, StoreSpec } from "../contract.ts";
 
 export type AnyStore = AppendStore | LatestStore | QueueStore;
 

@@ -3,10 +3,10 @@
  * in an internal store. This file has the rows that store them; `notes/` has their kinds, and the
  * typed store through which they are read.
  */
-import type { Nanoseconds } from "../platform/time/clock.ts";
-import type { LatestStore, Provider, RecordRow } from "./contract.ts";
-import type { IngestRow } from "./ingest.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "./record.ts";
+import type { Nanoseconds } from "../../platform/time/clock.ts";
+import type { LatestStore, Provider, RecordRow } from "../contract.ts";
+import type { IngestRow } from "../contract/ingest.ts";
+import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../record.ts";
 
 /** The history of the metrics, and which dead letters an operator has already handled. */
 export const OPERATIONS_NOTES = "$saguin/operations";

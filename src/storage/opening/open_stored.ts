@@ -1,10 +1,10 @@
 /** Reads a provider's database without its lock, so it also works beside a running broker. */
 import type { DatabaseSync } from "node:sqlite";
-import type { ProviderConfiguration } from "../config/configuration.ts";
-import { RETAINED } from "./contract.ts";
-import { USER_NOTES } from "./notes.ts";
-import { SqliteStoredData } from "./sqlite/stored_data.ts";
-import type { StoredData } from "./stored_data.ts";
+import type { ProviderConfiguration } from "../../config/configuration.ts";
+import { RETAINED } from "../contract.ts";
+import { USER_NOTES } from "../notes/rows.ts";
+import { SqliteStoredData } from "../sqlite/stored_data.ts";
+import type { StoredData } from "../contract/stored_data.ts";
 
 type DatabaseConfiguration = Exclude<ProviderConfiguration, { type: "memory" }>;
 
@@ -20,7 +20,7 @@ export async function openStored(
   { openFile, anyRole }: StoredDataOptions = {},
 ): Promise<StoredData> {
   if (provider.type === "sqlite") return new SqliteStoredData(provider, openFile);
-  const { PostgresqlStoredData } = await import("./postgresql/stored_data.ts");
+  const { PostgresqlStoredData } = await import("../postgresql/stored_data.ts");
   return new PostgresqlStoredData(provider, anyRole);
 }
 

@@ -1,4 +1,4 @@
-import type { Offset } from "./record.ts";
+import type { Offset } from "../record.ts";
 
 /**
  * The messages that a consumer has acknowledged out of order, in run-length encoding. The runs

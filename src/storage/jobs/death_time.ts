@@ -1,6 +1,6 @@
 /** A dead letter keeps the timestamp of its job, and has its time of death in a header. */
-import { fromMilliseconds, type Nanoseconds } from "../platform/time/clock.ts";
-import type { Message } from "./record.ts";
+import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
+import type { Message } from "../record.ts";
 
 export const DIED_AT = "saguin-dlq-at";
 

@@ -1,4 +1,4 @@
-import type { Login } from "./contract.ts";
+import type { Login } from "../contract.ts";
 
 /** Returns undefined if the text is invalid. */
 export function parseLogin(text: string): Login | undefined {

@@ -1,4 +1,4 @@
-import { type Nanoseconds, NANOSECONDS_PER_MS } from "../platform/time/clock.ts";
+import { type Nanoseconds, NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
 import {
   BROADCAST_LOG,
   type ChannelImage,
@@ -6,8 +6,8 @@ import {
   type SessionImage,
   sessionReader,
   type StoreKind,
-} from "./contract.ts";
-import type { Offset } from "./record.ts";
+} from "../contract.ts";
+import type { Offset } from "../record.ts";
 
 const SESSION_PREFIX = sessionReader("");
 

@@ -1,17 +1,17 @@
 import { DatabaseSync } from "node:sqlite";
 import { setTimeout as sleep } from "node:timers/promises";
-import { inheritOwner } from "../platform/file_owner.ts";
-import { createPrivate, inodeAt } from "../platform/files.ts";
-import { errorText } from "../platform/log/log.ts";
-import { StorageFailure, StorageHeld } from "./contract.ts";
-import { isLocked, markLocked } from "../platform/locked_files.ts";
+import { inheritOwner } from "../../platform/file_owner.ts";
+import { createPrivate, inodeAt } from "../../platform/files.ts";
+import { errorText } from "../../platform/log/log.ts";
+import { StorageFailure, StorageHeld } from "../contract.ts";
+import { isLocked, markLocked } from "../../platform/locked_files.ts";
 import {
   isReadOnly,
   SQLITE_BUSY,
   SQLITE_FULL,
   SQLITE_NOTADB,
   sqliteCode,
-} from "./sqlite/result_codes.ts";
+} from "../sqlite/result_codes.ts";
 
 const TRY_EVERY_MS = 100;
 

@@ -1,8 +1,8 @@
 /** Deletes the entries of a store in small transactions, so that publishes can run in between. */
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { LatestStore, QueueStore } from "./contract.ts";
-import type { Message } from "./record.ts";
-import type { AnyStore } from "./unconfigured.ts";
+import type { LatestStore, QueueStore } from "../contract.ts";
+import type { Message } from "../record.ts";
+import type { AnyStore } from "../opening/unconfigured.ts";
 
 const ENTRIES_A_WRITE = 250;
 const BYTES_A_READ = 1024 * 1024;

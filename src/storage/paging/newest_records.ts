@@ -1,5 +1,5 @@
-import type { AppendStore } from "./contract.ts";
-import { type Message, type Offset, recordSize } from "./record.ts";
+import type { AppendStore } from "../contract.ts";
+import { type Message, type Offset, recordSize } from "../record.ts";
 
 const PAGE_RECORDS = 512;
 const PAGE_BYTES = 1024 * 1024;

@@ -9,7 +9,7 @@
  * $channel/events/$share/g/f    the channel "events", through a shared subscription
  * ```
  */
-import type { InFlight } from "./contract/sessions.ts";
+import type { InFlight } from "../contract/sessions.ts";
 
 type InFlightOrigin = Pick<InFlight, "channel" | "group">;
 

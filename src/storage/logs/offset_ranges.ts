@@ -1,4 +1,4 @@
-import type { Offset } from "./record.ts";
+import type { Offset } from "../record.ts";
 
 /** A set of offsets, as sorted ranges that do not touch. `to` is exclusive. */
 export type OffsetRanges = readonly (readonly [from: Offset, to: Offset])[];

@@ -1,5 +1,5 @@
-import type { LatestStore } from "./contract.ts";
-import { recordSize } from "./record.ts";
+import type { LatestStore } from "../contract.ts";
+import { recordSize } from "../record.ts";
 
 const FIRST_PAGE_VALUES = 8;
 const PAGE_VALUES = 256;

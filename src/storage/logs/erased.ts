@@ -4,8 +4,8 @@
  *
  * A record that was lost to damage has the same placeholder with a mark, and readers count it.
  */
-import type { Nanoseconds } from "../platform/time/clock.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES } from "./record.ts";
+import type { Nanoseconds } from "../../platform/time/clock.ts";
+import { type Message, NO_HEADERS, NO_PROPERTIES } from "../record.ts";
 
 /**
  * No wildcard filter matches this topic. It has one byte, so the placeholder is never larger than

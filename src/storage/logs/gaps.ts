@@ -1,4 +1,4 @@
-import { BROADCAST_LOG } from "./contract.ts";
+import { BROADCAST_LOG } from "../contract.ts";
 
 /**
  * Says where the broker itself leaves gaps in the offsets of a log, between its floor and its end.
