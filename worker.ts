@@ -4,7 +4,7 @@
  * import.
  */
 import "./src/platform/thread_folder.ts";
-import { isStorageWorker } from "./src/storage/sqlite/worker_name.ts";
+import { isStorageWorker } from "./src/storage/sqlite/messaging/worker_name.ts";
 import { BACKUP_WORKER, SALVAGE_WORKER } from "./src/storage/backup/names.ts";
 import { TRIM_WORKER } from "./src/platform/memory/worker_name.ts";
 import { answerReads, READING_WORKER } from "./src/storage/backup/lasting_reader.ts";

@@ -1,7 +1,7 @@
 /** The provider's own insert through the same library, without a broker or a fence. */
 import { systemClock } from "../../src/platform/time/clock.ts";
-import { Packer } from "../../src/storage/database/packing.ts";
-import type { PostgresqlConnection } from "../../src/storage/postgresql/connection.ts";
+import { Packer } from "../../src/storage/database/requests/packing.ts";
+import type { PostgresqlConnection } from "../../src/storage/postgresql/client/connection.ts";
 import {
   appendRecords,
   entriesOf,

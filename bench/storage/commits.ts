@@ -4,7 +4,7 @@
  */
 import type { AppendStore, PublishRow } from "../../src/storage/contract.ts";
 import { type Message, recordSize } from "../../src/storage/record.ts";
-import type { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
+import type { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { median, table, whole } from "../support/measure.ts";
 import { atMost, message, openSqlite, PlainDatabase, type Scale, type Target } from "./support.ts";
 

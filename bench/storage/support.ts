@@ -8,8 +8,8 @@ import type { StoreSpec } from "../../src/storage/contract.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../../src/storage/record.ts";
 import { FileDirectory } from "../../src/storage/snapshot/directory.ts";
-import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
-import { createSchema } from "../../src/storage/sqlite/workers/schema.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
+import { createSchema } from "../../src/storage/sqlite/workers/schema/schema.ts";
 
 export const PAYLOAD_BYTES = 128;
 const RECORDS_PER_FILL = 1_000;

@@ -1,7 +1,7 @@
 /** The database of a site with the manual's two examples of tables and rollups, filled by SQL. */
 import type { DatabaseSync } from "node:sqlite";
 import { Buckets, Zone } from "../../src/platform/time/buckets.ts";
-import { SqliteSegments } from "../../src/storage/sqlite/workers/segments.ts";
+import { SqliteSegments } from "../../src/storage/sqlite/workers/bookkeeping/segments.ts";
 import { configurationText, type Place } from "../../tests/support/broker_process.ts";
 import { openDatabase } from "../../tests/support/database.ts";
 

@@ -18,7 +18,7 @@ import {
   readUrl,
   schemaNameFault,
 } from "../config/values/postgresql_url.ts";
-import type { Target } from "../storage/postgresql/connection.ts";
+import type { Target } from "../storage/postgresql/client/connection.ts";
 import { type ChannelImportCommand, type ImportCommand, readImport } from "./import_arguments.ts";
 import type { RouteCommand } from "./route.ts";
 import type { FromMosquittoCommand } from "./from_mosquitto.ts";

@@ -7,7 +7,7 @@ import { dryRunStorage } from "../server/dry_run/data.ts";
 import { tryPorts } from "../server/dry_run/ports.ts";
 import { lossesIn } from "../server/dry_run/stored.ts";
 import { unusedData } from "../server/warnings/unused_data.ts";
-import { sizeOf } from "../storage/sqlite/workers/connection.ts";
+import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
 import { retainedWarnings } from "./retained_warnings.ts";
 
 export interface StartDryRun {

@@ -37,7 +37,7 @@ import { bindingWarnings } from "../auth/acl/file/binding_warnings.ts";
 import { takenTopics } from "../auth/acl/file/taken_topics.ts";
 import { atOnce } from "../platform/async/steps.ts";
 import { CannotListen } from "../listeners/cannot_listen.ts";
-import { StorageDamaged } from "../storage/sqlite/damage.ts";
+import { StorageDamaged } from "../storage/sqlite/errors/damage.ts";
 
 export interface Dependencies {
   /**

@@ -17,7 +17,7 @@ import { decodeChannels } from "../storage/snapshot/decode.ts";
 import { openFile } from "../storage/snapshot/file_header.ts";
 import { channelFile } from "../storage/snapshot/file_names.ts";
 import { FileKind } from "../storage/snapshot/format.ts";
-import { sizeOf } from "../storage/sqlite/workers/connection.ts";
+import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { counted } from "./counted.ts";
 import { openStored } from "../storage/opening/open_stored.ts";

@@ -1,4 +1,4 @@
-import { EMPTY_FILE_BYTES } from "../storage/sqlite/page_size.ts";
+import { EMPTY_FILE_BYTES } from "../storage/sqlite/file/page_size.ts";
 import { standardStreams } from "../platform/log/standard_streams.ts";
 import { rememberStartFolder } from "../platform/start_folder.ts";
 import { withDescriptorCheck } from "../platform/threads.ts";

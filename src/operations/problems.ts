@@ -5,7 +5,7 @@ import { Recurrence } from "../platform/time/recurrence.ts";
 import type { FailedChecksums, Provider } from "../storage/contract.ts";
 import type { OperationsCore } from "./core.ts";
 import { Disks } from "./history/disks.ts";
-import { SALVAGE_ADVICE } from "../storage/sqlite/damage.ts";
+import { SALVAGE_ADVICE } from "../storage/sqlite/errors/damage.ts";
 
 /** A failed checksum, garbled state or a pulled-back position is a problem for so long. */
 const SHOWN_MS = 86_400_000;

@@ -12,7 +12,7 @@ import type { Provider } from "../storage/contract.ts";
 import type { MemoryProvider } from "../storage/memory/provider.ts";
 import type { PostgresqlProvider } from "../storage/postgresql/postgresql_provider.ts";
 import { FileDirectory } from "../storage/snapshot/directory.ts";
-import type { SqliteProvider, SqliteProviderOptions } from "../storage/sqlite/loop/provider.ts";
+import type { SqliteProvider, SqliteProviderOptions } from "../storage/sqlite/provider.ts";
 import type { Recovery } from "../storage/damage/recovery/recovery.ts";
 
 /** The classes of the providers that a configuration uses. The others' code is not loaded. */
@@ -43,7 +43,7 @@ export async function loadProviderTypes(configuration: Configuration): Promise<P
         types.memory = (await import("../storage/memory/provider.ts")).MemoryProvider;
         break;
       case "sqlite":
-        types.sqlite = (await import("../storage/sqlite/loop/provider.ts")).SqliteProvider;
+        types.sqlite = (await import("../storage/sqlite/provider.ts")).SqliteProvider;
         break;
       case "postgresql":
         types.postgresql =

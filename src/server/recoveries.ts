@@ -8,15 +8,15 @@ import { obstacleAtStart, readHistory } from "../storage/damage/recovery/history
 import { Recovery, SalvageInterrupted } from "../storage/damage/recovery/recovery.ts";
 import type { RecoveryRequest, SalvageNews } from "../storage/damage/recovery/worker.ts";
 import { rightAgainstReset, type RightAtRisk } from "../storage/damage/salvage/report.ts";
-import { showsDamage } from "../storage/sqlite/damage.ts";
-import { isEmptied } from "../storage/damage/log_file.ts";
-import { openLeavingNoFile, pragma } from "../storage/sqlite/workers/connection.ts";
+import { showsDamage } from "../storage/sqlite/errors/damage.ts";
+import { isEmptied } from "../storage/damage/files/log_file.ts";
+import { openLeavingNoFile, pragma } from "../storage/sqlite/workers/connection/connection.ts";
 import { inUse } from "./places.ts";
 import type { Services } from "./services/services.ts";
 import type { Signals } from "./signals.ts";
 import { editSchema } from "../storage/sqlite/tables/index_list.ts";
 import { SELECT_USERS } from "../storage/notes/rows.ts";
-import { FileSystemFailure } from "../storage/damage/blocks.ts";
+import { FileSystemFailure } from "../storage/damage/files/blocks.ts";
 
 const PROGRESS_EVERY_MS = 5_000;
 

@@ -1,7 +1,7 @@
 import type { Configuration } from "../config/configuration.ts";
 import { providersInUse } from "../config/providers_in_use.ts";
 import { withHeadStart } from "../platform/threads.ts";
-import { workerName } from "../storage/sqlite/worker_name.ts";
+import { workerName } from "../storage/sqlite/messaging/worker_name.ts";
 
 /**
  * Lets SQLite's writer threads load their code while the main thread loads its own. They open no file

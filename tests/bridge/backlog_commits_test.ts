@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import { headersOf } from "../../src/broker/peers/relays.ts";
-import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { encodePublish } from "../support/mqtt_bytes.ts";
 import { DAY, Server } from "../support/server.ts";
 import { WireClient } from "../support/wire.ts";

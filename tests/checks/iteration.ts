@@ -1,7 +1,7 @@
 /** Checks that rows of SQLite are iterated only by the function that notices errors. */
 import { type Check, search } from "./tree.ts";
 
-const HOME = "src/storage/sqlite/workers/statements.ts";
+const HOME = "src/storage/sqlite/workers/connection/statements.ts";
 
 export const iteration: Check = (tree) =>
   [...search(tree, /^src\/.*\.ts$/, /\.iterate\b|"iterate"/g)].filter(({ path }) => path !== HOME)

@@ -39,7 +39,7 @@ const OPTIONAL = [
   "src/sparkplug/",
   "src/storage/memory/provider.ts",
   "src/storage/postgresql/postgresql_provider.ts",
-  "src/storage/sqlite/loop/provider.ts",
+  "src/storage/sqlite/provider.ts",
 ];
 
 const STORAGE_THREAD = ["worker.ts", "src/storage/sqlite/workers/worker.ts"];

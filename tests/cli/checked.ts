@@ -1,5 +1,5 @@
 import { main, realDependencies } from "../../src/cli/main.ts";
-import { EMPTY_FILE_BYTES } from "../../src/storage/sqlite/page_size.ts";
+import { EMPTY_FILE_BYTES } from "../../src/storage/sqlite/file/page_size.ts";
 
 /** Runs a command that starts no broker in this process, on real files. */
 export async function command(args: readonly string[], variables: Record<string, string> = {}) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { makeProviders } from "../../src/server/providers.ts";
 import { HeapTimers } from "../../src/platform/time/timers.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
-import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { accepted, load } from "../config/support.ts";
 

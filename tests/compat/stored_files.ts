@@ -3,7 +3,7 @@ import { runToEnd } from "../support/broker_process.ts";
 
 export { decodeChannels } from "../../src/storage/snapshot/decode.ts";
 export { openFile } from "../../src/storage/snapshot/file_header.ts";
-export { SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema.ts";
+export { SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema/schema.ts";
 
 /** Runs `--check-storage` on a database or a folder of snapshots and returns what it says. */
 export async function checkStorage(

@@ -1,7 +1,7 @@
 /** The keys of ingest: what they resolve to, and what is refused. */
 import assert from "node:assert/strict";
 import { BROKER_TABLES } from "../../src/config/checks/ingest.ts";
-import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema.ts";
+import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema/schema.ts";
 import { accepted, findings, LEAST, load } from "./support.ts";
 
 /** `LEAST` with `ingest`; the first of `routes` is on line 12. */

@@ -1,6 +1,6 @@
 /** The database file itself at the points where a kill can tell one order from another. */
 import assert from "node:assert/strict";
-import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema.ts";
+import { TABLE_NAMES } from "../../src/storage/sqlite/workers/schema/schema.ts";
 import { check } from "../storage/check/support.ts";
 import { BrokerProcess, configurationText, type Place } from "../support/broker_process.ts";
 import { encodePublish, join } from "../support/mqtt_bytes.ts";

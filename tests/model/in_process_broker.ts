@@ -15,7 +15,7 @@ import { MqttConnection } from "../../src/mqtt/connection.ts";
 import type { MqttConnectionContext } from "../../src/mqtt/handshake.ts";
 import type { Provider } from "../../src/storage/contract.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
-import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { ForgetfulDirectory } from "../storage/snapshot/forgetful_directory.ts";
 import { assemble, loadOptions } from "../support/assembly.ts";
 import { LastLines } from "./last_lines.ts";

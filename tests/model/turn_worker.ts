@@ -1,6 +1,6 @@
 /** The writer and the checkpointer of a SQLite provider, without their threads. */
-import { Checkpointer } from "../../src/storage/sqlite/workers/checkpointer.ts";
-import { roleOf } from "../../src/storage/sqlite/worker_name.ts";
+import { Checkpointer } from "../../src/storage/sqlite/workers/space/checkpointer.ts";
+import { roleOf } from "../../src/storage/sqlite/messaging/worker_name.ts";
 import { SqliteWriter } from "../../src/storage/sqlite/workers/writes/writer.ts";
 
 type Handler = { handle(request: never): unknown };

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readSecrets } from "../../src/bridge/client/secrets.ts";
 import { environmentPasswordFile } from "../../src/config/defaults/environment_login.ts";
 import { readUrl } from "../../src/config/values/postgresql_url.ts";
-import { credentialsOf } from "../../src/storage/postgresql/connection.ts";
+import { credentialsOf } from "../../src/storage/postgresql/client/connection.ts";
 
 Deno.test("blank lines at the end of a file are no part of its secret, and spaces in its line are", () => {
   const file = Deno.makeTempFileSync();

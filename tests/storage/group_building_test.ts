@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import type { PublishCommit } from "../../src/config/configuration.ts";
 import type { PublishEntry } from "../../src/storage/contract.ts";
-import { ChannelState } from "../../src/storage/database/channel_state.ts";
-import { Packer } from "../../src/storage/database/packing.ts";
+import { ChannelState } from "../../src/storage/database/stores/channel_state.ts";
+import { Packer } from "../../src/storage/database/requests/packing.ts";
 import { buildGroup, BYTES_PER_GROUP } from "../../src/storage/database/writes/group_building.ts";
 import { message } from "./sqlite/support/provider.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { OwnerSilence } from "../../src/storage/postgresql/ownership/owner_silence.ts";
 import { patternOf } from "../../src/storage/postgresql/reads/values.ts";
-import { parameterText } from "../../src/storage/postgresql/statement.ts";
+import { parameterText } from "../../src/storage/postgresql/client/statement.ts";
 import { cellMaker } from "../../src/storage/postgresql/tables/cells.ts";
 import { PostgresqlWhere } from "../../src/storage/postgresql/tables/where.ts";
 import { matches } from "../../src/topics/filter.ts";

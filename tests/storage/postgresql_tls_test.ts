@@ -1,7 +1,7 @@
 /** What the client of PostgreSQL says to a server before and after verifying it. It needs no database. */
 import assert from "node:assert/strict";
 import { readUrl } from "../../src/config/values/postgresql_url.ts";
-import { findServer } from "../../src/storage/postgresql/connection.ts";
+import { findServer } from "../../src/storage/postgresql/client/connection.ts";
 import { serverCases } from "../support/certificate_cases.ts";
 import { Certified } from "../support/certificates.ts";
 import { recordingServer } from "../support/tls_server.ts";

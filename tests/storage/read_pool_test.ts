@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { memory } from "../../src/platform/memory/account.ts";
-import { ReadPool } from "../../src/storage/database/read_pool.ts";
+import { ReadPool } from "../../src/storage/database/requests/read_pool.ts";
 import { ManualTime } from "../broker/rig.ts";
 
 /** A connection that answers every read with its name, unless it is stalled. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { recordSize, utf8Length } from "../../src/storage/record.ts";
-import { storedSize } from "../../src/storage/sqlite/workers/opening.ts";
+import { storedSize } from "../../src/storage/sqlite/workers/connection/opening.ts";
 import { Random } from "../support/random.ts";
 
 const CONFIG = ["a", "é", "机", "😀", "\u{10ffff}", "\u07ff", "\u0800", "\uffff", ""];

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import type { StatementSync } from "node:sqlite";
 import { keepDamagedLog, KEPT_LOG } from "../../src/storage/damage/salvage/damaged_file.ts";
-import { BLOCK_BYTES, BlockFile, UnreadableBlock } from "../../src/storage/damage/blocks.ts";
-import type { Unpacker } from "../../src/storage/database/packing.ts";
-import { onFirstDamage, unlessDamaged } from "../../src/storage/sqlite/damage.ts";
-import { SQLITE_CORRUPT } from "../../src/storage/sqlite/result_codes.ts";
+import { BLOCK_BYTES, BlockFile, UnreadableBlock } from "../../src/storage/damage/files/blocks.ts";
+import type { Unpacker } from "../../src/storage/database/requests/packing.ts";
+import { onFirstDamage, unlessDamaged } from "../../src/storage/sqlite/errors/damage.ts";
+import { SQLITE_CORRUPT } from "../../src/storage/sqlite/errors/result_codes.ts";
 import { ValueRanges } from "../../src/storage/sqlite/workers/reads/value_ranges.ts";
 
 Deno.test("S365 damage that only the index of latest values meets is reported", () => {

@@ -15,7 +15,7 @@ import { Counters } from "../../src/broker/diagnostics/counters.ts";
 import type { IngestService } from "../../src/server/services/ingest.ts";
 import { makeProviders } from "../../src/server/providers.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
-import { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
+import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import type { Configuration } from "../../src/config/configuration.ts";
 import { Admission } from "../../src/listeners/admission.ts";
 import { MqttListener } from "../../src/mqtt/listeners/listener.ts";

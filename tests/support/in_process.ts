@@ -1,6 +1,6 @@
 /** Runs commands without the cost of a new process. */
 import { main, realDependencies } from "../../src/cli/main.ts";
-import { EMPTY_FILE_BYTES } from "../../src/storage/sqlite/page_size.ts";
+import { EMPTY_FILE_BYTES } from "../../src/storage/sqlite/file/page_size.ts";
 import { type Outcome, runToEnd } from "./broker_process.ts";
 
 const WORKER = new URL("../../worker.ts", import.meta.url);

@@ -2,10 +2,10 @@
 import { setImmediate } from "node:timers";
 import { main, realDependencies } from "../../src/cli/main.ts";
 import { onFailedChecksum } from "../../src/storage/sqlite/checksums/rows.ts";
-import { onFirstDamage } from "../../src/storage/sqlite/damage.ts";
-import { EMPTY_FILE_BYTES } from "../../src/storage/sqlite/page_size.ts";
-import { isStorageWorker, roleOf } from "../../src/storage/sqlite/worker_name.ts";
-import { Checkpointer } from "../../src/storage/sqlite/workers/checkpointer.ts";
+import { onFirstDamage } from "../../src/storage/sqlite/errors/damage.ts";
+import { EMPTY_FILE_BYTES } from "../../src/storage/sqlite/file/page_size.ts";
+import { isStorageWorker, roleOf } from "../../src/storage/sqlite/messaging/worker_name.ts";
+import { Checkpointer } from "../../src/storage/sqlite/workers/space/checkpointer.ts";
 import { SqliteReader } from "../../src/storage/sqlite/workers/reads/reader.ts";
 import { SqliteWriter } from "../../src/storage/sqlite/workers/writes/writer.ts";
 

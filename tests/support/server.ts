@@ -28,7 +28,7 @@ import { Reloads } from "../../src/server/reload/reloads.ts";
 import { Services } from "../../src/server/services/services.ts";
 import { Signals } from "../../src/server/signals.ts";
 import { findFormerChannels } from "../../src/server/warnings/former_channels.ts";
-import type { SqliteProvider } from "../../src/storage/sqlite/loop/provider.ts";
+import type { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { type BrokerOptions, configurationText, temporaryPlace } from "./broker_process.ts";

@@ -6,7 +6,7 @@
 import { extname } from "node:path/posix";
 import { StatementSync } from "node:sqlite";
 import { run } from "../../src/cli/run.ts";
-import { PostgresqlConnection } from "../../src/storage/postgresql/connection.ts";
+import { PostgresqlConnection } from "../../src/storage/postgresql/client/connection.ts";
 
 const [fatal, ...argv] = Deno.args;
 const steps: string[] = [];

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { gunzipSync } from "node:zlib";
-import { OLDEST_SCHEMA, SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema.ts";
-import { runSteps } from "../../src/storage/sqlite/workers/upgrade.ts";
+import { OLDEST_SCHEMA, SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema/schema.ts";
+import { runSteps } from "../../src/storage/sqlite/workers/schema/upgrade.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { rule, to } from "../bridge/sites.ts";
 import { BrokerProcess, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";

@@ -4,7 +4,7 @@
  * text. Those properties are stored in one reserved header, as JSON with base64 values.
  */
 import { AMQP_PROPERTIES_HEADER } from "../../broker/session/delivery.ts";
-import { decodeBase64, encodeBase64 } from "../../storage/database/base64.ts";
+import { decodeBase64, encodeBase64 } from "../../storage/database/columns/base64.ts";
 import type { Message } from "../../storage/record.ts";
 import type { AmqpMessage } from "../message.ts";
 import { readHeaders } from "../wire/headers.ts";

@@ -1,6 +1,6 @@
 /** Checks the flags of `--channels` and `--export`. */
 import { visible } from "../../platform/text/visible.ts";
-import type { Target } from "../../storage/postgresql/connection.ts";
+import type { Target } from "../../storage/postgresql/client/connection.ts";
 import type { Flag } from "../flags.ts";
 
 export interface ChannelsCommand {

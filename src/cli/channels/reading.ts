@@ -3,7 +3,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { visible } from "../../platform/text/visible.ts";
 import { openChannels, sourceError } from "../../storage/channels/open.ts";
 import type { ChannelData } from "../../storage/channels/channel_data.ts";
-import type { Target } from "../../storage/postgresql/connection.ts";
+import type { Target } from "../../storage/postgresql/client/connection.ts";
 import { moment } from "../../storage/snapshot/file_header.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";
 import { ProgressLine } from "../storage/progress_line.ts";

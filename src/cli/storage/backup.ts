@@ -6,7 +6,7 @@ import { RunningBackup } from "../../storage/backup/running_backup.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { ownerWarning } from "../../platform/file_owner.ts";
 import { behindLinks } from "../../platform/files.ts";
-import { refuseForeignLog } from "../../storage/damage/foreign_log.ts";
+import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { ProviderLock } from "../../storage/opening/lock.ts";
 import { sourceDatabase } from "../../storage/migrate/places.ts";
 import { describeLosses, describeNeeds } from "../../storage/damage/salvage/report.ts";

@@ -1,8 +1,8 @@
-import { sqliteCode, suggestsFailedRead } from "../../storage/sqlite/result_codes.ts";
+import { sqliteCode, suggestsFailedRead } from "../../storage/sqlite/errors/result_codes.ts";
 import { isFileDiskFailure } from "../../storage/migrate/disk_failures.ts";
-import { demandReadable } from "../../storage/damage/blocks.ts";
-import { demandSomeBlock } from "../../storage/damage/disk.ts";
-import { advisedText } from "../../storage/sqlite/damage.ts";
+import { demandReadable } from "../../storage/damage/files/blocks.ts";
+import { demandSomeBlock } from "../../storage/damage/files/disk.ts";
+import { advisedText } from "../../storage/sqlite/errors/damage.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { isLocked } from "../../platform/locked_files.ts";
 

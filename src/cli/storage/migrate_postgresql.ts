@@ -6,7 +6,7 @@ import { systemClock } from "../../platform/time/clock.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import { postgresqlToSqlite } from "../../storage/migrate/postgresql_to_sqlite.ts";
 import { sqliteToPostgresql } from "../../storage/migrate/sqlite_to_postgresql.ts";
-import { placeOf } from "../../storage/postgresql/connection.ts";
+import { placeOf } from "../../storage/postgresql/client/connection.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";

@@ -14,7 +14,7 @@ import { loadProviderTypes, makeProviders } from "../../server/providers.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { BESIDE_DATABASE } from "../../storage/migrate/places.ts";
 import { isSnapshotFile, LOCK_FILE, MANIFEST_FILE } from "../../storage/snapshot/file_names.ts";
-import { refuseForeignLog } from "../../storage/damage/foreign_log.ts";
+import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { REVISION } from "../../version.ts";
 import type { Dependencies } from "../main.ts";
 

@@ -1,4 +1,4 @@
-import { encodeBase64 } from "../../storage/database/base64.ts";
+import { encodeBase64 } from "../../storage/database/columns/base64.ts";
 import { MOST_ROW_TEXT, TooManyRows } from "./decoded.ts";
 
 export const DEEPEST = 200;

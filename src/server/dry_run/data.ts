@@ -7,22 +7,22 @@ import type { Configuration, ProviderConfiguration } from "../../config/configur
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { demandLockFile } from "../../storage/opening/lock.ts";
-import { isReadOnly } from "../../storage/sqlite/result_codes.ts";
-import { withinReach } from "../../storage/postgresql/reach.ts";
+import { isReadOnly } from "../../storage/sqlite/errors/result_codes.ts";
+import { withinReach } from "../../storage/postgresql/client/reach.ts";
 import { dryRunSnapshots } from "../../storage/snapshot/dry_run.ts";
-import { grantAccess } from "../../storage/sqlite/loop/provider.ts";
-import { hasForeignLog } from "../../storage/damage/foreign_log.ts";
-import { isEmptied } from "../../storage/damage/log_file.ts";
+import { grantAccess } from "../../storage/sqlite/provider.ts";
+import { hasForeignLog } from "../../storage/damage/files/foreign_log.ts";
+import { isEmptied } from "../../storage/damage/files/log_file.ts";
 import { Unreadable } from "../../storage/contract/stored_data.ts";
 import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
 import { demandFolders } from "../folders.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
 import { openStored } from "../../storage/opening/open_stored.ts";
-import { StorageDamaged } from "../../storage/sqlite/damage.ts";
+import { StorageDamaged } from "../../storage/sqlite/errors/damage.ts";
 import { wouldSalvage } from "../recoveries.ts";
 import { SELECT_USERS } from "../../storage/notes/rows.ts";
-import { repeatingAfterPause } from "../../storage/damage/second_read.ts";
-import { UnreadableBlock } from "../../storage/damage/blocks.ts";
+import { repeatingAfterPause } from "../../storage/damage/files/second_read.ts";
+import { UnreadableBlock } from "../../storage/damage/files/blocks.ts";
 
 export interface StorageDryRun {
   /** The errors with which a start would fail, at most one for each provider. */

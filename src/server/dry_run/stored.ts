@@ -3,7 +3,7 @@ import type { Configuration, ProviderConfiguration } from "../../config/configur
 import { type Loss, lossesOf } from "./losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { openStored } from "../../storage/opening/open_stored.ts";
-import { openInPlace } from "../../storage/sqlite/workers/connection.ts";
+import { openInPlace } from "../../storage/sqlite/workers/connection/connection.ts";
 
 /** @throws Error if the tables cannot be read */
 export async function lossesIn(

@@ -13,7 +13,7 @@ import { findingsIn } from "../../config/yaml/finding.ts";
 import type { MqttListener } from "../../mqtt/listeners/listener.ts";
 import { awaitFiles, withFiles } from "../../platform/file_timeouts.ts";
 import { errorText, type Log, type LogfmtLog } from "../../platform/log/log.ts";
-import { EMPTY_FILE_BYTES } from "../../storage/sqlite/page_size.ts";
+import { EMPTY_FILE_BYTES } from "../../storage/sqlite/file/page_size.ts";
 import { renewCertificates } from "../services/certificates.ts";
 
 /** A warning lists at most this many of the changed keys that need a restart. */

@@ -21,7 +21,7 @@ import { withFiles } from "../../platform/file_timeouts.ts";
 import type { Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { StagedFile } from "../../platform/staged_file.ts";
-import { EMPTY_FILE_BYTES } from "../../storage/sqlite/page_size.ts";
+import { EMPTY_FILE_BYTES } from "../../storage/sqlite/file/page_size.ts";
 import { lossesIn } from "../dry_run/stored.ts";
 import { tablesToHold } from "./dry_run.ts";
 import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";

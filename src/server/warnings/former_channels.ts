@@ -10,9 +10,9 @@ import type { SkippedChannel } from "../../broker/channels/former/former_channel
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { StoreKind } from "../../storage/contract.ts";
-import { ENTRIES } from "../../storage/database/unclaimed.ts";
+import { ENTRIES } from "../../storage/database/start/unclaimed.ts";
 import { FileDirectory } from "../../storage/snapshot/directory.ts";
-import { openLeavingNoFile } from "../../storage/sqlite/workers/connection.ts";
+import { openLeavingNoFile } from "../../storage/sqlite/workers/connection/connection.ts";
 import { channelsOfStores, entriesIn } from "../../storage/opening/unconfigured.ts";
 import { inUse, placeOf, realPath } from "../places.ts";
 

@@ -7,7 +7,7 @@ import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.
 import { checkDatabase } from "../damage/check/check_database.ts";
 import { checkFilePages } from "../damage/check/file_pages.ts";
 import type { CheckedCounts, CheckReport } from "../damage/check/report.ts";
-import { STOP_MARKS } from "../database/stop_marks.ts";
+import { STOP_MARKS } from "../database/start/stop_marks.ts";
 import {
   BESIDE_DATABASE,
   existingDatabase,
@@ -16,13 +16,13 @@ import {
   refusal,
 } from "../migrate/places.ts";
 import { countFailedChecksums } from "../sqlite/checksums/tables.ts";
-import { freeSpaceOf } from "../sqlite/free_space.ts";
-import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection.ts";
-import { schemaFault } from "../sqlite/workers/schema.ts";
+import { freeSpaceOf } from "../sqlite/file/free_space.ts";
+import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection/connection.ts";
+import { schemaFault } from "../sqlite/workers/schema/schema.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { copyFiles } from "./files_copy.ts";
 import { readStep, STEP_BYTES } from "./lasting_reader.ts";
-import { repeatingAfterPause } from "../damage/second_read.ts";
+import { repeatingAfterPause } from "../damage/files/second_read.ts";
 
 const MIB = 1024 * 1024;
 

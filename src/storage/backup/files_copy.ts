@@ -5,10 +5,10 @@
  * The transaction keeps checkpoints from writing any page into the database that is not also in the
  * write-ahead log. A copy of the log therefore repairs whatever changes in the database meanwhile.
  */
-import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/log_file.ts";
+import { FRAME, frameBytesOf, LOG, saltsOf } from "../damage/files/log_file.ts";
 import { type ReadStep, STEP_BYTES } from "./lasting_reader.ts";
-import { BLOCK_BYTES, readFailure } from "../damage/blocks.ts";
-import { repeatingAfterPause } from "../damage/second_read.ts";
+import { BLOCK_BYTES, readFailure } from "../damage/files/blocks.ts";
+import { repeatingAfterPause } from "../damage/files/second_read.ts";
 
 /**
  * Writes `target` and its `-wal` file, which SQLite applies when it opens `target`.

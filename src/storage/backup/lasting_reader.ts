@@ -3,8 +3,8 @@
  * the whole process. The runtime's asynchronous calls each close a duplicate, and a thread closes
  * its files when it ends. So a small thread reads synchronously, and lasts as long as the process.
  */
-import { BLOCK_BYTES } from "../damage/blocks.ts";
-import { identityOf } from "../sqlite/file_identity.ts";
+import { BLOCK_BYTES } from "../damage/files/blocks.ts";
+import { identityOf } from "../sqlite/file/file_identity.ts";
 
 export const READING_WORKER = "saguin-copy";
 

@@ -8,8 +8,8 @@ import { copyFiles } from "./files_copy.ts";
 import type { BackupNews, BackupRequest, MadeBackup } from "./worker.ts";
 import { lastingReader } from "./lasting_reader.ts";
 import { BACKUP_WORKER } from "./names.ts";
-import { advisedText } from "../sqlite/damage.ts";
-import { UnreadableBlock } from "../damage/blocks.ts";
+import { advisedText } from "../sqlite/errors/damage.ts";
+import { UnreadableBlock } from "../damage/files/blocks.ts";
 
 /** A sleeping NAS needs up to half of this to wake. */
 const STALL_MS = 30_000;

@@ -10,10 +10,10 @@ import {
   removePartial,
 } from "./copy.ts";
 import { backupName, backupsAmong } from "./names.ts";
-import { SALVAGE_ADVICE, showsDamage } from "../sqlite/damage.ts";
+import { SALVAGE_ADVICE, showsDamage } from "../sqlite/errors/damage.ts";
 import { PARTIAL } from "../opening/unfinished.ts";
 import { failsCheck } from "../damage/check/lasting_findings.ts";
-import { pauseThread } from "../damage/second_read.ts";
+import { pauseThread } from "../damage/files/second_read.ts";
 
 interface ScheduledTarget {
   readonly provider: string;

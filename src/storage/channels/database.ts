@@ -2,7 +2,7 @@
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { readRanges } from "../sessions/acknowledged_ranges.ts";
 import { StorageFailure, type StoreKind } from "../contract.ts";
-import { TOPIC_COLUMN } from "../database/packing.ts";
+import { TOPIC_COLUMN } from "../database/requests/packing.ts";
 import { ERASED_TOPIC } from "../logs/erased.ts";
 import { literalsOf } from "../index/levels.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";

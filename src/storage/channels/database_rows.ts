@@ -8,7 +8,7 @@ import {
   packRows,
   TOPIC_COLUMN,
   unpackRecords,
-} from "../database/packing.ts";
+} from "../database/requests/packing.ts";
 import type { Offset } from "../record.ts";
 import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../sqlite/checksums/columns.ts";
 import { nameOfMessage, nameOfValue, rowPasses } from "../sqlite/checksums/rows.ts";

@@ -3,12 +3,12 @@ import { DatabaseSync } from "node:sqlite";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
-import { isReadOnly, sqliteCode } from "../sqlite/result_codes.ts";
-import type { Target } from "../postgresql/connection.ts";
+import { isReadOnly, sqliteCode } from "../sqlite/errors/result_codes.ts";
+import type { Target } from "../postgresql/client/connection.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
 import { isSnapshotFile } from "../snapshot/file_names.ts";
-import { advisedText } from "../sqlite/damage.ts";
-import { neverHadLog } from "../damage/log_file.ts";
+import { advisedText } from "../sqlite/errors/damage.ts";
+import { neverHadLog } from "../damage/files/log_file.ts";
 import { SqliteStoredData } from "../sqlite/stored_data.ts";
 import {
   firstReadFailure,
@@ -16,8 +16,8 @@ import {
   openCopy,
   openInPlace,
   sizeOf,
-} from "../sqlite/workers/connection.ts";
-import { schemaFault } from "../sqlite/workers/schema.ts";
+} from "../sqlite/workers/connection/connection.ts";
+import { schemaFault } from "../sqlite/workers/schema/schema.ts";
 import type { StoredData } from "../contract/stored_data.ts";
 import { refuseUnfinishedDatabase, unfinishedSnapshots } from "../opening/unfinished.ts";
 import { DatabaseChannels } from "./database.ts";

@@ -29,23 +29,23 @@ import {
   channelsOfStores,
   type StoredChannelSummary,
 } from "../opening/unconfigured.ts";
-import { applyCounters, ChannelState } from "./channel_state.ts";
-import type { AddedStores, OpenedContents, StoredHold } from "./messages.ts";
-import { Restamping } from "./restamping.ts";
+import { applyCounters, ChannelState } from "./stores/channel_state.ts";
+import type { AddedStores, OpenedContents, StoredHold } from "./requests/messages.ts";
+import { Restamping } from "./writes/restamping.ts";
 import {
   positionsOfStopMarks,
   pullBackPositions,
   recoverHolds,
   sweepPositions,
-} from "./start_sweeps.ts";
-import { MARKS_AT_ONCE, STOP_MARKS, stopMarkOf, stopMarkPosition } from "./stop_marks.ts";
+} from "./start/start_sweeps.ts";
+import { MARKS_AT_ONCE, STOP_MARKS, stopMarkOf, stopMarkPosition } from "./start/stop_marks.ts";
 import { DatabaseAmqp } from "./stores/amqp_store.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import { DatabaseJobs } from "./stores/jobs.ts";
 import { DatabaseLatest } from "./stores/latest.ts";
 import type { StoreDependencies } from "./stores/record_store.ts";
 import { DatabaseSessions } from "./stores/sessions.ts";
-import { sayUnclaimed, type Unclaimed } from "./unclaimed.ts";
+import { sayUnclaimed, type Unclaimed } from "./start/unclaimed.ts";
 
 export interface OpenDatabase extends StoreDependencies {
   readonly stores: Map<string, AppendStore | LatestStore | QueueStore>;

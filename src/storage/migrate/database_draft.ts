@@ -13,8 +13,8 @@ import {
   syncDirectory,
 } from "../../platform/files.ts";
 import { ProviderLock } from "../opening/lock.ts";
-import { openForWriting, pragma } from "../sqlite/workers/connection.ts";
-import { createSchema, SCHEMA_VERSION } from "../sqlite/workers/schema.ts";
+import { openForWriting, pragma } from "../sqlite/workers/connection/connection.ts";
+import { createSchema, SCHEMA_VERSION } from "../sqlite/workers/schema/schema.ts";
 import { MOVING } from "../opening/unfinished.ts";
 import { BESIDE_DATABASE, freeForDatabase, lookAt, refusal } from "./places.ts";
 import type { MigrationStamp } from "./report.ts";

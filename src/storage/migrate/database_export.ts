@@ -11,14 +11,14 @@ import {
   type StorageImage,
   type StoreKind,
 } from "../contract.ts";
-import { STOP_MARKS } from "../database/stop_marks.ts";
-import { sqliteCode } from "../sqlite/result_codes.ts";
+import { STOP_MARKS } from "../database/start/stop_marks.ts";
+import { sqliteCode } from "../sqlite/errors/result_codes.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../record.ts";
 import { withoutSessionCursors } from "../sessions/readers.ts";
 import { type ChannelsFile, channelsFiles, LOG_FILE } from "../snapshot/file_names.ts";
 import { STORE_KINDS } from "../snapshot/format.ts";
-import { openToInspect } from "../sqlite/workers/connection.ts";
-import { arraysOf, iterate } from "../sqlite/workers/statements.ts";
+import { openToInspect } from "../sqlite/workers/connection/connection.ts";
+import { arraysOf, iterate } from "../sqlite/workers/connection/statements.ts";
 import {
   FLAGS_SQL,
   messageColumns,
@@ -27,13 +27,13 @@ import {
   payloadLength,
   RECORD_FLAGS_SQL,
   unpackRecords,
-} from "../database/packing.ts";
+} from "../database/requests/packing.ts";
 import {
   SCHEMA_VERSION,
   schemaFault,
   schemaVersion,
   TABLE_NAMES,
-} from "../sqlite/workers/schema.ts";
+} from "../sqlite/workers/schema/schema.ts";
 import { storedSessions } from "../sqlite/workers/reads/sessions.ts";
 import { pageSizeNote } from "./page_size_note.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
@@ -41,7 +41,7 @@ import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_table
 import { tablesHaveUserData } from "./user_data.ts";
 import { demandWholeLog } from "./whole_logs.ts";
 import { readRanges } from "../sessions/acknowledged_ranges.ts";
-import { advisedText } from "../sqlite/damage.ts";
+import { advisedText } from "../sqlite/errors/damage.ts";
 import {
   failedMessages,
   failureInMigration,

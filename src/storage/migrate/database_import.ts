@@ -7,11 +7,11 @@ import type {
   StoreKind,
 } from "../contract.ts";
 import { type Message, type Offset, recordSize } from "../record.ts";
-import { headersText, propertiesText } from "../database/message_text.ts";
-import { MESSAGE_COLUMNS } from "../sqlite/workers/schema.ts";
+import { headersText, propertiesText } from "../database/columns/message_text.ts";
+import { MESSAGE_COLUMNS } from "../sqlite/workers/schema/schema.ts";
 import { SessionWrites } from "../sqlite/workers/writes/sessions.ts";
 import { StoredChannels } from "../sqlite/workers/writes/stored_channels.ts";
-import { atomically } from "../sqlite/workers/upgrade.ts";
+import { atomically } from "../sqlite/workers/schema/upgrade.ts";
 import type { DatabaseDraft } from "./database_draft.ts";
 import type { MigrationStamp } from "./report.ts";
 import { rangesText } from "../sessions/acknowledged_ranges.ts";

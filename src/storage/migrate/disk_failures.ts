@@ -3,7 +3,7 @@
  * another attempt would fail too. It gives up at a failure of the disk, because another attempt can
  * move everything.
  */
-import { sqliteCode } from "../sqlite/result_codes.ts";
+import { sqliteCode } from "../sqlite/errors/result_codes.ts";
 
 const SQLITE_CODES = { NOMEM: 7, READONLY: 8, IOERR: 10, FULL: 13, CANTOPEN: 14 };
 

@@ -3,8 +3,8 @@
  * migration back to SQLite then uses the same page size. The default size is not recorded.
  */
 import type { DatabaseSync } from "node:sqlite";
-import { PAGE_SIZE } from "../sqlite/page_size.ts";
-import { pragma } from "../sqlite/workers/connection.ts";
+import { PAGE_SIZE } from "../sqlite/file/page_size.ts";
+import { pragma } from "../sqlite/workers/connection/connection.ts";
 
 /** The note's file in a snapshot directory. PostgreSQL keeps it in a table comment. */
 export const NOTE_FILE = "saguin.page_size";

@@ -2,7 +2,7 @@ import { dirname } from "node:path/posix";
 import { errorText } from "../../platform/log/log.ts";
 import { StorageFailure } from "../contract.ts";
 import { FileDirectory } from "../snapshot/directory.ts";
-import { refuseForeignLog } from "../damage/foreign_log.ts";
+import { refuseForeignLog } from "../damage/files/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../opening/unfinished.ts";
 
 /** The side files that a SQLite database has while it is in use, or after a crash. */

@@ -6,8 +6,8 @@ import {
   placeOf,
   type PostgresqlConnection,
   type Target,
-} from "../postgresql/connection.ts";
-import { storageFailure } from "../postgresql/failures.ts";
+} from "../postgresql/client/connection.ts";
+import { storageFailure } from "../postgresql/client/failures.ts";
 import type { MigrationReport } from "./report.ts";
 
 export interface TableReport extends Pick<MigrationReport, "note" | "progress"> {

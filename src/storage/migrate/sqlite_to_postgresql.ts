@@ -7,10 +7,10 @@ import { FIXED_COLUMNS, quoted } from "../../config/ingest/names.ts";
 import type { ColumnType } from "../../config/ingest/table.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { ProviderLock } from "../opening/lock.ts";
-import { sqliteCode } from "../sqlite/result_codes.ts";
+import { sqliteCode } from "../sqlite/errors/result_codes.ts";
 import { upgradeTables } from "../postgresql/ownership/claim.ts";
-import { sqlState, type Target } from "../postgresql/connection.ts";
-import { columnTypes, ensureTables, TABLES } from "../postgresql/schema.ts";
+import { sqlState, type Target } from "../postgresql/client/connection.ts";
+import { columnTypes, ensureTables, TABLES } from "../postgresql/schema/schema.ts";
 import {
   rowsOf,
   type Runner,
@@ -18,7 +18,7 @@ import {
   type Statement,
   transposed,
   unnest,
-} from "../postgresql/statement.ts";
+} from "../postgresql/client/statement.ts";
 import { storable, storableGroup } from "../postgresql/tables/cells.ts";
 import {
   columnSql,
@@ -27,32 +27,36 @@ import {
   ingestTablesIn,
 } from "../postgresql/tables/schema.ts";
 import { tableOfRollup } from "../postgresql/tables/wide_rollup.ts";
-import { IS_MARKED, MARK_FINISHED, MARK_UNFINISHED } from "../postgresql/unfinished.ts";
+import { IS_MARKED, MARK_FINISHED, MARK_UNFINISHED } from "../postgresql/schema/unfinished.ts";
 import { isMadeHere } from "../sqlite/tables/column_sql.ts";
-import { AMQP_TABLES } from "../sqlite/workers/amqp_schema.ts";
-import { openCopy, openForWriting, openToInspect } from "../sqlite/workers/connection.ts";
-import { demandCounters } from "../sqlite/workers/counters.ts";
-import { iterate } from "../sqlite/workers/statements.ts";
+import { AMQP_TABLES } from "../sqlite/workers/schema/amqp_schema.ts";
+import {
+  openCopy,
+  openForWriting,
+  openToInspect,
+} from "../sqlite/workers/connection/connection.ts";
+import { demandCounters } from "../sqlite/workers/bookkeeping/counters.ts";
+import { iterate } from "../sqlite/workers/connection/statements.ts";
 import {
   SCHEMA_VERSION,
   schemaFault,
   schemaVersion,
   upgradeSchema,
-} from "../sqlite/workers/schema.ts";
+} from "../sqlite/workers/schema/schema.ts";
 import {
   hasTable,
   partFault,
   partVersion,
   runSteps,
   versionAfter,
-} from "../sqlite/workers/upgrade.ts";
+} from "../sqlite/workers/schema/upgrade.ts";
 import { pageSizeNote } from "./page_size_note.ts";
 import { refusal, sourceDatabase } from "./places.ts";
 import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
 import type { MigrationStamp } from "./report.ts";
 import { tablesHaveUserData } from "./user_data.ts";
 import { demandWholeLog, LOG_COUNTS } from "./whole_logs.ts";
-import { advisedText } from "../sqlite/damage.ts";
+import { advisedText } from "../sqlite/errors/damage.ts";
 import {
   failedMessages,
   failureInMigration,

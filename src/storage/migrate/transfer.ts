@@ -13,7 +13,7 @@ import { FIRST_OFFSET } from "../record.ts";
 import { refusal } from "./places.ts";
 import { imageHasUserData } from "./user_data.ts";
 import type { MigrationOutcome, MigrationReport } from "./report.ts";
-import { advisedText } from "../sqlite/damage.ts";
+import { advisedText } from "../sqlite/errors/damage.ts";
 
 const ENTRIES_PER_REPORT = 1000;
 

@@ -3,9 +3,9 @@
  * sessions and channel offsets without changing the file.
  */
 import { DatabaseSync } from "node:sqlite";
-import { iterate } from "../sqlite/workers/statements.ts";
-import { schemaVersion, tableNames, upgradeSchema } from "../sqlite/workers/schema.ts";
-import { atomically } from "../sqlite/workers/upgrade.ts";
+import { iterate } from "../sqlite/workers/connection/statements.ts";
+import { schemaVersion, tableNames, upgradeSchema } from "../sqlite/workers/schema/schema.ts";
+import { atomically } from "../sqlite/workers/schema/upgrade.ts";
 
 export const COUNTER_TABLES = ["channels", "positions"];
 

@@ -1,6 +1,6 @@
 /** Keeps a migration from handing on a channel with a gap as if it were sound. */
 import { ownGapsOf } from "../logs/gaps.ts";
-import { BrokenInvariant } from "../sqlite/damage.ts";
+import { BrokenInvariant } from "../sqlite/errors/damage.ts";
 
 /** Selects the arguments of `demandWholeLog` for each log. */
 export const LOG_COUNTS = `SELECT name, next - floor AS owed, (SELECT count(*) FROM records

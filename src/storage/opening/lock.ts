@@ -11,7 +11,7 @@ import {
   SQLITE_FULL,
   SQLITE_NOTADB,
   sqliteCode,
-} from "../sqlite/result_codes.ts";
+} from "../sqlite/errors/result_codes.ts";
 
 const TRY_EVERY_MS = 100;
 

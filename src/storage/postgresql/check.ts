@@ -25,18 +25,18 @@ import {
 import { checkReference, referenceIn, referencesSql } from "../damage/check/shared_payloads.ts";
 import { BROADCAST_LOG, RETAINED } from "../contract.ts";
 import { BRIDGE_NOTES } from "../notes/rows.ts";
-import { parseHeaders, parseProperties } from "../database/message_text.ts";
-import { parseWill, storedLogin } from "../database/session_text.ts";
+import { parseHeaders, parseProperties } from "../database/columns/message_text.ts";
+import { parseWill, storedLogin } from "../database/columns/session_text.ts";
 import { ERASED_TOPIC } from "../logs/erased.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { SELECT_NOTES } from "../notes/catalogue.ts";
 import { recordSize } from "../record.ts";
-import { findServer, placeOf, type Target } from "./connection.ts";
-import { storageFailure } from "./failures.ts";
-import { hasTables, storedVersion, TABLE_OF_KIND } from "./schema.ts";
-import { piecesOf, type ResultRow, rowsOf, type Runner } from "./statement.ts";
+import { findServer, placeOf, type Target } from "./client/connection.ts";
+import { storageFailure } from "./client/failures.ts";
+import { hasTables, storedVersion, TABLE_OF_KIND } from "./schema/schema.ts";
+import { piecesOf, type ResultRow, rowsOf, type Runner } from "./client/statement.ts";
 import { ingestTablesIn } from "./tables/schema.ts";
-import { REFUSE_UNFINISHED } from "./unfinished.ts";
+import { REFUSE_UNFINISHED } from "./schema/unfinished.ts";
 
 const PIECE = 5_000;
 const NOTES_A_PIECE = 256;

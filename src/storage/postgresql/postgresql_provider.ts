@@ -4,20 +4,25 @@ import { errorText } from "../../platform/log/log.ts";
 import type { ClockStep } from "../../platform/time/stepping_clock.ts";
 import type { Timer, Timers } from "../../platform/time/timers.ts";
 import { OwnershipLost, StorageClosed, type StorageFailure, type StoreSpec } from "../contract.ts";
-import { applyCounters, ChannelState } from "../database/channel_state.ts";
-import type { AddedStores, Link, ReadRequest, WriteRequest } from "../database/messages.ts";
+import { applyCounters, ChannelState } from "../database/stores/channel_state.ts";
+import type {
+  AddedStores,
+  Link,
+  ReadRequest,
+  WriteRequest,
+} from "../database/requests/messages.ts";
 import {
   DatabaseProvider,
   makeStores,
   type Measured,
   type OpenDatabase,
 } from "../database/provider.ts";
-import { ReadPool } from "../database/read_pool.ts";
+import { ReadPool } from "../database/requests/read_pool.ts";
 import { WriteQueue } from "../database/writes/queue.ts";
 import { AT_ONCE } from "./ownership/claim.ts";
-import { ConnectionLost, type ConnectionOptions, NoPrimary, placeOf } from "./connection.ts";
-import { failureOf, storageFailure } from "./failures.ts";
-import { openStores } from "./opening.ts";
+import { ConnectionLost, type ConnectionOptions, NoPrimary, placeOf } from "./client/connection.ts";
+import { failureOf, storageFailure } from "./client/failures.ts";
+import { openStores } from "./schema/opening.ts";
 import { type ClaimOptions, Ownership, type OwnershipOptions } from "./ownership/ownership.ts";
 import { checkAhead } from "./ownership/readiness.ts";
 import { PostgresqlReader } from "./reads/reader.ts";
@@ -29,7 +34,7 @@ import { PostgresqlIngest } from "./tables/store.ts";
 import { impatient } from "./tables/locks.ts";
 import { openTables } from "./tables/opening.ts";
 import { TableWrites } from "./tables/writes.ts";
-import { HAS_STANDBY, PostgresqlTransactions } from "./transactions.ts";
+import { HAS_STANDBY, PostgresqlTransactions } from "./client/transactions.ts";
 import { PostgresqlWriter } from "./writes/writer.ts";
 
 /**

@@ -14,14 +14,14 @@ import {
   type PostgresqlConnection,
   sqlState,
   type Target,
-} from "./connection.ts";
-import type { DdlStatement } from "./ddl.ts";
-import { NEEDS_RIGHTS, storageFailure } from "./failures.ts";
-import { GatheringRunner } from "./gathering.ts";
-import { checkKinds } from "./opening.ts";
+} from "./client/connection.ts";
+import type { DdlStatement } from "./schema/ddl.ts";
+import { NEEDS_RIGHTS, storageFailure } from "./client/failures.ts";
+import { GatheringRunner } from "./client/gathering.ts";
+import { checkKinds } from "./schema/opening.ts";
 import { CHECK_RIGHTS } from "./ownership/readiness.ts";
-import { columnTypes, stepsAfter, storedVersion } from "./schema.ts";
-import { piecesOf, type Rows, rowsOf, type Runner, type Statement } from "./statement.ts";
+import { columnTypes, stepsAfter, storedVersion } from "./schema/schema.ts";
+import { piecesOf, type Rows, rowsOf, type Runner, type Statement } from "./client/statement.ts";
 import {
   changesOf,
   columnsToDrop,
@@ -29,8 +29,8 @@ import {
   createUnlessThere,
   ingestTablesIn,
 } from "./tables/schema.ts";
-import { NAMES_STANDBY, NO_STANDBY } from "./transactions.ts";
-import { REFUSE_UNFINISHED } from "./unfinished.ts";
+import { NAMES_STANDBY, NO_STANDBY } from "./client/transactions.ts";
+import { REFUSE_UNFINISHED } from "./schema/unfinished.ts";
 
 const TIMEOUT_MS = 5_000;
 const PIECE_ROWS = 5_000;

@@ -1,4 +1,4 @@
-import { encodeBase64 } from "../database/base64.ts";
+import { encodeBase64 } from "../database/columns/base64.ts";
 import { repairedJson, withLatin1 } from "./repair.ts";
 import { Spellings } from "./spellings.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { findServer } from "../../../src/storage/postgresql/connection.ts";
+import { findServer } from "../../../src/storage/postgresql/client/connection.ts";
 import { Cable } from "./support/cable.ts";
 import { serverOfFile, targetOf, urlOf } from "./support/server.ts";
 

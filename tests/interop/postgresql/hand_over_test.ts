@@ -1,7 +1,7 @@
 /** The lease between two brokers, and the planned change from one to the other. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
-import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema.ts";
+import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema/schema.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { hasHistory, releasedCommand } from "../../compat/release.ts";

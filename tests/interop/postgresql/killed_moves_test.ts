@@ -1,8 +1,8 @@
 /** The migrations into and out of PostgreSQL: killed, cut off, without data, and run by root. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
-import { rowsOf as serverRows } from "../../../src/storage/postgresql/statement.ts";
-import { TABLES } from "../../../src/storage/postgresql/schema.ts";
+import { rowsOf as serverRows } from "../../../src/storage/postgresql/client/statement.ts";
+import { TABLES } from "../../../src/storage/postgresql/schema/schema.ts";
 import { expectRefusedOrWhole, startsOf, UNFINISHED } from "../../crash/refused_or_whole.ts";
 import { rowsOf, soundState, writeSnapshots } from "../../storage/migrate/support.ts";
 import { leaveOnlyNotes } from "../../storage/migrate/unused_broker.ts";

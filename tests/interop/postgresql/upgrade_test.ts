@@ -1,7 +1,7 @@
 /** What earlier releases stored in PostgreSQL, under the broker as its users run it. */
 import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
-import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema.ts";
+import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema/schema.ts";
 import { BrokerProcess, runToEnd } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
 import { Contents, RELEASES } from "../../upgrade/contents.ts";

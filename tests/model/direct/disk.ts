@@ -1,5 +1,5 @@
 /** Watches the requests to SQLite's writer, and fails the ones that a step asks for. */
-import type { WriterRequest } from "../../../src/storage/sqlite/file_messages.ts";
+import type { WriterRequest } from "../../../src/storage/sqlite/messaging/file_messages.ts";
 import { countersOf } from "../../../src/storage/sqlite/workers/writes/stored_channels.ts";
 import type { Facts } from "./facts.ts";
 

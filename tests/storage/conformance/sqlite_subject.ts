@@ -1,7 +1,7 @@
 import { systemClock } from "../../../src/platform/time/clock.ts";
 import { LogfmtLog } from "../../../src/platform/log/log.ts";
 import { HeapTimers } from "../../../src/platform/time/timers.ts";
-import { SqliteProvider } from "../../../src/storage/sqlite/loop/provider.ts";
+import { SqliteProvider } from "../../../src/storage/sqlite/provider.ts";
 import { storageThread } from "../../support/storage_threads.ts";
 import { type Bound, type Opened, STORES, type Subject } from "./subject.ts";
 

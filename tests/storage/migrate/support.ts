@@ -17,7 +17,7 @@ import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
 import { openFile } from "../../../src/storage/snapshot/file_header.ts";
 import { FileKind } from "../../../src/storage/snapshot/format.ts";
 import { saveSnapshot } from "../../../src/storage/snapshot/save.ts";
-import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema.ts";
+import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import type { Dice } from "../conformance/random_steps.ts";
 import { session } from "../snapshot/fixture.ts";
 import { openDatabase } from "../../support/database.ts";

@@ -8,7 +8,7 @@ import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sql
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { tablesHaveUserData } from "../../../src/storage/migrate/user_data.ts";
 import { OPERATIONS_NOTES, retainedText, USER_NOTES } from "../../../src/storage/notes/rows.ts";
-import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema.ts";
+import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import { openDatabase } from "../../support/database.ts";
 import { inDirectory, readSnapshots, RecordedReport, STAMP, writeSnapshots } from "./support.ts";
 import { leaveOnlyNotes } from "./unused_broker.ts";

@@ -11,7 +11,7 @@ import {
   failedMessages,
   insertWithChecksum,
 } from "../../../src/storage/sqlite/checksums/tables.ts";
-import { createSchema } from "../../../src/storage/sqlite/workers/schema.ts";
+import { createSchema } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 
 const SEEDED = { seed: 65, numRuns: 300 };
 const TEXTS = ["topic", "message_id", "headers", "props", "only_for"];

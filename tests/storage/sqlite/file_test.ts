@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, RETAINED, type StoreSpec } from "../../../src/storage/contract.ts";
-import { createSchema } from "../../../src/storage/sqlite/workers/schema.ts";
+import { createSchema } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 import { openDatabase } from "../../support/database.ts";
 

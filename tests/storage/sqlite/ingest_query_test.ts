@@ -1,7 +1,7 @@
 /** Queries of ingest tables: what they find, in which pieces, and what they cannot do. */
 import assert from "node:assert/strict";
 import { type Provider, StorageFailure } from "../../../src/storage/contract.ts";
-import { openForReading } from "../../../src/storage/sqlite/workers/connection.ts";
+import { openForReading } from "../../../src/storage/sqlite/workers/connection/connection.ts";
 import { readIngested } from "../../../src/storage/sqlite/tables/query.ts";
 import { type AmqpHouse, openProvider } from "./support/amqp_provider.ts";
 import { filled, PLAIN, rowOf, stored, WITH_COLUMNS } from "./support/ingest.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Message } from "../../../src/storage/record.ts";
-import { Mailbox } from "../../../src/storage/sqlite/mailbox.ts";
-import { Sleep, Spin } from "../../../src/storage/sqlite/short_wait.ts";
+import { Mailbox } from "../../../src/storage/sqlite/messaging/mailbox.ts";
+import { Sleep, Spin } from "../../../src/storage/sqlite/messaging/short_wait.ts";
 import { sleep } from "../../support/wait.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 

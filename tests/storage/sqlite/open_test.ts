@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, StorageFailure, type StoreSpec } from "../../../src/storage/contract.ts";
-import { BOUNDED_PAGE_SIZE, EMPTY_FILE_BYTES } from "../../../src/storage/sqlite/page_size.ts";
+import { BOUNDED_PAGE_SIZE, EMPTY_FILE_BYTES } from "../../../src/storage/sqlite/file/page_size.ts";
 import {
   appendRow,
   inTempDir,

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { JobsAnswer } from "../../../src/storage/database/messages.ts";
+import type { JobsAnswer } from "../../../src/storage/database/requests/messages.ts";
 import { SqliteReads } from "../../../src/storage/sqlite/workers/reads/reads.ts";
 import { inTempDir, message, publish, withProvider } from "./support/provider.ts";
 import { openDatabase } from "../../support/database.ts";

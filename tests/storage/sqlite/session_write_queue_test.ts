@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { Priority } from "../../../src/storage/contract.ts";
-import type { Write } from "../../../src/storage/database/messages.ts";
+import type { Write } from "../../../src/storage/database/requests/messages.ts";
 import { SessionWriteQueue } from "../../../src/storage/database/writes/session_queue.ts";
 
 /** Groups before a connected write: four answering before each of four departed, four more before its own. */

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
-import { pragma } from "../../../src/storage/sqlite/workers/connection.ts";
+import { pragma } from "../../../src/storage/sqlite/workers/connection/connection.ts";
 import {
   cached,
   iterate,
   MOST_STATEMENTS,
-} from "../../../src/storage/sqlite/workers/statements.ts";
+} from "../../../src/storage/sqlite/workers/connection/statements.ts";
 import { threadCollectors } from "../../../src/platform/memory/garbage.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { STORES } from "../conformance/subject.ts";

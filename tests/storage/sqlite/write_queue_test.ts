@@ -2,10 +2,14 @@ import assert from "node:assert/strict";
 import type { PublishCommit } from "../../../src/config/configuration.ts";
 import { HeapTimers } from "../../../src/platform/time/timers.ts";
 import { type PublishEntry, StorageFailure } from "../../../src/storage/contract.ts";
-import { ChannelState } from "../../../src/storage/database/channel_state.ts";
-import type { PublishAnswer, Write, WriteAnswer } from "../../../src/storage/database/messages.ts";
-import type { WriterRequest } from "../../../src/storage/sqlite/file_messages.ts";
-import { Unpacker } from "../../../src/storage/database/packing.ts";
+import { ChannelState } from "../../../src/storage/database/stores/channel_state.ts";
+import type {
+  PublishAnswer,
+  Write,
+  WriteAnswer,
+} from "../../../src/storage/database/requests/messages.ts";
+import type { WriterRequest } from "../../../src/storage/sqlite/messaging/file_messages.ts";
+import { Unpacker } from "../../../src/storage/database/requests/packing.ts";
 import type { WorkerLink } from "../../../src/storage/sqlite/loop/worker_link.ts";
 import { type WriteClass, WriteQueue } from "../../../src/storage/database/writes/queue.ts";
 import { MOST_WAITING_ENTRIES } from "../../../src/storage/database/writes/waiting_entries.ts";

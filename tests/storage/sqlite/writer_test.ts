@@ -5,10 +5,10 @@ import type {
   WorkerReply,
   Write,
   WriteAnswer,
-} from "../../../src/storage/database/messages.ts";
-import type { Opened } from "../../../src/storage/sqlite/file_messages.ts";
-import { FIRST_OF_ENTRY, RowKind } from "../../../src/storage/database/messages.ts";
-import { Packer } from "../../../src/storage/database/packing.ts";
+} from "../../../src/storage/database/requests/messages.ts";
+import type { Opened } from "../../../src/storage/sqlite/messaging/file_messages.ts";
+import { FIRST_OF_ENTRY, RowKind } from "../../../src/storage/database/requests/messages.ts";
+import { Packer } from "../../../src/storage/database/requests/packing.ts";
 import { SqliteWriter } from "../../../src/storage/sqlite/workers/writes/writer.ts";
 import { inTempDir, message } from "./support/provider.ts";
 

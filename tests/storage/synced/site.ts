@@ -1,7 +1,7 @@
 /** A broker on a card that keeps only what was flushed, and that flushes only when it is asked to. */
 import assert from "node:assert/strict";
 import { basename } from "node:path";
-import { SqliteProvider } from "../../../src/storage/sqlite/loop/provider.ts";
+import { SqliteProvider } from "../../../src/storage/sqlite/provider.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { openDatabase } from "../../support/database.ts";
 import type { ConnectOptions } from "../../support/mqtt_bytes.ts";

@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { VHOST_PREFIX } from "../../contract/amqp.ts";
-import { AMQP_TABLES } from "../../sqlite/workers/amqp_schema.ts";
-import { partVersion } from "../../sqlite/workers/upgrade.ts";
+import { AMQP_TABLES } from "../../sqlite/workers/schema/amqp_schema.ts";
+import { partVersion } from "../../sqlite/workers/schema/upgrade.ts";
 import { FAULT, type Fault, faultSql, garbledArguments, none } from "./faults.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
 import { checkedRows } from "./each_row.ts";

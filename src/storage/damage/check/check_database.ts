@@ -1,19 +1,19 @@
 import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED, type StoreKind } from "../../contract.ts";
-import { sqliteCode } from "../../sqlite/result_codes.ts";
+import { sqliteCode } from "../../sqlite/errors/result_codes.ts";
 import type { Offset } from "../../record.ts";
-import { openToInspect } from "../../sqlite/workers/connection.ts";
-import { parseHeaders, parseProperties } from "../../database/message_text.ts";
-import { exactSize } from "../../sqlite/workers/opening.ts";
+import { openToInspect } from "../../sqlite/workers/connection/connection.ts";
+import { parseHeaders, parseProperties } from "../../database/columns/message_text.ts";
+import { exactSize } from "../../sqlite/workers/connection/opening.ts";
 import {
   rangesColumn,
   schemaFault,
   schemaVersion,
   tableNames,
-} from "../../sqlite/workers/schema.ts";
-import { AMQP_TABLES } from "../../sqlite/workers/amqp_schema.ts";
-import { partFault } from "../../sqlite/workers/upgrade.ts";
+} from "../../sqlite/workers/schema/schema.ts";
+import { AMQP_TABLES } from "../../sqlite/workers/schema/amqp_schema.ts";
+import { partFault } from "../../sqlite/workers/schema/upgrade.ts";
 import { type CheckedChannel, type CheckedLog, movedMessageOf, OffsetCheck } from "./entries.ts";
 import { checkAmqpTables } from "./amqp_tables.ts";
 import { checkedRows, eachRow } from "./each_row.ts";
@@ -23,7 +23,7 @@ import { type CheckedCounts, CheckFindings, type CheckReport, countChannels } fr
 import { SegmentCheck } from "./segment_rows.ts";
 import { checkSessionRows } from "./session_rows.ts";
 import { rangesEnd, readRanges } from "../../sessions/acknowledged_ranges.ts";
-import { SALVAGE_ADVICE, showsDamage } from "../../sqlite/damage.ts";
+import { SALVAGE_ADVICE, showsDamage } from "../../sqlite/errors/damage.ts";
 import { checkChecksums } from "./checksums.ts";
 
 const SQLITE_NOTADB = 26;

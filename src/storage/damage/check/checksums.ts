@@ -1,5 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
-import { isDamaged } from "../../sqlite/result_codes.ts";
+import { isDamaged } from "../../sqlite/errors/result_codes.ts";
 import { failedMessages } from "../../sqlite/checksums/tables.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
 

@@ -1,7 +1,7 @@
 import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { errorText } from "../../../platform/log/log.ts";
-import { isDamaged, sqliteCode } from "../../sqlite/result_codes.ts";
-import { iterate } from "../../sqlite/workers/statements.ts";
+import { isDamaged, sqliteCode } from "../../sqlite/errors/result_codes.ts";
+import { iterate } from "../../sqlite/workers/connection/statements.ts";
 
 /** Like `iterate`, but a damaged page only ends the rows, because `integrity_check` has reported it. */
 export function* checkedRows<Row = Record<string, unknown>>(

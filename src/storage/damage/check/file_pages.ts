@@ -5,7 +5,7 @@
  * Each page must be well formed, and be referred to exactly once, as the kind of page that it is. The
  * contents of rows are not looked at. The format is that of https://sqlite.org/fileformat2.html.
  */
-import { openToInspect, pragma } from "../../sqlite/workers/connection.ts";
+import { openToInspect, pragma } from "../../sqlite/workers/connection/connection.ts";
 import type { CheckReport } from "./report.ts";
 
 const STEP_BYTES = 1024 * 1024;

@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { FIXED_COLUMNS, quoted } from "../../../config/ingest/names.ts";
-import { bigIntArraysOf } from "../../sqlite/workers/statements.ts";
+import { bigIntArraysOf } from "../../sqlite/workers/connection/statements.ts";
 import { checkedRows, eachRow } from "./each_row.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
 import { type CountedBucket, RollupCheck, rollupScans, STORED_ROLLUPS } from "./rollups.ts";

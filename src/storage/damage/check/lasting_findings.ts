@@ -1,11 +1,11 @@
 /** Checks a database so that a read which fails only once is no finding. It blocks the thread. */
 import { behindLinks } from "../../../platform/files.ts";
 import { isLocked } from "../../../platform/locked_files.ts";
-import { SALVAGE_ADVICE, showsDamage } from "../../sqlite/damage.ts";
-import { mayPass } from "../../sqlite/result_codes.ts";
-import { openInPlace, pragma } from "../../sqlite/workers/connection.ts";
-import { BadBlocks } from "../disk.ts";
-import { pauseThread } from "../second_read.ts";
+import { SALVAGE_ADVICE, showsDamage } from "../../sqlite/errors/damage.ts";
+import { mayPass } from "../../sqlite/errors/result_codes.ts";
+import { openInPlace, pragma } from "../../sqlite/workers/connection/connection.ts";
+import { BadBlocks } from "../files/disk.ts";
+import { pauseThread } from "../files/second_read.ts";
 import { checkDatabase } from "./check_database.ts";
 import type { CheckedCounts, CheckReport } from "./report.ts";
 

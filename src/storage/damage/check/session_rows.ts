@@ -3,13 +3,13 @@ import { BROADCAST_LOG } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import type { CheckedLog } from "./entries.ts";
 import { defineSessionTests, FAILED_FILTER, FAILED_WILL } from "../../sqlite/checksums/sessions.ts";
-import { hasTable } from "../../sqlite/workers/upgrade.ts";
+import { hasTable } from "../../sqlite/workers/schema/upgrade.ts";
 import { FAULT, faultSql } from "./faults.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";
 import { checkReference, referenceIn, referencesSql } from "./shared_payloads.ts";
 import { IN_BROADCAST_LOG, readOrigin } from "../../sessions/in_flight.ts";
 import { parseLogin } from "../../sessions/login_text.ts";
-import { schemaVersion } from "../../sqlite/workers/schema.ts";
+import { schemaVersion } from "../../sqlite/workers/schema/schema.ts";
 import { checkedRows } from "./each_row.ts";
 
 const WINDOW_MAX = 65_535;

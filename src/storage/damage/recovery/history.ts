@@ -4,8 +4,8 @@ import { basename, dirname } from "node:path/posix";
 import { inheritOwner } from "../../../platform/file_owner.ts";
 import { inodeAt, replaceFile } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
-import { freeSpaceOf } from "../../sqlite/free_space.ts";
-import { sizeOf } from "../../sqlite/workers/connection.ts";
+import { freeSpaceOf } from "../../sqlite/file/free_space.ts";
+import { sizeOf } from "../../sqlite/workers/connection/connection.ts";
 
 /** Power cuts may interrupt many attempts, but one that kills the process must not go on for ever. */
 const MOST_ATTEMPTS = 20;

@@ -10,9 +10,9 @@ import { type Problem, warning } from "../../../platform/problem.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
 import { lookAt } from "../../migrate/places.ts";
 import { keepDamagedLog, KEPT_LOG, RESTORE_ADVICE } from "../salvage/damaged_file.ts";
-import { type IgnoredCommits, isEmptied, neverHadLog } from "../log_file.ts";
-import { StorageDamaged } from "../../sqlite/damage.ts";
-import { sizeOf } from "../../sqlite/workers/connection.ts";
+import { type IgnoredCommits, isEmptied, neverHadLog } from "../files/log_file.ts";
+import { StorageDamaged } from "../../sqlite/errors/damage.ts";
+import { sizeOf } from "../../sqlite/workers/connection/connection.ts";
 import {
   type LossReport,
   MOST_SALVAGES,
@@ -23,9 +23,9 @@ import {
   writeHistory,
 } from "./history.ts";
 import { commitSwap, nextKeptFolder, prepareSwap, settleSwap } from "./swap.ts";
-import { FileSystemFailure } from "../blocks.ts";
-import { repeatingAfterPause } from "../second_read.ts";
-import { suggestsFailedRead } from "../../sqlite/result_codes.ts";
+import { FileSystemFailure } from "../files/blocks.ts";
+import { repeatingAfterPause } from "../files/second_read.ts";
+import { suggestsFailedRead } from "../../sqlite/errors/result_codes.ts";
 
 /** After so much running time the counts begin again, and the alert may end. */
 const REMEMBERED_MS = 86_400_000;

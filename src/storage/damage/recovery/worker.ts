@@ -12,11 +12,11 @@ import {
 } from "../salvage/report.ts";
 import { type FileFindings, salvage } from "../salvage/salvage.ts";
 import { checkPatiently, failsCheck } from "../check/lasting_findings.ts";
-import { demandDisk, diskFailure } from "../disk.ts";
-import { FileSystemFailure } from "../blocks.ts";
-import { showsDamage } from "../../sqlite/damage.ts";
+import { demandDisk, diskFailure } from "../files/disk.ts";
+import { FileSystemFailure } from "../files/blocks.ts";
+import { showsDamage } from "../../sqlite/errors/damage.ts";
 import { isDatabaseDiskFailure } from "../../migrate/disk_failures.ts";
-import { SQLITE_BUSY, sqliteCode } from "../../sqlite/result_codes.ts";
+import { SQLITE_BUSY, sqliteCode } from "../../sqlite/errors/result_codes.ts";
 
 /** An alert must fit into a message. The folder of the damaged file gets the whole list. */
 const MOST_RANGES = 20;

@@ -4,7 +4,7 @@ import { columns } from "../../migrate/database_import.ts";
 import { RECEIPTS, retainedText } from "../../notes/rows.ts";
 import { LAST_SALVAGE, LAST_SALVAGE_TOPIC } from "../../notes/bridge_kinds.ts";
 import { FIRST_OFFSET } from "../../record.ts";
-import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema.ts";
+import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema/schema.ts";
 import type { Losses } from "./report.ts";
 import { namesOf, type Salvaging } from "./table_copy.ts";
 

@@ -11,7 +11,7 @@ import { removeIfThere, syncDirectory } from "../../../platform/files.ts";
 import type { Log } from "../../../platform/log/log.ts";
 import { StorageFailure } from "../../contract.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "../../migrate/places.ts";
-import { showsDamage } from "../../sqlite/damage.ts";
+import { showsDamage } from "../../sqlite/errors/damage.ts";
 import {
   endsBefore,
   FRAME,
@@ -20,10 +20,10 @@ import {
   LOG,
   neverHadLog,
   saltsOf,
-} from "../log_file.ts";
+} from "../files/log_file.ts";
 import { editSchema } from "../../sqlite/tables/index_list.ts";
-import { openWaiting, pragma, sizeOf } from "../../sqlite/workers/connection.ts";
-import { schemaFault, schemaVersion } from "../../sqlite/workers/schema.ts";
+import { openWaiting, pragma, sizeOf } from "../../sqlite/workers/connection/connection.ts";
+import { schemaFault, schemaVersion } from "../../sqlite/workers/schema/schema.ts";
 import {
   BLOCK_BYTES,
   BlockFile,
@@ -31,12 +31,12 @@ import {
   failingBlocks,
   FileSystemFailure,
   UnreadableBlock,
-} from "../blocks.ts";
-import { BadBlocks, demandSomeBlock } from "../disk.ts";
-import { BEFORE_SECOND_READ_MS } from "../second_read.ts";
+} from "../files/blocks.ts";
+import { BadBlocks, demandSomeBlock } from "../files/disk.ts";
+import { BEFORE_SECOND_READ_MS } from "../files/second_read.ts";
 import { FailedReads, fails, FailureHasPassed } from "./failed_reads.ts";
-import { isFailedRead, mayPass } from "../../sqlite/result_codes.ts";
-import { freeSpaceOf } from "../../sqlite/free_space.ts";
+import { isFailedRead, mayPass } from "../../sqlite/errors/result_codes.ts";
+import { freeSpaceOf } from "../../sqlite/file/free_space.ts";
 
 /** A row of `sqlite_schema`. */
 export interface SchemaObject {

@@ -4,14 +4,14 @@ import { errorText } from "../../../platform/log/log.ts";
 import { refusal } from "../../migrate/places.ts";
 import { SCAFFOLD } from "../../sqlite/tables/index_building.ts";
 import { isInSchema } from "../../sqlite/tables/index_list.ts";
-import { AMQP_TABLES } from "../../sqlite/workers/amqp_schema.ts";
+import { AMQP_TABLES } from "../../sqlite/workers/schema/amqp_schema.ts";
 import {
   createOldestTables,
   isGarbledDefinition,
   OLDEST_SCHEMA,
   upgradeSchema,
-} from "../../sqlite/workers/schema.ts";
-import { hasTable, partFault, runSteps } from "../../sqlite/workers/upgrade.ts";
+} from "../../sqlite/workers/schema/schema.ts";
+import { hasTable, partFault, runSteps } from "../../sqlite/workers/schema/upgrade.ts";
 import {
   addToSchema,
   type DamagedFile,

@@ -12,7 +12,7 @@ import {
   nameOfWill,
 } from "../../sqlite/checksums/sessions.ts";
 import { isInSchema } from "../../sqlite/tables/index_list.ts";
-import { hasTable } from "../../sqlite/workers/upgrade.ts";
+import { hasTable } from "../../sqlite/workers/schema/upgrade.ts";
 import { BUCKET } from "../../tables/figures.ts";
 import { namesOf, type Salvaging } from "./table_copy.ts";
 

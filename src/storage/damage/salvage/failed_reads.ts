@@ -2,8 +2,13 @@
  * Remembers the reads of a salvage that have failed, to repeat them at its end. A salvage goes past
  * whatever fails, so a disk that is away for a moment would otherwise cost sound rows.
  */
-import { isDamaged, SQLITE_ERROR, SQLITE_TOOBIG, sqliteCode } from "../../sqlite/result_codes.ts";
-import { BEFORE_SECOND_READ_MS, pauseThread } from "../second_read.ts";
+import {
+  isDamaged,
+  SQLITE_ERROR,
+  SQLITE_TOOBIG,
+  sqliteCode,
+} from "../../sqlite/errors/result_codes.ts";
+import { BEFORE_SECOND_READ_MS, pauseThread } from "../files/second_read.ts";
 
 /** SQLite's codes for a table that it could not define, and for a wild length. */
 const UNREADABLE = [SQLITE_ERROR, SQLITE_TOOBIG];

@@ -1,7 +1,7 @@
 /** Reads a damaged table or index by ranges of its key. Behind each damage it tries further keys. */
 import type { SQLOutputValue } from "node:sqlite";
 import type { DamagedFile } from "./damaged_file.ts";
-import { cached } from "../../sqlite/workers/statements.ts";
+import { cached } from "../../sqlite/workers/connection/statements.ts";
 import { fails } from "./failed_reads.ts";
 
 export type RowCells = SQLOutputValue[];

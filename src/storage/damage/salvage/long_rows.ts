@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { quoted } from "../../../config/ingest/names.ts";
 import { checkedRows } from "../check/each_row.ts";
-import { cached, iterate } from "../../sqlite/workers/statements.ts";
+import { cached, iterate } from "../../sqlite/workers/connection/statements.ts";
 import { type DamagedFile } from "./damaged_file.ts";
 import { type RowCells } from "./key_ranges.ts";
 import { bodyChecksumOf, MESSAGE_TABLES } from "../../sqlite/checksums/columns.ts";

@@ -11,7 +11,7 @@ import { parseNote, type StoredValueText } from "../../notes/kind.ts";
 import { clientOfReader, GROUP_START, groupOfReader } from "../../sessions/readers.ts";
 import type { Offset } from "../../record.ts";
 import { trustedPositions } from "../../sqlite/checksums/positions.ts";
-import { iterate } from "../../sqlite/workers/statements.ts";
+import { iterate } from "../../sqlite/workers/connection/statements.ts";
 import type { ChannelLoss, LossNeeds } from "./report.ts";
 import { namesOf, type Salvaging } from "./table_copy.ts";
 

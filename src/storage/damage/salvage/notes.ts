@@ -3,8 +3,8 @@ import { columns } from "../../migrate/database_import.ts";
 import { retainedText } from "../../notes/rows.ts";
 import { garbledKind, kindOfNote, SELECT_NOTES } from "../../notes/catalogue.ts";
 import { LOST_NOTE } from "../../notes/kind.ts";
-import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema.ts";
-import { cached, iterate } from "../../sqlite/workers/statements.ts";
+import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema/schema.ts";
+import { cached, iterate } from "../../sqlite/workers/connection/statements.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, type Salvaging } from "./table_copy.ts";
 

@@ -3,7 +3,7 @@
  * has its owner in its own row, and all that it held is removed with it.
  */
 import { TOKEN_KEY_NOTES, USER_NOTES } from "../../notes/rows.ts";
-import { hasTable } from "../../sqlite/workers/upgrade.ts";
+import { hasTable } from "../../sqlite/workers/schema/upgrade.ts";
 import { type DamagedFile, KEPT_LOG } from "./damaged_file.ts";
 import type { RightAtRisk } from "./report.ts";
 import { MISSING, type Salvaging } from "./table_copy.ts";

@@ -7,8 +7,8 @@ import {
   SQLITE_ERROR,
   SQLITE_MISMATCH,
   sqliteCode,
-} from "../../sqlite/result_codes.ts";
-import { cached } from "../../sqlite/workers/statements.ts";
+} from "../../sqlite/errors/result_codes.ts";
+import { cached } from "../../sqlite/workers/connection/statements.ts";
 import { type RowCells } from "./key_ranges.ts";
 import { RowTest } from "./sound_rows.ts";
 import type { Salvaging } from "./table_copy.ts";

@@ -5,11 +5,11 @@ import { behindLinks } from "../../../platform/files.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { collectGarbage } from "../../../platform/memory/garbage.ts";
 import { backUp, type CopyProgress } from "../../backup/copy.ts";
-import { isDamaged, mayPass, SQLITE_NOTADB, sqliteCode } from "../../sqlite/result_codes.ts";
-import { AMQP_TABLES } from "../../sqlite/workers/amqp_schema.ts";
-import { pragma } from "../../sqlite/workers/connection.ts";
-import { OLDEST_SCHEMA, upgradeSchema } from "../../sqlite/workers/schema.ts";
-import { atomically, hasTable, versionAfter } from "../../sqlite/workers/upgrade.ts";
+import { isDamaged, mayPass, SQLITE_NOTADB, sqliteCode } from "../../sqlite/errors/result_codes.ts";
+import { AMQP_TABLES } from "../../sqlite/workers/schema/amqp_schema.ts";
+import { pragma } from "../../sqlite/workers/connection/connection.ts";
+import { OLDEST_SCHEMA, upgradeSchema } from "../../sqlite/workers/schema/schema.ts";
+import { atomically, hasTable, versionAfter } from "../../sqlite/workers/schema/upgrade.ts";
 import { PARTIAL } from "../../opening/unfinished.ts";
 import { dropDoubtfulReceipts, noteSalvageForBridges } from "./bridges.ts";
 import { repairChannels } from "./channels.ts";
@@ -25,8 +25,8 @@ import { copyTable, CREATE_MISSING, MISSING, type Salvaging } from "./table_copy
 import { MESSAGE_TABLES } from "../../sqlite/checksums/columns.ts";
 import { failedMessages } from "../../sqlite/checksums/tables.ts";
 import { FailureHasPassed } from "./failed_reads.ts";
-import { pauseThread } from "../second_read.ts";
-import { FileSystemFailure, UnreadableBlock } from "../blocks.ts";
+import { pauseThread } from "../files/second_read.ts";
+import { FileSystemFailure, UnreadableBlock } from "../files/blocks.ts";
 
 /** A salvage begins again if a failed read turns out to have passed. */
 const MOST_TRIES = 3;

@@ -1,5 +1,5 @@
 /** Keeps tables from giving out an `_id` again, which rollups and readers would skip. */
-import { hasTable } from "../../sqlite/workers/upgrade.ts";
+import { hasTable } from "../../sqlite/workers/schema/upgrade.ts";
 import { RangeReader } from "./key_ranges.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, type Salvaging } from "./table_copy.ts";

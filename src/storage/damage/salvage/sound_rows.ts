@@ -1,6 +1,6 @@
 /** Tells garbled rows from sound ones by their form. Checksums are tested after the copy. */
-import { parseHeaders, parseProperties } from "../../database/message_text.ts";
-import { parseWill } from "../../database/session_text.ts";
+import { parseHeaders, parseProperties } from "../../database/columns/message_text.ts";
+import { parseWill } from "../../database/columns/session_text.ts";
 import { parseLogin } from "../../sessions/login_text.ts";
 import { BUCKET } from "../../tables/figures.ts";
 import type { DamagedFile } from "./damaged_file.ts";

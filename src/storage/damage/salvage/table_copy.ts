@@ -1,7 +1,7 @@
 /** Copies the sound rows of one table, and asks its indexes which rows are missing. */
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
-import { cached, iterate } from "../../sqlite/workers/statements.ts";
+import { cached, iterate } from "../../sqlite/workers/connection/statements.ts";
 import type { DamagedFile } from "./damaged_file.ts";
 import { RangeReader, type RowCells } from "./key_ranges.ts";
 import type { Losses } from "./report.ts";

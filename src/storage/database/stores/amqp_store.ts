@@ -8,8 +8,12 @@ import type {
   StoredMessageIndex,
 } from "../../contract/amqp.ts";
 import type { Flushes } from "../../contract.ts";
-import { type AmqpMessagesAnswer, type AmqpRead, unpackMessages } from "../amqp_messages.ts";
-import type { ReadPool } from "../read_pool.ts";
+import {
+  type AmqpMessagesAnswer,
+  type AmqpRead,
+  unpackMessages,
+} from "../requests/amqp_messages.ts";
+import type { ReadPool } from "../requests/read_pool.ts";
 import { SharedBytes } from "../../logs/shared_bytes.ts";
 import type { WriteQueue } from "../writes/queue.ts";
 

@@ -12,8 +12,8 @@ import {
 } from "../../contract.ts";
 import type { Wanted } from "../../index/selector.ts";
 import type { Offset, StoredRecord } from "../../record.ts";
-import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../messages.ts";
-import type { RecordPack } from "../packing.ts";
+import type { MatchingAnswer, TimeAnswer, WindowAnswer } from "../requests/messages.ts";
+import type { RecordPack } from "../requests/packing.ts";
 import { MatchingReads } from "./matching_reads.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { clientOfReader, GROUP_START } from "../../sessions/readers.ts";

@@ -4,8 +4,8 @@ import { JobAges } from "../../index/job_ages.ts";
 import type { JobRows } from "../../jobs/leases.ts";
 import { type Message, type Offset, recordSize, type StoredRecord } from "../../record.ts";
 import { DatabaseAppend } from "./append.ts";
-import type { JobsAnswer } from "../messages.ts";
-import { Packer } from "../packing.ts";
+import type { JobsAnswer } from "../requests/messages.ts";
+import { Packer } from "../requests/packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 
 const FINISHED_PER_WRITE = 32;

@@ -4,8 +4,13 @@ import type { TopicPrefixes } from "../../index/topic_prefixes.ts";
 import { EVERY_TOPIC, rangesOf } from "../../index/topic_ranges.ts";
 import type { RemovalCutoffs } from "../../index/value_summary.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
-import type { DueAnswer, TopicsAnswer, ValuesAnswer, ValueSetsAnswer } from "../messages.ts";
-import type { RecordPack } from "../packing.ts";
+import type {
+  DueAnswer,
+  TopicsAnswer,
+  ValuesAnswer,
+  ValueSetsAnswer,
+} from "../requests/messages.ts";
+import type { RecordPack } from "../requests/packing.ts";
 import { DatabaseRecordStore } from "./record_store.ts";
 import { ValueWalk } from "./value_walk.ts";
 import { DatabaseDeferredValues } from "./deferred_values.ts";

@@ -1,10 +1,10 @@
 import { type Flushes, type Priority, type RecordStore, StorageFailure } from "../../contract.ts";
 import { type Message, type Offset, type StoredRecord } from "../../record.ts";
 import { SharedBytes } from "../../logs/shared_bytes.ts";
-import type { ChannelState } from "../channel_state.ts";
-import { type RecordPack, unpackRecords } from "../packing.ts";
+import type { ChannelState } from "./channel_state.ts";
+import { type RecordPack, unpackRecords } from "../requests/packing.ts";
 import type { StateHolder } from "../writes/publish_group.ts";
-import type { ReadPool } from "../read_pool.ts";
+import type { ReadPool } from "../requests/read_pool.ts";
 import type { WriteQueue } from "../writes/queue.ts";
 
 export interface StoreDependencies {

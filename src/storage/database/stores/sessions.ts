@@ -14,7 +14,7 @@ import {
 } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import type { DatabaseAppend } from "./append.ts";
-import type { LoadedSessions } from "../messages.ts";
+import type { LoadedSessions } from "../requests/messages.ts";
 import type { WriteQueue } from "../writes/queue.ts";
 
 export class DatabaseSessions implements SessionStore {

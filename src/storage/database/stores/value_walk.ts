@@ -1,6 +1,6 @@
 import type { TopicRange } from "../../index/topic_ranges.ts";
-import type { RangesAnswer, Sought, ValueScanStep } from "../messages.ts";
-import type { ReadPool } from "../read_pool.ts";
+import type { RangesAnswer, Sought, ValueScanStep } from "../requests/messages.ts";
+import type { ReadPool } from "../requests/read_pool.ts";
 
 /**
  * The number of rows in the first read of a scan. Most scans end after this first read. A longer

@@ -4,7 +4,7 @@
  */
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { ClosedBy, PublishEntry } from "../../contract.ts";
-import type { Packer } from "../packing.ts";
+import type { Packer } from "../requests/packing.ts";
 import { PublishGroup } from "./publish_group.ts";
 
 /** Limits how much is copied to the database's writer thread at once. */

@@ -1,5 +1,5 @@
 import type { CommitNote, NoteMark, NoteWrite } from "../../contract.ts";
-import type { PublishAnswer } from "../messages.ts";
+import type { PublishAnswer } from "../requests/messages.ts";
 
 interface NoteOfGroup {
   readonly marks: NoteMark[];

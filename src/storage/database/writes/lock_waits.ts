@@ -1,6 +1,6 @@
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
 import { type PublishEntry, StorageFailure } from "../../contract.ts";
-import type { Failure } from "../messages.ts";
+import type { Failure } from "../requests/messages.ts";
 import { MOST_WAITING_BYTES, MOST_WAITING_ENTRIES } from "./waiting_entries.ts";
 
 const RETRY_MS = 500;

@@ -1,7 +1,7 @@
 import { Fifo } from "../../../platform/collections/fifo.ts";
 import { DiskFull, type PublishEntry, StorageFailure, Unstorable } from "../../contract.ts";
-import { StorageDamaged } from "../../sqlite/damage.ts";
-import type { Failure } from "../messages.ts";
+import { StorageDamaged } from "../../sqlite/errors/damage.ts";
+import type { Failure } from "../requests/messages.ts";
 
 /**
  * The maximum number of message deliveries in one event-loop turn after a commit. The remaining

@@ -8,13 +8,18 @@ import {
 } from "../../contract.ts";
 import { QueueLeases } from "../../jobs/leases.ts";
 import { type BorrowedMessage, recordSize } from "../../record.ts";
-import type { ChannelState } from "../channel_state.ts";
-import { carrier, packExtensionRow } from "../extension_packing.ts";
-import { FIRST_OF_ENTRY, NOTE_OF_BATCH, type PublishAnswer, RowKind } from "../messages.ts";
+import type { ChannelState } from "../stores/channel_state.ts";
+import { carrier, packExtensionRow } from "../requests/extension_packing.ts";
+import {
+  FIRST_OF_ENTRY,
+  NOTE_OF_BATCH,
+  type PublishAnswer,
+  RowKind,
+} from "../requests/messages.ts";
 import { GroupNotes } from "./group_notes.ts";
 import { errorOf, goesOn, type PendingOutcome, type SettleBudget } from "./outcomes.ts";
-import { type Pack, Packer } from "../packing.ts";
-import { USES_RESERVE } from "../reserve.ts";
+import { type Pack, Packer } from "../requests/packing.ts";
+import { USES_RESERVE } from "./reserve.ts";
 
 export interface StateHolder {
   readonly state: ChannelState;

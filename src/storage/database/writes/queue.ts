@@ -1,7 +1,7 @@
 import type { PublishCommit } from "../../../config/configuration.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
 import { type ClosedBy, type Priority, type PublishEntry, StorageFailure } from "../../contract.ts";
-import { applyCounters, type ChannelState, reportEviction } from "../channel_state.ts";
+import { applyCounters, type ChannelState, reportEviction } from "../stores/channel_state.ts";
 import { CommitInterval } from "./commit_interval.ts";
 import { DeferredEntries } from "./deferred_entries.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
@@ -17,12 +17,12 @@ import type {
   Write,
   WriteAnswer,
   WriteRequest,
-} from "../messages.ts";
+} from "../requests/messages.ts";
 import { errorOf, Outcomes } from "./outcomes.ts";
-import { Packer } from "../packing.ts";
+import { Packer } from "../requests/packing.ts";
 import type { PublishGroup } from "./publish_group.ts";
 import { type QueuedWrite, SessionWriteQueue } from "./session_queue.ts";
-import { withAdjustedTimestamps } from "../restamping.ts";
+import { withAdjustedTimestamps } from "./restamping.ts";
 import { WaitingEntries } from "./waiting_entries.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 

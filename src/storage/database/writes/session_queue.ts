@@ -1,6 +1,6 @@
 import type { Priority } from "../../contract.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
-import type { OperationOutcome, Write } from "../messages.ts";
+import type { OperationOutcome, Write } from "../requests/messages.ts";
 
 const WRITES_PER_GROUP = 8;
 /**

@@ -1,7 +1,7 @@
 /** Takes ownership of a schema, so that only one broker writes to it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Log } from "../../../platform/log/log.ts";
-import { SchemaHeld } from "../failures.ts";
+import { SchemaHeld } from "../client/failures.ts";
 import {
   holdersOf,
   Lock,
@@ -9,11 +9,11 @@ import {
   stepsAfter,
   storedVersion,
   THIS_SCHEMA,
-} from "../schema.ts";
+} from "../schema/schema.ts";
 import { hasEnded, holderText } from "./owner_file.ts";
 import { OwnerSilence } from "./owner_silence.ts";
-import { READS_VERSION } from "../schema_steps.ts";
-import { type Rows, rowsOf, type Runner } from "../statement.ts";
+import { READS_VERSION } from "../schema/schema_steps.ts";
+import { type Rows, rowsOf, type Runner } from "../client/statement.ts";
 
 export const LOOK_EVERY_MS = 100;
 

@@ -18,11 +18,11 @@ import {
   findServer,
   PostgresqlConnection,
   type Target,
-} from "../connection.ts";
+} from "../client/connection.ts";
 import { holderText, OwnerFile, removeFileOf } from "./owner_file.ts";
 import { SpareConnections } from "./readiness.ts";
-import { ensureTables, holdersOf, Lock } from "../schema.ts";
-import { rowsOf, type Runner } from "../statement.ts";
+import { ensureTables, holdersOf, Lock } from "../schema/schema.ts";
+import { rowsOf, type Runner } from "../client/statement.ts";
 
 const LONGEST_PAUSE_MS = 500;
 

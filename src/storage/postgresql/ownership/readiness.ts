@@ -3,11 +3,11 @@
  */
 import type { StoreSpec } from "../../contract.ts";
 import type { IngestTable } from "../../contract/ingest.ts";
-import { type ConnectionOptions, PostgresqlConnection, type Target } from "../connection.ts";
-import { GatheringRunner } from "../gathering.ts";
-import { checkKinds } from "../opening.ts";
-import { TABLES, THIS_SCHEMA } from "../schema.ts";
-import { Raised, rowsOf, type Runner, type Statement } from "../statement.ts";
+import { type ConnectionOptions, PostgresqlConnection, type Target } from "../client/connection.ts";
+import { GatheringRunner } from "../client/gathering.ts";
+import { checkKinds } from "../schema/opening.ts";
+import { TABLES, THIS_SCHEMA } from "../schema/schema.ts";
+import { Raised, rowsOf, type Runner, type Statement } from "../client/statement.ts";
 import { isLockTimeout, LIMIT_LOCK_WAITS } from "../tables/locks.ts";
 import { changesOf, columnsToDrop } from "../tables/schema.ts";
 

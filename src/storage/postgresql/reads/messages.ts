@@ -7,8 +7,8 @@ import {
   packRows,
   RECORD_FLAGS_SQL,
   type RecordPack,
-} from "../../database/packing.ts";
-import type { ResultRow } from "../statement.ts";
+} from "../../database/requests/packing.ts";
+import type { ResultRow } from "../client/statement.ts";
 
 export const MESSAGE = messageColumns(FLAGS_SQL);
 export const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");

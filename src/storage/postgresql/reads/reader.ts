@@ -2,9 +2,9 @@ import {
   ConnectionLost,
   type ConnectionOptions,
   type PostgresqlConnection,
-} from "../connection.ts";
+} from "../client/connection.ts";
 import type { Ownership } from "../ownership/ownership.ts";
-import type { Rows, Runner, Statement } from "../statement.ts";
+import type { Rows, Runner, Statement } from "../client/statement.ts";
 
 /**
  * A connection that runs one read at a time. It connects on demand, and retries a read if the

@@ -1,7 +1,11 @@
-import { type AmqpMessageRow, type AmqpRead, packMessages } from "../../database/amqp_messages.ts";
-import type { ChannelState } from "../../database/channel_state.ts";
-import type { MatchingAnswer, Read, WindowAnswer } from "../../database/messages.ts";
-import { TOPIC_COLUMN } from "../../database/packing.ts";
+import {
+  type AmqpMessageRow,
+  type AmqpRead,
+  packMessages,
+} from "../../database/requests/amqp_messages.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
+import type { MatchingAnswer, Read, WindowAnswer } from "../../database/requests/messages.ts";
+import { TOPIC_COLUMN } from "../../database/requests/packing.ts";
 import {
   channelPositionOf,
   HOLD_COLUMNS,
@@ -11,7 +15,7 @@ import {
   positionOf,
   SKETCH_COLUMNS,
   sketchOf,
-} from "../../database/row_mappers.ts";
+} from "../../database/columns/row_mappers.ts";
 import { SUMMARY_JOBS } from "../../index/job_ages.ts";
 import { matchesAny, type Wanted } from "../../index/selector.ts";
 import { NEVER } from "../../index/value_summary.ts";
@@ -22,16 +26,16 @@ import {
   type Runner,
   type Statement,
   type Value,
-} from "../statement.ts";
+} from "../client/statement.ts";
 import { cutAt, MESSAGE, packed, page, PAGE_RECORD, RECORD } from "./messages.ts";
-import { ofChannel } from "../generations.ts";
-import { THIS_SCHEMA } from "../schema.ts";
-import { ON_DISK } from "../usage.ts";
+import { ofChannel } from "../bookkeeping/generations.ts";
+import { THIS_SCHEMA } from "../schema/schema.ts";
+import { ON_DISK } from "../bookkeeping/usage.ts";
 import { type PostgresqlSegments, WORK_A_READ } from "./segments.ts";
 import type { ValueAges } from "./value_ages.ts";
 import { valueSets } from "./value_sets.ts";
 import { dueValues, matchingValues } from "./values.ts";
-import { readDeletedTimes } from "../deleted_times.ts";
+import { readDeletedTimes } from "../bookkeeping/deleted_times.ts";
 
 const ROWS_PER_PAGE = 1024;
 

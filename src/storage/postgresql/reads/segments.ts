@@ -1,14 +1,14 @@
 import { BROADCAST_LOG } from "../../contract.ts";
-import type { ChannelState } from "../../database/channel_state.ts";
-import type { TimeAnswer } from "../../database/messages.ts";
-import type { RowFields } from "../../database/packing.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
+import type { TimeAnswer } from "../../database/requests/messages.ts";
+import type { RowFields } from "../../database/requests/packing.ts";
 import { literalsOf } from "../../index/levels.ts";
 import { Segment, SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
 import type { Wanted } from "../../index/selector.ts";
 import type { Offset } from "../../record.ts";
-import { isCorruption } from "../failures.ts";
-import { rowsOf, type Runner, type Statement } from "../statement.ts";
-import type { PostgresqlTransactions } from "../transactions.ts";
+import { isCorruption } from "../client/failures.ts";
+import { rowsOf, type Runner, type Statement } from "../client/statement.ts";
+import type { PostgresqlTransactions } from "../client/transactions.ts";
 
 const CACHED_BYTES = 16 * 1024 * 1024;
 /**

@@ -1,8 +1,8 @@
-import type { ChannelState } from "../../database/channel_state.ts";
-import { parseProperties } from "../../database/message_text.ts";
-import type { Unpacker } from "../../database/packing.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
+import { parseProperties } from "../../database/columns/message_text.ts";
+import type { Unpacker } from "../../database/requests/packing.ts";
 import { type RemovalCutoffs, ValueSummary } from "../../index/value_summary.ts";
-import { rowsOf, type Runner } from "../statement.ts";
+import { rowsOf, type Runner } from "../client/statement.ts";
 
 /**
  * SQL for the time at which a message's Message Expiry Interval ends. A regular expression finds

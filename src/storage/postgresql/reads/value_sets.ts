@@ -3,10 +3,10 @@
  * with many filters.
  */
 import { matches } from "../../../topics/filter.ts";
-import type { Read, ValueSetsAnswer } from "../../database/messages.ts";
-import { LARGE_PAYLOAD_BYTES, TOPIC_COLUMN } from "../../database/packing.ts";
+import type { Read, ValueSetsAnswer } from "../../database/requests/messages.ts";
+import { LARGE_PAYLOAD_BYTES, TOPIC_COLUMN } from "../../database/requests/packing.ts";
 import { rangesOf } from "../../index/topic_ranges.ts";
-import { type ResultRow, rowsOf, type Runner, transposed, unnest } from "../statement.ts";
+import { type ResultRow, rowsOf, type Runner, transposed, unnest } from "../client/statement.ts";
 import { packed, PAGE_VALUE } from "./messages.ts";
 import { inRange, patternOf } from "./values.ts";
 

@@ -3,10 +3,15 @@
  * retained messages.
  */
 import { matches } from "../../../topics/filter.ts";
-import type { DueAnswer, Read, ValuesAnswer, ValueScanStep } from "../../database/messages.ts";
-import { TOPIC_COLUMN } from "../../database/packing.ts";
+import type {
+  DueAnswer,
+  Read,
+  ValuesAnswer,
+  ValueScanStep,
+} from "../../database/requests/messages.ts";
+import { TOPIC_COLUMN } from "../../database/requests/packing.ts";
 import { after, type TopicRange } from "../../index/topic_ranges.ts";
-import type { Runner, Value } from "../statement.ts";
+import type { Runner, Value } from "../client/statement.ts";
 import { cutAt, packed, page, PAGE_VALUE } from "./messages.ts";
 import { EXPIRY } from "./value_ages.ts";
 

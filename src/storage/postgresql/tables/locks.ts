@@ -2,9 +2,9 @@
  * Limits how long a write waits for a locked table of published messages. The broker has only one
  * write connection, so a long wait would block all writes.
  */
-import type { Failure } from "../../database/messages.ts";
-import { sqlState } from "../connection.ts";
-import type { Runner, Statement } from "../statement.ts";
+import type { Failure } from "../../database/requests/messages.ts";
+import { sqlState } from "../client/connection.ts";
+import type { Runner, Statement } from "../client/statement.ts";
 import type { Plan } from "../writes/plan.ts";
 
 /** All other writes are blocked while one waits for a lock. */

@@ -7,9 +7,9 @@ import {
   type TableIndex,
 } from "../../../config/ingest/table.ts";
 import type { IndexProgress } from "../../contract/ingest.ts";
-import { catchUpIds } from "../sequences.ts";
-import { rowsOf, type Runner, type Statement, transposed, unnest } from "../statement.ts";
-import type { PostgresqlTransactions } from "../transactions.ts";
+import { catchUpIds } from "../schema/sequences.ts";
+import { rowsOf, type Runner, type Statement, transposed, unnest } from "../client/statement.ts";
+import type { PostgresqlTransactions } from "../client/transactions.ts";
 import type { Plan } from "../writes/plan.ts";
 import { cellMaker, LONGEST_INDEXED, SQL_TYPES } from "./cells.ts";
 import { createIndex, indexName, storedIndexes } from "./schema.ts";

@@ -1,8 +1,8 @@
 import type { IngestTable } from "../../../config/ingest/table.ts";
-import { GatheringRunner } from "../gathering.ts";
-import { CATCH_UP_SUBSCRIPTIONS } from "../sequences.ts";
-import type { PostgresqlTransactions } from "../transactions.ts";
-import { countUsage, ON_DISK, USED } from "../usage.ts";
+import { GatheringRunner } from "../client/gathering.ts";
+import { CATCH_UP_SUBSCRIPTIONS } from "../schema/sequences.ts";
+import type { PostgresqlTransactions } from "../client/transactions.ts";
+import { countUsage, ON_DISK, USED } from "../bookkeeping/usage.ts";
 import { TableMaintenance } from "./maintenance.ts";
 import { changesOf } from "./schema.ts";
 

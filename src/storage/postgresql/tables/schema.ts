@@ -25,10 +25,10 @@ import { definitionOf as sqliteDefinition } from "../../sqlite/tables/column_sql
 import { releasedDefinition } from "../../sqlite/tables/released_columns.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
 import { definitionOf, redefine } from "../../tables/rollup_definition.ts";
-import { ddl, dropColumn } from "../ddl.ts";
-import { columnTypes, THIS_SCHEMA } from "../schema.ts";
-import { FLOWING } from "../table_settings.ts";
-import { type Rows, rowsOf, type Runner, type Statement } from "../statement.ts";
+import { ddl, dropColumn } from "../schema/ddl.ts";
+import { columnTypes, THIS_SCHEMA } from "../schema/schema.ts";
+import { FLOWING } from "../schema/table_settings.ts";
+import { type Rows, rowsOf, type Runner, type Statement } from "../client/statement.ts";
 import { SQL_TYPES } from "./cells.ts";
 import {
   arraysOf,

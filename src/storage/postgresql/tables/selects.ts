@@ -15,7 +15,7 @@ import { repairedPath } from "../../tables/column_values.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
 import type { ChosenLevels } from "../../tables/newest_by.ts";
 import { EARLY_YEARS, earlyBelow } from "../../tables/times.ts";
-import type { Statement } from "../statement.ts";
+import type { Statement } from "../client/statement.ts";
 import { PostgresqlWhere } from "./where.ts";
 
 /** The limit on the total size of the JSON payloads in one query result. */

@@ -16,11 +16,11 @@ import {
 import { withLongDocuments } from "../../tables/long_documents.ts";
 import { chosenLevels, newestByTopic, newestLevels } from "../../tables/newest_by.ts";
 import { stateOf } from "../../tables/rollup_definition.ts";
-import { storageFailure } from "../failures.ts";
+import { storageFailure } from "../client/failures.ts";
 import type { Ownership } from "../ownership/ownership.ts";
 import { cutAt } from "../reads/messages.ts";
 import { PostgresqlReader } from "../reads/reader.ts";
-import { piecesAlone, rowsOf, type Runner, type Statement } from "../statement.ts";
+import { piecesAlone, rowsOf, type Runner, type Statement } from "../client/statement.ts";
 import { LONGEST_INDEXED } from "./cells.ts";
 import { documentsSelect, newestKeys, querySelect, scanSelect } from "./selects.ts";
 import type { TableMaintenance } from "./maintenance.ts";

@@ -1,6 +1,6 @@
 import { quoted } from "../../../config/ingest/names.ts";
 import type { IngestCondition } from "../../contract/ingest.ts";
-import type { Scalar } from "../statement.ts";
+import type { Scalar } from "../client/statement.ts";
 import { storable } from "./cells.ts";
 
 const BOUND_AS_ARRAY = new Set(["_id", "_received_at"]);

@@ -7,8 +7,8 @@ import { createHash } from "node:crypto";
 import { quoted } from "../../../config/ingest/names.ts";
 import type { Rollup } from "../../../config/ingest/table.ts";
 import { BUCKET, figureColumns } from "../../tables/figures.ts";
-import { ddl } from "../ddl.ts";
-import type { Statement } from "../statement.ts";
+import { ddl } from "../schema/ddl.ts";
+import type { Statement } from "../client/statement.ts";
 
 export const ROW_BYTES = 8_160;
 const FIGURES_AN_ARRAY = 128;

@@ -7,8 +7,8 @@ import {
   REMOVED,
   type StoredAmqpObjects,
 } from "../../contract/amqp.ts";
-import type { AmqpWrite } from "../../database/amqp_messages.ts";
-import { columnsOf, keyed, type Rows, type Statement, unnest } from "../statement.ts";
+import type { AmqpWrite } from "../../database/requests/amqp_messages.ts";
+import { columnsOf, keyed, type Rows, type Statement, unnest } from "../client/statement.ts";
 import { type Plan, plan } from "./plan.ts";
 
 const SOME = `WHERE ${keyed("amqp_msg", "queue_id = $1 AND seq = one", "$2::bigint[]")}`;

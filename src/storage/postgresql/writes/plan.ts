@@ -1,4 +1,4 @@
-import type { Rows, Statement } from "../statement.ts";
+import type { Rows, Statement } from "../client/statement.ts";
 
 /**
  * The SQL statements of one storage write. No statement needs the result of another, so the

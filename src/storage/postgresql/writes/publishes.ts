@@ -1,9 +1,9 @@
 /** Converts a batch of publishes to SQL statements. One statement inserts all rows of a channel. */
-import type { ChannelState } from "../../database/channel_state.ts";
-import { FIRST_OF_ENTRY, RowKind } from "../../database/messages.ts";
-import { type Pack, type RowFields, Unpacker } from "../../database/packing.ts";
-import { amqpCopyOf } from "../../database/extension_packing.ts";
-import { updateChannel } from "../generations.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
+import { FIRST_OF_ENTRY, RowKind } from "../../database/requests/messages.ts";
+import { type Pack, type RowFields, Unpacker } from "../../database/requests/packing.ts";
+import { amqpCopyOf } from "../../database/requests/extension_packing.ts";
+import { updateChannel } from "../bookkeeping/generations.ts";
 import {
   columnsOf,
   keyed,
@@ -13,7 +13,7 @@ import {
   type Statement,
   unnest,
   type Value,
-} from "../statement.ts";
+} from "../client/statement.ts";
 import { deleteCopies, insertCopies } from "./amqp.ts";
 import { forAny } from "./plan.ts";
 

@@ -7,12 +7,12 @@
 import { payloadsInFlightSql } from "../../logs/shared_payload.ts";
 import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../logs/erased.ts";
-import { ofChannel, updateChannel } from "../generations.ts";
-import { TABLE_OF_KIND } from "../schema.ts";
-import type { ChannelState } from "../../database/channel_state.ts";
+import { ofChannel, updateChannel } from "../bookkeeping/generations.ts";
+import { TABLE_OF_KIND } from "../schema/schema.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
 import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
-import { columnsOf, keyed, type Statement, type Value } from "../statement.ts";
+import { columnsOf, keyed, type Statement, type Value } from "../client/statement.ts";
 import type { Plan } from "./plan.ts";
 
 const TRIM_ROWS = 2000;

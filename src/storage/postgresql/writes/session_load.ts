@@ -1,9 +1,9 @@
 import { BROADCAST_LOG, type SessionPage } from "../../contract.ts";
-import type { LoadedSessions } from "../../database/messages.ts";
-import { inFlightOf, sessionOf } from "../../database/row_mappers.ts";
-import { parseSubscription } from "../../database/session_text.ts";
+import type { LoadedSessions } from "../../database/requests/messages.ts";
+import { inFlightOf, sessionOf } from "../../database/columns/row_mappers.ts";
+import { parseSubscription } from "../../database/columns/session_text.ts";
 import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
-import { Raised, type Rows, type Statement } from "../statement.ts";
+import { Raised, type Rows, type Statement } from "../client/statement.ts";
 import type { Plan } from "./plan.ts";
 
 const LOG = `channel = '${BROADCAST_LOG}'`;

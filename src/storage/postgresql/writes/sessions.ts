@@ -13,9 +13,9 @@ import {
   type WindowChange,
 } from "../../contract.ts";
 import { originText } from "../../sessions/in_flight.ts";
-import type { Write } from "../../database/messages.ts";
-import { optionsOf, willText } from "../../database/session_text.ts";
-import { columnsOf, demand, keyed, Raised, type Statement, unnest } from "../statement.ts";
+import type { Write } from "../../database/requests/messages.ts";
+import { optionsOf, willText } from "../../database/columns/session_text.ts";
+import { columnsOf, demand, keyed, Raised, type Statement, unnest } from "../client/statement.ts";
 import { forAny } from "./plan.ts";
 
 type PostgresqlSessionWrite = Extract<

@@ -1,14 +1,14 @@
 /** Corrects stored timestamps in batches after the system clock has jumped. */
 import type { ClockStep } from "../../../platform/time/stepping_clock.ts";
-import type { ChannelState } from "../../database/channel_state.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
 import {
   restampSql,
   restampValues,
   STAMP_COLUMNS,
   type StampedTable,
-} from "../../database/stamp_columns.ts";
+} from "../../database/columns/stamp_columns.ts";
 import { SEGMENT_RECORDS, segmentOf } from "../../index/segment.ts";
-import type { Statement } from "../statement.ts";
+import type { Statement } from "../client/statement.ts";
 import type { Plan } from "./plan.ts";
 
 const PAGES_A_PIECE = 64;

@@ -1,5 +1,5 @@
 import { BROADCAST_LOG } from "../../contract.ts";
-import type { ChannelState } from "../../database/channel_state.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
 import {
   type Failure,
   isNoteOfBatch,
@@ -8,16 +8,21 @@ import {
   RowKind,
   type Write,
   type WriteAnswer,
-} from "../../database/messages.ts";
-import type { Pack } from "../../database/packing.ts";
-import { mayEvict, mayUseReserve, rowMayUseReserve, withoutNote } from "../../database/reserve.ts";
+} from "../../database/requests/messages.ts";
+import type { Pack } from "../../database/requests/packing.ts";
+import {
+  mayEvict,
+  mayUseReserve,
+  rowMayUseReserve,
+  withoutNote,
+} from "../../database/writes/reserve.ts";
 import type { Offset } from "../../record.ts";
-import { failedStatement, sqlState } from "../connection.ts";
-import { failureOf, isFaultOfRow } from "../failures.ts";
-import { ofChannel } from "../generations.ts";
+import { failedStatement, sqlState } from "../client/connection.ts";
+import { failureOf, isFaultOfRow } from "../client/failures.ts";
+import { ofChannel } from "../bookkeeping/generations.ts";
 import type { PostgresqlSegments } from "../reads/segments.ts";
 import type { ValueAges } from "../reads/value_ages.ts";
-import { Raised, type Rows, type Statement } from "../statement.ts";
+import { Raised, type Rows, type Statement } from "../client/statement.ts";
 import {
   impatientPlan,
   isLockTimeout,
@@ -26,13 +31,13 @@ import {
   withoutWaiting,
 } from "../tables/locks.ts";
 import type { TableWrites } from "../tables/writes.ts";
-import type { PostgresqlTransactions } from "../transactions.ts";
-import { USED, within } from "../usage.ts";
+import type { PostgresqlTransactions } from "../client/transactions.ts";
+import { USED, within } from "../bookkeeping/usage.ts";
 import type { Plan } from "./plan.ts";
 import { entriesOf, type PackedRow, planPublishes } from "./publishes.ts";
 import { makeRoom } from "./removals.ts";
 import { planWrite } from "./writes.ts";
-import { noteDeletion } from "../deleted_times.ts";
+import { noteDeletion } from "../bookkeeping/deleted_times.ts";
 
 /**
  * The number of bytes to free when storage is too full for a write other than a publish. The space

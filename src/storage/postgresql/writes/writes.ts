@@ -1,8 +1,8 @@
-import type { ChannelState } from "../../database/channel_state.ts";
-import type { Write } from "../../database/messages.ts";
-import { TABLES_OF_STORES } from "../../database/unclaimed.ts";
+import type { ChannelState } from "../../database/stores/channel_state.ts";
+import type { Write } from "../../database/requests/messages.ts";
+import { TABLES_OF_STORES } from "../../database/start/unclaimed.ts";
 import { NO_HEADERS, recordSize } from "../../record.ts";
-import type { Statement } from "../statement.ts";
+import type { Statement } from "../client/statement.ts";
 import { planAmqp } from "./amqp.ts";
 import { type Plan, plan } from "./plan.ts";
 import { appendDeadLetter, entriesOf } from "./publishes.ts";
@@ -11,7 +11,7 @@ import { planLoad } from "./session_load.ts";
 import { dropPosition, savePosition, sessionStatements } from "./sessions.ts";
 import { restampRecords, restampTable } from "./stamps.ts";
 import type { Removed } from "../../contract.ts";
-import { dropDeletedTimes } from "../deleted_times.ts";
+import { dropDeletedTimes } from "../bookkeeping/deleted_times.ts";
 
 const DROP_HOLD = "DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = $3";
 

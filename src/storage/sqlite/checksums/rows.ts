@@ -1,7 +1,7 @@
 /** Tests the rows that a storage thread has read, and tells the main thread of those that fail. */
-import type { AmqpMessageRow } from "../../database/amqp_messages.ts";
-import { parseHeaders, parseProperties } from "../../database/message_text.ts";
-import { type MessageRow, TOPIC_COLUMN } from "../../database/packing.ts";
+import type { AmqpMessageRow } from "../../database/requests/amqp_messages.ts";
+import { parseHeaders, parseProperties } from "../../database/columns/message_text.ts";
+import { type MessageRow, TOPIC_COLUMN } from "../../database/requests/packing.ts";
 import { ERASED_TOPIC, LOST_MARK } from "../../logs/erased.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, topicPasses } from "./checksum.ts";
 import type { Offset } from "../../record.ts";

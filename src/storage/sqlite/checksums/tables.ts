@@ -1,9 +1,9 @@
 /** Tests or fills in the checksums of whole tables, for a check, a salvage or a migration. */
 import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
-import type { AmqpMessageRow } from "../../database/amqp_messages.ts";
-import type { MessageRow } from "../../database/packing.ts";
-import { iterate } from "../workers/statements.ts";
-import { hasTable } from "../workers/upgrade.ts";
+import type { AmqpMessageRow } from "../../database/requests/amqp_messages.ts";
+import type { MessageRow } from "../../database/requests/packing.ts";
+import { iterate } from "../workers/connection/statements.ts";
+import { hasTable } from "../workers/schema/upgrade.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, valuesHaveChecksums } from "./checksum.ts";
 import {
   bodyChecksumOf,
@@ -32,7 +32,7 @@ import {
 import { faultSql } from "../../damage/check/faults.ts";
 import { positionChecksum } from "./positions.ts";
 import { quoted } from "../../../config/ingest/names.ts";
-import { SALVAGE_ADVICE } from "../damage.ts";
+import { SALVAGE_ADVICE } from "../errors/damage.ts";
 
 const fails = (offset: string, checksum: string, onlyFor = "NULL") =>
   `saguin_fails(channel, ${offset}, topic, message_id, 0, 0, headers, props, payload, 0, ` +

@@ -1,7 +1,7 @@
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
-import type { Sizes, WorkerReply } from "../../database/messages.ts";
-import type { CheckpointerRequest, Copied } from "../file_messages.ts";
+import type { Sizes, WorkerReply } from "../../database/requests/messages.ts";
+import type { CheckpointerRequest, Copied } from "../messaging/file_messages.ts";
 import type { WorkerLink } from "./worker_link.ts";
 
 const MIB = 1024 * 1024;

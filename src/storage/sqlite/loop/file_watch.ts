@@ -1,7 +1,7 @@
 import type { Log } from "../../../platform/log/log.ts";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
 import { StorageFailure } from "../../contract.ts";
-import { identityOf, type OpenedFile, whyReplaced } from "../file_identity.ts";
+import { identityOf, type OpenedFile, whyReplaced } from "../file/file_identity.ts";
 import type { SyncedFile } from "./log_flusher.ts";
 
 /** Every flush to disk also runs this check. */

@@ -17,8 +17,8 @@ import {
   type RollupState,
   type ScannedRow,
 } from "../../contract/ingest.ts";
-import type { IngestPiece } from "../../database/ingest_messages.ts";
-import type { ReadPool } from "../../database/read_pool.ts";
+import type { IngestPiece } from "../../database/requests/ingest_messages.ts";
+import type { ReadPool } from "../../database/requests/read_pool.ts";
 import type { WriteQueue } from "../../database/writes/queue.ts";
 
 /** The maximum total length of the JSON payloads in one query result, in characters. */

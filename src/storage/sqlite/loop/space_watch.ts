@@ -1,7 +1,7 @@
 import { statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Timer, Timers } from "../../../platform/time/timers.ts";
-import { freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../free_space.ts";
+import { freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../file/free_space.ts";
 
 const CHECK_EVERY_MS = 1000;
 /**

@@ -1,9 +1,9 @@
 import type { Log } from "../../../platform/log/log.ts";
 import { StorageFailure } from "../../contract.ts";
 import { errorOf } from "../../database/writes/outcomes.ts";
-import type { WorkerReply } from "../../database/messages.ts";
-import type { CheckpointerRequest, ReaderRequest } from "../file_messages.ts";
-import { workerName, type WorkerRole } from "../worker_name.ts";
+import type { WorkerReply } from "../../database/requests/messages.ts";
+import type { CheckpointerRequest, ReaderRequest } from "../messaging/file_messages.ts";
+import { workerName, type WorkerRole } from "../messaging/worker_name.ts";
 import type { FileWatch } from "./file_watch.ts";
 import { WorkerLink } from "./worker_link.ts";
 

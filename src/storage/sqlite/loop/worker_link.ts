@@ -1,7 +1,7 @@
-import type { Say } from "../file_messages.ts";
-import type { PackedPublishes } from "../../database/messages.ts";
-import { Mailbox } from "../mailbox.ts";
-import { post } from "../post.ts";
+import type { Say } from "../messaging/file_messages.ts";
+import type { PackedPublishes } from "../../database/requests/messages.ts";
+import { Mailbox } from "../messaging/mailbox.ts";
+import { post } from "../messaging/post.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
 import { threadCollectors } from "../../../platform/memory/garbage.ts";
 

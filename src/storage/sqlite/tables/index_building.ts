@@ -15,7 +15,7 @@ import { quoted } from "../../../config/ingest/names.ts";
 import { indexesOf, type IngestTable, type TableIndex } from "../../../config/ingest/table.ts";
 import type { IndexProgress } from "../../contract/ingest.ts";
 import { editSchema, indexOn, isInSchema } from "./index_list.ts";
-import { cached } from "../workers/statements.ts";
+import { cached } from "../workers/connection/statements.ts";
 
 export const SCAFFOLD = "saguin_scaffold_";
 const EVENTS = ["INSERT", "UPDATE", "DELETE"] as const;

@@ -1,8 +1,8 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import type { TableIndex } from "../../../config/ingest/table.ts";
-import { pragma } from "../workers/connection.ts";
-import { cached } from "../workers/statements.ts";
+import { pragma } from "../workers/connection/connection.ts";
+import { cached } from "../workers/connection/statements.ts";
 
 export function indexOn(table: string, { name, columns }: TableIndex): string {
   return `${quoted(name)} ON ${quoted(table)}(${columns.map(quoted).join(",")})`;

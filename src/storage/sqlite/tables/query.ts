@@ -1,10 +1,10 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
 import type { IngestCondition, IngestedRow, IngestPlace } from "../../contract/ingest.ts";
-import type { IngestPiece, IngestRead } from "../../database/ingest_messages.ts";
+import type { IngestPiece, IngestRead } from "../../database/requests/ingest_messages.ts";
 import { isInSchema } from "./index_list.ts";
 import { Where } from "./where.ts";
-import { cached, iterate } from "../workers/statements.ts";
+import { cached, iterate } from "../workers/connection/statements.ts";
 
 /**
  * A query uses the index of a filtered column only if at most this many rows match. The matching

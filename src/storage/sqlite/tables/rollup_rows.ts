@@ -21,7 +21,7 @@ import {
 } from "../../tables/rollup_definition.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch } from "./index_list.ts";
-import { cached } from "../workers/statements.ts";
+import { cached } from "../workers/connection/statements.ts";
 
 /** Throws if the rollup exists, and differs in more than its values. */
 export function createRollup(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {

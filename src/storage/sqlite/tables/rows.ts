@@ -3,16 +3,20 @@ import { IngestStamps } from "./stamps.ts";
 import type { IngestTable } from "../../contract/ingest.ts";
 import { documentOf } from "../../tables/document.ts";
 import { beginsWith, indexesOf } from "../../../config/ingest/table.ts";
-import { CONTINUES, IS_DOCUMENT, type TableWrite } from "../../database/ingest_messages.ts";
+import {
+  CONTINUES,
+  IS_DOCUMENT,
+  type TableWrite,
+} from "../../database/requests/ingest_messages.ts";
 import { buildIndexes } from "./index_building.ts";
 import { isInSchema } from "./index_list.ts";
 import { keyRewriter } from "./indexed_keys.ts";
 import { changeRollup } from "./rollup_rows.ts";
 import { epochOf } from "../../../platform/time/stepping_clock.ts";
-import { pragma } from "../workers/connection.ts";
+import { pragma } from "../workers/connection/connection.ts";
 import { quoted } from "../../../config/ingest/names.ts";
-import type { Unpacker } from "../../database/packing.ts";
-import { cached } from "../workers/statements.ts";
+import type { Unpacker } from "../../database/requests/packing.ts";
+import { cached } from "../workers/connection/statements.ts";
 
 const TRIM_ROWS = 1000;
 

@@ -23,7 +23,7 @@ import { passesTopic, planOf, type ScanPlan } from "./scan_plan.ts";
 import { BETWEEN_DOCUMENTS, type RawCell } from "./scan_rows.ts";
 import { hasLongTopics, revisedPlan } from "./scan_sample.ts";
 import { type SqlValue, Where } from "./where.ts";
-import { cached } from "../workers/statements.ts";
+import { cached } from "../workers/connection/statements.ts";
 
 const MOST_STRIDE = 1_000;
 const PIECE_MS = 5;

@@ -6,7 +6,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import type { IngestScan } from "../../contract/ingest.ts";
-import { cached } from "../workers/statements.ts";
+import { cached } from "../workers/connection/statements.ts";
 import type { ScanPlan } from "./scan_plan.ts";
 import type { SqlValue } from "./where.ts";
 

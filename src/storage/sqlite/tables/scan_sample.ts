@@ -8,7 +8,7 @@ import type { Column, TableIndex } from "../../../config/ingest/table.ts";
 import type { IngestScan } from "../../contract/ingest.ts";
 import { BUCKET } from "../../tables/figures.ts";
 import { chosenLevels } from "../../tables/newest_by.ts";
-import { cached } from "../workers/statements.ts";
+import { cached } from "../workers/connection/statements.ts";
 import type { StoredIndex } from "./index_list.ts";
 import { passesTopic, type ScanPlan, TABLE_ORDER } from "./scan_plan.ts";
 import { Where } from "./where.ts";

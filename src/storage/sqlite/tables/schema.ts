@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { documentView, quoted, timeIndex, topicIndex } from "../../../config/ingest/names.ts";
-import { sqliteCode } from "../result_codes.ts";
+import { sqliteCode } from "../errors/result_codes.ts";
 import {
   columnsOf,
   indexesOf,

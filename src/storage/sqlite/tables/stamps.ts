@@ -3,8 +3,8 @@ import { quoted } from "../../../config/ingest/names.ts";
 import { type Nanoseconds, toMilliseconds } from "../../../platform/time/clock.ts";
 import { type ClockStep, epochOf } from "../../../platform/time/stepping_clock.ts";
 import type { IngestTable } from "../../contract/ingest.ts";
-import { RESTAMP_ROWS } from "../../database/stamp_columns.ts";
-import { cached } from "../workers/statements.ts";
+import { RESTAMP_ROWS } from "../../database/columns/stamp_columns.ts";
+import { cached } from "../workers/connection/statements.ts";
 
 /**
  * Corrects the `_received_at` times in ingest tables after the system clock has jumped. The times

@@ -1,16 +1,16 @@
-import { Checkpointer } from "./checkpointer.ts";
+import { Checkpointer } from "./space/checkpointer.ts";
 import { SqliteReader } from "./reads/reader.ts";
-import type { Say } from "../file_messages.ts";
-import { Mailbox } from "../mailbox.ts";
-import { type Port, post } from "../post.ts";
-import { roleOf } from "../worker_name.ts";
+import type { Say } from "../messaging/file_messages.ts";
+import { Mailbox } from "../messaging/mailbox.ts";
+import { type Port, post } from "../messaging/post.ts";
+import { roleOf } from "../messaging/worker_name.ts";
 import { SqliteWriter } from "./writes/writer.ts";
-import type { PublishAnswer } from "../../database/messages.ts";
+import type { PublishAnswer } from "../../database/requests/messages.ts";
 import { bufferCollector, collectGarbage } from "../../../platform/memory/garbage.ts";
-import { onFirstDamage } from "../damage.ts";
+import { onFirstDamage } from "../errors/damage.ts";
 import { onFailedChecksum } from "../checksums/rows.ts";
-import { whyUnreadable } from "../../damage/blocks.ts";
-import { suggestsFailedRead } from "../result_codes.ts";
+import { whyUnreadable } from "../../damage/files/blocks.ts";
+import { suggestsFailedRead } from "../errors/result_codes.ts";
 
 /**
  * How long the writer thread blocks while it waits for the next batch of publishes in shared

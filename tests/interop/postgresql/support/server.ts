@@ -6,12 +6,12 @@ import { type PostgresqlUrl, readUrl } from "../../../../src/config/values/postg
 import {
   PostgresqlConnection,
   type Target,
-} from "../../../../src/storage/postgresql/connection.ts";
+} from "../../../../src/storage/postgresql/client/connection.ts";
 import {
   type ResultRow,
   rowsOf,
   type Statement,
-} from "../../../../src/storage/postgresql/statement.ts";
+} from "../../../../src/storage/postgresql/client/statement.ts";
 import { freePort } from "../../../support/ports.ts";
 import { until } from "../../../support/wait.ts";
 

@@ -7,7 +7,7 @@ import {
   PostgresqlProvider,
   type PostgresqlProviderOptions,
 } from "../../../../src/storage/postgresql/postgresql_provider.ts";
-import type { Statement } from "../../../../src/storage/postgresql/statement.ts";
+import type { Statement } from "../../../../src/storage/postgresql/client/statement.ts";
 import { STORES, type Subject } from "../../../storage/conformance/subject.ts";
 import { type Server, targetOf } from "./server.ts";
 

@@ -2,7 +2,7 @@ import type { AmqpStore } from "../../../../src/storage/contract/amqp.ts";
 import type {
   SqliteProvider,
   SqliteProviderOptions,
-} from "../../../../src/storage/sqlite/loop/provider.ts";
+} from "../../../../src/storage/sqlite/provider.ts";
 import { type TestProvider, testProvider } from "./provider.ts";
 import { openDatabase } from "../../../support/database.ts";
 

@@ -1,4 +1,4 @@
-import { workerName } from "../../../../src/storage/sqlite/worker_name.ts";
+import { workerName } from "../../../../src/storage/sqlite/messaging/worker_name.ts";
 
 /** Asks a storage worker of the program as soon as there is one, and prints its answer's kind. */
 const entry = new URL("../../../../worker.ts", import.meta.url);

@@ -18,7 +18,7 @@ import {
 import {
   SqliteProvider,
   type SqliteProviderOptions,
-} from "../../../../src/storage/sqlite/loop/provider.ts";
+} from "../../../../src/storage/sqlite/provider.ts";
 import { storageThread } from "../../../support/storage_threads.ts";
 
 /** Lines a provider logged, for tests that read them. */

@@ -5,10 +5,10 @@ import {
   type AmqpMessagesAnswer,
   type AmqpRead,
   packMessages,
-} from "../../../database/amqp_messages.ts";
-import { whole, wholeText } from "../amqp_names.ts";
-import { prepareAll, type Statements } from "../connection.ts";
-import { arraysOf } from "../statements.ts";
+} from "../../../database/requests/amqp_messages.ts";
+import { whole, wholeText } from "../schema/amqp_names.ts";
+import { prepareAll, type Statements } from "../connection/connection.ts";
+import { arraysOf } from "../connection/statements.ts";
 import { bodyChecksumOf } from "../../checksums/columns.ts";
 import {
   amqpRowPasses,

@@ -1,8 +1,8 @@
 import type { DatabaseSync } from "node:sqlite";
-import { failureOf, openForReading } from "../connection.ts";
-import type { WorkerReply } from "../../../database/messages.ts";
-import type { ReaderRequest } from "../../file_messages.ts";
-import { repeatingFailedRead } from "../../damage.ts";
+import { failureOf, openForReading } from "../connection/connection.ts";
+import type { WorkerReply } from "../../../database/requests/messages.ts";
+import type { ReaderRequest } from "../../messaging/file_messages.ts";
+import { repeatingFailedRead } from "../../errors/damage.ts";
 import { SqliteReads } from "./reads.ts";
 
 /** Handles the requests of one read worker thread, on a read-only connection. */

@@ -9,11 +9,11 @@ import type {
   Read,
   TopicsAnswer,
   WindowAnswer,
-} from "../../../database/messages.ts";
-import { unlessDamaged } from "../../damage.ts";
+} from "../../../database/requests/messages.ts";
+import { unlessDamaged } from "../../errors/damage.ts";
 import { AmqpReads } from "./amqp.ts";
-import { prepareAll, type Statements } from "../connection.ts";
-import { arraysOf, bigIntArraysOf, cached, iterate } from "../statements.ts";
+import { prepareAll, type Statements } from "../connection/connection.ts";
+import { arraysOf, bigIntArraysOf, cached, iterate } from "../connection/statements.ts";
 import { lastIds, rollupState } from "../../tables/rollup_rows.ts";
 import { readDocuments, readScan, type ScanCursor } from "../../tables/scan.ts";
 import { readIngested } from "../../tables/query.ts";
@@ -26,10 +26,10 @@ import {
   payloadLength,
   RECORD_FLAGS_SQL,
   TOPIC_COLUMN,
-} from "../../../database/packing.ts";
-import { CounterBehind, demandCounterOfLog, ValueOffsets } from "../counters.ts";
-import { LogGaps, upToGap } from "../missing_records.ts";
-import { SqliteSegments } from "../segments.ts";
+} from "../../../database/requests/packing.ts";
+import { CounterBehind, demandCounterOfLog, ValueOffsets } from "../bookkeeping/counters.ts";
+import { LogGaps, upToGap } from "../bookkeeping/missing_records.ts";
+import { SqliteSegments } from "../bookkeeping/segments.ts";
 import { ValueReads } from "./values.ts";
 import {
   channelPositionOf,
@@ -41,7 +41,7 @@ import {
   type SelectedRow,
   SKETCH_COLUMNS,
   sketchOf,
-} from "../../../database/row_mappers.ts";
+} from "../../../database/columns/row_mappers.ts";
 import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../../checksums/columns.ts";
 import {
   isSoundValue,
@@ -53,7 +53,7 @@ import {
   soundRecords,
   withoutContent,
 } from "../../checksums/rows.ts";
-import { readDeletedTimes } from "../deleted_times.ts";
+import { readDeletedTimes } from "../bookkeeping/deleted_times.ts";
 
 /**
  * The maximum number of topics that one read of latest values examines, including topics that its

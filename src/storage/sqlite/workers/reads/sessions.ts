@@ -1,14 +1,19 @@
 /** Reads the stored sessions and shared subscription groups, at startup and for an export. */
 import type { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG, type GroupImage, type SessionPage } from "../../../contract.ts";
-import type { LoadedSessions } from "../../../database/messages.ts";
-import { exact, inFlightOf, type SelectedRow, sessionOf } from "../../../database/row_mappers.ts";
+import type { LoadedSessions } from "../../../database/requests/messages.ts";
+import {
+  exact,
+  inFlightOf,
+  type SelectedRow,
+  sessionOf,
+} from "../../../database/columns/row_mappers.ts";
 import type { Offset } from "../../../record.ts";
 import { SubscriptionRows } from "../writes/subscription_rows.ts";
 import { reportFailedChecksum } from "../../checksums/rows.ts";
 import { nameOfWill, willPasses } from "../../checksums/sessions.ts";
-import { BrokenInvariant } from "../../damage.ts";
-import { cached, iterate } from "../statements.ts";
+import { BrokenInvariant } from "../../errors/damage.ts";
+import { cached, iterate } from "../connection/statements.ts";
 
 const WILL = 4;
 const WILL_DUE = 5;

@@ -3,10 +3,10 @@ import { literalsOf } from "../../../index/levels.ts";
 import { after, orderFor, type TopicRange } from "../../../index/topic_ranges.ts";
 import { NEVER, SUMMARY_VALUES, ValueSummary } from "../../../index/value_summary.ts";
 import type { Offset } from "../../../record.ts";
-import { parseProperties } from "../../../database/message_text.ts";
-import type { RangesAnswer, Sought } from "../../../database/messages.ts";
-import type { Unpacker } from "../../../database/packing.ts";
-import { repeatingFailedRead } from "../../damage.ts";
+import { parseProperties } from "../../../database/columns/message_text.ts";
+import type { RangesAnswer, Sought } from "../../../database/requests/messages.ts";
+import type { Unpacker } from "../../../database/requests/packing.ts";
+import { repeatingFailedRead } from "../../errors/damage.ts";
 import { boundOf, EXPIRY_SQL, IN_RANGE } from "./values.ts";
 
 /**

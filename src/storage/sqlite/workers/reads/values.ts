@@ -7,7 +7,7 @@ import type {
   ValuesAnswer,
   ValueScanStep,
   ValueSetsAnswer,
-} from "../../../database/messages.ts";
+} from "../../../database/requests/messages.ts";
 import {
   FLAGS_SQL,
   LARGE_PAYLOAD_BYTES,
@@ -17,11 +17,11 @@ import {
   PAGE_PAYLOAD_SQLITE,
   payloadLength,
   TOPIC_COLUMN,
-} from "../../../database/packing.ts";
-import type { SelectedRow } from "../../../database/row_mappers.ts";
-import { prepareAll, type Statements } from "../connection.ts";
-import type { ValueOffsets } from "../counters.ts";
-import { arraysOf, iterate } from "../statements.ts";
+} from "../../../database/requests/packing.ts";
+import type { SelectedRow } from "../../../database/columns/row_mappers.ts";
+import { prepareAll, type Statements } from "../connection/connection.ts";
+import type { ValueOffsets } from "../bookkeeping/counters.ts";
+import { arraysOf, iterate } from "../connection/statements.ts";
 import { VALUE_CHECKSUM } from "../../checksums/columns.ts";
 import { isSoundValue, withoutContent } from "../../checksums/rows.ts";
 

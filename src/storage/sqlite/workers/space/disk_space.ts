@@ -1,12 +1,23 @@
 import type { DatabaseSync } from "node:sqlite";
 import { errorText } from "../../../../platform/log/log.ts";
-import type { ReserveShare } from "../../../database/reserve.ts";
-import type { Say } from "../../file_messages.ts";
-import { type FreeSpace, freeSpaceOf, LOW_SPACE_BYTES, UNKNOWN_SPACE } from "../../free_space.ts";
-import { BUSY_TIMEOUT_MS, isFull, LOG_KEPT_BYTES, pragma, sizeOf } from "../connection.ts";
+import type { ReserveShare } from "../../../database/writes/reserve.ts";
+import type { Say } from "../../messaging/file_messages.ts";
+import {
+  type FreeSpace,
+  freeSpaceOf,
+  LOW_SPACE_BYTES,
+  UNKNOWN_SPACE,
+} from "../../file/free_space.ts";
+import {
+  BUSY_TIMEOUT_MS,
+  isFull,
+  LOG_KEPT_BYTES,
+  pragma,
+  sizeOf,
+} from "../connection/connection.ts";
 import { ReserveFile } from "./reserve_file.ts";
 import type { SqliteTransactions } from "../writes/transactions.ts";
-import { repeatingFailedRead, reportDamage } from "../../damage.ts";
+import { repeatingFailedRead, reportDamage } from "../../errors/damage.ts";
 
 const KIB = 1024;
 

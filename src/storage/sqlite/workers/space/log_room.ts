@@ -3,9 +3,9 @@ import { payloadsInFlightSql } from "../../../logs/shared_payload.ts";
 import { IN_BROADCAST_LOG } from "../../../sessions/in_flight.ts";
 import { BROADCAST_LOG } from "../../../contract.ts";
 import type { Offset } from "../../../record.ts";
-import { type SizedRow, storedSize } from "../opening.ts";
+import { type SizedRow, storedSize } from "../connection/opening.ts";
 import type { StoredChannels } from "../writes/stored_channels.ts";
-import { iterate } from "../statements.ts";
+import { iterate } from "../connection/statements.ts";
 
 const MESSAGES_PER_REMOVAL = 1000;
 

@@ -1,5 +1,5 @@
 import { removeIfThere } from "../../../../platform/files.ts";
-import { sizeOf } from "../connection.ts";
+import { sizeOf } from "../connection/connection.ts";
 
 /** This is the most that `getRandomValues` accepts in one call. */
 const PIECE_BYTES = 64 * 1024;

@@ -1,6 +1,6 @@
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import type { AmqpCopy } from "../../../contract/amqp.ts";
-import { ALONE_BYTES, prepareAll, type Statements } from "../connection.ts";
+import { ALONE_BYTES, prepareAll, type Statements } from "../connection/connection.ts";
 import { amqpChecksum, bodyChecksum } from "../../checksums/checksum.ts";
 import { bodyChecksumOf } from "../../checksums/columns.ts";
 

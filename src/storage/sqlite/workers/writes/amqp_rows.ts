@@ -1,4 +1,4 @@
-import { amqpCopyOf } from "../../../database/extension_packing.ts";
+import { amqpCopyOf } from "../../../database/requests/extension_packing.ts";
 import type { DatabaseSync } from "node:sqlite";
 import {
   type AmqpChange,
@@ -12,12 +12,12 @@ import {
   type StoredDefinition,
   type StoredExchange,
 } from "../../../contract/amqp.ts";
-import type { AmqpWrite } from "../../../database/amqp_messages.ts";
-import { RowKind } from "../../../database/messages.ts";
-import type { Unpacker } from "../../../database/packing.ts";
+import type { AmqpWrite } from "../../../database/requests/amqp_messages.ts";
+import { RowKind } from "../../../database/requests/messages.ts";
+import type { Unpacker } from "../../../database/requests/packing.ts";
 import { AmqpInserts } from "./amqp_inserts.ts";
-import { cutStoredNames, whole, wholeText } from "../amqp_names.ts";
-import { prepareAll, type Statements } from "../connection.ts";
+import { cutStoredNames, whole, wholeText } from "../schema/amqp_names.ts";
+import { prepareAll, type Statements } from "../connection/connection.ts";
 
 const SQL = {
   deleteRun: "DELETE FROM amqp_msg WHERE queue_id = ? AND seq BETWEEN ? AND ?",

@@ -5,10 +5,10 @@
  */
 import type { DatabaseSync } from "node:sqlite";
 import type { Removed } from "../../../contract.ts";
-import type { Write } from "../../../database/messages.ts";
+import type { Write } from "../../../database/requests/messages.ts";
 import type { Offset } from "../../../record.ts";
-import { unlessDamaged } from "../../damage.ts";
-import { cached } from "../statements.ts";
+import { unlessDamaged } from "../../errors/damage.ts";
+import { cached } from "../connection/statements.ts";
 import type { StoredChannel } from "./stored_channels.ts";
 import { DATED, dueRecords, type OldRecord, oldRecordOf, type Writes } from "./writes.ts";
 

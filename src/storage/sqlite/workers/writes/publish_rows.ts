@@ -1,8 +1,8 @@
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { AmqpRows } from "./amqp_rows.ts";
 import type { IngestRows } from "../../tables/rows.ts";
-import { RowKind } from "../../../database/messages.ts";
-import type { Unpacker } from "../../../database/packing.ts";
+import { RowKind } from "../../../database/requests/messages.ts";
+import type { Unpacker } from "../../../database/requests/packing.ts";
 import { RecordInserts } from "./record_inserts.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { messageChecksum, valuesHaveChecksums } from "../../checksums/checksum.ts";

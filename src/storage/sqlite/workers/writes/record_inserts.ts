@@ -1,7 +1,7 @@
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
-import type { Unpacker } from "../../../database/packing.ts";
+import type { Unpacker } from "../../../database/requests/packing.ts";
 import type { Offset } from "../../../record.ts";
-import { ALONE_BYTES } from "../connection.ts";
+import { ALONE_BYTES } from "../connection/connection.ts";
 
 /** The columns that are most often equal in consecutive messages come first. */
 const COLUMNS = [

@@ -1,4 +1,4 @@
-import { willText } from "../../../database/session_text.ts";
+import { willText } from "../../../database/columns/session_text.ts";
 import type { DatabaseSync } from "node:sqlite";
 import {
   BROADCAST_LOG,
@@ -11,10 +11,10 @@ import {
   type WindowChange,
 } from "../../../contract.ts";
 import type { Offset } from "../../../record.ts";
-import type { LoadedSessions, Write } from "../../../database/messages.ts";
-import { prepareAll, type Statements } from "../connection.ts";
+import type { LoadedSessions, Write } from "../../../database/requests/messages.ts";
+import { prepareAll, type Statements } from "../connection/connection.ts";
 import { willWithChecksum } from "../../checksums/sessions.ts";
-import { BrokenInvariant, reportDamage } from "../../damage.ts";
+import { BrokenInvariant, reportDamage } from "../../errors/damage.ts";
 import { storedSessions } from "../reads/sessions.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { IN_BROADCAST_LOG, originText } from "../../../sessions/in_flight.ts";

@@ -8,9 +8,9 @@ import {
   restampValues,
   STAMP_COLUMNS,
   type StampedTable,
-} from "../../../database/stamp_columns.ts";
+} from "../../../database/columns/stamp_columns.ts";
 import type { StoredChannels } from "./stored_channels.ts";
-import { cached } from "../statements.ts";
+import { cached } from "../connection/statements.ts";
 
 /**
  * Corrects stored timestamps after the system clock has jumped, one batch at a time. The caller

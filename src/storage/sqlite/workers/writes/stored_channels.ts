@@ -2,10 +2,10 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { BROADCAST_LOG, type StoreKind, type StoreSpec } from "../../../contract.ts";
 import { segmentOf } from "../../../index/segment.ts";
 import { FIRST_OFFSET, type Offset } from "../../../record.ts";
-import { reportDamage, unlessDamaged } from "../../damage.ts";
-import { FormingSegments, SqliteSegments } from "../segments.ts";
+import { reportDamage, unlessDamaged } from "../../errors/damage.ts";
+import { FormingSegments, SqliteSegments } from "../bookkeeping/segments.ts";
 import { SUMMARY_SQL, ValueRanges } from "../reads/value_ranges.ts";
-import { isDamaged, isFailedRead, mayPass } from "../../result_codes.ts";
+import { isDamaged, isFailedRead, mayPass } from "../../errors/result_codes.ts";
 
 /** Ends a transaction that can be repeated, because a channel's index is left out from now on. */
 export const INDEX_GIVEN_UP = new Error("the index of a channel has met damage");

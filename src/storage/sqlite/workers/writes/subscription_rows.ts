@@ -1,9 +1,9 @@
-import { optionsOf, parseSubscription } from "../../../database/session_text.ts";
+import { optionsOf, parseSubscription } from "../../../database/columns/session_text.ts";
 import type { DatabaseSync } from "node:sqlite";
 import type { StoredSubscription } from "../../../contract.ts";
 import { reportFailedChecksum } from "../../checksums/rows.ts";
 import { filterPasses, nameOfSubscription, optionsWithChecksum } from "../../checksums/sessions.ts";
-import { prepareAll, type Statements } from "../connection.ts";
+import { prepareAll, type Statements } from "../connection/connection.ts";
 
 /**
  * This must be identical to the condition of the partial index `saguin_group_members`, or SQLite

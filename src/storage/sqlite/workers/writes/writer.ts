@@ -1,7 +1,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { BROADCAST_LOG } from "../../../contract.ts";
 import { AmqpRows } from "./amqp_rows.ts";
-import { AMQP_TABLES } from "../amqp_schema.ts";
+import { AMQP_TABLES } from "../schema/amqp_schema.ts";
 import {
   BUSY_TIMEOUT_MS,
   cannotGrowLogIndex,
@@ -9,8 +9,8 @@ import {
   failureOf,
   isFull,
   pragma,
-} from "../connection.ts";
-import { withTakenOffsetAsDamage } from "../counters.ts";
+} from "../connection/connection.ts";
+import { withTakenOffsetAsDamage } from "../bookkeeping/counters.ts";
 import { DiskSpace, withRoomToOpen } from "../space/disk_space.ts";
 import { SqliteTransactions } from "./transactions.ts";
 import {
@@ -26,8 +26,8 @@ import {
   type Write,
   type WriteAnswer,
   type WriteGroup,
-} from "../../../database/messages.ts";
-import type { Opened, OpenWriter, Say, WriterRequest } from "../../file_messages.ts";
+} from "../../../database/requests/messages.ts";
+import type { Opened, OpenWriter, Say, WriterRequest } from "../../messaging/file_messages.ts";
 import { IngestRows } from "../../tables/rows.ts";
 import { createIngestTables } from "../../tables/schema.ts";
 import { LogRoom } from "../space/log_room.ts";
@@ -37,16 +37,16 @@ import {
   indexRecords,
   type OpenedStore,
   openStore,
-} from "../opening.ts";
-import { type Pack, Unpacker } from "../../../database/packing.ts";
+} from "../connection/opening.ts";
+import { type Pack, Unpacker } from "../../../database/requests/packing.ts";
 import { PublishRows } from "./publish_rows.ts";
 import { SqliteReads } from "../reads/reads.ts";
-import { isDamaged, isFailedRead, mayPass } from "../../result_codes.ts";
-import { pauseBeforeSecondRead, repeatingFailedRead, reportDamage } from "../../damage.ts";
+import { isDamaged, isFailedRead, mayPass } from "../../errors/result_codes.ts";
+import { pauseBeforeSecondRead, repeatingFailedRead, reportDamage } from "../../errors/damage.ts";
 import { DamagedRemoval, type Removal } from "./damaged_removals.ts";
 import { WriteRefused } from "./refused.ts";
-import { DamageAtStart } from "../start_check.ts";
-import { openPart } from "../upgrade.ts";
+import { DamageAtStart } from "../connection/start_check.ts";
+import { openPart } from "../schema/upgrade.ts";
 import {
   diskReserveShare,
   mayEvict,
@@ -54,7 +54,7 @@ import {
   type ReserveShare,
   rowMayUseReserve,
   withoutNote,
-} from "../../../database/reserve.ts";
+} from "../../../database/writes/reserve.ts";
 import { Writes } from "./writes.ts";
 import {
   countersOf,

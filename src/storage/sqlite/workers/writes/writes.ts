@@ -1,23 +1,27 @@
 import type { DatabaseSync } from "node:sqlite";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../../logs/erased.ts";
 import { ownGapsOf } from "../../../logs/gaps.ts";
-import { BrokenInvariant, reportDamage } from "../../damage.ts";
+import { BrokenInvariant, reportDamage } from "../../errors/damage.ts";
 import { positionChecksum } from "../../checksums/positions.ts";
 import { Stamps } from "./stamps.ts";
 import type { Offset } from "../../../record.ts";
-import type { ChannelPosition, StoredHold, Write } from "../../../database/messages.ts";
-import { prepareAll, type Statements } from "../connection.ts";
-import { type SizedRow, storedSize } from "../opening.ts";
-import { Unpacker } from "../../../database/packing.ts";
-import { TABLES_OF_STORES } from "../../../database/unclaimed.ts";
+import type { ChannelPosition, StoredHold, Write } from "../../../database/requests/messages.ts";
+import { prepareAll, type Statements } from "../connection/connection.ts";
+import { type SizedRow, storedSize } from "../connection/opening.ts";
+import { Unpacker } from "../../../database/requests/packing.ts";
+import { TABLES_OF_STORES } from "../../../database/start/unclaimed.ts";
 import type { PublishRows } from "./publish_rows.ts";
 import { SessionWrites } from "./sessions.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { rangesText } from "../../../sessions/acknowledged_ranges.ts";
 import type { Position, Removed } from "../../../contract.ts";
-import { parseHeaders } from "../../../database/message_text.ts";
+import { parseHeaders } from "../../../database/columns/message_text.ts";
 import { DeletedRecords, type DeletionTime } from "../../../notes/deleted_times.ts";
-import { dropDeletedTimes, readDeletedTimes, writeDeletedTimes } from "../deleted_times.ts";
+import {
+  dropDeletedTimes,
+  readDeletedTimes,
+  writeDeletedTimes,
+} from "../bookkeeping/deleted_times.ts";
 
 /**
  * The maximum number of rows that retention deletes in one transaction, so that publishes can run

@@ -1,0 +1,36 @@
+/**
+ * A stop mark is a named number that a clean stop leaves for the next start. It is true only until a
+ * broker runs on the data again, also one of a release that knows no marks.
+ *
+ * So a mark is stored as the position of a session that has ended, which every release deletes
+ * before it accepts a client. A position must lie within its log, which is empty here, so the number
+ * is part of the reader's name.
+ */
+import { type Position, sessionReader } from "../../contract.ts";
+import { FIRST_OFFSET } from "../../record.ts";
+import { textChecksum } from "../../sqlite/checksums/checksum.ts";
+
+export const STOP_MARKS = "$saguin/stop-marks";
+
+/** A stop has to wait for every queued write, even if each of them fails. */
+export const MARKS_AT_ONCE = 250;
+
+const PREFIX = sessionReader("$stop ");
+
+export function stopMarkPosition(name: string, value: number): Position {
+  const text = `${value} ${name}`;
+  return {
+    reader: `${PREFIX}${textChecksum(text)} ${text}`,
+    offset: FIRST_OFFSET,
+    expiry: 0,
+    lastSeen: 0n,
+  };
+}
+
+/** Returns undefined for any other position, and for a garbled mark. */
+export function stopMarkOf({ reader }: Position): [name: string, value: number] | undefined {
+  if (!reader.startsWith(PREFIX)) return undefined;
+  const [, value, ...words] = reader.slice(PREFIX.length).split(" ");
+  const mark: [string, number] = [words.join(" "), Number(value)];
+  return stopMarkPosition(...mark).reader === reader ? mark : undefined;
+}

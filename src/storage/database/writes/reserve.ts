@@ -1,0 +1,97 @@
+import { amqpWriteRelieves } from "../requests/amqp_messages.ts";
+import { FIRST_OF_ENTRY, RowKind, type Write } from "../requests/messages.ts";
+import { stopMarkOf } from "../start/stop_marks.ts";
+
+/** The field `extra` of a serialized `Set` row that may use the reserved space. */
+export const USES_RESERVE = 1;
+
+/**
+ * Returns true if the publish that begins with this row may use the reserved space of a full
+ * database. These are the PUBREL of a QoS 2 publish, a small change of a run-time user, and the
+ * keys for tokens.
+ */
+export function rowMayUseReserve(row: { readonly kind: number; readonly extra: number }): boolean {
+  const kind = row.kind & ~FIRST_OF_ENTRY;
+  return kind === RowKind.Release || kind === RowKind.Set && row.extra === USES_RESERVE;
+}
+
+/**
+ * Publishes cannot fill the last part of the size limit `max_bytes`. That part is kept for writes
+ * that help to empty the database, such as acknowledgements.
+ */
+export function mayUseReserve(write: Write): boolean {
+  switch (write.op) {
+    case "savePosition":
+    case "dropPosition":
+    case "abandonHold":
+    case "recordAttempt":
+    case "removeJob":
+    case "finishJobs":
+    case "deadLetter":
+    case "loadSessions":
+    case "endSession":
+    case "changeWindow":
+    case "dropPositions":
+    case "dropHolds":
+    case "dropStores":
+    case "trimIngested":
+    case "hasIngestedBefore":
+    case "removeIngested":
+    case "eraseRecords":
+    case "restampTable":
+    case "restampRecords":
+    case "restampIngested":
+      return true;
+    case "trimRecords":
+    case "removeRecords":
+      return write.noted !== undefined;
+    case "beginSession":
+      return write.room === "reserve";
+    case "amqp":
+      return amqpWriteRelieves(write.write);
+    default:
+      return false;
+  }
+}
+
+/**
+ * Returns a deletion without the note of its times, or undefined for any other writes. A note that
+ * finds no room or meets damage must not keep the deletion from making room.
+ */
+export function withoutNote(writes: readonly Write[]): Write[] | undefined {
+  const [write] = writes;
+  const isNoted = writes.length === 1 && "noted" in write && write.noted !== undefined;
+  return isNoted ? [{ ...write, noted: undefined }] : undefined;
+}
+
+/** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
+export function mayEvict(write: Write): boolean {
+  if (write.op === "savePosition") return stopMarkOf(write.position) === undefined;
+  if ("noted" in write && write.noted !== undefined) return false;
+  return write.op !== "beginSession" || write.room !== "free";
+}
+
+/** The reserved disk space is set aside so that data can still be deleted when the disk is full. */
+export type ReserveShare = "none" | "half" | "all";
+
+/**
+ * Half of the reserve is for new sessions and subscriptions, because clients can add any number of
+ * them. All of it is for deletions, and for writes that are needed to deliver pending messages.
+ */
+export function diskReserveShare(write: Write): ReserveShare {
+  switch (write.op) {
+    case "beginSession":
+    case "resubscribe":
+      return "half";
+    case "savePosition":
+      // The next start needs room to delete the stop marks.
+      return stopMarkOf(write.position) === undefined ? "all" : "half";
+    case "trimRecords":
+    case "removeRecords":
+    case "removeValues":
+    case "saveSession":
+      return "all";
+    default:
+      return mayUseReserve(write) ? "all" : "none";
+  }
+}
