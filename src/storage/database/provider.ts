@@ -44,7 +44,7 @@ import { DatabaseAppend } from "./stores/append.ts";
 import { DatabaseJobs } from "./stores/jobs.ts";
 import { DatabaseLatest } from "./stores/latest.ts";
 import type { StoreDependencies } from "./stores/record_store.ts";
-import { DatabaseSessions } from "./stores/sessions.ts";
+import { DatabaseSessions } from "./stores/session_store.ts";
 import { sayUnclaimed, type Unclaimed } from "./start/unclaimed.ts";
 
 export interface OpenDatabase extends StoreDependencies {

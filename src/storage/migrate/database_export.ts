@@ -34,7 +34,7 @@ import {
   schemaVersion,
   TABLE_NAMES,
 } from "../sqlite/workers/schema/schema.ts";
-import { storedSessions } from "../sqlite/workers/reads/sessions.ts";
+import { storedSessions } from "../sqlite/workers/reads/session_reads.ts";
 import { pageSizeNote } from "./page_size_note.ts";
 import { BESIDE_DATABASE, lookAt, refusal } from "./places.ts";
 import { COUNTER_TABLES, SESSION_TABLES, upgradedTables } from "./upgraded_tables.ts";

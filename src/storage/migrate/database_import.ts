@@ -9,7 +9,7 @@ import type {
 import { type Message, type Offset, recordSize } from "../record.ts";
 import { headersText, propertiesText } from "../database/columns/message_text.ts";
 import { MESSAGE_COLUMNS } from "../sqlite/workers/schema/schema.ts";
-import { SessionWrites } from "../sqlite/workers/writes/sessions.ts";
+import { SessionWrites } from "../sqlite/workers/writes/session_writes.ts";
 import { StoredChannels } from "../sqlite/workers/writes/stored_channels.ts";
 import { atomically } from "../sqlite/workers/schema/upgrade.ts";
 import type { DatabaseDraft } from "./database_draft.ts";

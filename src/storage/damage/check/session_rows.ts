@@ -2,7 +2,11 @@ import type { DatabaseSync, SQLInputValue } from "node:sqlite";
 import { BROADCAST_LOG } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
 import type { CheckedLog } from "./entries.ts";
-import { defineSessionTests, FAILED_FILTER, FAILED_WILL } from "../../sqlite/checksums/sessions.ts";
+import {
+  defineSessionTests,
+  FAILED_FILTER,
+  FAILED_WILL,
+} from "../../sqlite/checksums/session_checksums.ts";
 import { hasTable } from "../../sqlite/workers/schema/upgrade.ts";
 import { FAULT, faultSql } from "./faults.ts";
 import { CheckFindings, type CheckReport } from "./report.ts";

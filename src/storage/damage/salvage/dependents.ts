@@ -10,7 +10,7 @@ import {
   FAILED_FILTER,
   FAILED_WILL,
   nameOfWill,
-} from "../../sqlite/checksums/sessions.ts";
+} from "../../sqlite/checksums/session_checksums.ts";
 import { isInSchema } from "../../sqlite/tables/index_list.ts";
 import { hasTable } from "../../sqlite/workers/schema/upgrade.ts";
 import { BUCKET } from "../../tables/figures.ts";

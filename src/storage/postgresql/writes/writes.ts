@@ -8,7 +8,7 @@ import { type Plan, plan } from "./plan.ts";
 import { appendDeadLetter, entriesOf } from "./publishes.ts";
 import { erase, removeOffsets, removeValues, trim } from "./removals.ts";
 import { planLoad } from "./session_load.ts";
-import { dropPosition, savePosition, sessionStatements } from "./sessions.ts";
+import { dropPosition, savePosition, sessionStatements } from "./session_statements.ts";
 import { restampRecords, restampTable } from "./stamps.ts";
 import type { Removed } from "../../contract.ts";
 import { dropDeletedTimes } from "../bookkeeping/deleted_times.ts";

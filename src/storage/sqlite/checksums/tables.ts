@@ -28,7 +28,7 @@ import {
   FAILED_WILL,
   nameOfSubscription,
   nameOfWill,
-} from "./sessions.ts";
+} from "./session_checksums.ts";
 import { faultSql } from "../../damage/check/faults.ts";
 import { positionChecksum } from "./positions.ts";
 import { quoted } from "../../../config/ingest/names.ts";

@@ -8,7 +8,7 @@ import { FAULT, type Fault, faultSql, garbledArguments } from "../../../damage/c
 import { BROADCAST_LOG } from "../../../contract.ts";
 import { sqliteCode } from "../../errors/result_codes.ts";
 import { addChecksumColumns, GUARDED_TABLES } from "../../checksums/columns.ts";
-import { defineSessionTests, FAILED_FILTER } from "../../checksums/sessions.ts";
+import { defineSessionTests, FAILED_FILTER } from "../../checksums/session_checksums.ts";
 import { pauseBeforeSecondRead } from "../../errors/damage.ts";
 import { AMQP_TABLES } from "../schema/amqp_schema.ts";
 import { pragma } from "./connection.ts";

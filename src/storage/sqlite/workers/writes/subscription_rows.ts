@@ -2,7 +2,11 @@ import { optionsOf, parseSubscription } from "../../../database/columns/session_
 import type { DatabaseSync } from "node:sqlite";
 import type { StoredSubscription } from "../../../contract.ts";
 import { reportFailedChecksum } from "../../checksums/rows.ts";
-import { filterPasses, nameOfSubscription, optionsWithChecksum } from "../../checksums/sessions.ts";
+import {
+  filterPasses,
+  nameOfSubscription,
+  optionsWithChecksum,
+} from "../../checksums/session_checksums.ts";
 import { prepareAll, type Statements } from "../connection/connection.ts";
 
 /**

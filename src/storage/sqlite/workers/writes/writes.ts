@@ -11,7 +11,7 @@ import { type SizedRow, storedSize } from "../connection/opening.ts";
 import { Unpacker } from "../../../database/requests/packing.ts";
 import { TABLES_OF_STORES } from "../../../database/start/unclaimed.ts";
 import type { PublishRows } from "./publish_rows.ts";
-import { SessionWrites } from "./sessions.ts";
+import { SessionWrites } from "./session_writes.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { rangesText } from "../../../sessions/acknowledged_ranges.ts";
 import type { Position, Removed } from "../../../contract.ts";

@@ -13,9 +13,9 @@ import {
 import type { Offset } from "../../../record.ts";
 import type { LoadedSessions, Write } from "../../../database/requests/messages.ts";
 import { prepareAll, type Statements } from "../connection/connection.ts";
-import { willWithChecksum } from "../../checksums/sessions.ts";
+import { willWithChecksum } from "../../checksums/session_checksums.ts";
 import { BrokenInvariant, reportDamage } from "../../errors/damage.ts";
-import { storedSessions } from "../reads/sessions.ts";
+import { storedSessions } from "../reads/session_reads.ts";
 import type { StoredChannels } from "./stored_channels.ts";
 import { IN_BROADCAST_LOG, originText } from "../../../sessions/in_flight.ts";
 import { WriteRefused } from "./refused.ts";

@@ -11,7 +11,7 @@ import {
 import type { Offset } from "../../../record.ts";
 import { SubscriptionRows } from "../writes/subscription_rows.ts";
 import { reportFailedChecksum } from "../../checksums/rows.ts";
-import { nameOfWill, willPasses } from "../../checksums/sessions.ts";
+import { nameOfWill, willPasses } from "../../checksums/session_checksums.ts";
 import { BrokenInvariant } from "../../errors/damage.ts";
 import { cached, iterate } from "../connection/statements.ts";
 
