@@ -1,4 +1,4 @@
-import type { RecordRow } from "../contract.ts";
+import type { RecordRow } from "./publish.ts";
 
 /**
  * A note that says which publishes a database has. It is composed when a commit is formed, so that

@@ -1,4 +1,4 @@
-import type { StoreSpec } from "../contract.ts";
+import type { StoreSpec } from "./record_store.ts";
 import type { IngestTable } from "./ingest.ts";
 
 /** What a start asks of a database. */

@@ -2,7 +2,9 @@
  * Interfaces for migrating the stored data of a stopped broker. The data has the same
  * representation whether it comes from snapshot files, a SQLite file or another broker.
  */
-import type { Hold, Job, Position, StoreKind } from "../contract.ts";
+import type { Position } from "./append.ts";
+import type { Job } from "./queue.ts";
+import type { Hold, StoreKind } from "./record_store.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { GroupImage, SessionImage } from "./sessions.ts";
 

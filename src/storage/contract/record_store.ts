@@ -1,0 +1,44 @@
+/** What the three kinds of store have in common. */
+import type { Nanoseconds } from "../../platform/time/clock.ts";
+import type { BorrowedMessage, Message, Offset } from "../record.ts";
+import type { Priority } from "./priority.ts";
+
+/** The names of internal stores. */
+export const BROADCAST_LOG = "$saguin/broadcast";
+export const RETAINED = "$saguin/retained";
+
+export type StoreKind = "append" | "latest" | "queue";
+
+export interface StoreSpec {
+  readonly channel: string;
+  readonly kind: StoreKind;
+}
+
+export interface Hold<M extends BorrowedMessage = Message> {
+  readonly clientId: string;
+  readonly packetId: number;
+  readonly heldAt: Nanoseconds;
+  readonly message: M;
+}
+
+export interface HoldStore {
+  /** Returns undefined if there is no such hold. The hold is not deleted. */
+  held(clientId: string, packetId: number): Promise<Message | undefined>;
+  /** Deletes a hold without delivering it. Returns false if there is none. */
+  abandonHold(clientId: string, packetId: number, priority: Priority): Promise<boolean>;
+}
+
+export interface RecordStore extends HoldStore {
+  /** The broker's internal stores have reserved names, such as `$saguin/retained`. */
+  readonly channel: string;
+  /** The offset that the next record will get. */
+  next(): Offset;
+  /** The floor is 1 until records are removed. */
+  floor(): Offset;
+}
+
+export interface Removed {
+  readonly removed: number;
+  /** In bytes. */
+  readonly freed: number;
+}
