@@ -164,3 +164,26 @@ Deno.test("a device on a bad link is unknown in each outage, if it is heard for 
   const outages = hours.map((at) => [at + 40 * MINUTE, at + HOUR]);
   assert.deepEqual(silences(readings, 6 * HOUR), outages);
 });
+
+Deno.test("a first pause is judged by the pace that follows it, and not by a later one", () => {
+  const after = (pauseMs: number) => {
+    const faster = pauseMs + 8 * HOUR;
+    return silences([
+      [0, "on"],
+      ...every(8 * MINUTE, pauseMs, faster, "on"),
+      ...every(MINUTE, faster + MINUTE, DAY, "on"),
+    ], DAY);
+  };
+  assert.deepEqual(after(16 * MINUTE), []);
+  assert.deepEqual(after(2 * HOUR), [[0, 2 * HOUR]]);
+});
+
+Deno.test("a silence after the first pauses stays one when the device slows down later", () => {
+  const [died, back] = [4 * HOUR, 4 * HOUR + 16 * MINUTE];
+  const readings = [
+    ...every(MINUTE, 0, died, "on"),
+    ...every(MINUTE, back, 8 * HOUR, "on"),
+    ...every(8 * MINUTE, 8 * HOUR + 8 * MINUTE, DAY, "on"),
+  ];
+  assert.deepEqual(silences(readings, DAY), [[died, back]]);
+});

@@ -175,6 +175,22 @@ Deno.test("a late write shares one commit with the publish that causes it, after
   assert.deepEqual([day.commits - commits, day.ways], [1, { stored_late: 1 }]);
 });
 
+Deno.test("a stored publish causes a late write only while a message of its own client waits", async () => {
+  await using day = await Day.open({ channels: "log: {type: append}" });
+  const other = await day.client("other");
+  assert.equal(await day.exchange(0), "direct");
+  const [first] = [await day.send("first", other), await day.send("second", other)];
+  await taken(day.hub, "t/x", "first");
+  await other.expectPuback(first);
+  await day.hub.expectPublish("t/x", "second");
+
+  await published(day.device, "log/x", "record");
+  assert.deepEqual(day.ways, { direct: 2 });
+  await other.publish({ topic: "log/x", payload: "record", qos: 1, packetId: 99 });
+  await other.expectPuback(first + 1);
+  assert.deepEqual(day.ways, { direct: 2, stored_late: 1 });
+});
+
 Deno.test("no crash repeats a stored message after a newer one that was answered without a write", async () => {
   await using day = await Day.open();
   await published(day.device, "t/x", "on", { retain: true });
