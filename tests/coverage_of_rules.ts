@@ -9,6 +9,7 @@ const NAME = new RegExp(String.raw`^(?:\$\{.+?\}:? )?${ID}[ ,:].*[a-z]{3}`);
 const DECLARED = /(?:Deno\.test|\.step)\(\s*(["`])(.*?)\1/g;
 /** The tests of the checks cite made-up rules. */
 const TESTS = /^tests\/(?!checks\/).*\.ts$/;
+const RELEASE_TESTS = "tests/release_tests.txt";
 const OTHER_DOCUMENT = /\b(?:0[1-9][ab]? sections? \d+|DESIGN\b|spec README|[iI]nvariants? \d+)/g;
 
 const prefixOf = (id: string) => id.replace(/[\d.]+$/, "");
@@ -30,7 +31,13 @@ function* cited(text: string, prefixes: ReadonlySet<string>): Generator<string> 
   }
 }
 
-/** Every rule has a test, and the id that begins a test's name belongs to an area of the rules. */
+/** Returns a test of whether a place lies in a file that CI leaves to a release. */
+function leftToRelease(tree: Tree): (place: string) => boolean {
+  const prefixes = tree.get(RELEASE_TESTS)?.match(/^tests[^%\n]+/gm) ?? [];
+  return (place) => prefixes.some((prefix) => place.startsWith(prefix));
+}
+
+/** Every rule has a test in CI, and the id that begins a test's name belongs to an area of the rules. */
 export const coverageOfRules: Check = (tree) => {
   const findings: string[] = [];
   const rules = readRules(tree);
@@ -41,19 +48,21 @@ export const coverageOfRules: Check = (tree) => {
   }
   const prefixes = new Set(rules.map(({ id }) => prefixOf(id)));
   const proved = new Set<string>();
+  const isLeftOut = leftToRelease(tree);
+  const prove = (place: string, name: string) => {
+    if (!isLeftOut(place)) { for (const id of cited(name, prefixes)) proved.add(id); }
+  };
   for (const { place, text } of literals(tree, TESTS)) {
     if (!NAME.test(text)) continue;
     const [first] = text.match(ID)!;
     if (!prefixes.has(prefixOf(first))) {
       findings.push(`${place} ${first} is in no area of rfcs/rules/`);
     }
-    for (const id of cited(text, prefixes)) proved.add(id);
+    prove(place, text);
   }
-  for (const { match: [, , name] } of search(tree, TESTS, DECLARED)) {
-    for (const id of cited(name, prefixes)) proved.add(id);
-  }
+  for (const { place, match: [, , name] } of search(tree, TESTS, DECLARED)) prove(place, name);
   for (const { id, place } of rules) {
-    if (!proved.has(id)) findings.push(`${place} ${id} is in the name of no test`);
+    if (!proved.has(id)) findings.push(`${place} ${id} is in the name of no test that CI runs`);
   }
   return findings;
 };

@@ -21,7 +21,8 @@ const SOUND: Readonly<Record<string, string>> = {
     "| In `src` | Owns |\n|---|---|\n| `cli/` |\n| `server/` |\n| `mosquitto/` |\n| `listeners/` |\n" +
     "| `broker/`, `http/` |\n| `auth/` |\n| `config/` |\n\n" +
     "| In `src/broker` | Owns |\n|---|---|\n| `broker.ts` |\n| `high/` |\n| `low/` |\n| `*.ts` |\n",
-  [RULES]: "- **D1.1** A.\n- **D1.2** B.\n- **D1.3** C.\n- **05 4.3** D.",
+  [RULES]: "- **D1.1** A.\n- **D1.2** B.\n- **D1.3** C.\n- **05 4.3** D.\n- **D3.1** F.",
+  "tests/slow/b_test.ts": 'Deno.test("D3.1 holds", run);',
   [LOG]: "# The log\n| `disk is full` | Free it. |",
   [TEST]: 'Deno.test("D1.1 to D1.4 all hold on V8", run); Deno.test("so does 05 4.3", run);',
   "main.ts": 'import "./src/broker/broker.ts"; import type { A } from "./src/http/a.ts";\n' +
@@ -37,6 +38,7 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [coverageOfRules, TEST, 'rules({ "Q2 holds"() {} });', "Q2 is in no area"],
   [coverageOfRules, TEST, 'Deno.test("Q1 holds", run);', "Q1 is in no area"],
   [coverageOfRules, RULES, "- **D2.1** E.", "D2.1 is in the name of no test"],
+  [coverageOfRules, "tests/release_tests.txt", "tests/slow/%", "D3.1 is in the name of no test"],
   [coverageOfRules, RULES, "- **D1.1** E.", "D1.1 is the id of two rules"],
   [idsInComments, LOW, 'split(/"/); // As D1.2 says of ".', `${LOW}:3 a comment cites D1.2`],
   [idsInComments, LOW, "/** See 05\n * section 7. */", "cites 05 section 7"],

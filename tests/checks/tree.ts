@@ -13,6 +13,7 @@ export interface Found {
 }
 
 const FOLDERS = [".github", "bench", "fixtures", "packaging", "page", "rfcs", "src", "tests"];
+const PLAIN_TEXTS = /(\.md|_tests\.txt)$/;
 const SLASH_COMMENTS = /\.(ts|m?js|c|h|css)$/;
 const HASH_COMMENTS = /(\.(sh|py|yaml|service)|Makefile|Containerfile)$/;
 
@@ -24,7 +25,8 @@ export function readTree(root: string): Tree {
       const path = folder + name;
       if (isDirectory && (folder !== "" || FOLDERS.includes(name))) read(path + "/");
       if (!isFile) continue;
-      const isText = path.endsWith(".md") || SLASH_COMMENTS.test(path) || HASH_COMMENTS.test(path);
+      const isText = PLAIN_TEXTS.test(path) || SLASH_COMMENTS.test(path) ||
+        HASH_COMMENTS.test(path);
       tree.set(path, isText ? Deno.readTextFileSync(root + path) : "");
     }
   };

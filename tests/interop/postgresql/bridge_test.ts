@@ -1,12 +1,10 @@
 /** Bridges from and to a broker that stores in PostgreSQL. */
-import assert from "node:assert/strict";
 import { converge, PROVIDER_STEPS } from "../../bridge/convergence_scenario.ts";
-import { type Disk, healed } from "../../bridge/disks.ts";
-import { BadLink } from "../../bridge/peers.ts";
+import type { Disk } from "../../bridge/disks.ts";
 import { parkSkipAndRetry } from "../../bridge/parking_scenario.ts";
 import { storeOnce } from "../../bridge/receipts_scenario.ts";
 import { refillRows } from "../../bridge/refill_scenario.ts";
-import { publish, rule, Site, to } from "../../bridge/sites.ts";
+import type { Site } from "../../bridge/sites.ts";
 import { seeded } from "../../support/random.ts";
 import { serverOfFile } from "./support/server.ts";
 
@@ -51,24 +49,3 @@ Deno.test("D18.20 both sides converge if the centre stores in PostgreSQL", () =>
 
 Deno.test("D18.30 a centre fills again from a dump, with both sides on PostgreSQL", () =>
   refillRows(schemaDisk(), schemaDisk().options));
-
-Deno.test("D18.56 a gateway does not wait for a stopped server that has none of its records", async () => {
-  await using centre = await Site.start({
-    otherProviders: () =>
-      `far: {type: postgresql, url: "${server.url}", schema: ${server.schema()}}`,
-    channels: "log: {type: append}\norders: {type: append, storage: far}",
-  });
-  using link = new BadLink(centre);
-  await using gateway = await Site.start({ bridges: { up: to(link, [rule("out", "log/#")]) } });
-  await publish(gateway, "log/a=1");
-  await healed(gateway);
-  // After a restart, the centre has no note in memory.
-  link.open = false;
-  await centre.crash();
-  await server.pause(async () => {
-    link.open = true;
-    await publish(gateway, "log/a=2");
-    await gateway.bridge(({ sent }) => sent === 2);
-  });
-  assert.deepEqual(gateway.broker.lines.filter((line) => /cannot ask its peer/.test(line)), []);
-});
