@@ -19,6 +19,9 @@ import {
   where,
 } from "./shapes.ts";
 
+// The storage threads write this kind, and must not load `node:crypto` with this file.
+export { DELETED_TIMES } from "./deleted_times.ts";
+
 /**
  * Returns the topic under which a user is stored. It is a digest, because a name may hold wildcards
  * and slashes, and may be longer than a key of the database.

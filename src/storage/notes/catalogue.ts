@@ -3,12 +3,9 @@ import * as ofBridges from "./bridge_kinds.ts";
 import * as ofBroker from "./broker_kinds.ts";
 import { isLostNote, type NoteKind, parseNote, type StoredValueText } from "./kind.ts";
 import * as ofTables from "./table_kinds.ts";
-import { DELETED_TIMES } from "./deleted_times.ts";
 
 /** It takes all that the three files of kinds export, so that a new one cannot be forgotten here. */
-export const NOTE_KINDS = [ofBridges, ofBroker, ofTables, { DELETED_TIMES }].flatMap((file) =>
-  Object.values(file)
-)
+export const NOTE_KINDS = [ofBridges, ofBroker, ofTables].flatMap((file) => Object.values(file))
   .filter((exported) => typeof exported === "object") as readonly NoteKind<unknown>[];
 
 const BY_STORE = Map.groupBy(NOTE_KINDS, ({ store }) => store);

@@ -82,6 +82,12 @@ interface TimedDeletion {
   readonly noted?: DeletionTime | undefined;
 }
 
+export function isNotedDeletion(
+  write: Write,
+): write is Extract<Write, TimedDeletion> & { readonly noted: DeletionTime } {
+  return "noted" in write && write.noted !== undefined;
+}
+
 export type Write =
   | { readonly op: "savePosition"; readonly store: number; readonly position: Position }
   | {

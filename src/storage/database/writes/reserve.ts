@@ -1,5 +1,5 @@
 import { amqpWriteRelieves } from "../requests/amqp_messages.ts";
-import { FIRST_OF_ENTRY, RowKind, type Write } from "../requests/messages.ts";
+import { FIRST_OF_ENTRY, isNotedDeletion, RowKind, type Write } from "../requests/messages.ts";
 import { stopMarkOf } from "../start/stop_marks.ts";
 
 /** The field `extra` of a serialized `Set` row that may use the reserved space. */
@@ -44,7 +44,7 @@ export function mayUseReserve(write: Write): boolean {
       return true;
     case "trimRecords":
     case "removeRecords":
-      return write.noted !== undefined;
+      return isNotedDeletion(write);
     case "beginSession":
       return write.room === "reserve";
     case "amqp":
@@ -60,14 +60,15 @@ export function mayUseReserve(write: Write): boolean {
  */
 export function withoutNote(writes: readonly Write[]): Write[] | undefined {
   const [write] = writes;
-  const isNoted = writes.length === 1 && "noted" in write && write.noted !== undefined;
-  return isNoted ? [{ ...write, noted: undefined }] : undefined;
+  return writes.length === 1 && isNotedDeletion(write)
+    ? [{ ...write, noted: undefined }]
+    : undefined;
 }
 
 /** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
 export function mayEvict(write: Write): boolean {
   if (write.op === "savePosition") return stopMarkOf(write.position) === undefined;
-  if ("noted" in write && write.noted !== undefined) return false;
+  if (isNotedDeletion(write)) return false;
   return write.op !== "beginSession" || write.room !== "free";
 }
 

@@ -2,6 +2,7 @@ import { BROADCAST_LOG } from "../../contract.ts";
 import type { ChannelState } from "../../database/stores/channel_state.ts";
 import {
   type Failure,
+  isNotedDeletion,
   isNoteOfBatch,
   type OperationOutcome,
   type PublishAnswer,
@@ -213,7 +214,7 @@ export class PostgresqlWriter {
   }
 
   async #withNote(write: Write, plan: Plan): Promise<Plan> {
-    if (!("noted" in write) || write.noted === undefined) return plan;
+    if (!isNotedDeletion(write)) return plan;
     const { transactions, states } = this.deps;
     const note = await noteDeletion(
       transactions,
