@@ -11,12 +11,14 @@ import { typeNames } from "./names.ts";
 import type { Check } from "./tree.ts";
 
 const RULES = "rfcs/rules/delivery.md";
+const INDEX = "rfcs/manual/README.md";
 const LOG = "rfcs/manual/log.md";
 const TEST = "tests/a_test.ts";
 const LOW = "src/broker/low/b.ts";
 
 const SOUND: Readonly<Record<string, string>> = {
-  "README.md": `[log](${LOG}#the-log), [far](https://example.com/a.md), \`low/b.ts\`, rfcs/0001.`,
+  "README.md": `[manual](${INDEX}), [far](https://example.com/a.md), \`low/b.ts\`, rfcs/0001.`,
+  [INDEX]: "[log](log.md#the-log)",
   "rfcs/0001-architecture.md":
     "| In `src` | Owns |\n|---|---|\n| `cli/` |\n| `server/` |\n| `mosquitto/` |\n| `listeners/` |\n" +
     "| `broker/`, `http/` |\n| `auth/` |\n| `config/` |\n\n" +
@@ -66,7 +68,7 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [typeNames, LOW, "export class Twice {}\ntype Twice = 1;", "the type Twice is also declared"],
   [links, LOG, "[up](../README.md)", "leads to no file"],
   [links, LOG, "[down](#gone)", "leads to no heading"],
-  [links, "rfcs/manual/new.md", "", "README.md has no link"],
+  [links, "rfcs/manual/new.md", "", `${INDEX} has no link`],
   [paths, "README.md", "See `src/gone/`.", "there is no src/gone"],
   [paths, LOW, "// See high/b.ts.", "there is no high/b.ts"],
   [logMessages, LOW, 'log.error(\n"it broke", {});', 'no row for "it broke"'],

@@ -1,7 +1,8 @@
-/** Links and paths in pages and comments lead somewhere, and the README leads to every manual page. */
+/** Links and paths in pages and comments lead somewhere, and the manual's index leads to all its pages. */
 import { type Check, comments, resolve, search, type Tree } from "./tree.ts";
 
 const PAGES = /\.md$/;
+const INDEX = "rfcs/manual/README.md";
 /** A path from the root, or the end of the path of a source file or a page. */
 const PATH =
   /(?<![\w/.*<>$@:}-])(?:\.\.?\/)*((?:src|tests|bench|fixtures|packaging|rfcs)\/[\w./-]*|\w[\w./-]*\.(?:ts|md|sh)\b)(?![\w./-]*[*<{])/g;
@@ -25,19 +26,24 @@ function names(tree: Tree): Set<string> {
   return all;
 }
 
+/** Returns the page that must link to a file of the manual. */
+function listerOf(file: string): string {
+  return file === INDEX || file.endsWith(".png") ? "README.md" : INDEX;
+}
+
 export const links: Check = (tree) => {
   const findings: string[] = [];
   const unlisted = new Set([...tree.keys()].filter((path) => path.startsWith("rfcs/manual/")));
   for (const { path, place, match: [, link] } of search(tree, PAGES, /\]\((?!\w+:)([^)\s]+)\)/g)) {
     const target = resolve(path, link);
     const [, anchor] = link.split("#");
-    if (path === "README.md") unlisted.delete(target);
+    if (path === listerOf(target)) unlisted.delete(target);
     if (!tree.has(target)) findings.push(`${place} the link ${link} leads to no file`);
     else if (anchor !== undefined && !anchors(tree.get(target)!).includes(anchor)) {
       findings.push(`${place} the link ${link} leads to no heading`);
     }
   }
-  return [...findings, ...[...unlisted].map((page) => `README.md has no link to ${page}`)];
+  return [...findings, ...[...unlisted].map((page) => `${listerOf(page)} has no link to ${page}`)];
 };
 
 export const paths: Check = (tree) => {
