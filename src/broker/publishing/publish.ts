@@ -30,7 +30,8 @@ import {
   type PublishCallback,
   type PublishRequest,
 } from "./pipeline.ts";
-import { BroadcastPublication, ChannelPublication } from "./publications.ts";
+import { BroadcastPublication } from "./general/broadcast_publication.ts";
+import { ChannelPublication } from "./general/channel_publication.ts";
 import { ValueWrites } from "./value_writes.ts";
 
 export type { PublishCallback, PublishRequest };

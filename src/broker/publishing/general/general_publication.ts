@@ -1,0 +1,286 @@
+/**
+ * The order of the writes, the answer and the delivery of a publish that may need more than one
+ * write. `../one_row.ts` has the commoner publications.
+ */
+import { appended } from "../../../platform/collections/appended.ts";
+import {
+  isAtBound,
+  type Provider,
+  type PublishRow,
+  type StorageFailure,
+} from "../../../storage/contract.ts";
+import { type BorrowedMessage, recordSize } from "../../../storage/record.ts";
+import type { MemoryRecipient, Recipient } from "../../broadcast/log.ts";
+import type { Release } from "../copies.ts";
+import type { ChannelRow, LogRow } from "../one_row.ts";
+import {
+  type Accepted,
+  type Backpressure,
+  type Pipeline,
+  type PublishCallback,
+  submitTo,
+} from "../pipeline.ts";
+import type { ValueWrite, ValueWriteResult } from "../value_writes.ts";
+import { deferRows, mayWait } from "./deferral.ts";
+import { type ProviderRows, requiredRows } from "./provider_rows.ts";
+
+/**
+ * The base class for a publish that may need several storage writes:
+ *
+ * 1. The message in its channel, or as a retained message.
+ * 2. Copies for AMQP queues, SQL tables and bridges.
+ * 3. A copy for persistent sessions and shared subscriptions.
+ *
+ * Writes to the same provider share a transaction. If any write fails, the publish is
+ * refused, with one exception. If the configured `max_bytes` limit leaves no space for write 3, the
+ * publish is accepted without it, and those subscribers lose the message. A full disk gets no such
+ * exception.
+ */
+export abstract class GeneralPublication implements Backpressure {
+  overloaded: Provider | undefined;
+  protected readonly message: BorrowedMessage;
+  protected readonly bytes: number;
+  /** True if a retained message is handed to storage before any later SUBSCRIBE is handled. */
+  protected retainsAtOnce = false;
+  /** The recipients that get the message from memory, because `logRow` found no room. */
+  protected fromMemory: readonly MemoryRecipient[] | undefined;
+  #pending = 0;
+  #failure: StorageFailure | undefined;
+  #written: Provider[] = [];
+  /** Submits the write that completes a QoS 2 publish, once all other providers have succeeded. */
+  #last: (() => void) | undefined;
+  #afterLast: (() => void) | undefined;
+  #release: Release | undefined;
+
+  constructor(
+    protected readonly publisher: Pipeline,
+    protected readonly accepted: Accepted,
+    protected readonly callback: PublishCallback,
+    private readonly token: number,
+  ) {
+    this.message = accepted.message;
+    this.bytes = recordSize(accepted.message);
+  }
+
+  get fanOut(): number {
+    return this.accepted.subscribers.length;
+  }
+
+  /**
+   * The publish is refused if this write fails. Undefined if the topic has no channel and the
+   * RETAIN flag is not set.
+   */
+  protected abstract readonly required: ChannelRow | undefined;
+  /** Undefined if no persistent session or shared subscription needs the message. */
+  protected abstract readonly logRow: LogRow | undefined;
+  /** Those for whom `logRow` is stored. */
+  protected abstract readonly recipients: readonly Recipient[];
+  protected abstract readonly reach: number;
+  /** True if no subscription matches an ordinary topic. */
+  protected get unmatched(): boolean {
+    const { channel, subscribers, groups } = this.accepted;
+    return channel === undefined && subscribers.length === 0 && groups.length === 0;
+  }
+
+  protected requiredStored(): void {}
+  /** Delivers the message after the acknowledgement. `logged` is true if `logRow` was stored. */
+  protected abstract answered(logged: boolean): void;
+  /** If `passedOn` is true, the message is still sent to the connected subscribers. */
+  protected abstract refused(passedOn: boolean): void;
+  protected abstract passesOn(failure: StorageFailure): boolean;
+
+  submit(release?: Release): this {
+    const { logRow, publisher } = this;
+    const logHome = logRow === undefined ? undefined : publisher.homeOf(logRow.store);
+    this.#pending = 1;
+    this.#release = release;
+    let logged = logRow === undefined;
+    for (const part of requiredRows(publisher, this.accepted, this.required, this.bytes, release)) {
+      const logs = part.home === logHome;
+      logged ||= logs;
+      if (!logs && this.#defers(part)) continue;
+      const enter = () => this.#write(part, logs ? logRow : undefined);
+      if (part.home !== release?.provider) enter();
+      else {
+        this.#last = () => {
+          enter();
+          release.submitted();
+        };
+      }
+    }
+    if (!logged) this.#logAlone(logHome!, logRow!);
+    for (const { provider, rows, bytes, unstored } of this.accepted.copies) {
+      if (unstored === undefined) continue;
+      // These rows get no mark, because the publish may still be refused when they are stored.
+      this.#enter(provider, rows, bytes, (failure) => {
+        if (failure !== undefined) unstored();
+        this.#done(undefined);
+      }, { joint: this.callback.joint });
+    }
+    this.#done(undefined);
+    return this;
+  }
+
+  /**
+   * Delays `then` until the last write of a QoS 2 publish is submitted, or until the publish fails.
+   * Returns false, and never calls `then`, if no such write is waiting.
+   */
+  protected onceSubmitted(then: () => void): boolean {
+    if (this.#last === undefined) return false;
+    this.#afterLast = then;
+    return true;
+  }
+
+  /** Returns true if the publish goes on without these rows. */
+  #defers(part: ProviderRows): boolean {
+    const { publisher, accepted, callback } = this;
+    const retainedMayWait = this.retainsAtOnce && this.logRow === undefined;
+    if (!mayWait(publisher, accepted, callback, retainedMayWait)) return false;
+    if (!deferRows(publisher, accepted, callback, part)) return false;
+    this.#written = appended(this.#written, part.home);
+    if (!part.home.accepting) this.overloaded = part.home;
+    return true;
+  }
+
+  #write(part: ProviderRows, logRow: LogRow | undefined): void {
+    const { required, publisher: { values }, message: { topic } } = this;
+    const followed = (logRow !== undefined || values.follows(topic)) &&
+      required !== undefined && part.rows.includes(required);
+    const write = followed ? values.begin(topic) : undefined;
+    if (logRow !== undefined) {
+      if (write?.awaited !== true) return this.#together(part, logRow, write);
+      this.#noRoomInLog();
+    }
+    this.#alone(part, write);
+  }
+
+  #together(part: ProviderRows, logRow: LogRow, write: ValueWrite | undefined): void {
+    const { home, rows, bytes } = part;
+    this.#enterLog(home, [...rows, logRow], bytes + this.bytes, (failure) => {
+      if (!isAtBound(failure)) return this.#settled(part, write, failure);
+      // The provider is at `max_bytes`, so retry without the log row.
+      this.#noRoomInLog();
+      if (write === undefined) this.#retry(part, write, "again");
+      else this.publisher.values.noRoom(write, (verdict) => this.#retry(part, write, verdict));
+    });
+  }
+
+  /** Called when `max_bytes` leaves no space for `logRow`. */
+  #noRoomInLog(): void {
+    const { publisher, accepted: { subscribers, groups, copies }, recipients } = this;
+    const { broadcastLog } = publisher.destinations;
+    this.fromMemory = broadcastLog.noRoom(recipients);
+    const others = subscribers.length + groups.length - recipients.length + this.fromMemory.length;
+    // An AMQP publisher is itself the first of the copies.
+    if (this.required !== undefined || others > 0 || copies.length > 1) return;
+    this.callback.reachedNobody?.(publisher.homeOf(broadcastLog.store));
+  }
+
+  #retry(part: ProviderRows, write: ValueWrite | undefined, verdict: ValueWriteResult): void {
+    if (verdict === "again") this.#alone(part, write);
+    else if (verdict === "replaced") {
+      const rows = part.rows.filter((row) => row !== this.required);
+      if (rows.length > 0) this.#alone({ ...part, rows }, undefined);
+    } else return this.#done(verdict);
+    this.#done(undefined);
+  }
+
+  #alone(part: ProviderRows, write: ValueWrite | undefined): void {
+    this.#enter(part.home, part.rows, part.bytes, (failure) => this.#settled(part, write, failure));
+  }
+
+  #settled(
+    part: ProviderRows,
+    write: ValueWrite | undefined,
+    failure: StorageFailure | undefined,
+  ): void {
+    if (write !== undefined) this.publisher.values.settled(write, failure);
+    if (failure === undefined) this.#partStored(part);
+    this.#done(failure);
+  }
+
+  #partStored({ rows, home }: ProviderRows): void {
+    if (this.required !== undefined && rows.includes(this.required)) this.requiredStored();
+    this.#written = appended(this.#written, home);
+  }
+
+  #logAlone(home: Provider, logRow: LogRow): void {
+    this.#enterLog(home, [logRow], this.bytes, (failure) => {
+      if (!isAtBound(failure)) return this.#done(failure);
+      this.#noRoomInLog();
+      this.#done(undefined);
+    });
+  }
+
+  #enterLog(
+    home: Provider,
+    rows: readonly PublishRow[],
+    bytes: number,
+    settled: (failure: StorageFailure | undefined) => void,
+  ): void {
+    const { broadcastLog } = this.publisher.destinations;
+    broadcastLog.beginWrite();
+    this.#enter(home, rows, bytes, (failure) => {
+      broadcastLog.endWrite();
+      settled(failure);
+    });
+  }
+
+  #enter(
+    home: Provider,
+    rows: readonly PublishRow[],
+    bytes: number,
+    settled: (failure: StorageFailure | undefined) => void,
+    how: Pick<PublishCallback, "joint" | "markIn"> = this.callback,
+  ): void {
+    this.#pending++;
+    const entry = { rows, bytes, reach: this.reach, settled };
+    this.overloaded = submitTo(home, entry, how) ?? this.overloaded;
+  }
+
+  #done(failure: StorageFailure | undefined): void {
+    this.#failure ??= failure;
+    if (--this.#pending > 0) return;
+    const last = this.#last;
+    if (last !== undefined) {
+      this.#last = undefined;
+      const goesOn = this.#failure === undefined;
+      if (goesOn) last();
+      this.#afterLast?.();
+      if (goesOn) return;
+    }
+    const { publisher, message } = this;
+    if (this.#failure !== undefined) {
+      const { topic, clientId } = message;
+      const passedOn = this.passesOn(this.#failure);
+      for (const copies of this.accepted.copies) {
+        const written = this.#written.includes(copies.provider);
+        const needsRows = copies.rows.length > 0 && copies.unstored === undefined;
+        if (written && copies.permanent && this.#release !== undefined) {
+          this.#release.copiedTo.push(copies.provider);
+          copies.accepted();
+        } else if (passedOn && (written || !needsRows)) copies.accepted();
+        else copies.refused(written);
+      }
+      if (this.#written.length > 0) this.callback.partlyStored?.();
+      publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
+      // Another provider may have stored the log row anyway. Report it with no recipients.
+      const { logRow } = this;
+      if (logRow !== undefined && logRow.offset > 0) {
+        publisher.destinations.broadcastLog.recorded(logRow.offset, logRow.message, []);
+      }
+      this.refused(passedOn);
+      return;
+    }
+    for (const copies of this.accepted.copies) copies.accepted();
+    if (this.callback.taken !== undefined) this.#reportTaken();
+    publisher.stored(this.accepted.channel, this.message, this.callback, this.token);
+    this.answered((this.logRow?.offset ?? 0) > 0);
+  }
+
+  #reportTaken(): void {
+    const { required, accepted: { channel } } = this;
+    if (this.unmatched && required === undefined && this.accepted.copies.length === 0) return;
+    this.callback.taken!(this.message, channel === undefined ? 0 : required!.offset);
+  }
+}
