@@ -6,10 +6,9 @@ import { isDeepStrictEqual } from "node:util";
 import { intersects } from "../topics/filter.ts";
 import { tableFaults } from "./checks/alerts.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
-import { rulesIn } from "./edits/saved.ts";
 import { columnsOf, type IngestTable, type Rollup } from "./ingest/table.ts";
 import { routedTables } from "./resolve/alerts.ts";
-import { Block, Settings } from "./settings.ts";
+import { Block, rulesIn, Settings } from "./settings.ts";
 
 export interface ConfigurationPair {
   readonly settings: Settings;

@@ -1,7 +1,6 @@
 /** Says how long each channel, table and rollup keeps its data, and whether that is a default. */
 import { DEAD_LETTER_SUFFIX } from "../topics/dead_letter.ts";
-import { routesIn } from "./edits/saved.ts";
-import type { Block, Settings } from "./settings.ts";
+import { type Block, routesByTable, routesIn, type Settings } from "./settings.ts";
 import { writeDuration, writeSize } from "./values/units.ts";
 
 export interface StatedRetention {
@@ -30,8 +29,7 @@ export function retentionsOf(settings: Settings): StatedRetention[] {
       stated.push(lost ? { ...each, says: `${each.says}; a stop loses them` } : each);
     }
   }
-  const routes = routesIn(settings);
-  for (const [name, own] of Map.groupBy(routes, (route) => route.text("table")!)) {
+  for (const [name, own] of routesByTable(routesIn(settings))) {
     const route = own.find((each) => each.settings.get("retention_period")?.written) ?? own[0];
     stated.push(retention("table", name, "rows", route));
     for (const rollup of own.flatMap((each) => each.list("rollups"))) {

@@ -136,3 +136,17 @@ export class Settings extends Block {
     return block?.settings.get(last);
   }
 }
+
+export function routesIn(settings: Settings): readonly Block[] {
+  return settings.blocks.get("ingest")?.list("routes") ?? [];
+}
+
+export function rulesIn(settings: Settings): readonly Block[] {
+  return settings.blocks.get("alerts")?.list("rules") ?? [];
+}
+
+/** Leaves out a route without a table, which only an invalid configuration has. */
+export function routesByTable(routes: readonly Block[]): Map<string, Block[]> {
+  const named = routes.filter((route) => route.text("table") !== undefined);
+  return Map.groupBy(named, (route) => route.text("table")!);
+}

@@ -1,9 +1,8 @@
 /** Checks that each alert rule has one condition, on a table and columns that exist. */
 import { filterFault, intersects } from "../../topics/filter.ts";
-import { rulesIn } from "../edits/saved.ts";
 import { columnsOf, type IngestTable } from "../ingest/table.ts";
 import { type RoutedTables, routedTables, ruleColumn } from "../resolve/alerts.ts";
-import type { Block, Settings } from "../settings.ts";
+import { type Block, rulesIn, type Settings } from "../settings.ts";
 import { list, NUMBER } from "../values/reading.ts";
 import type { Findings } from "../yaml/finding.ts";
 

@@ -1,6 +1,6 @@
 /** The changes that the page can ask for, and the list of what is saved. */
-import type { Block, Settings } from "../settings.ts";
-import { editsFileOf, isSaved, routesIn, rulesIn } from "./saved.ts";
+import { type Block, routesByTable, routesIn, rulesIn, type Settings } from "../settings.ts";
+import { editsFileOf, isSaved } from "./saved.ts";
 
 /** A route or a rule, with the keys that it has in a configuration. */
 export type SavedKeys = Readonly<Record<string, unknown>>;
@@ -45,10 +45,7 @@ export function writtenKeys({ settings }: Block): Record<string, string> {
 /** @param written the settings as the files have them, with those that wait for a restart */
 export function listOfSaved(written: Settings, inForce: Settings) {
   const tablesOf = (settings: Settings) =>
-    Map.groupBy(
-      routesIn(settings).filter((route) => isSaved(settings, route)),
-      (route) => route.text("table")!,
-    );
+    routesByTable(routesIn(settings).filter((route) => isSaved(settings, route)));
   const retention = (block: Block) => ({
     table: block.text("table"),
     retention_period: block.settings.get("retention_period")!.text,

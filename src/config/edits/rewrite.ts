@@ -2,10 +2,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { type Document, isMap, isSeq, Pair, parseDocument, Scalar, YAMLMap, YAMLSeq } from "yaml";
 import { TABLE_KEYS } from "../checks/ingest.ts";
-import type { Block, Settings } from "../settings.ts";
+import { type Block, routesIn, rulesIn, type Settings } from "../settings.ts";
 import { yamlText } from "../yaml/text.ts";
 import { ChangeRefused, type EditsChange, type SavedKeys, writtenKeys } from "./change.ts";
-import { isSaved, routesIn, rulesIn } from "./saved.ts";
+import { isSaved } from "./saved.ts";
 
 const HEADING = "# The web page saves its tables and alerts here. " +
   "Keep this file with the configuration.\n";

@@ -11,11 +11,3 @@ export function editsFileOf(settings: Settings): string | undefined {
 export function isSaved(settings: Settings, { place }: Pick<Block, "place">): boolean {
   return place.file === editsFileOf(settings);
 }
-
-export function routesIn(settings: Settings): readonly Block[] {
-  return settings.blocks.get("ingest")?.list("routes") ?? [];
-}
-
-export function rulesIn(settings: Settings): readonly Block[] {
-  return settings.blocks.get("alerts")?.list("rules") ?? [];
-}

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { isSaved, routesIn } from "../edits/saved.ts";
+import { isSaved } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { columnName } from "../ingest/names.ts";
 import {
@@ -11,7 +11,7 @@ import {
   timeColumnOf,
   typesOf,
 } from "../ingest/table.ts";
-import type { Block, Settings } from "../settings.ts";
+import { type Block, routesByTable, routesIn, type Settings } from "../settings.ts";
 import { type Fields, fieldsOf } from "./fields.ts";
 import { resolveTable } from "./table.ts";
 
@@ -66,8 +66,7 @@ export type RoutedTables = ReadonlyMap<string, RoutedTable>;
 /** Returns the tables that the routes of `settings` define, by name. */
 export function routedTables(settings: Settings): RoutedTables {
   const tables = new Map<string, RoutedTable>();
-  for (const [name, routes] of Map.groupBy(routesIn(settings), (route) => route.text("table"))) {
-    if (name === undefined) continue;
+  for (const [name, routes] of routesByTable(routesIn(settings))) {
     tables.set(name, {
       table: resolveTable(name, routes),
       storesCleared: routes.some((each) => each.flag("store_cleared")),

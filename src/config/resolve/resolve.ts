@@ -5,7 +5,7 @@ import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../../topics/dead_letter.t
 import { isFault } from "../../topics/filter.ts";
 import { type Address, parseAddress } from "../values/address.ts";
 import { pairsIn } from "../values/pairs.ts";
-import { editsFileOf, routesIn } from "../edits/saved.ts";
+import { editsFileOf } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { resolveAlerts } from "./alerts.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
@@ -35,7 +35,7 @@ import type {
 } from "../configuration.ts";
 import { fieldsOf } from "./fields.ts";
 import { NamedFiles } from "../named_files.ts";
-import type { Block, Settings } from "../settings.ts";
+import { type Block, routesIn, type Settings } from "../settings.ts";
 import { DEFAULT_MQTT_ADDRESS } from "../table/listeners.ts";
 
 export function resolve(settings: Settings, file: string): Configuration {

@@ -1,7 +1,6 @@
-import { routesIn } from "../../config/edits/saved.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { retentionsOf, type StatedRetention } from "../../config/retention.ts";
-import type { Settings } from "../../config/settings.ts";
+import { routesIn, type Settings } from "../../config/settings.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
 import { Buckets, Zone } from "../../platform/time/buckets.ts";
 

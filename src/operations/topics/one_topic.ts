@@ -1,7 +1,7 @@
 /** The routes below `messages/`, which show the last message and the stored records of one topic. */
 import { Buffer } from "node:buffer";
 import type { Configuration } from "../../config/configuration.ts";
-import type { Settings } from "../../config/settings.ts";
+import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
@@ -45,7 +45,7 @@ import type { MessageRoute } from "./route.ts";
 import { formOf, type MessageForm, NearestForm, type PayloadStart } from "./message_form.ts";
 import { filterLevels, isNeighbour, isOfShelly, siblingsOf } from "./siblings.ts";
 import { SingleValueTable } from "./single_value_table.ts";
-import { routesByTable, suitingTables } from "./suiting_tables.ts";
+import { suitingTables } from "./suiting_tables.ts";
 import { suggestRoute, tableProviderOf } from "./suggestion.ts";
 import { newestRow, type TableMessage } from "./table_messages.ts";
 import { numberOf, type PayloadValue } from "./values.ts";
@@ -405,7 +405,7 @@ export class TopicRequest {
     const widest = table.filters.at(-1)!;
     await this.#visit((other) => matches(widest, other), (seen) => table.add(seen, now));
     const database = this.storage.providers.get(tableProviderOf(this.settings));
-    const unrouted = new Set(stored).difference(routesByTable(this.settings));
+    const unrouted = new Set(stored).difference(routesByTable(routesIn(this.settings)));
     const former = await formerTable(database, unrouted, table, this.#now);
     return table.suggest(filter, this.settings, stored, isRetained, former);
   }

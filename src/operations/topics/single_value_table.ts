@@ -7,7 +7,7 @@ import { isSaved } from "../../config/edits/saved.ts";
 import type { ValueKey } from "../../config/ingest/single_values.ts";
 import { singleValuesOf } from "../../config/ingest/table.ts";
 import { resolveTable } from "../../config/resolve/table.ts";
-import type { Settings } from "../../config/settings.ts";
+import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
 import { writeDuration } from "../../config/values/units.ts";
 import { matches } from "../../topics/filter.ts";
 import { isMostlyOtherForm } from "./choice.ts";
@@ -25,7 +25,7 @@ import {
   VALUE_BYTES,
   WAIT_SECONDS,
 } from "./suggestion.ts";
-import { isPlainRoute, routesByTable } from "./suiting_tables.ts";
+import { isPlainRoute } from "./suiting_tables.ts";
 import { tableName } from "./table_name.ts";
 
 /** Only so many first levels of a topic can be chosen. */
@@ -38,7 +38,7 @@ const DAY_MS = 86_400_000;
 
 /** Yields the tables that already take single values of this form from below the first level. */
 function* existingTables(settings: Settings, firstLevel: string, key: ValueKey) {
-  for (const [name, routes] of routesByTable(settings)) {
+  for (const [name, routes] of routesByTable(routesIn(settings))) {
     const isBelow = routes.some((route) => route.text("filter")!.split("/")[0] === firstLevel);
     if (!isBelow || !routes.every(isPlainRoute)) continue;
     const table = resolveTable(name, routes);

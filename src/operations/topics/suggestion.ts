@@ -1,9 +1,9 @@
 /** Suggests the ingest route that keeps the history of a topic and its siblings in a table. */
 import { Document, isCollection, isScalar, visit } from "yaml";
-import { isSaved, routesIn } from "../../config/edits/saved.ts";
+import { isSaved } from "../../config/edits/saved.ts";
 import { columnName } from "../../config/ingest/names.ts";
 import { NO_FILE } from "../../config/defaults/overrides.ts";
-import type { Settings } from "../../config/settings.ts";
+import { routesIn, type Settings } from "../../config/settings.ts";
 import type { ReceivedPayload } from "./payload_layout.ts";
 import type { Siblings } from "./siblings.ts";
 import { numbered, suggestColumns, type SuggestedColumns } from "./suggested_columns.ts";

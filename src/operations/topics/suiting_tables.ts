@@ -1,17 +1,12 @@
 /** Finds the configured tables that store a topic, and how well their columns suit its messages. */
-import { routesIn } from "../../config/edits/saved.ts";
 import { columnsOf, singleValuesOf } from "../../config/ingest/table.ts";
 import { resolveTable } from "../../config/resolve/table.ts";
-import type { Block, Settings } from "../../config/settings.ts";
+import { type Block, routesByTable, routesIn, type Settings } from "../../config/settings.ts";
 import { matches } from "../../topics/filter.ts";
 import { formOf, hasNumber, type PayloadStart } from "./message_form.ts";
 
 /** A table has the right column, one of the wrong type, or none for the topic's values. */
 const [SUITS, OTHER_TYPE, NO_COLUMN] = [0, 1, 2];
-
-export function routesByTable(settings: Settings): Map<string, Block[]> {
-  return Map.groupBy(routesIn(settings), (route) => route.text("table")!);
-}
 
 /** Returns true if the route stores each payload as it is. */
 export function isPlainRoute(route: Block): boolean {
@@ -28,7 +23,7 @@ export function suitingTables(
   messages: readonly PayloadStart[],
 ): { tables: string[]; has_history: boolean } {
   const form = formOf(topic, messages);
-  const byTable = routesByTable(settings);
+  const byTable = routesByTable(routesIn(settings));
   const rankOf = (name: string, route: Block) => {
     if (form === undefined || !isPlainRoute(route)) return SUITS;
     const table = resolveTable(name, byTable.get(name)!);
