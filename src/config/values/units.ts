@@ -56,6 +56,11 @@ export function writeDuration(ms: number): string {
   return "0s";
 }
 
+/** Writes a retention period, which is undefined if nothing expires. */
+export function writePeriod(ms: number | undefined): string {
+  return ms === undefined ? "none" : writeDuration(ms);
+}
+
 type SizeReading = { readonly bytes: number } | { readonly fault: "form" | "range" };
 
 const READ_SIZES = new Map([

@@ -4,7 +4,7 @@ import type {
   AppendChannelConfiguration,
   ChannelConfiguration,
 } from "../../config/configuration.ts";
-import { writeDuration, writeSize } from "../../config/values/units.ts";
+import { writeDuration, writePeriod, writeSize } from "../../config/values/units.ts";
 import { fromMilliseconds, isUndated, type Nanoseconds } from "../../platform/time/clock.ts";
 import {
   type ChannelCounters,
@@ -62,8 +62,8 @@ export class RetentionForecast {
       return [`${this.#expired} of the jobs become dead letters at once, for ${limit}.`];
     }
     const limit =
-      `retention_period (${periodText(channel.retentionPeriodMs)}) or, for a deletion, ` +
-      `deletion_retention_period (${periodText(channel.deletionRetentionPeriodMs)})`;
+      `retention_period (${writePeriod(channel.retentionPeriodMs)}) or, for a deletion, ` +
+      `deletion_retention_period (${writePeriod(channel.deletionRetentionPeriodMs)})`;
     return [`Retention deletes ${this.#expired} of the values at once, for ${limit}.`, ADVICE];
   }
 
@@ -80,7 +80,7 @@ export class RetentionForecast {
         if (AGES[this.#ages[at]] === "expired") gone = at + 1;
       }
     }
-    const period = `${key}_period (${periodText(retentionPeriodMs)})`;
+    const period = `${key}_period (${writePeriod(retentionPeriodMs)})`;
     const limits = [
       ...excess > 0 ? [`${key}_bytes (${writeSize(retentionBytes)})`] : [],
       ...gone > bySize ? [period] : [],
@@ -131,10 +131,6 @@ export class RetentionForecast {
 
 const NOTHING = "Retention deletes none of them at once.";
 const ADVICE = "To keep them, raise the limit before the broker starts.";
-
-function periodText(ms: number | undefined): string {
-  return ms === undefined ? "none" : writeDuration(ms);
-}
 
 /** Returns the floor after the oldest of the earlier records have made room for `excess` bytes. */
 async function floorAfter(earlier: EarlierRecords, excess: number): Promise<Offset> {

@@ -8,7 +8,7 @@ import type { ValueKey } from "../../config/ingest/single_values.ts";
 import { singleValuesOf } from "../../config/ingest/table.ts";
 import { resolveTable } from "../../config/resolve/table.ts";
 import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
-import { writeDuration } from "../../config/values/units.ts";
+import { writePeriod } from "../../config/values/units.ts";
 import { matches } from "../../topics/filter.ts";
 import { isMostlyOtherForm } from "./choice.ts";
 import type { FormerTable } from "./former_table.ts";
@@ -51,10 +51,6 @@ function* existingTables(settings: Settings, firstLevel: string, key: ValueKey) 
     if (rollup === undefined && isInEdits) continue;
     yield { name, columns, rollup, isInEdits, periodMs: routes[0].number("retention_period") };
   }
-}
-
-function periodText(ms: number | undefined): string {
-  return ms === undefined ? "none" : writeDuration(ms);
 }
 
 export class SingleValueTable {
@@ -174,13 +170,13 @@ export class SingleValueTable {
         [columns.number]: { type: "REAL", from: this.key },
         [columns.text]: { type: "TEXT", from: this.key },
       },
-      retention_period: periodText(periodMs),
+      retention_period: writePeriod(periodMs),
       rollups: rollup && [{
         table: rollup.name,
         every: rollup.every,
         by: ["_topic"],
         values: [columns.number],
-        retention_period: periodText(rollup.retentionPeriodMs),
+        retention_period: writePeriod(rollup.retentionPeriodMs),
       }],
     };
     return {
