@@ -64,10 +64,9 @@ export class ImportSummary {
     if (this.#times === undefined) return [];
     const { channel, configuration: { ingest } } = this;
     const [oldest, newest] = this.#times;
-    const sentences = await this.#retention.sentences(earlier);
+    const { sentences, earlierFloor } = await this.#retention.outcome(earlier);
     const { data, floor, next } = earlier;
     if (channel.type === "append" && data !== undefined) {
-      const { earlierFloor } = this.#retention;
       const readers = earlierFloor > floor ? await readersOf(data, earlier) : [];
       sentences.push(...overtaken(readers.filter(({ position }) => position < earlierFloor)));
       // The times of a file are whole milliseconds.

@@ -23,6 +23,12 @@ export interface EarlierRecords extends ChannelCounters {
   readonly data: ChannelData | undefined;
 }
 
+interface RetentionOutcome {
+  readonly sentences: string[];
+  /** The first of the earlier records that stays. */
+  readonly earlierFloor: Offset;
+}
+
 export class RetentionForecast {
   #bytes = 0;
   #expired = 0;
@@ -30,8 +36,6 @@ export class RetentionForecast {
   readonly #sizes: Uint32Array;
   readonly #ages: Uint8Array;
   #count = 0;
-  /** The first of the earlier records that stays. It is known after `sentences`. */
-  earlierFloor: Offset = 0;
 
   /** @param most the most records that will be added */
   constructor(
@@ -53,9 +57,13 @@ export class RetentionForecast {
     this.#ages[this.#count++] = AGES.indexOf(age);
   }
 
-  async sentences(earlier: EarlierRecords): Promise<string[]> {
+  async outcome(earlier: EarlierRecords): Promise<RetentionOutcome> {
     const { channel } = this;
     if (channel.type === "append") return await this.#ofLog(channel, earlier);
+    return { sentences: this.#ofJobsOrValues(channel), earlierFloor: earlier.floor };
+  }
+
+  #ofJobsOrValues(channel: Exclude<ChannelConfiguration, AppendChannelConfiguration>): string[] {
     if (this.#expired === 0) return [NOTHING];
     if (channel.type === "queue") {
       const limit = `job_expires_after (${writeDuration(channel.jobExpiresAfterMs!)})`;
@@ -67,11 +75,14 @@ export class RetentionForecast {
     return [`Retention deletes ${this.#expired} of the values at once, for ${limit}.`, ADVICE];
   }
 
-  async #ofLog(channel: AppendChannelConfiguration, earlier: EarlierRecords): Promise<string[]> {
+  async #ofLog(
+    channel: AppendChannelConfiguration,
+    earlier: EarlierRecords,
+  ): Promise<RetentionOutcome> {
     const { retentionBytes = Infinity, retentionPeriodMs, deadLetterOf } = channel;
     const key = deadLetterOf === undefined ? "retention" : "dlq_retention";
     const excess = earlier.bytes + this.#bytes - retentionBytes;
-    const floor = this.earlierFloor = await floorAfter(earlier, excess);
+    const floor = await floorAfter(earlier, excess);
     let bySize = 0;
     for (let left = excess - earlier.bytes; left > 0;) left -= this.#sizes[bySize++];
     let gone = bySize;
@@ -89,7 +100,7 @@ export class RetentionForecast {
       ? ""
       : `, and ${floor - earlier.floor} of the channel's earlier records`;
     const waiting = this.#ages.subarray(gone).filter((age) => AGES[age] === "expired").length;
-    return [
+    const sentences = [
       ...limits.length === 0 ? [NOTHING] : [
         `Retention deletes ${gone} of these records at once${pushed}, for ${limits.join(" and ")}.`,
         ADVICE,
@@ -98,6 +109,7 @@ export class RetentionForecast {
         `${waiting} that are older than ${period} stay until the newer records before them go.`,
       ],
     ];
+    return { sentences, earlierFloor: floor };
   }
 
   /** Returns true if an earlier record from `floor` on is too new to be deleted. */
