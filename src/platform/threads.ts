@@ -39,6 +39,11 @@ export function withHeadStart(
   };
 }
 
+/** Never call it on a broker's event loop. */
+export function blockThread(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
 export function isOutOfDescriptors(error: unknown): boolean {
   return /os error 2[34]\b/.test(String(error));
 }

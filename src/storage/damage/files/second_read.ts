@@ -1,4 +1,5 @@
 /** Repeats a failed read outside a provider's threads, which have `sqlite/errors/damage.ts` for that. */
+import { blockThread } from "../../../platform/threads.ts";
 import { mayPass } from "../../sqlite/errors/result_codes.ts";
 import { FileSystemFailure } from "./blocks.ts";
 
@@ -7,7 +8,7 @@ export const BEFORE_SECOND_READ_MS = 200;
 
 /** Never call it on a broker's event loop. */
 export function pauseThread(ms = BEFORE_SECOND_READ_MS): void {
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  blockThread(ms);
 }
 
 /** Runs `work` again after each pause for as long as a read fails, without blocking the thread. */

@@ -2,6 +2,7 @@ import { DatabaseSync, type DatabaseSyncOptions, type StatementSync } from "node
 import { behindLinks, inodeAt } from "../../../../platform/files.ts";
 import { errorText } from "../../../../platform/log/log.ts";
 import { temporaryFolder } from "../../../../platform/temporary_folder.ts";
+import { blockThread } from "../../../../platform/threads.ts";
 import {
   isFailedRead,
   isReadOnly,
@@ -100,7 +101,7 @@ function switchToLog(database: DatabaseSync): unknown {
       return pragma(database, "journal_mode=WAL").journal_mode;
     } catch (error) {
       if (sqliteCode(error) !== SQLITE_BUSY || performance.now() >= deadline) throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_EVERY_MS);
+      blockThread(RETRY_EVERY_MS);
     }
   }
 }

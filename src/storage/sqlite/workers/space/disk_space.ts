@@ -1,5 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import { errorText } from "../../../../platform/log/log.ts";
+import { blockThread } from "../../../../platform/threads.ts";
 import type { ReserveShare } from "../../../database/writes/reserve.ts";
 import type { Say } from "../../messaging/file_messages.ts";
 import {
@@ -373,7 +374,7 @@ export class DiskSpace {
           if (waits) this.#waitAgainAt = performance.now() + NO_WAIT_MS;
           return false;
         }
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, CHECKPOINT_POLL_MS);
+        blockThread(CHECKPOINT_POLL_MS);
       }
     } finally {
       pragma(this.database, `busy_timeout=${BUSY_TIMEOUT_MS}`);
