@@ -2,6 +2,7 @@ import { columnsOf } from "../config/ingest/table.ts";
 import type { AlertRule } from "../config/resolve/alerts.ts";
 import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import { matches } from "../topics/filter.ts";
+import { topicLevel } from "../topics/level.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import { storedDevices } from "./stored_rows.ts";
 
@@ -19,10 +20,10 @@ export async function erasedTest(
   const readers = [...choice.among].map(([name, allowed]) => {
     const source = columns.find((column) => column.name === name)?.source;
     const level = source && "level" in source ? source.level : undefined;
-    const texts = allowed.map(String);
+    const texts: (string | null)[] = allowed.map(String);
     if (name === rule.by?.name) return ({ by }: DeviceName) => texts.includes(by!);
     if (name !== "_topic" && level === undefined) return undefined;
-    return ({ topic }: DeviceName) => texts.includes(level ? topic.split("/")[level - 1] : topic);
+    return ({ topic }: DeviceName) => texts.includes(level ? topicLevel(topic, level) : topic);
   });
   if (choice.conditions.length === 0 && !readers.includes(undefined)) {
     const isNamed = (device: DeviceName) =>

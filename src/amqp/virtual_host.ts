@@ -8,6 +8,7 @@ import { errorText, type Log } from "../platform/log/log.ts";
 import type { Timers } from "../platform/time/timers.ts";
 import type { AmqpChange, AmqpStore } from "../storage/contract/amqp.ts";
 import type { Provider } from "../storage/contract.ts";
+import { allFlushed } from "../storage/contract/flushes.ts";
 import type { Alarm } from "./alarm.ts";
 import type { TuneOffer } from "./connection/tuning.ts";
 import { ResponseTopics } from "./crossing/response_topics.ts";
@@ -437,7 +438,7 @@ export class VirtualHost implements QueueHost {
   settledUpTo(mark: number): Promise<unknown> | undefined {
     const waits = [this.removals.gone(mark), ...this.deadLetters.caused()];
     for (const { settling } of this.jobQueues.values()) waits.push(settling);
-    return waits.some((wait) => wait !== undefined) ? Promise.all(waits) : undefined;
+    return allFlushed(waits);
   }
 
   /** Resolves once all settlements so far are stored. Rejects with a StorageFailure. */

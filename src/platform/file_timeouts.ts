@@ -7,12 +7,13 @@ import { endsWithin, NATIVE_TIMERS } from "./async/waiting.ts";
 import { LARGEST_NAMED_FILE_BYTES, readNamedFile } from "./files.ts";
 import { isLocked } from "./locked_files.ts";
 import { fromStartFolder } from "./start_folder.ts";
+import { systemClock } from "./time/clock.ts";
 
 const ANSWER_MS = 10_000;
 
 const threads = new Slots(4);
 
-const REAL_TIME = { ...NATIVE_TIMERS, monotonic: () => performance.now() };
+const REAL_TIME = { ...NATIVE_TIMERS, monotonic: systemClock.monotonic };
 
 /** The paths all come from the configuration. */
 const running = new Map<string, Promise<void>>();

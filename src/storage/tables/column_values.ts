@@ -3,6 +3,7 @@
  * computes the same values with SQL expressions, and a test checks that both agree.
  */
 import type { Column, ColumnSource, DocumentPath } from "../../config/ingest/table.ts";
+import { topicLevel } from "../../topics/level.ts";
 import { REPAIRED_PAYLOAD } from "./document.ts";
 import { Spellings } from "./spellings.ts";
 import { timeOfNumber, timeOfText } from "./times.ts";
@@ -22,7 +23,7 @@ export class RowValues {
 
   /** Returns null if the message has no topic level or JSON field that `source` names. */
   found(source: ColumnSource): unknown {
-    if ("level" in source) return this.topic.split("/", source.level)[source.level - 1] ?? null;
+    if ("level" in source) return topicLevel(this.topic, source.level);
     return valueAt(this.parsed, this.pathOf(source));
   }
 

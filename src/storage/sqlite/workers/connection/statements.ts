@@ -132,7 +132,5 @@ export function arraysOf(database: DatabaseSync, sql: string): StatementSync {
 
 /** Like `arraysOf`, for rows with times in nanoseconds, which do not fit a Number. */
 export function bigIntArraysOf(database: DatabaseSync, sql: string): StatementSync {
-  const statement = arraysOf(database, sql);
-  statement.setReadBigInts(true);
-  return statement;
+  return prepare(database, sql, "bigint arrays");
 }
