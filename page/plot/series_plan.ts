@@ -38,6 +38,7 @@ const FEW_READINGS = 4_000;
 /** Up to this many are read from the rows if only those give local days. */
 const MOST_READINGS = 600_000;
 
+/** The most changes that are asked for. */
 export const MOST_CHANGES = 2_000;
 
 export interface SeriesPlan {

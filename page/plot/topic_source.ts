@@ -21,12 +21,11 @@ import {
   wholePeriods,
 } from "./plot.ts";
 import { dataOf, devicesIn, type MessageValues } from "./readings.ts";
+import { MOST_CHANGES } from "./series_plan.ts";
 import { type AbsentDevice, knownKind, type SourceData, type StateChange } from "./traces.ts";
 
 /** The most rows that a table's route returns at once. */
 const MOST_ROWS = 1_000;
-/** The most changes that are asked for. */
-const MOST_CHANGES = 2_000;
 
 /** The page keeps this many messages of a topic without history. */
 const MOST_LIVE_POINTS = 3_600;
