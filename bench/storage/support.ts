@@ -6,7 +6,7 @@ import { LogfmtLog } from "../../src/platform/log/log.ts";
 import { HeapTimers } from "../../src/platform/time/timers.ts";
 import type { StoreSpec } from "../../src/storage/contract.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../../src/storage/record.ts";
+import { type Message, newMessage, recordSize } from "../../src/storage/record.ts";
 import { FileDirectory } from "../../src/storage/snapshot/directory.ts";
 import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { createSchema } from "../../src/storage/sqlite/workers/schema/schema.ts";
@@ -47,20 +47,14 @@ export function atMost(what: string, measured: number, most: number, unit = ""):
 }
 
 export function message(i: number, payloadBytes = PAYLOAD_BYTES): Message {
-  return {
+  return newMessage({
     messageId: ids.messageId(),
     topic: `plant/line1/sensor${i % 50}/temperature`,
     timestamp: systemClock.wall(),
-    headers: NO_HEADERS,
-    properties: NO_PROPERTIES,
     payload: new Uint8Array(payloadBytes).fill(i),
-    retain: false,
-    bridge: "",
     clientId: `sensor-${i % 50}`,
     qos: 1,
-    groupCopy: false,
-    onlyFor: "",
-  };
+  });
 }
 
 /** Milliseconds as they are read: 0.012, 3.4, 1,234. */

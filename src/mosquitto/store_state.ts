@@ -20,7 +20,7 @@ import {
   type StorageImport,
   type StoreKind,
 } from "../storage/contract.ts";
-import { FIRST_OFFSET, type Message } from "../storage/record.ts";
+import { FIRST_OFFSET, type Message, newMessage } from "../storage/record.ts";
 import { type ImportedState, secondsOf } from "./carry_over.ts";
 import { type MessageNumber, type OpenExchange, type SavedSession, unpack } from "./database.ts";
 import { planQueues } from "./shared_queues.ts";
@@ -154,18 +154,14 @@ function messageOf({ saved }: ImportedState, number: MessageNumber, now: Nanosec
   const messageExpiry = expiresAt > 0
     ? Math.min(Math.max(expiresAt - secondsOf(now), 1), 0xffff_ffff)
     : undefined;
-  return {
+  return newMessage({
     topic,
     payload,
     qos,
     retain,
-    onlyFor: "",
     properties: { ...properties, messageExpiry },
     headers: publishedHeaders(userProperties).headers,
     clientId: publisher,
     timestamp: now,
-    messageId: "",
-    bridge: "",
-    groupCopy: false,
-  };
+  });
 }

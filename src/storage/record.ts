@@ -86,6 +86,24 @@ export interface StoredRecord<M extends BorrowedMessage = Message> {
   readonly message: M;
 }
 
+/** Fields that are not given are empty. The keys are in one order, so that V8 sees one shape. */
+export function newMessage(given: Partial<Message>): Message {
+  return {
+    messageId: given.messageId ?? "",
+    topic: given.topic ?? "",
+    timestamp: given.timestamp ?? 0n,
+    headers: given.headers ?? NO_HEADERS,
+    properties: given.properties ?? NO_PROPERTIES,
+    payload: given.payload ?? new Uint8Array(0),
+    retain: given.retain ?? false,
+    bridge: given.bridge ?? "",
+    clientId: given.clientId ?? "",
+    qos: given.qos ?? 0,
+    groupCopy: given.groupCopy ?? false,
+    onlyFor: given.onlyFor ?? "",
+  };
+}
+
 /** Copies the payload if it shares memory with a larger buffer. */
 export function ownedMessage(message: BorrowedMessage): Message {
   const { payload } = message;

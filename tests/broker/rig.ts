@@ -11,7 +11,7 @@ import { pumpQueue } from "../../src/broker/session/pump_queue.ts";
 import { Session } from "../../src/broker/session/session.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import type { StoreSpec } from "../../src/storage/contract.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../../src/storage/record.ts";
+import { type Message, newMessage, recordSize } from "../../src/storage/record.ts";
 import { coreContext } from "../../src/server/context.ts";
 import { loadOptions } from "../support/assembly.ts";
 
@@ -226,21 +226,15 @@ export class Rig {
   }
 
   message(topic: string, payload: string | Uint8Array, rest: Partial<Message> = {}): Message {
-    return {
+    return newMessage({
       messageId: this.context.ids.messageId(),
       topic,
       timestamp: this.time.wall(),
-      headers: NO_HEADERS,
-      properties: NO_PROPERTIES,
       payload: typeof payload === "string" ? bytes(payload) : payload,
-      retain: false,
-      bridge: "",
       clientId: "publisher",
       qos: 1,
-      groupCopy: false,
-      onlyFor: "",
       ...rest,
-    };
+    });
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Timer } from "../../platform/time/timers.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
+import { type Message, newMessage } from "../../storage/record.ts";
 import { ALERTS, intersects, isAlert, isPresence, isSystem, matches } from "../../topics/filter.ts";
 import { VERSION } from "../../version.ts";
 import type { Context } from "../context.ts";
@@ -145,18 +145,5 @@ export class SystemTopics {
 }
 
 function messageOf(topic: string, value: string): Message {
-  return {
-    topic,
-    payload: encoder.encode(value),
-    qos: 0,
-    retain: true,
-    headers: NO_HEADERS,
-    properties: NO_PROPERTIES,
-    timestamp: 0n,
-    messageId: "",
-    clientId: "",
-    bridge: "",
-    onlyFor: "",
-    groupCopy: false,
-  };
+  return newMessage({ topic, payload: encoder.encode(value), retain: true });
 }

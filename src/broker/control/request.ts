@@ -1,5 +1,5 @@
 import type { ChannelConfiguration } from "../../config/configuration.ts";
-import { type Headers, type Message, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
+import { type Headers, newMessage, NO_HEADERS, NO_PROPERTIES } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { PublishRequest } from "../publishing/publish.ts";
@@ -91,20 +91,11 @@ export interface Reply {
  */
 export function reply({ link }: Pick<ControlRequest, "link">, reply: Reply): boolean {
   const { topic, payload, correlationData, labels } = reply;
-  const message: Message = {
-    messageId: "",
+  const message = newMessage({
     topic,
-    timestamp: 0n,
-    headers: NO_HEADERS,
     properties: correlationData === undefined ? NO_PROPERTIES : { correlationData },
     payload,
-    retain: false,
-    bridge: "",
-    clientId: "",
-    qos: 0,
-    groupCopy: false,
-    onlyFor: "",
-  };
+  });
   return link.deliver(
     {
       message,

@@ -7,8 +7,8 @@ import { ERASED_TOPIC, isLost } from "../../storage/logs/erased.ts";
 import { groupReader } from "../../storage/sessions/readers.ts";
 import {
   type Message,
+  newMessage,
   NO_HEADERS,
-  NO_PROPERTIES,
   type Offset,
   ownedMessage,
   recordSize,
@@ -29,20 +29,7 @@ const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
 
 /** A placeholder message for a QoS 2 exchange whose PUBLISH will not be sent again. */
-const NO_MESSAGE: Message = {
-  messageId: "",
-  topic: "",
-  timestamp: 0n,
-  headers: NO_HEADERS,
-  properties: NO_PROPERTIES,
-  payload: new Uint8Array(),
-  retain: false,
-  bridge: "",
-  clientId: "",
-  qos: 2,
-  groupCopy: false,
-  onlyFor: "",
-};
+const NO_MESSAGE = newMessage({ qos: 2 });
 
 export interface SessionRow extends InFlight {
   readonly session: Session;

@@ -6,6 +6,7 @@ import { fromMilliseconds } from "../../platform/time/clock.ts";
 import {
   type Headers,
   type Message,
+  newMessage,
   NO_HEADERS,
   NO_PROPERTIES,
   type QoS,
@@ -92,7 +93,7 @@ function recordOf(line: JsonFields): RecordLine {
       message_expiry_interval: interval,
       user_properties: [],
     });
-  const message: Message = {
+  const message = newMessage({
     messageId: mqttText("id", id),
     topic: topicName("topic", topic),
     // A timestamp of 0n would mean no time at all.
@@ -102,11 +103,7 @@ function recordOf(line: JsonFields): RecordLine {
     payload: payloadOf(line),
     retain,
     qos: upTo(2)("qos", qos) as QoS,
-    bridge: "",
-    clientId: "",
-    groupCopy: false,
-    onlyFor: "",
-  };
+  });
   return { message, offset };
 }
 

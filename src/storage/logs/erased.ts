@@ -5,7 +5,7 @@
  * A record that was lost to damage has the same placeholder with a mark, and readers count it.
  */
 import type { Nanoseconds } from "../../platform/time/clock.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES } from "../record.ts";
+import { type Message, newMessage } from "../record.ts";
 
 /**
  * No wildcard filter matches this topic. It has one byte, so the placeholder is never larger than
@@ -14,17 +14,8 @@ import { type Message, NO_HEADERS, NO_PROPERTIES } from "../record.ts";
 export const ERASED_TOPIC = "$";
 export const ERASED_SIZE = ERASED_TOPIC.length;
 
-const EMPTY = {
-  topic: ERASED_TOPIC,
-  messageId: "",
-  headers: NO_HEADERS,
-  properties: NO_PROPERTIES,
-  bridge: "",
-  clientId: "",
-};
-
-export function erased(message: Message): Message {
-  return { ...message, ...EMPTY, payload: new Uint8Array(0) };
+export function erased({ timestamp, retain, qos, groupCopy, onlyFor }: Message): Message {
+  return newMessage({ topic: ERASED_TOPIC, timestamp, retain, qos, groupCopy, onlyFor });
 }
 
 /** Stands in `bridge`, which adds nothing to the size and is empty in an erased record. */
@@ -37,16 +28,7 @@ export const LOST_MARK = "$lost";
  *   placeholder would end retention by age.
  */
 export function lost(timestamp: Nanoseconds): Message {
-  return {
-    ...EMPTY,
-    payload: new Uint8Array(0),
-    bridge: LOST_MARK,
-    timestamp,
-    retain: false,
-    qos: 1,
-    groupCopy: false,
-    onlyFor: "",
-  };
+  return newMessage({ topic: ERASED_TOPIC, bridge: LOST_MARK, timestamp, qos: 1 });
 }
 
 export function isLost({ topic, bridge }: Pick<Message, "topic" | "bridge">): boolean {

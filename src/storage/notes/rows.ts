@@ -6,7 +6,7 @@
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { LatestStore, Provider, RecordRow } from "../contract.ts";
 import type { IngestRow } from "../contract/ingest.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES, recordSize } from "../record.ts";
+import { type Message, newMessage, recordSize } from "../record.ts";
 
 /** The history of the metrics, and which dead letters an operator has already handled. */
 export const OPERATIONS_NOTES = "$saguin/operations";
@@ -41,20 +41,13 @@ export const TABLE_WILL_NOTES = "$saguin/table-wills";
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {
-  return {
+  return newMessage({
     topic,
     payload: new TextEncoder().encode(text),
     qos: 1,
     retain: true,
     timestamp,
-    properties: NO_PROPERTIES,
-    headers: NO_HEADERS,
-    messageId: "",
-    clientId: "",
-    bridge: "",
-    onlyFor: "",
-    groupCopy: false,
-  };
+  });
 }
 
 export function noteRow(

@@ -9,13 +9,7 @@ import {
   type StorageFailure,
   type StoreSpec,
 } from "../../../src/storage/contract.ts";
-import {
-  type Message,
-  NO_HEADERS,
-  NO_PROPERTIES,
-  type Offset,
-  recordSize,
-} from "../../../src/storage/record.ts";
+import { type Message, newMessage, type Offset, recordSize } from "../../../src/storage/record.ts";
 
 /** An implementation under the conformance script. */
 export interface Subject {
@@ -55,21 +49,14 @@ export function message(
   payload: string,
   fields: Partial<Message> = {},
 ): Message {
-  return {
+  return newMessage({
     messageId: "id",
     topic,
     timestamp: 1_700_000_000_000_000_000n,
-    headers: NO_HEADERS,
-    properties: NO_PROPERTIES,
     payload: encoder.encode(payload),
-    retain: false,
-    bridge: "",
-    clientId: "",
     qos: 1,
-    groupCopy: false,
-    onlyFor: "",
     ...fields,
-  };
+  });
 }
 
 export function text(message: Message): string {

@@ -6,6 +6,7 @@ import type { MigrationReport, MovedSessions } from "../../../src/storage/migrat
 import {
   type Headers,
   type Message,
+  newMessage,
   NO_HEADERS,
   NO_PROPERTIES,
   type PublishProperties,
@@ -94,7 +95,7 @@ function headers(dice: Dice): Headers {
 }
 
 function message(dice: Dice, topic: string): Message {
-  return {
+  return newMessage({
     messageId: dice.one(TEXTS),
     topic,
     timestamp: moment(dice),
@@ -105,9 +106,7 @@ function message(dice: Dice, topic: string): Message {
     bridge: dice.one(["", "up"]),
     clientId: dice.one(TEXTS),
     qos: dice.roll(3) as QoS,
-    groupCopy: false,
-    onlyFor: "",
-  };
+  });
 }
 
 function readers(dice: Dice, next: number): Position[] {

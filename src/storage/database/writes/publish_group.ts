@@ -7,9 +7,9 @@ import {
   StorageFailure,
 } from "../../contract.ts";
 import { QueueLeases } from "../../jobs/leases.ts";
-import { type BorrowedMessage, recordSize } from "../../record.ts";
+import { type BorrowedMessage, newMessage, recordSize } from "../../record.ts";
 import type { ChannelState } from "../stores/channel_state.ts";
-import { carrier, packExtensionRow } from "../requests/extension_packing.ts";
+import { packExtensionRow } from "../requests/extension_packing.ts";
 import {
   FIRST_OF_ENTRY,
   NOTE_OF_BATCH,
@@ -226,7 +226,7 @@ export class PublishGroup implements PendingOutcome {
   }
 }
 
-const NO_MESSAGE = carrier("", "", new Uint8Array(0));
+const NO_MESSAGE = newMessage({});
 
 const KINDS = {
   append: RowKind.Append,

@@ -6,7 +6,7 @@ import {
   StorageFailure,
 } from "../../../../src/storage/contract.ts";
 import type { IngestTable } from "../../../../src/storage/contract/ingest.ts";
-import { NO_HEADERS, NO_PROPERTIES } from "../../../../src/storage/record.ts";
+import { newMessage } from "../../../../src/storage/record.ts";
 import type { AmqpHouse } from "./amqp_provider.ts";
 
 export const bytes = (text: string) => new TextEncoder().encode(text);
@@ -30,20 +30,14 @@ export function rowOf(provider: Provider, payload: string | Uint8Array, changes:
     kind: "ingest",
     store: provider.ingest(),
     table,
-    message: {
+    message: newMessage({
       messageId,
       topic,
       timestamp: BigInt(at) * MS + 999_999n,
-      headers: NO_HEADERS,
-      properties: NO_PROPERTIES,
       payload: typeof payload === "string" ? bytes(payload) : payload,
-      retain: false,
-      bridge: "",
       clientId: "c",
       qos: 1,
-      groupCopy: false,
-      onlyFor: "",
-    },
+    }),
     offset: 0,
   };
 }

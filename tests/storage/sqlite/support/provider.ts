@@ -1,20 +1,15 @@
 import { systemClock } from "../../../../src/platform/time/clock.ts";
 import type { Log, LogFields } from "../../../../src/platform/log/log.ts";
 import { HeapTimers } from "../../../../src/platform/time/timers.ts";
-import {
-  type AppendStore,
-  type Provider,
-  type PublishEntry,
-  type RecordRow,
-  type StorageFailure,
-  type StoreSpec,
+import type {
+  AppendStore,
+  Provider,
+  PublishEntry,
+  RecordRow,
+  StorageFailure,
+  StoreSpec,
 } from "../../../../src/storage/contract.ts";
-import {
-  type Message,
-  NO_HEADERS,
-  NO_PROPERTIES,
-  recordSize,
-} from "../../../../src/storage/record.ts";
+import { type Message, newMessage, recordSize } from "../../../../src/storage/record.ts";
 import {
   SqliteProvider,
   type SqliteProviderOptions,
@@ -126,21 +121,15 @@ export function message(
   payload: string | Uint8Array,
   more: Partial<Message> = {},
 ): Message {
-  return {
+  return newMessage({
     messageId: "0190a7c8-1234-7abc-8def-0123456789ab",
     topic,
     timestamp: 1_700_000_000_000_000_000n,
-    headers: NO_HEADERS,
-    properties: NO_PROPERTIES,
     payload: typeof payload === "string" ? new TextEncoder().encode(payload) : payload,
-    retain: false,
-    bridge: "",
     clientId: "sensor-1",
     qos: 1,
-    groupCopy: false,
-    onlyFor: "",
     ...more,
-  };
+  });
 }
 
 /** Submits rows as one entry; resolves with the failure it was settled with, if any. */
