@@ -1,9 +1,8 @@
 import { CONTINUES, IS_DOCUMENT } from "./ingest_messages.ts";
 import type { AmqpCopy } from "../../contract/amqp.ts";
 import type { ExtensionRow } from "../../contract.ts";
-import { type Message, NO_HEADERS, NO_PROPERTIES } from "../../record.ts";
 import { RowKind } from "./messages.ts";
-import type { Packer, RowFields } from "./packing.ts";
+import { carrier, type Packer, type RowFields } from "./packing.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -64,29 +63,4 @@ export function amqpCopyOf(row: RowFields): AmqpCopy {
 
 function seqOf({ seq }: { readonly seq: number }): bigint {
   return BigInt(seq);
-}
-
-/** Batches for the writer can contain only MQTT messages, so a dummy carries other data. */
-export function carrier(
-  messageId: string,
-  topic: string,
-  payload: Uint8Array,
-  timestamp = 0n,
-  clientId = "",
-  onlyFor = "",
-): Message {
-  return {
-    messageId,
-    topic,
-    timestamp,
-    headers: NO_HEADERS,
-    properties: NO_PROPERTIES,
-    payload,
-    retain: false,
-    bridge: "",
-    clientId,
-    qos: 0,
-    groupCopy: false,
-    onlyFor,
-  };
 }

@@ -1,5 +1,13 @@
 import { adjustForClockStep } from "../../../platform/time/clock.ts";
-import type { BorrowedMessage, Message, Offset, QoS, StoredRecord } from "../../record.ts";
+import {
+  type BorrowedMessage,
+  type Message,
+  NO_HEADERS,
+  NO_PROPERTIES,
+  type Offset,
+  type QoS,
+  type StoredRecord,
+} from "../../record.ts";
 import {
   headersText,
   parseHeaders,
@@ -46,6 +54,31 @@ export const RECORD_FLAGS_SQL = "retain | (qos << 1) | (group_copy << 3)";
 function flagsOf(message: BorrowedMessage): number {
   return (message.retain ? RETAIN : 0) | message.qos << QOS_SHIFT |
     (message.groupCopy ? GROUP_COPY : 0);
+}
+
+/** Batches for the writer can contain only MQTT messages, so a dummy carries other data. */
+export function carrier(
+  messageId: string,
+  topic: string,
+  payload: Uint8Array,
+  timestamp = 0n,
+  clientId = "",
+  onlyFor = "",
+): Message {
+  return {
+    messageId,
+    topic,
+    timestamp,
+    headers: NO_HEADERS,
+    properties: NO_PROPERTIES,
+    payload,
+    retain: false,
+    bridge: "",
+    clientId,
+    qos: 0,
+    groupCopy: false,
+    onlyFor,
+  };
 }
 
 /** Serializes messages into one batch for another thread. It can be reused for the next batch. */
