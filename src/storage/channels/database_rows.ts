@@ -1,11 +1,10 @@
 /** Reads and checks pages of messages, with statements that both SQLite and PostgreSQL take. */
 import type { StoreKind } from "../contract.ts";
 import {
-  FLAGS_SQL,
   LARGE_PAYLOAD_BYTES,
-  messageColumns,
   type MessageRow,
   packRows,
+  PAYLOAD_COLUMN,
   TOPIC_COLUMN,
   unpackRecords,
 } from "../database/requests/packing.ts";
@@ -14,6 +13,8 @@ import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../sqlite/checksums/columns.ts"
 import { nameOfMessage, nameOfValue, rowPasses } from "../sqlite/checksums/rows.ts";
 import type { StoredData } from "../contract/stored_data.ts";
 import type { RecordOrDamage } from "./channel_data.ts";
+import { COMMON_FIELDS } from "../database/columns/message_fields.ts";
+import { messageColumns } from "../database/columns/message_sql.ts";
 
 /** A page has at most 16 MiB of payloads, because each large one is a page of its own. */
 export const PAGE_ROWS = 512;
@@ -29,8 +30,6 @@ const CHECKSUMS: Readonly<Record<StoreKind, string>> = {
   latest: VALUE_CHECKSUM,
   queue: "checksum",
 };
-
-const PAYLOAD_COLUMN = 7;
 
 export class StoredRows {
   readonly #page: string;
@@ -48,7 +47,7 @@ export class StoredRows {
     checksum: string,
   ) {
     const select = (payload: string) =>
-      `SELECT "offset", ${messageColumns(FLAGS_SQL, "client", "NULL", payload)}, ${checksum} ` +
+      `SELECT "offset", ${messageColumns(COMMON_FIELDS, payload)}, ${checksum} ` +
       `FROM ${MESSAGE_TABLE[kind]} WHERE channel = $1 AND `;
     this.#page = select(`CASE WHEN length(payload) < ${LARGE_PAYLOAD_BYTES} THEN payload END`) +
       (kind === "latest"

@@ -20,12 +20,9 @@ import { STORE_KINDS } from "../snapshot/format.ts";
 import { openToInspect } from "../sqlite/workers/connection/connection.ts";
 import { arraysOf, iterate } from "../sqlite/workers/connection/statements.ts";
 import {
-  FLAGS_SQL,
-  messageColumns,
   type MessageRow,
   packRows,
   payloadLength,
-  RECORD_FLAGS_SQL,
   unpackRecords,
 } from "../database/requests/packing.ts";
 import {
@@ -47,12 +44,13 @@ import {
   failureInMigration,
   refuseFailedSessions,
 } from "../sqlite/checksums/tables.ts";
+import { COMMON_FIELDS, RECORD_FIELDS } from "../database/columns/message_fields.ts";
+import { AFTER_MESSAGE, messageColumns } from "../database/columns/message_sql.ts";
 
 const SQLITE_NOTADB = 26;
 
 const BATCH_ROWS = 256;
 const BATCH_BYTES = 1024 * 1024;
-const HISTORY_COLUMN = 12;
 
 const U32_MAX = 0xffff_ffff;
 
@@ -269,12 +267,12 @@ export class DatabaseExport implements StorageExport {
         last = offset;
         if (channel.kind !== "queue") yield record;
         else {
-          const attempts = history[i][HISTORY_COLUMN] as number;
+          const attempts = history[i][AFTER_MESSAGE] as number;
           yield {
             ...record,
             attempts: u32(attempts, `attempts of job ${offset} of channel ${name}`),
-            firstDelivered: BigInt(history[i][HISTORY_COLUMN + 1] as string),
-            lastDelivered: BigInt(history[i][HISTORY_COLUMN + 2] as string),
+            firstDelivered: BigInt(history[i][AFTER_MESSAGE + 1] as string),
+            lastDelivered: BigInt(history[i][AFTER_MESSAGE + 2] as string),
           };
         }
       }
@@ -286,12 +284,14 @@ export class DatabaseExport implements StorageExport {
     const rows = (sql: string) => iterate<MessageRow>(this.database, sql, [name], "arrays");
     if (kind === "append") {
       yield* rows(
-        `SELECT offset, ${messageColumns(RECORD_FLAGS_SQL, "client", "only_for")} FROM records ` +
+        `SELECT offset, ${messageColumns(RECORD_FIELDS)} FROM records ` +
           "WHERE channel = ? ORDER BY offset",
       );
     } else if (kind === "queue") {
       yield* rows(
-        `SELECT offset, ${messageColumns(FLAGS_SQL)}, attempts, CAST(first_delivered AS TEXT), ` +
+        `SELECT offset, ${
+          messageColumns(COMMON_FIELDS)
+        }, attempts, CAST(first_delivered AS TEXT), ` +
           "CAST(last_delivered AS TEXT) FROM queue_items WHERE channel = ? ORDER BY offset",
       );
     } else {
@@ -304,7 +304,7 @@ export class DatabaseExport implements StorageExport {
       );
       const value: StatementSync = arraysOf(
         this.database,
-        `SELECT offset, ${messageColumns(FLAGS_SQL)} FROM latest_values ` +
+        `SELECT offset, ${messageColumns(COMMON_FIELDS)} FROM latest_values ` +
           "WHERE channel = ? AND topic = ?",
       );
       for (const { topic } of topics) {
@@ -316,14 +316,16 @@ export class DatabaseExport implements StorageExport {
   *#holds(channel: string): Generator<Hold> {
     const rows = iterate<HoldRow>(
       this.database,
-      `SELECT 0, ${messageColumns(FLAGS_SQL)}, packet, CAST(held_at AS TEXT) FROM held_publishes ` +
+      `SELECT 0, ${
+        messageColumns(COMMON_FIELDS)
+      }, packet, CAST(held_at AS TEXT) FROM held_publishes ` +
         "WHERE channel = ? ORDER BY client, packet",
       [channel],
       "arrays",
     );
     for (const row of rows) {
       const [{ message }] = decode(channel, [row as unknown as MessageRow]);
-      const [packetId, heldAt] = row.slice(HISTORY_COLUMN) as [number, string];
+      const [packetId, heldAt] = row.slice(AFTER_MESSAGE) as [number, string];
       yield { clientId: message.clientId, packetId, heldAt: BigInt(heldAt), message };
     }
   }

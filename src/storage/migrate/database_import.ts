@@ -7,8 +7,6 @@ import type {
   StoreKind,
 } from "../contract.ts";
 import { type Message, type Offset, recordSize } from "../record.ts";
-import { headersText, propertiesText } from "../database/columns/message_text.ts";
-import { MESSAGE_COLUMNS } from "../sqlite/workers/schema/schema.ts";
 import { SessionWrites } from "../sqlite/workers/writes/session_writes.ts";
 import { StoredChannels } from "../sqlite/workers/writes/stored_channels.ts";
 import { atomically } from "../sqlite/workers/schema/upgrade.ts";
@@ -16,8 +14,15 @@ import type { DatabaseDraft } from "./database_draft.ts";
 import type { MigrationStamp } from "./report.ts";
 import { rangesText } from "../sessions/acknowledged_ranges.ts";
 import { insertWithChecksum } from "../sqlite/checksums/tables.ts";
+import {
+  columnNames,
+  COMMON_FIELDS,
+  messageCells,
+  RECORD_FIELDS,
+} from "../database/columns/message_fields.ts";
 
-type ImportValue = string | number | bigint | null | Uint8Array;
+const RECORD = columnNames(RECORD_FIELDS).join(", ");
+const MESSAGE = columnNames(COMMON_FIELDS).join(", ");
 
 export class DatabaseImport implements StorageImport {
   /** Undefined before the first write. */
@@ -62,28 +67,18 @@ class NewDatabase {
     };
     this.#findChannel = database.prepare("SELECT 1 FROM channels WHERE name = ?");
     this.#insertChannel = insert("channels", "name, kind, next, floor, bytes");
-    this.#insertRecord = insert(
-      "records",
-      `channel, offset, topic, ${MESSAGE_COLUMNS}, group_copy, only_for`,
-    );
-    this.#insertValue = insert(
-      "latest_values",
-      `channel, topic, offset, ${MESSAGE_COLUMNS}`,
-      "REPLACE",
-    );
+    this.#insertRecord = insert("records", `channel, offset, ${RECORD}`);
+    this.#insertValue = insert("latest_values", `channel, offset, ${MESSAGE}`, "REPLACE");
     this.#insertJob = insert(
       "queue_items",
-      `channel, offset, attempts, first_delivered, last_delivered, topic, ${MESSAGE_COLUMNS}`,
+      `channel, offset, attempts, first_delivered, last_delivered, ${MESSAGE}`,
     );
     this.#insertPosition = insert(
       "positions",
       "channel, reader, offset, expiry, last_seen, beyond",
       "REPLACE",
     );
-    this.#insertHold = insert(
-      "held_publishes",
-      `channel, packet, held_at, topic, ${MESSAGE_COLUMNS}`,
-    );
+    this.#insertHold = insert("held_publishes", `channel, packet, held_at, ${MESSAGE}`);
     this.#sessions = new SessionWrites(database, new StoredChannels(database), {
       savePosition: (channel, position) => this.#putPosition(channel, position),
       // An import never deletes a session.
@@ -110,7 +105,7 @@ class NewDatabase {
     }
     for (const { offset, message, attempts, firstDelivered, lastDelivered } of jobs) {
       const history = [name, offset, attempts, firstDelivered, lastDelivered];
-      this.#insertJob.run(...history, message.topic, ...columns(message));
+      this.#insertJob.run(...history, ...messageCells(COMMON_FIELDS, message));
     }
     for (const position of positions) this.#putPosition(name, position);
     for (const { clientId, packetId, heldAt, message } of holds) {
@@ -118,8 +113,7 @@ class NewDatabase {
         name,
         packetId,
         heldAt,
-        message.topic,
-        ...columns({ ...message, clientId }),
+        ...messageCells(COMMON_FIELDS, { ...message, clientId }),
       );
     }
     this.#insertChannel.run(name, kind, next, floor, bytes);
@@ -140,27 +134,8 @@ class NewDatabase {
   }
 
   #putEntry(kind: StoreKind, channel: string, offset: Offset, message: Message): void {
-    const { topic } = message;
-    if (kind === "latest") this.#insertValue.run(channel, topic, offset, ...columns(message));
-    else {
-      const { groupCopy, onlyFor } = message;
-      const owed = [groupCopy ? 1 : 0, onlyFor || null];
-      this.#insertRecord.run(channel, offset, topic, ...columns(message), ...owed);
-    }
+    if (kind === "latest") {
+      this.#insertValue.run(channel, offset, ...messageCells(COMMON_FIELDS, message));
+    } else this.#insertRecord.run(channel, offset, ...messageCells(RECORD_FIELDS, message));
   }
-}
-
-/** The order is that of `MESSAGE_COLUMNS`. */
-export function columns(message: Message): ImportValue[] {
-  return [
-    message.messageId,
-    message.timestamp,
-    headersText(message.headers) || null,
-    propertiesText(message.properties) || null,
-    message.payload,
-    message.retain ? 1 : 0,
-    message.bridge || null,
-    message.clientId || null,
-    message.qos,
-  ];
 }

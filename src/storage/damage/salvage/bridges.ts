@@ -1,12 +1,12 @@
 /** Leaves a note of the salvage for the bridges that send to this broker. */
 import { BROADCAST_LOG } from "../../contract.ts";
-import { columns } from "../../migrate/database_import.ts";
 import { RECEIPTS, retainedText } from "../../notes/rows.ts";
 import { LAST_SALVAGE, LAST_SALVAGE_TOPIC } from "../../notes/bridge_kinds.ts";
 import { FIRST_OFFSET } from "../../record.ts";
-import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema/schema.ts";
 import type { Losses } from "./report.ts";
 import { namesOf, type Salvaging } from "./table_copy.ts";
+import { columnNames, COMMON_FIELDS, messageCells } from "../../database/columns/message_fields.ts";
+import { placeholders } from "../../database/columns/message_sql.ts";
 
 /**
  * Call it when all losses are counted. The notes of progress still name the lost records, so no
@@ -31,9 +31,9 @@ export function noteSalvageForBridges({ target, losses }: Salvaging, ingestTable
     .prepare("DELETE FROM latest_values WHERE channel = ? AND topic = ?")
     .run(store, LAST_SALVAGE_TOPIC);
   target.prepare(
-    `INSERT INTO latest_values (channel, topic, offset, ${MESSAGE_COLUMNS}) ` +
-      `VALUES (?, ?, ?, ${MESSAGE_COLUMNS.replace(/\w+/g, "?")})`,
-  ).run(store, LAST_SALVAGE_TOPIC, taken.n, ...columns(retainedText(LAST_SALVAGE_TOPIC, note)));
+    `INSERT INTO latest_values (channel, offset, ${columnNames(COMMON_FIELDS)}) ` +
+      `VALUES (?, ?, ${placeholders(COMMON_FIELDS)})`,
+  ).run(store, taken.n, ...messageCells(COMMON_FIELDS, retainedText(LAST_SALVAGE_TOPIC, note)));
   losses.placeholders += 1 - Number(replaced);
   if (!lostRecords) return;
   losses.notes.push(

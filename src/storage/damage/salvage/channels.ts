@@ -6,14 +6,13 @@ import { lost } from "../../logs/erased.ts";
 import { ownGapsOf } from "../../logs/gaps.ts";
 import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
 import { TABLES } from "../check/check_database.ts";
-import { columns } from "../../migrate/database_import.ts";
 import { FIRST_OFFSET, type Offset } from "../../record.ts";
 import { FURTHEST_READER, LOG_BYTES } from "../../sqlite/workers/bookkeeping/missing_records.ts";
-import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema/schema.ts";
 import { cached, iterate } from "../../sqlite/workers/connection/statements.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, namesOf, type Salvaging } from "./table_copy.ts";
 import { insertWithChecksum } from "../../sqlite/checksums/tables.ts";
+import { columnNames, messageCells, RECORD_FIELDS } from "../../database/columns/message_fields.ts";
 
 /** No record with its index entry is smaller, which bounds the length of a log. */
 const LEAST_RECORD_BYTES = 32;
@@ -228,16 +227,16 @@ function fillGaps(salvaging: Salvaging, name: string, floor: Offset, next: Offse
       "bigints",
     ).get(name, from) as { offset: bigint; timestamp: bigint } | undefined;
   const endsRun = "NOT EXISTS (SELECT 1 FROM records WHERE channel = ?1 AND offset = r.offset + 1)";
-  const names = `channel, offset, topic, ${MESSAGE_COLUMNS}, group_copy`.split(", ");
+  const names = ["channel", "offset", ...columnNames(RECORD_FIELDS)];
   const insert = cached(target, `INSERT ${insertWithChecksum(target, "records", names)}`);
   let timeBefore = BigInt(Date.now()) * 1_000_000n;
   for (let at = floor; at < next;) {
     const after = first("offset >= ?2 ORDER BY offset", at);
     const end = Number(after?.offset ?? next);
-    const placeholder = lost(after?.timestamp ?? timeBefore);
+    const placeholder = messageCells(RECORD_FIELDS, lost(after?.timestamp ?? timeBefore));
     if (at < end) losses.addRecords(name, end - at, at);
     losses.placeholders += end - at;
-    for (; at < end; at++) insert.run(name, at, placeholder.topic, ...columns(placeholder), 0);
+    for (; at < end; at++) insert.run(name, at, ...placeholder);
     const last = first(`offset >= ?2 AND ${endsRun} ORDER BY offset`, at);
     if (last === undefined) return;
     at = Number(last.offset) + 1;

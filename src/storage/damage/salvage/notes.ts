@@ -1,12 +1,12 @@
 /** Removes garbled notes, and marks the lost ones whose owners must send records again. */
-import { columns } from "../../migrate/database_import.ts";
 import { retainedText } from "../../notes/rows.ts";
 import { garbledKind, kindOfNote, SELECT_NOTES } from "../../notes/catalogue.ts";
 import { LOST_NOTE } from "../../notes/kind.ts";
-import { MESSAGE_COLUMNS } from "../../sqlite/workers/schema/schema.ts";
 import { cached, iterate } from "../../sqlite/workers/connection/statements.ts";
 import { WILD_OFFSET } from "./sound_rows.ts";
 import { MISSING, type Salvaging } from "./table_copy.ts";
+import { columnNames, COMMON_FIELDS, messageCells } from "../../database/columns/message_fields.ts";
+import { placeholders } from "../../database/columns/message_sql.ts";
 
 interface NoteKey {
   readonly channel: string;
@@ -43,8 +43,8 @@ function markLost({ target, losses }: Salvaging, { channel, topic }: NoteKey): v
   const message = { ...retainedText(topic, ""), payload: LOST_NOTE };
   const { changes } = cached(
     target,
-    `INSERT OR IGNORE INTO latest_values (channel, topic, offset, ${MESSAGE_COLUMNS}) ` +
-      `VALUES (?1, ?2, (${FREE_OFFSET}), ${MESSAGE_COLUMNS.replace(/\w+/g, "?")})`,
-  ).run(channel, topic, ...columns(message));
+    `INSERT OR IGNORE INTO latest_values (channel, offset, ${columnNames(COMMON_FIELDS)}) ` +
+      `VALUES (?1, (${FREE_OFFSET}), ${placeholders(COMMON_FIELDS)})`,
+  ).run(channel, ...messageCells(COMMON_FIELDS, message));
   losses.placeholders += Number(changes);
 }

@@ -6,6 +6,7 @@ import { BUCKET } from "../../tables/figures.ts";
 import type { DamagedFile } from "./damaged_file.ts";
 import type { RowCells } from "./key_ranges.ts";
 import { LongRowEnds } from "./long_rows.ts";
+import { RECORD_FIELDS } from "../../database/columns/message_fields.ts";
 
 /** A million records a second would take 35 years to get here. */
 export const WILD_OFFSET = 2 ** 50;
@@ -14,6 +15,8 @@ const within = (least: number, most: number) => (cell: bigint) => cell >= least 
 const isOffset = within(1, WILD_OFFSET - 1);
 const isCount = within(0, Number.MAX_SAFE_INTEGER);
 const isUncut = (text: string) => !text.endsWith("\0");
+
+const TEXT_FIELDS = RECORD_FIELDS.filter(({ type }) => type === "text" || type === "optional text");
 
 /** What the broker writes into the columns of these names. A rule may also throw. */
 const RULES: Record<string, (cell: never) => unknown> = {
@@ -28,11 +31,7 @@ const RULES: Record<string, (cell: never) => unknown> = {
   packet: within(1, 65_535),
   window: within(1, 65_535),
   channel: isUncut,
-  topic: isUncut,
-  message_id: isUncut,
-  client: isUncut,
-  bridge: isUncut,
-  only_for: isUncut,
+  ...Object.fromEntries(TEXT_FIELDS.map(({ column }) => [column, isUncut])),
   declared_by: isUncut,
   bound_by: isUncut,
   reader: (text: string) => /^(mqtt|bridge|group):/.test(text),

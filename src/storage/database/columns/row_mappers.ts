@@ -14,6 +14,7 @@ import type {
 } from "../requests/messages.ts";
 import { type MessageRow, packRows } from "../requests/packing.ts";
 import { parseWill, storedLogin } from "./session_text.ts";
+import { AFTER_MESSAGE } from "./message_sql.ts";
 
 // deno-lint-ignore no-explicit-any
 export type SelectedRow = readonly any[];
@@ -21,9 +22,6 @@ export type SelectedRow = readonly any[];
 export const POSITION_COLUMNS = 'reader, "offset", expiry, last_seen, beyond, channel';
 export const HOLD_COLUMNS = "channel, client, packet, held_at";
 export const SKETCH_COLUMNS = '"offset", topic, timestamp, attempts, last_delivered';
-
-/** A job's row has its attempts and its first and last delivery here, after the message. */
-const HISTORY_COLUMN = 12;
 
 /** Throws for an offset above 2^53-1 instead of rounding it. */
 export function exact(value: unknown): Offset {
@@ -60,12 +58,13 @@ export function sketchOf([offset, topic, storedAt, attempts, last]: SelectedRow)
   };
 }
 
+/** A job's row has its attempts and its first and last delivery after the message. */
 export function jobsOf(rows: readonly SelectedRow[]): JobsAnswer {
   return {
     records: packRows(rows as readonly MessageRow[]),
-    attempts: rows.map((row) => row[HISTORY_COLUMN]),
-    firstDelivered: rows.map((row) => BigInt(row[HISTORY_COLUMN + 1])),
-    lastDelivered: rows.map((row) => BigInt(row[HISTORY_COLUMN + 2])),
+    attempts: rows.map((row) => row[AFTER_MESSAGE]),
+    firstDelivered: rows.map((row) => BigInt(row[AFTER_MESSAGE + 1])),
+    lastDelivered: rows.map((row) => BigInt(row[AFTER_MESSAGE + 2])),
   };
 }
 

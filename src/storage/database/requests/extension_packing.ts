@@ -56,7 +56,7 @@ export function amqpCopyOf(row: RowFields): AmqpCopy {
     propertyBytes: row.extra,
     bodyId: row.onlyFor === null ? undefined : Number(row.onlyFor),
     priority: row.size,
-    ttlMs: row.client === null ? undefined : Number(row.client),
+    ttlMs: row.clientId === null ? undefined : Number(row.clientId),
     enqueuedAt: row.timestamp,
   };
 }

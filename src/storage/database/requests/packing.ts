@@ -14,6 +14,7 @@ import {
   parseProperties,
   propertiesText,
 } from "../columns/message_text.ts";
+import type { MessageCell } from "../columns/message_fields.ts";
 
 /**
  * A batch of messages, serialized for transfer between the event loop and a worker thread. All text
@@ -43,13 +44,6 @@ const NO_BYTES = new Uint8Array(0);
 
 const RETAIN = 1, QOS_SHIFT = 1, GROUP_COPY = 8;
 const USER_FLAGS_SHIFT = 4;
-
-/**
- * An SQL expression that packs a message's RETAIN flag (bit 0) and QoS (bits 1 and 2) into one
- * number. The parentheses are needed because all bit operators have the same precedence in SQLite.
- */
-export const FLAGS_SQL = "retain | (qos << 1)";
-export const RECORD_FLAGS_SQL = "retain | (qos << 1) | (group_copy << 3)";
 
 function flagsOf(message: BorrowedMessage): number {
   return (message.retain ? RETAIN : 0) | message.qos << QOS_SHIFT |
@@ -165,7 +159,7 @@ export type RowFields = Omit<
 >;
 
 /** The public fields hold the values of the current message. */
-export class Unpacker {
+export class Unpacker implements Record<keyof Message, MessageCell> {
   kind = 0;
   flags = 0;
   tag = 0;
@@ -174,11 +168,11 @@ export class Unpacker {
   timestamp = 0n;
   messageId = "";
   topic = "";
-  /** JSON text. This field and the next four use null for "empty", as the database columns do. */
+  /** JSON text. This and the following texts use null for "empty", as the database columns do. */
   headers: string | null = null;
-  props: string | null = null;
+  properties: string | null = null;
   bridge: string | null = null;
-  client: string | null = null;
+  clientId: string | null = null;
   onlyFor: string | null = null;
   payload: Uint8Array = NO_BYTES;
 
@@ -220,9 +214,9 @@ export class Unpacker {
     this.messageId = this.#take(numbers[at + ID]);
     this.topic = this.#take(numbers[at + TOPIC]);
     this.headers = this.#takeOrNull(numbers[at + HEADERS]);
-    this.props = this.#takeOrNull(numbers[at + PROPS]);
+    this.properties = this.#takeOrNull(numbers[at + PROPS]);
     this.bridge = this.#takeOrNull(numbers[at + BRIDGE]);
-    this.client = this.#takeOrNull(numbers[at + CLIENT]);
+    this.clientId = this.#takeOrNull(numbers[at + CLIENT]);
     this.onlyFor = this.#takeOrNull(numbers[at + ONLY_FOR]);
     const start = this.#payloadAt;
     this.#payloadAt = start + numbers[at + PAYLOAD];
@@ -251,11 +245,11 @@ export class Unpacker {
       topic: this.topic,
       timestamp: this.timestamp,
       headers: parseHeaders(this.headers ?? ""),
-      properties: parseProperties(this.props ?? ""),
+      properties: parseProperties(this.properties ?? ""),
       payload: this.payload,
       retain: (flags & RETAIN) !== 0,
       bridge: this.bridge ?? "",
-      clientId: this.client ?? "",
+      clientId: this.clientId ?? "",
       qos: (flags >> QOS_SHIFT & 3) as QoS,
       groupCopy: (flags & GROUP_COPY) !== 0,
       onlyFor: this.onlyFor ?? "",
@@ -272,18 +266,37 @@ export class Unpacker {
   }
 }
 
-/**
- * The 64-bit timestamp does not fit a JavaScript Number, so it is read as two 32-bit halves.
- * Reading all integers as BigInt would be slower.
- */
-export function messageColumns(
-  flagsSql: string,
-  client = "client",
-  onlyFor = "NULL",
-  payload = "payload",
-): string {
-  return `topic, message_id, timestamp >> 32, timestamp & 4294967295, headers, props, ${payload}, ` +
-    `${flagsSql}, bridge, ${client}, ${onlyFor}`;
+export interface PackedRow extends RowFields {
+  /** The index of this row in its batch of publishes. */
+  readonly place: number;
+}
+
+/** Copies the current row, so that it outlasts the next call of `next`. */
+export function copyOfRow(row: Unpacker, place: number, kind: number): PackedRow {
+  return {
+    place,
+    kind,
+    flags: row.flags,
+    tag: row.tag,
+    extra: row.extra,
+    size: row.size,
+    timestamp: row.timestamp,
+    heldAt: row.heldAt,
+    messageId: row.messageId,
+    topic: row.topic,
+    headers: row.headers,
+    properties: row.properties,
+    bridge: row.bridge,
+    clientId: row.clientId,
+    onlyFor: row.onlyFor,
+    payload: row.payload,
+  };
+}
+
+/** Returns the cells of `COMMON_FIELDS` without the topic, which is part of a value's key. */
+export function cellsAfterTopic(row: Unpacker): MessageCell[] {
+  const { messageId, timestamp, headers, properties, payload, retain, qos, bridge, clientId } = row;
+  return [messageId, timestamp, headers, properties, payload, retain, qos, bridge, clientId];
 }
 
 /**
@@ -295,6 +308,7 @@ export const LARGE_PAYLOAD_BYTES = 32 * 1024;
 export const PAGE_PAYLOAD_SQLITE =
   `iif(length(payload) < ${LARGE_PAYLOAD_BYTES}, payload, length(payload))`;
 
+/** An offset, and what `messageColumns` selects. */
 export type MessageRow = [
   offset: Offset,
   topic: string,
@@ -313,7 +327,7 @@ export type MessageRow = [
 ];
 
 export const TOPIC_COLUMN = 1;
-const PAYLOAD_COLUMN = 7;
+export const PAYLOAD_COLUMN = 7;
 
 export function payloadLength(row: MessageRow): number {
   const payload = row[PAYLOAD_COLUMN]!;

@@ -1,23 +1,22 @@
 /** Builds the SELECT statements that read stored messages. */
 import {
-  FLAGS_SQL,
   LARGE_PAYLOAD_BYTES,
-  messageColumns,
   type MessageRow,
   packRows,
-  RECORD_FLAGS_SQL,
   type RecordPack,
 } from "../../database/requests/packing.ts";
 import type { ResultRow } from "../client/statement.ts";
+import { COMMON_FIELDS, RECORD_FIELDS } from "../../database/columns/message_fields.ts";
+import { messageColumns } from "../../database/columns/message_sql.ts";
 
-export const MESSAGE = messageColumns(FLAGS_SQL);
-export const RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for");
+export const MESSAGE = messageColumns(COMMON_FIELDS);
+export const RECORD = messageColumns(RECORD_FIELDS);
 
 const PAGE_PAYLOAD = `CASE WHEN length(payload) < ${LARGE_PAYLOAD_BYTES} THEN payload END`;
 
 /** `PAGE_VALUE` and `PAGE_RECORD` leave out large payloads, which are read separately. */
-export const PAGE_VALUE = messageColumns(FLAGS_SQL, "client", "NULL", PAGE_PAYLOAD);
-export const PAGE_RECORD = messageColumns(RECORD_FLAGS_SQL, "client", "only_for", PAGE_PAYLOAD);
+export const PAGE_VALUE = messageColumns(COMMON_FIELDS, PAGE_PAYLOAD);
+export const PAGE_RECORD = messageColumns(RECORD_FIELDS, PAGE_PAYLOAD);
 
 /**
  * Returns a SELECT for one page of messages, ordered by `key`. The SQL parameter `$2` limits the

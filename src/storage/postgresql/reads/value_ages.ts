@@ -22,15 +22,18 @@ export const EXPIRY =
 export class ValueAges {
   readonly #summaries = new Map<number, { readonly summary: ValueSummary; whole: boolean }>();
 
-  add(store: number, rows: readonly Pick<Unpacker, "timestamp" | "payload" | "props">[]): void {
+  add(
+    store: number,
+    rows: readonly Pick<Unpacker, "timestamp" | "payload" | "properties">[],
+  ): void {
     const known = this.#summaries.get(store);
     if (known === undefined) return;
-    for (const { timestamp, payload, props } of rows) {
+    for (const { timestamp, payload, properties } of rows) {
       known.summary.addValue(
         0,
         timestamp,
         payload.length === 0,
-        parseProperties(props ?? "").messageExpiry,
+        parseProperties(properties ?? "").messageExpiry,
       );
     }
   }

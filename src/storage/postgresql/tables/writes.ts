@@ -13,11 +13,11 @@ import { GatheringRunner } from "../client/gathering.ts";
 import { type Runner, type Statement, transposed, unnest } from "../client/statement.ts";
 import type { PostgresqlTransactions } from "../client/transactions.ts";
 import { counting, type Plan, plan } from "../writes/plan.ts";
-import type { PackedRow } from "../writes/publishes.ts";
 import { cellMaker, SQL_TYPES, storableGroup } from "./cells.ts";
 import type { TableMaintenance } from "./maintenance.ts";
 import { changesOf } from "./schema.ts";
 import { PostgresqlWhere } from "./where.ts";
+import type { PackedRow } from "../../database/requests/packing.ts";
 
 const TRIM_ROWS = 1000;
 

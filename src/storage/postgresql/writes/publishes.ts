@@ -1,7 +1,13 @@
 /** Converts a batch of publishes to SQL statements. One statement inserts all rows of a channel. */
 import type { ChannelState } from "../../database/stores/channel_state.ts";
 import { FIRST_OF_ENTRY, RowKind } from "../../database/requests/messages.ts";
-import { type Pack, type RowFields, Unpacker } from "../../database/requests/packing.ts";
+import {
+  copyOfRow,
+  type Pack,
+  type PackedRow,
+  type RowFields,
+  Unpacker,
+} from "../../database/requests/packing.ts";
 import { amqpCopyOf } from "../../database/requests/extension_packing.ts";
 import { updateChannel } from "../bookkeeping/generations.ts";
 import {
@@ -16,43 +22,58 @@ import {
 } from "../client/statement.ts";
 import { deleteCopies, insertCopies } from "./amqp.ts";
 import { forAny } from "./plan.ts";
-
-export interface PackedRow extends RowFields {
-  /** The index of this row in its batch of publishes. */
-  readonly place: number;
-}
+import {
+  columnNames,
+  COMMON_FIELDS,
+  isNullable,
+  RECORD_FIELDS,
+  type StoredField,
+} from "../../database/columns/message_fields.ts";
 
 export function entriesOf(pack: Pack): PackedRow[][] {
   const entries: PackedRow[][] = [];
   for (let row = new Unpacker(pack), place = 0; row.next(); place++) {
     if (row.kind & FIRST_OF_ENTRY || place === 0) entries.push([]);
-    entries[entries.length - 1].push({
-      place,
-      kind: row.kind & ~FIRST_OF_ENTRY,
-      flags: row.flags,
-      tag: row.tag,
-      extra: row.extra,
-      size: row.size,
-      timestamp: row.timestamp,
-      heldAt: row.heldAt,
-      messageId: row.messageId,
-      topic: row.topic,
-      headers: row.headers,
-      props: row.props,
-      bridge: row.bridge,
-      client: row.client,
-      onlyFor: row.onlyFor,
-      payload: row.payload,
-    });
+    entries[entries.length - 1].push(copyOfRow(row, place, row.kind & ~FIRST_OF_ENTRY));
   }
   return entries;
 }
 
-const COLUMNS =
-  "topic, message_id, timestamp, headers, props, payload, retain, bridge, client, qos, size";
-const VALUES =
-  `topic, message_id, timestamp, headers, props, substr($2::bytea, start, length), flags & 1,
-  bridge, client, flags >> 1 & 3, size`;
+/** Returns the columns of these fields with the size, and their values in a row of `GIVEN`. */
+function insertLists(fields: readonly StoredField[]): [columns: string, values: string] {
+  const values = fields.map((field) => {
+    if (field.type === "flag") return `flags >> ${field.shift} & ${field.mask}`;
+    return field.name === "payload" ? "substr($2::bytea, start, length)" : field.column;
+  });
+  return [`${columnNames(fields)}, size`, `${values}, size`];
+}
+
+const [COLUMNS, VALUES] = insertLists(COMMON_FIELDS);
+const [RECORD_COLUMNS, RECORD_VALUES] = insertLists(RECORD_FIELDS);
+
+/** The fields that are sent as an array of their own. */
+const ARRAY_FIELDS = RECORD_FIELDS.filter(({ name, type }) =>
+  type !== "flag" && name !== "payload"
+);
+
+const FIRST_ARRAY = 3;
+
+/** The name and type of each array parameter. */
+const ARRAYS = [
+  ["start", "int"],
+  ["length", "int"],
+  ["flags", "int"],
+  ["size", "int"],
+  ...ARRAY_FIELDS.map(({ column, type }) => [column, type === "time" ? "bigint" : "text"]),
+  ["number", "bigint"],
+];
+
+const TOPICS = `$${FIRST_ARRAY + ARRAYS.findIndex(([name]) => name === "topic")}`;
+
+/** The parameters after the arrays. Holds have only their packet ids there. */
+const afterArrays = (index: number) => `$${FIRST_ARRAY + ARRAYS.length + index}`;
+const [COUNT, BYTES, QUEUE, JOB] = [0, 1, 2, 3].map(afterArrays);
+const PACKET_IDS = afterArrays(0);
 
 /**
  * SQL that turns array parameters into one row per message. Each array holds one column of all
@@ -61,32 +82,14 @@ const VALUES =
  * The statements that use this SQL have these parameters:
  * - `$1`: the channel's name.
  * - `$2`: all payloads, joined into one value.
- * - `$3` to `$14`: the arrays of message columns.
- * - `$15`: one extra number for each message, which becomes the column `number`.
+ * - From `$3` on: the arrays of `ARRAYS`.
  *
  * When latest values are stored, `number` is the message's position in the batch, from which its
  * offset is computed. When QoS 2 publishes are stored to await PUBREL, `number` is the time at
  * which the wait began.
  */
-const GIVEN = `${
-  unnest(3, [
-    "int",
-    "int",
-    "text",
-    "text",
-    "bigint",
-    "int",
-    "int",
-    "text",
-    "text",
-    "text",
-    "text",
-    "text",
-    "bigint",
-  ])
-}
-  WITH ORDINALITY AS given (start, length, topic, message_id, timestamp, flags, size, headers, props,
-    bridge, client, only_for, number, place)`;
+const GIVEN = `${unnest(FIRST_ARRAY, ARRAYS.map(([, type]) => type))}
+  WITH ORDINALITY AS given (${ARRAYS.map(([name]) => name)}, place)`;
 
 /**
  * All payloads are joined into one byte string, which PostgreSQL parses faster than an array. A
@@ -103,9 +106,11 @@ function messageValues(rows: readonly PackedRow[]): Value[] {
     payloads,
     starts,
     rows.map((row) => row.payload.length),
-    ...columnsOf(rows, "topic", "messageId", "timestamp", "flags", "size"),
-    ...columnsOf(rows, "headers", "props", "bridge", "client", "onlyFor")
-      .map((column) => column.some((value) => value !== null) ? column : null),
+    ...columnsOf(rows, "flags", "size"),
+    ...ARRAY_FIELDS.map((field) => {
+      const cells = rows.map((row) => row[field.name as keyof RowFields]);
+      return isNullable(field) && cells.every((cell) => cell === null) ? null : cells;
+    }),
   ];
 }
 
@@ -114,20 +119,20 @@ function messageValues(rows: readonly PackedRow[]): Value[] {
  * channel's row, so concurrent writers are serialised.
  */
 const take = (more = "", condition = "") =>
-  `WITH taken AS (${updateChannel(`next = next + $16, bytes = bytes + $17 ${more}`)}
-    ${condition} RETURNING next - $16 - 1 AS base)`;
+  `WITH taken AS (${updateChannel(`next = next + ${COUNT}, bytes = bytes + ${BYTES} ${more}`)}
+    ${condition} RETURNING next - ${COUNT} - 1 AS base)`;
 
-const INTO_RECORDS = `INSERT INTO records (channel, "offset", ${COLUMNS}, group_copy, only_for)
-  SELECT $1, base + place, ${VALUES}, flags >> 3 & 1, only_for FROM taken, ${GIVEN}`;
+const INTO_RECORDS = `INSERT INTO records (channel, "offset", ${RECORD_COLUMNS})
+  SELECT $1, base + place, ${RECORD_VALUES} FROM taken, ${GIVEN}`;
 
 const APPEND = `${take()} ${INTO_RECORDS}`;
 
 const DEAD_LETTER = `${
-  take("", 'AND EXISTS (SELECT FROM queue_items WHERE channel = $18 AND "offset" = $19)')
+  take("", `AND EXISTS (SELECT FROM queue_items WHERE channel = ${QUEUE} AND "offset" = ${JOB})`)
 }
   ${INTO_RECORDS} RETURNING "offset"`;
 
-const ENQUEUE = `${take(", entries = entries + $16")}
+const ENQUEUE = `${take(`, entries = entries + ${COUNT}`)}
   INSERT INTO queue_items (channel, "offset", ${COLUMNS}) SELECT $1, base + place, ${VALUES} FROM taken, ${GIVEN}`;
 
 const ofTopics = (topics: string) =>
@@ -137,7 +142,7 @@ const ofTopics = (topics: string) =>
 
 const SET = `${
   take(
-    `, entries = entries + cardinality($5::text[]) - (SELECT count(*) ${ofTopics("$5")})`,
+    `, entries = entries + cardinality(${TOPICS}::text[]) - (SELECT count(*) ${ofTopics(TOPICS)})`,
   )
 }
   INSERT INTO latest_values (channel, "offset", ${COLUMNS}) SELECT $1, base + number, ${VALUES} FROM taken, ${GIVEN}
@@ -149,7 +154,7 @@ const UNSET = `WITH gone AS (DELETE ${ofTopics("$2")} RETURNING 1)
   ${updateChannel("entries = entries - (SELECT count(*) FROM gone)")}`;
 
 const HOLD = `INSERT INTO held_publishes (channel, held_at, packet, ${COLUMNS})
-  SELECT $1, number, ($16::int[])[place], ${VALUES} FROM ${GIVEN}`;
+  SELECT $1, number, (${PACKET_IDS}::int[])[place], ${VALUES} FROM ${GIVEN}`;
 
 const RELEASE =
   `WITH gone AS (DELETE FROM held_publishes WHERE channel = $1 AND client = $2 AND packet = ANY($3) RETURNING 1)
@@ -202,12 +207,12 @@ export async function planPublishes(
   const of = (...kinds: number[]) => rows.filter((row) => kinds.includes(row.kind));
   const byStore = (...kinds: number[]) => Map.groupBy(of(...kinds), (row) => row.tag);
   for (const [store, all] of byStore(RowKind.Release)) {
-    for (const [client, own] of Map.groupBy(all, (row) => row.client ?? "")) {
+    for (const [client, own] of Map.groupBy(all, (row) => row.clientId ?? "")) {
       statements.push([RELEASE, states[store].channel, client, own.map((row) => row.extra)]);
     }
   }
   for (const [store, own] of byStore(RowKind.Hold)) {
-    const named = own.map((row) => ({ ...row, client: row.client ?? "" }));
+    const named = own.map((row) => ({ ...row, clientId: row.clientId ?? "" }));
     statements.push([
       HOLD,
       states[store].channel,

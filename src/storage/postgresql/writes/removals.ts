@@ -14,8 +14,11 @@ import { SEGMENT_RECORDS } from "../../index/segment.ts";
 import type { Offset } from "../../record.ts";
 import { columnsOf, keyed, type Statement, type Value } from "../client/statement.ts";
 import type { Plan } from "./plan.ts";
+import { erasureSql } from "../../database/columns/message_sql.ts";
 
 const TRIM_ROWS = 2000;
+
+const ERASURE = erasureSql("''");
 
 const FROM_FLOOR = `channel = $1 AND "offset" >= ${ofChannel("floor")}`;
 
@@ -84,9 +87,7 @@ export function removeValues(
 export function erase({ channel, index }: ChannelState, offsets: readonly Offset[]): Plan {
   const chosen = `WHERE ${atOffsets("records")}`;
   const freed = `(SELECT coalesce(sum(size - $4), 0) FROM records ${chosen})`;
-  const update =
-    `WITH emptied AS (UPDATE records SET topic = $3, size = $4, message_id = '', headers = NULL,
-      props = NULL, payload = '', bridge = NULL, client = NULL ${chosen})
+  const update = `WITH emptied AS (UPDATE records SET topic = $3, size = $4, ${ERASURE} ${chosen})
     ${updateChannel(`bytes = bytes - ${freed}`)}`;
   return { statements: [[update, channel, offsets, ERASED_TOPIC, ERASED_SIZE]], stores: [index] };
 }

@@ -10,7 +10,7 @@ import {
   type Write,
   type WriteAnswer,
 } from "../../database/requests/messages.ts";
-import type { Pack } from "../../database/requests/packing.ts";
+import type { Pack, PackedRow } from "../../database/requests/packing.ts";
 import {
   mayEvict,
   mayUseReserve,
@@ -35,7 +35,7 @@ import type { TableWrites } from "../tables/writes.ts";
 import type { PostgresqlTransactions } from "../client/transactions.ts";
 import { USED, within } from "../bookkeeping/usage.ts";
 import type { Plan } from "./plan.ts";
-import { entriesOf, type PackedRow, planPublishes } from "./publishes.ts";
+import { entriesOf, planPublishes } from "./publishes.ts";
 import { makeRoom } from "./removals.ts";
 import { planWrite } from "./writes.ts";
 import { noteDeletion } from "../bookkeeping/deleted_times.ts";

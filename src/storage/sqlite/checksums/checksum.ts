@@ -8,6 +8,7 @@
  */
 import { RETAINED } from "../../contract.ts";
 import type { Offset } from "../../record.ts";
+import type { MessageRow, Unpacker } from "../../database/requests/packing.ts";
 
 const FNV_BASIS = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
@@ -43,6 +44,24 @@ export function messageChecksum(
   hash = withText(hash, SMALL_LETTER.test(messageId) ? messageId : messageId.toLowerCase());
   hash = withText(withText(withText(hash, headers ?? ""), props ?? ""), onlyFor ?? "");
   return (ofTopic & TOPIC_MASK) * TOPIC_SHIFT + (withBytes(hash, payload) >>> 0);
+}
+
+/** Returns the checksum of a message that is about to be written. */
+export function packedChecksum(
+  channel: string,
+  offset: Offset,
+  row: Unpacker,
+  isRecord = false,
+): number {
+  const { topic, messageId, headers, properties, payload } = row;
+  const onlyFor = isRecord ? row.onlyFor : null;
+  return messageChecksum(channel, offset, topic, messageId, headers, properties, payload, onlyFor);
+}
+
+/** Returns the checksum that a row should have, if it was read with its payload. */
+export function rowChecksum(channel: string, row: MessageRow, payload: Uint8Array): number {
+  const { 0: offset, 1: topic, 2: id, 5: headers, 6: props, 11: onlyFor } = row;
+  return messageChecksum(channel, offset, topic, id, headers, props, payload, onlyFor);
 }
 
 /** Tests a topic without the rest of its message. */

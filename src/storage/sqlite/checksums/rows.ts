@@ -3,8 +3,9 @@ import type { AmqpMessageRow } from "../../database/requests/amqp_messages.ts";
 import { parseHeaders, parseProperties } from "../../database/columns/message_text.ts";
 import { type MessageRow, TOPIC_COLUMN } from "../../database/requests/packing.ts";
 import { ERASED_TOPIC, LOST_MARK } from "../../logs/erased.ts";
-import { amqpChecksum, bodyChecksum, messageChecksum, topicPasses } from "./checksum.ts";
+import { amqpChecksum, bodyChecksum, rowChecksum, topicPasses } from "./checksum.ts";
 import type { Offset } from "../../record.ts";
+import { AFTER_MESSAGE, NULLABLE_COLUMNS } from "../../database/columns/message_sql.ts";
 
 const QOS_1_FLAGS = 2;
 
@@ -42,14 +43,13 @@ export function nameOfAmqpMessage(queue: unknown, seq: unknown): string {
 export function rowPasses(channel: string, row: MessageRow): boolean {
   const checksum = row[row.length - 1];
   if (checksum === null) return true;
-  const [offset, topic, id, , , headers, props, payload, , bridge, client, onlyFor] = row;
-  if (!areTexts(topic, id, headers ?? "", props ?? "")) return false;
-  if (!areTexts(bridge ?? "", client ?? "", onlyFor ?? "")) return false;
+  const [, topic, id, , , headers, props, payload] = row;
+  if (!areTexts(topic, id)) return false;
+  for (const at of NULLABLE_COLUMNS) if (typeof (row[at] ?? "") !== "string") return false;
   if (typeof payload === "number") {
     return topicPasses(topic, checksum as number) && canParse(headers, props);
   }
-  return payload instanceof Uint8Array &&
-    checksum === messageChecksum(channel, offset, topic, id, headers, props, payload, onlyFor);
+  return payload instanceof Uint8Array && checksum === rowChecksum(channel, row, payload);
 }
 
 /** `row` ends with its checksum. */
@@ -81,7 +81,8 @@ function emptied(
   bridge: string | null,
 ): MessageRow {
   const none = new Uint8Array(0);
-  return [offset, topic, "", high, low, null, null, none, QOS_1_FLAGS, bridge, null, null];
+  const cells = [offset, topic, "", high, low, null, null, none, QOS_1_FLAGS, bridge];
+  return Array.from({ length: AFTER_MESSAGE }, (_, at) => cells[at] ?? null) as MessageRow;
 }
 
 export function soundRecords(channel: string, rows: Iterable<MessageRow>): Iterable<MessageRow> {
@@ -118,9 +119,8 @@ export function isSoundValue(channel: string, row: MessageRow): boolean {
   return false;
 }
 
-function areTexts(one: unknown, two: unknown, three: unknown = "", four: unknown = ""): boolean {
-  return typeof one === "string" && typeof two === "string" && typeof three === "string" &&
-    typeof four === "string";
+function areTexts(one: unknown, two: unknown): boolean {
+  return typeof one === "string" && typeof two === "string";
 }
 
 function canParse(headers: string | null, props: string | null): boolean {

@@ -1,7 +1,7 @@
 /** Tests or fills in the checksums of whole tables, for a check, a salvage or a migration. */
 import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
 import type { AmqpMessageRow } from "../../database/requests/amqp_messages.ts";
-import type { MessageRow } from "../../database/requests/packing.ts";
+import { type MessageRow, PAYLOAD_COLUMN } from "../../database/requests/packing.ts";
 import { iterate } from "../workers/connection/statements.ts";
 import { hasTable } from "../workers/schema/upgrade.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, valuesHaveChecksums } from "./checksum.ts";
@@ -33,10 +33,26 @@ import { faultSql } from "../../damage/check/faults.ts";
 import { positionChecksum } from "./positions.ts";
 import { quoted } from "../../../config/ingest/names.ts";
 import { SALVAGE_ADVICE } from "../errors/damage.ts";
+import {
+  columnNames,
+  COMMON_FIELDS,
+  isNullable,
+  RECORD_FIELDS,
+  type StoredField,
+} from "../../database/columns/message_fields.ts";
+import { messageColumns } from "../../database/columns/message_sql.ts";
 
-const fails = (offset: string, checksum: string, onlyFor = "NULL") =>
-  `saguin_fails(channel, ${offset}, topic, message_id, 0, 0, headers, props, payload, 0, ` +
-  `bridge, client, ${onlyFor}, ${checksum})`;
+const SUMMED_COLUMNS = columnNames(RECORD_FIELDS.filter((field) => field.inChecksum));
+
+/** Reads only what `rowPasses` tests, which is the checksum and the types of the texts. */
+function fails(
+  offset: string,
+  checksum: string,
+  fields: readonly StoredField[] = COMMON_FIELDS,
+): string {
+  const tested = fields.filter((field) => field.inChecksum || isNullable(field));
+  return `saguin_fails(channel, ${offset}, ${messageColumns(tested)}, ${checksum})`;
+}
 
 const AMQP_FAILS = `saguin_amqp_fails(seq, exchange, rkey, props, body, body_id, checksum)
   OR body_id IN (SELECT id FROM saguin_amqp_body b
@@ -46,7 +62,7 @@ const QUEUE_NAME = "(SELECT name FROM amqp_queue WHERE id = queue_id)";
 
 /** For each table: the condition of a failed row, the two cells that name it, and their wording. */
 const TESTS: Record<MessageTable, [string, string, string, typeof nameOfMessage]> = {
-  records: [fails("offset", RECORD_CHECKSUM, "only_for"), "channel", "offset", nameOfMessage],
+  records: [fails("offset", RECORD_CHECKSUM, RECORD_FIELDS), "channel", "offset", nameOfMessage],
   latest_values: [fails("offset", VALUE_CHECKSUM), "channel", "topic", nameOfValue],
   queue_items: [fails("offset", "checksum"), "channel", "offset", nameOfMessage],
   held_publishes: [fails("0", "checksum"), "channel", "client", nameOfHold],
@@ -123,7 +139,7 @@ export function insertWithChecksum(
     define(database, "saguin_sum", messageChecksum);
     define(database, "saguin_has_sums", valuesHaveChecksums);
     const offset = table === "held_publishes" ? "0" : slot("offset");
-    const given = slots("topic", "message_id", "headers", "props", "payload", "only_for");
+    const given = slots(...SUMMED_COLUMNS);
     const sum = `saguin_sum(${slot("channel")}, ${offset}, ${given})`;
     if (table !== "latest_values") cells.set("checksum", sum);
     else {
@@ -146,7 +162,7 @@ export function sumBodies(database: DatabaseSync): void {
 function defineTests(database: DatabaseSync): void {
   define(database, "saguin_fails", (channel: unknown, ...row: MessageRow) => {
     // In such a row, a number would stand for a payload that was left out.
-    const isWhole = typeof channel === "string" && typeof row[7] !== "number";
+    const isWhole = typeof channel === "string" && typeof row[PAYLOAD_COLUMN] !== "number";
     return row.at(-1) !== null && !(isWhole && rowPasses(channel, row));
   });
   define(database, "saguin_amqp_fails", (...row: AmqpMessageRow) => !amqpRowPasses(row));

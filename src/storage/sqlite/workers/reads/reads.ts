@@ -18,13 +18,10 @@ import { lastIds, rollupState } from "../../tables/rollup_rows.ts";
 import { readDocuments, readScan, type ScanCursor } from "../../tables/scan.ts";
 import { readIngested } from "../../tables/query.ts";
 import {
-  FLAGS_SQL,
-  messageColumns,
   type MessageRow,
   packRows,
   PAGE_PAYLOAD_SQLITE,
   payloadLength,
-  RECORD_FLAGS_SQL,
   TOPIC_COLUMN,
 } from "../../../database/requests/packing.ts";
 import { CounterBehind, demandCounterOfLog, ValueOffsets } from "../bookkeeping/counters.ts";
@@ -54,6 +51,8 @@ import {
   withoutContent,
 } from "../../checksums/rows.ts";
 import { readDeletedTimes } from "../bookkeeping/deleted_times.ts";
+import { COMMON_FIELDS, RECORD_FIELDS } from "../../../database/columns/message_fields.ts";
+import { messageColumns } from "../../../database/columns/message_sql.ts";
 
 /**
  * The maximum number of topics that one read of latest values examines, including topics that its
@@ -67,9 +66,9 @@ const ROWS_PER_PAGE = 1024;
  */
 const FEWEST_WALKED = 16;
 
-const MESSAGE = messageColumns(FLAGS_SQL);
+const MESSAGE = messageColumns(COMMON_FIELDS);
 const recordColumns = (payload: string) =>
-  `${messageColumns(RECORD_FLAGS_SQL, "client", "only_for", payload)}, ${RECORD_CHECKSUM}`;
+  `${messageColumns(RECORD_FIELDS, payload)}, ${RECORD_CHECKSUM}`;
 const RECORD = recordColumns("payload");
 const PAGE_RECORD = recordColumns(PAGE_PAYLOAD_SQLITE);
 const JOB =

@@ -58,10 +58,10 @@ export class ValueRanges {
 
   /** A rollback does not undo this, so the index can list messages that the database lacks. */
   set(row: Unpacker, offset: Offset, isNew: boolean): void {
-    const { topic, props } = row;
+    const { topic, properties } = row;
     const range = this.#ranges[this.#find(topic)];
-    const expiry = props?.includes('"messageExpiry"')
-      ? parseProperties(props).messageExpiry
+    const expiry = properties?.includes('"messageExpiry"')
+      ? parseProperties(properties).messageExpiry
       : undefined;
     range.summary?.addValue(offset, row.timestamp, row.payload.byteLength === 0, expiry);
     if (!isNew) return;

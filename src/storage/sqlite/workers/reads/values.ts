@@ -9,9 +9,7 @@ import type {
   ValueSetsAnswer,
 } from "../../../database/requests/messages.ts";
 import {
-  FLAGS_SQL,
   LARGE_PAYLOAD_BYTES,
-  messageColumns,
   type MessageRow,
   packRows,
   PAGE_PAYLOAD_SQLITE,
@@ -24,6 +22,8 @@ import type { ValueOffsets } from "../bookkeeping/counters.ts";
 import { arraysOf, iterate } from "../connection/statements.ts";
 import { VALUE_CHECKSUM } from "../../checksums/columns.ts";
 import { isSoundValue, withoutContent } from "../../checksums/rows.ts";
+import { COMMON_FIELDS } from "../../../database/columns/message_fields.ts";
+import { messageColumns } from "../../../database/columns/message_sql.ts";
 
 /**
  * The length of the longest topic filter that is converted to a GLOB pattern. SQLite refuses very
@@ -58,7 +58,7 @@ export function boundOf(end: string | undefined): string | Uint8Array {
   return end ?? PAST_EVERY_TOPIC;
 }
 
-const COLUMNS = messageColumns(FLAGS_SQL, "client", "NULL", PAGE_PAYLOAD_SQLITE);
+const COLUMNS = messageColumns(COMMON_FIELDS, PAGE_PAYLOAD_SQLITE);
 
 // The pattern is bound inside an expression, because SQLite would otherwise prepare the
 // statement again for each pattern.

@@ -10,10 +10,6 @@ export const OLDEST_SCHEMA = 20;
 
 export const SCHEMA_VERSION = versionAfter(OLDEST_SCHEMA, SCHEMA_STEPS);
 
-/** The columns of a message except its topic, in the order that all statements use. */
-export const MESSAGE_COLUMNS =
-  "message_id, timestamp, headers, props, payload, retain, bridge, client, qos";
-
 const MESSAGE_DDL = `message_id TEXT NOT NULL,
     timestamp INTEGER NOT NULL,
     headers TEXT,

@@ -2,12 +2,20 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { AmqpRows } from "./amqp_rows.ts";
 import type { IngestRows } from "../../tables/rows.ts";
 import { RowKind } from "../../../database/requests/messages.ts";
-import type { Unpacker } from "../../../database/requests/packing.ts";
+import { cellsAfterTopic, type Unpacker } from "../../../database/requests/packing.ts";
 import { RecordInserts } from "./record_inserts.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
-import { messageChecksum, valuesHaveChecksums } from "../../checksums/checksum.ts";
+import { packedChecksum, valuesHaveChecksums } from "../../checksums/checksum.ts";
+import { columnNames, COMMON_FIELDS } from "../../../database/columns/message_fields.ts";
+import { placeholders } from "../../../database/columns/message_sql.ts";
 
-type RowValue = string | number | bigint | null | Uint8Array;
+/** Each statement binds `cellsAfterTopic` first. */
+const CONTENT = columnNames(COMMON_FIELDS).filter((column) => column !== "topic");
+const CLIENT_CELL = CONTENT.indexOf("client");
+
+const VALUE = [...CONTENT, "offset", "checksum", "checksum_offset"];
+const JOB = [...CONTENT, "topic", "channel", "offset", "checksum"];
+const HOLD = [...CONTENT, "topic", "channel", "packet", "held_at", "checksum"];
 
 /**
  * Writes the rows of a publish batch and assigns their offsets. The caller manages the transaction.
@@ -27,33 +35,26 @@ export class PublishRows {
   ingest: IngestRows | undefined;
 
   constructor(database: DatabaseSync, private readonly channels: StoredChannels) {
-    const slots = (count: number) => "(" + new Array(count).fill("?").join(", ") + ")";
     this.#records = new RecordInserts(database);
-    const update = "UPDATE latest_values SET offset = ?, message_id = ?, timestamp = ?, " +
-      "headers = ?, props = ?, payload = ?, retain = ?, bridge = ?, client = ?, qos = ?, " +
-      "checksum = ?, checksum_offset = ? WHERE channel = ? AND topic = ?";
+    const assignments = VALUE.map((column) => `${column} = ?`);
+    const update = `UPDATE latest_values SET ${assignments} WHERE channel = ? AND topic = ?`;
     this.#updateValue = database.prepare(update);
     this.#storeDeletion = database.prepare(update + " AND length(payload) > 0");
     this.#insertValue = database.prepare(
-      "INSERT INTO latest_values (offset, message_id, timestamp, headers, props, payload, " +
-        `retain, bridge, client, qos, checksum, checksum_offset, channel, topic) VALUES ${
-          slots(14)
-        }`,
+      `INSERT INTO latest_values (${VALUE}, channel, topic) VALUES (${placeholders(VALUE)}, ?, ?)`,
     );
     this.#deleteValue = database.prepare(
       "DELETE FROM latest_values WHERE channel = ? AND topic = ?",
     );
     this.#insertJob = database.prepare(
-      "INSERT INTO queue_items (channel, offset, attempts, first_delivered, last_delivered, " +
-        "topic, message_id, timestamp, headers, props, payload, retain, bridge, client, qos, " +
-        `checksum) VALUES (?, ?, 0, 0, 0, ${new Array(11).fill("?").join(", ")})`,
+      `INSERT INTO queue_items (${JOB}, attempts, first_delivered, last_delivered) ` +
+        `VALUES (${placeholders(JOB)}, 0, 0, 0)`,
     );
     this.#deleteHold = database.prepare(
       "DELETE FROM held_publishes WHERE channel = ? AND client = ? AND packet = ?",
     );
     this.#insertHold = database.prepare(
-      "INSERT INTO held_publishes (channel, client, packet, held_at, topic, message_id, " +
-        `timestamp, headers, props, payload, retain, bridge, qos, checksum) VALUES ${slots(14)}`,
+      `INSERT INTO held_publishes (${HOLD}) VALUES (${placeholders(HOLD)})`,
     );
   }
 
@@ -77,29 +78,22 @@ export class PublishRows {
       case RowKind.Enqueue:
         return this.enqueue(channel, row);
       case RowKind.Release:
-        if (this.dropHold(channel.name, row.client ?? "", row.extra)) return 0;
+        if (this.dropHold(channel.name, row.clientId ?? "", row.extra)) return 0;
         throw new Error("what is released is not held");
       case RowKind.Hold:
-        this.#insertHold.run(
-          channel.name,
-          row.client ?? "",
-          row.extra,
-          row.heldAt,
-          row.topic,
-          row.messageId,
-          row.timestamp,
-          row.headers,
-          row.props,
-          row.payload,
-          row.retain,
-          row.bridge,
-          row.qos,
-          checksumOf(channel, 0, row),
-        );
+        this.#hold(channel, row);
         return 0;
       default:
         throw new Error(`unknown kind of publish row: ${kind}`);
     }
+  }
+
+  #hold({ name }: StoredChannel, row: Unpacker): void {
+    const values = cellsAfterTopic(row);
+    // The client is part of a hold's key, so it cannot be NULL.
+    values[CLIENT_CELL] ??= "";
+    values.push(row.topic, name, row.extra, row.heldAt, packedChecksum(name, 0, row));
+    this.#insertHold.run(...values);
   }
 
   /** Returns false if there was no such hold. */
@@ -115,7 +109,7 @@ export class PublishRows {
     const offset = channel.next++;
     channel.bytes += row.size;
     if (channel.segmented) channel.forming.add(offset, row.topic, row.timestamp);
-    this.#records.add(channel.name, offset, row, checksumOf(channel, offset, row, row.onlyFor));
+    this.#records.add(channel.name, offset, row, packedChecksum(channel.name, offset, row, true));
     return offset;
   }
 
@@ -135,22 +129,10 @@ export class PublishRows {
       channel.depth -= Number(this.#deleteValue.run(channel.name, row.topic).changes);
       return 0;
     }
-    const values: RowValue[] = [
-      channel.next,
-      row.messageId,
-      row.timestamp,
-      row.headers,
-      row.props,
-      row.payload,
-      row.retain,
-      row.bridge,
-      row.client,
-      row.qos,
-      valuesHaveChecksums(channel.name) ? checksumOf(channel, channel.next, row) : null,
-      channel.next,
-      channel.name,
-      row.topic,
-    ];
+    const { name, next } = channel;
+    const checksum = valuesHaveChecksums(name) ? packedChecksum(name, next, row) : null;
+    const values = cellsAfterTopic(row);
+    values.push(next, checksum, next, name, row.topic);
     const replace = empty ? this.#storeDeletion : this.#updateValue;
     const isNew = Number(replace.run(...values).changes) === 0;
     if (isNew) {
@@ -168,21 +150,9 @@ export class PublishRows {
     const offset = channel.next++;
     channel.bytes += row.size;
     channel.depth++;
-    this.#insertJob.run(
-      channel.name,
-      offset,
-      row.topic,
-      row.messageId,
-      row.timestamp,
-      row.headers,
-      row.props,
-      row.payload,
-      row.retain,
-      row.bridge,
-      row.client,
-      row.qos,
-      checksumOf(channel, offset, row),
-    );
+    const values = cellsAfterTopic(row);
+    values.push(row.topic, channel.name, offset, packedChecksum(channel.name, offset, row));
+    this.#insertJob.run(...values);
     return offset;
   }
 
@@ -198,14 +168,4 @@ export class PublishRows {
     this.ingest?.drop();
     this.#records.drop();
   }
-}
-
-function checksumOf(
-  { name }: StoredChannel,
-  offset: number,
-  row: Unpacker,
-  onlyFor: string | null = null,
-): number {
-  const { topic, messageId, headers, props, payload } = row;
-  return messageChecksum(name, offset, topic, messageId, headers, props, payload, onlyFor);
 }

@@ -28,11 +28,11 @@ export class RecordInserts {
   constructor(private readonly database: DatabaseSync) {}
 
   add(channel: string, offset: Offset, row: Unpacker, checksum: number): void {
-    const { headers, props, retain, bridge, qos, groupCopy, onlyFor } = row;
+    const { headers, properties, retain, bridge, qos, groupCopy, onlyFor } = row;
     const alone = row.size > ALONE_BYTES;
     if (alone) this.flush();
-    this.#values.push(channel, headers, props, retain, bridge, qos, groupCopy, onlyFor);
-    this.#values.push(row.timestamp, row.client, row.topic, offset, row.messageId, row.payload);
+    this.#values.push(channel, headers, properties, retain, bridge, qos, groupCopy, onlyFor);
+    this.#values.push(row.timestamp, row.clientId, row.topic, offset, row.messageId, row.payload);
     this.#values.push(checksum);
     if (alone || this.#values.length === ROWS_AT_ONCE * WIDTH) this.flush();
   }

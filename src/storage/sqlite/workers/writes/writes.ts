@@ -22,6 +22,7 @@ import {
   readDeletedTimes,
   writeDeletedTimes,
 } from "../bookkeeping/deleted_times.ts";
+import { erasureSql } from "../../../database/columns/message_sql.ts";
 
 /**
  * The maximum number of rows that retention deletes in one transaction, so that publishes can run
@@ -51,9 +52,9 @@ const SQL = {
   selectRecordSizes: `SELECT ${SIZED} ${RECORDS}`,
   selectDatedRecords: `SELECT ${DATED} ${RECORDS}`,
   deleteRecords: `DELETE ${RECORDS}`,
-  eraseRecord:
-    "UPDATE records SET topic = ?, message_id = '', headers = NULL, props = NULL, payload = x'', " +
-    "bridge = NULL, client = NULL WHERE channel = ? AND offset = ?",
+  eraseRecord: `UPDATE records SET topic = ?, ${
+    erasureSql("x''")
+  } WHERE channel = ? AND offset = ?`,
   lowestRecord:
     "SELECT offset FROM records WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT 1",
   selectValue: `SELECT ${SIZED} FROM latest_values WHERE channel = ? AND topic = ?`,
