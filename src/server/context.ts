@@ -7,6 +7,7 @@ import type { Configuration } from "../config/configuration.ts";
 import { systemClock } from "../platform/time/clock.ts";
 import { CoalescingLog } from "../platform/log/coalescing.ts";
 import { randomIds } from "../platform/ids.ts";
+import { logFailedInvariants } from "../platform/invariant.ts";
 import { lineWriter, LogfmtLog } from "../platform/log/log.ts";
 import type { QueuedOutput } from "../platform/log/output.ts";
 import { HeapTimers } from "../platform/time/timers.ts";
@@ -34,6 +35,7 @@ export function makeContext(configuration: Configuration, output: QueuedOutput):
   const log: CoalescingLog = new CoalescingLog(lines, timers, clock);
   const always = new LogfmtLog(brokerId, "info", clock, write, secrets);
   packetTrace.attach({ log, always, clock, timers });
+  logFailedInvariants(log);
   const outside = { clock, timers, log, ids: randomIds(), counters: new Counters() };
   return { ...coreContext(configuration, outside), timers, log, lines };
 }

@@ -2,6 +2,7 @@
  * A broker as its users run it: the executable, a configuration file, a port, files on a real disk.
  * SAGUIN_BIN names the executable; without it bin/saguin of this clone is used.
  */
+import { reportFailedInvariants } from "./invariants.ts";
 import { encodeConnect, encodeDisconnect } from "./mqtt_bytes.ts";
 import { freePort } from "./ports.ts";
 import { ANSWER_MS, patient, sleep, until, within } from "./wait.ts";
@@ -330,6 +331,7 @@ export class BrokerProcess {
       const config = (rest + text).split("\n");
       rest = config.pop()!;
       this.lines.push(...config);
+      reportFailedInvariants(config);
     }
     if (rest !== "") this.lines.push(rest);
   }

@@ -1,5 +1,6 @@
 /** Commands as a user types them in a folder, with variables: those that end, and a broker that runs. */
 import { executable } from "./broker_process.ts";
+import { reportFailedInvariants } from "./invariants.ts";
 import { patient, until, within } from "./wait.ts";
 
 const START_MS = patient(30_000);
@@ -50,6 +51,7 @@ export class ShellBroker implements AsyncDisposable {
         this.output += text;
       }
       this.#running = false;
+      reportFailedInvariants(this.output.split("\n"));
       return (await child.status).code;
     })();
   }
