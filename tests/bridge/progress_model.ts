@@ -205,6 +205,7 @@ export class Gateway {
     this.heldTo = 0;
     this.cursor = this.queuedTo = offset;
     this.save();
+    this.progress.seekEnded();
   }
 
   connect(centre, address) {

@@ -18,6 +18,7 @@
  *
  * A move to a peer that does not know the stream begins a new one, in the state `current`.
  */
+import { invariant } from "../../platform/invariant.ts";
 import {
   inRanges,
   type OffsetRanges,
@@ -97,6 +98,15 @@ export type Judgement =
   | { readonly next: "linked"; readonly lost?: Offset }
   | { readonly next: "again" | "prove" };
 
+/**
+ * ```text
+ * none --seeking--> begun --note--> ready --moving--> moved --seekEnded--> none
+ * ```
+ *
+ * A `placement` begins at `ready`. A seek that fails ends at any stage.
+ */
+type SeekStage = "none" | "begun" | "ready" | "moved";
+
 const CURRENT = { name: "current" } as const;
 
 export class SentProgress {
@@ -111,6 +121,9 @@ export class SentProgress {
   #replay: StreamNote["replay"];
   /** Set while the peer takes labels. `anchors` are by provider. */
   #link: { index: number; base: number; anchors: (VersionAnchor | undefined)[] } | undefined;
+  /** Only invariants read this and `#seekStage`. */
+  #awaitsVerdict = false;
+  #seekStage: SeekStage = "none";
 
   /** @param note as it is stored */
   constructor(
@@ -155,6 +168,7 @@ export class SentProgress {
   }
 
   note(): StreamNote {
+    if (this.#seekStage === "begun") this.#seekStage = "ready";
     const { state, loss } = this;
     const stream = this.#current();
     const resending = state.name === "resending" ? state.by : undefined;
@@ -178,6 +192,7 @@ export class SentProgress {
   // ------------------------------------------------------------------------------------- the peer
 
   claim(): StreamClaim {
+    this.#awaitsVerdict = true;
     const { state, reader: { position, end } } = this;
     const stream = state.name === "returning" ? state.former : this.#current();
     const { id, sent, top, versions, highest, salvages } = stream;
@@ -202,6 +217,8 @@ export class SentProgress {
 
   /** @param index the place of the stream's claim in the query */
   judged(index: number, address: string, verdict: StreamVerdict): Judgement {
+    invariant(this.#awaitsVerdict, "a verdict answers a claim of its own connection");
+    this.#awaitsVerdict = false;
     const peer = shortHash(address + verdict.sender);
     const { state } = this;
     const isBack = state.name === "returning";
@@ -347,6 +364,7 @@ export class SentProgress {
   }
 
   unlinked(): void {
+    this.#awaitsVerdict = false;
     this.#link = undefined;
     if (this.state.name === "returning") this.state = CURRENT;
   }
@@ -450,14 +468,17 @@ export class SentProgress {
       return void (this.state = CURRENT);
     }
     const { stream, loss, isGone } = placed;
+    const offset = Math.max(reader.floor, firstOf(loss, loss.end));
+    this.#beginSeek("ready");
     const moving = () => {
+      this.#beginMove(offset);
       this.#stream = { ...stream, peer: stream.peer || shortHash(address + verdict.sender) };
       this.#start = stream.top;
       this.notices.skippedBelow = undefined;
       if (isGone) this.#noteEarlierLoss();
       this.state = { name: "resending", loss, by: "rule" };
     };
-    return { offset: Math.max(reader.floor, firstOf(loss, loss.end)), moving };
+    return { offset, moving };
   }
 
   /** Like a new reader, the rule may have begun at the end of its channel, and so behind unsent records. */
@@ -477,19 +498,21 @@ export class SentProgress {
       : undefined;
   }
 
-  /** The offset at which a refill must begin. There must be a loss. */
+  /** The offset at which a refill must begin. */
   get refillFrom(): Offset {
+    invariant(this.loss !== undefined, "only a loss is refilled");
     return Math.max(this.reader.floor, firstOf(this.loss!, this.#lowestUnsent));
   }
 
-  /** Call it before the new position of a seek is stored, and store the note before that too. */
   seeking(): void {
+    this.#beginSeek("begun");
     if (this.isRefilled) this.state = CURRENT;
     this.#keepUnsent();
   }
 
-  /** Call it after the new position is stored, just before the reader moves. */
+  /** The reader is about to move to `offset`. */
   moving(offset: Offset, by: Mover): void {
+    this.#beginMove(offset);
     this.#keepUnsent();
     if (by === "operator") this.notices.salvaged = this.notices.skippedBelow = undefined;
     if (this.state.name === "unplaced") this.#stream = { ...this.#stream, loss: undefined };
@@ -499,6 +522,22 @@ export class SentProgress {
     if (this.state.name === "unplaced") this.state = CURRENT;
     const end = Math.max(this.#stream.top, this.reader.queuedTo);
     this.#replay = this.#stream.peer !== "" && offset < end ? [offset, end] : undefined;
+  }
+
+  /** The seek or placement has succeeded or failed. */
+  seekEnded(): void {
+    this.#seekStage = "none";
+  }
+
+  #beginSeek(stage: SeekStage): void {
+    invariant(this.#seekStage === "none", "a rule makes one seek at a time");
+    this.#seekStage = stage;
+  }
+
+  #beginMove(offset: Offset): void {
+    invariant(this.#seekStage === "ready", "a rule moves once, after its seek is in the note");
+    invariant(this.reader.stored === offset, "a rule moves after its new position is stored");
+    this.#seekStage = "moved";
   }
 
   /** A seek forgets the held topics and the records in flight, so they join the loss, if there is one. */
@@ -514,11 +553,9 @@ export class SentProgress {
     loss.end = stream.top;
   }
 
-  /**
-   * Ends a loss that is over, and returns how many of its records retention has newly deleted. Do not
-   * call it during a seek.
-   */
+  /** Ends a loss that is over, and returns how many of its records retention has newly deleted. */
   tick(): number {
+    invariant(this.#seekStage === "none", "a loss is not reviewed during a seek");
     const { loss, state, reader: { floor, stored } } = this;
     if (loss === undefined) return 0;
     const deleted = sizeOf(subtract(this.#missing, [[floor, Infinity]]));

@@ -161,7 +161,7 @@ export class SentStream {
   }
 
   #place(address: string, verdict: StreamVerdict, isCurrent: () => boolean): Promise<void> {
-    return this.#moves.run(async () => {
+    return this.#runSeek(async () => {
       const isProved = await this.#hasWitnesses(verdict);
       if (!isCurrent()) return;
       const placement = this.progress.placement(address, verdict, isProved);
@@ -209,13 +209,17 @@ export class SentStream {
 
   /** @throws StorageFailure */
   seek(offset: Offset, by: Mover): Promise<void> {
-    return this.#moves.run(async () => {
+    return this.#runSeek(async () => {
       this.progress.seeking();
       // The seek forgets what is held or in flight, and only a stored loss still names that.
       await (this.progress.loss === undefined ? this.save() : this.#write());
       await this.reader.seek(offset, () => this.progress.moving(offset, by));
       await this.save();
     });
+  }
+
+  #runSeek(seek: () => Promise<void>): Promise<void> {
+    return this.#moves.run(() => seek().finally(() => this.progress.seekEnded()));
   }
 
   async #resend(): Promise<void> {

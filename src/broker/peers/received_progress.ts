@@ -2,6 +2,7 @@
  * What the receiver of a bridge knows of one stream, as pure state machines. Providers are numbered.
  * `progress.ts` connects them to the databases and the link.
  */
+import { invariant } from "../../platform/invariant.ts";
 import type { Offset } from "../../storage/record.ts";
 import { inRanges, type OffsetRanges, subtract, unite } from "../../storage/logs/offset_ranges.ts";
 import {
@@ -38,6 +39,7 @@ export class StreamRecord {
   readonly commits: { readonly before: number; readonly after: number }[];
   /** By provider. Only a record that is sent again can be there already. */
   readonly isMissing: readonly boolean[];
+  isAnswered = false;
   #key: string | undefined;
 
   /**
@@ -84,6 +86,7 @@ export class ProviderProgress {
 
   /** Returns the note for a commit that stores `records`. */
   noteWith(records: readonly StreamRecord[]): ProgressNote {
+    invariant(this.link !== undefined, "a stream is claimed before its note is written");
     const version = Math.max(this.note.version, this.link!.verdict.base) + 1;
     const note = { ...this.note, owed: { ...this.note.owed }, version };
     addRecords(note, records, true);
@@ -98,7 +101,13 @@ export class ProviderProgress {
     const commit = { before: this.note.version, after: version ?? this.note.version };
     this.note.version = commit.after;
     addRecords(this.note, records, true);
-    for (const record of records) record.commits[this.index] = commit;
+    for (const record of records) {
+      invariant(
+        record.isMissing[this.index],
+        "a commit notes only records that its provider lacked",
+      );
+      record.commits[this.index] = commit;
+    }
   }
 }
 
@@ -188,10 +197,13 @@ export class StreamLink {
   }
 
   /**
-   * Call it before the sender gets the answer. Returns the providers whose notes should be written
+   * Sends the reports that must precede the answer. Returns the providers whose notes should be written
    * now, because they owe more records.
    */
   answered(record: StreamRecord, accepted: boolean): ProviderProgress[] {
+    invariant(record.link === this, "a record is answered on the connection that brought it");
+    invariant(!record.isAnswered, "a record is answered once");
+    record.isAnswered = true;
     const owing: ProviderProgress[] = [];
     for (const provider of this.providers) {
       const { note, index } = provider;
@@ -212,8 +224,9 @@ export class StreamLink {
     return owing;
   }
 
-  /** Call it when a note that was stored without records has the durable `version`. */
+  /** Reports the durable `version` of a note that was stored without records. */
   caughtUp(provider: ProviderProgress, version: number): void {
+    invariant(version <= provider.note.version, "a version is committed before it is reported");
     provider.durable = Math.max(provider.durable, version);
     this.#report(provider, false);
   }

@@ -3,6 +3,7 @@
  * own position were lost. Each sender has its own fingerprints, which no other's traffic displaces. A
  * message that comes by two routes is left to `Relays`.
  */
+import { invariant } from "../../platform/invariant.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type { OptionalSpace } from "../publishing/optional_space.ts";
@@ -117,6 +118,7 @@ export class Resendable {
   #homes: readonly SenderFingerprints[] = [];
   /** The fingerprint that a commit has added before the answer. */
   #added: string | undefined;
+  #isAnswered = false;
 
   constructor(
     private readonly sender: SenderLink,
@@ -139,10 +141,11 @@ export class Resendable {
   }
 
   /**
-   * Call it just before the record is submitted.
+   * Also submits the fingerprints that are due, so that they share the commit of the record.
    * @param isAtomic false if a provider stores the record in several writes
    */
   goesTo(providers: readonly Provider[], isAtomic: boolean): void {
+    invariant(!this.#isAnswered, "a record's providers are chosen before its answer");
     const homes: SenderFingerprints[] = [];
     for (const provider of providers.length > 0 ? providers : [undefined]) {
       const home = this.sender.homeIn(provider);
@@ -154,8 +157,9 @@ export class Resendable {
     if (isAtomic && homes.length === 1) this.onlyHome = homes[0];
   }
 
-  /** Call it when the commit in `onlyHome` is formed, and `takeBack` if that does not store it. */
+  /** Adds the fingerprint to the commit that is being formed. `takeBack` undoes that. */
   addEarly(): void {
+    invariant(this.onlyHome !== undefined, "only a record of one write gets its fingerprint early");
     this.onlyHome!.kept.add(this.#added = this.#fingerprintIn(this.onlyHome!));
   }
 
@@ -165,6 +169,7 @@ export class Resendable {
   }
 
   answered(accepted: boolean): void {
+    this.#isAnswered = true;
     if (!accepted) return this.takeBack();
     if (this.#added !== undefined) return;
     for (const home of this.#homes) {
