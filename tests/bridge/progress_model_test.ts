@@ -297,6 +297,26 @@ Deno.test("D18.30 a refusal during the refill of one database doubles nothing in
   eachOnce(fleet);
 });
 
+Deno.test("D18.30 a refill that ends after a restart leaves no loss in the note", () => {
+  for (const resendsLost of [true, false]) {
+    const fleet = new Fleet({ databases: 1, resendsLost });
+    const { gateway } = fleet;
+    sendEach(fleet, "a", "a");
+    CENTRE_LOSSES.restoreCentre(fleet, 16, { centres: [] });
+    fleet.connect();
+    const { id, loss } = gateway.disk.note;
+    gateway.start();
+    assert.equal(gateway.progress.state.name, resendsLost ? "resending" : "waiting");
+    assert.partialDeepStrictEqual(gateway.disk.note, { id, loss });
+    fleet.recover();
+    fleet.save();
+    assert.equal(gateway.disk.note.loss, undefined);
+    gateway.start();
+    assert.equal(gateway.progress.state.name, "current");
+    eachOnce(fleet);
+  }
+});
+
 Deno.test("D18.31 lost records that retention has deleted are counted", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   sendEach(fleet, "a", "a", "a", "a", "a");
