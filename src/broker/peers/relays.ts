@@ -94,6 +94,8 @@ export interface Arrival {
   /** True if it may be a retained message that answers the SUBSCRIBE of our bridge. */
   snapshot?: boolean;
   readonly step?: StreamStep;
+  /** Caches `keyOf`, which hashes the payload. It is of the topic as this broker stores it. */
+  key?: string;
   record?: ArrivedRecord | undefined;
   /** The providers that store the message, once it has been accepted. */
   homes?: readonly Provider[];
@@ -239,13 +241,14 @@ export class Relays {
 
   #once(
     content: TopicAndPayload,
-    { id, mark, resendable }: Arrival,
+    arrival: Arrival,
     answer: Answer,
     store: (answer: Answer) => void,
   ) {
+    const { id, mark, resendable } = arrival;
     if (this.returned(mark)) return answer(undefined);
     if (id === undefined) return store(answer);
-    const key = keyOf(content, id);
+    const key = arrival.key ??= keyOf(content, id);
     const seen = this.#beforeStart.has(key) || this.receipts.has(key);
     if (this.#recent.has(key) || this.#older.has(key)) return answer(undefined);
     if (seen && this.receipts.partlyIn(key) === undefined) return answer(undefined);
@@ -307,8 +310,9 @@ function keyOf(content: TopicAndPayload, id: string): string {
 export function receiptKey(
   request: TopicAndPayload & { readonly qos: QoS; readonly arrival?: Arrival },
 ): string | undefined {
-  const id = request.arrival?.id;
-  return id === undefined || request.qos === 0 ? undefined : keyOf(request, id);
+  const { arrival, qos } = request;
+  if (arrival?.id === undefined || qos === 0) return undefined;
+  return arrival.key ??= keyOf(request, arrival.id);
 }
 
 /**
