@@ -84,9 +84,8 @@ export class ClientRequests {
         this.parts.sessions.disconnected(session, link, how),
       ]);
     } finally {
-      this.parts.peers.resends.close(session.clientId, link);
+      this.parts.peers.senders.close(session.clientId, link);
       this.parts.peers.twoWay.close(session, link);
-      this.parts.peers.streams.close(session.clientId, link);
     }
   }
 

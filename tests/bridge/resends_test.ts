@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { FingerprintStore } from "../../src/broker/peers/fingerprint_store.ts";
+import { ProgressStore } from "../../src/broker/peers/progress_store.ts";
 import { fingerprintOf, Fingerprints, recordHash } from "../../src/broker/peers/fingerprints.ts";
 import { OptionalSpace } from "../../src/broker/publishing/optional_space.ts";
 import { salvage } from "../../src/storage/damage/salvage/salvage.ts";
@@ -215,7 +216,8 @@ Deno.test("a full store forgets the sender that has been away for longest, and n
   await using centre = await Server.start();
   const room = new OptionalSpace(centre.broker.providers.get("store")!, 16 * 700, centre.time);
   const warnings: string[] = [];
-  const store = new FingerprintStore(room, (error) => warnings.push(error.message));
+  const progress = new ProgressStore(room.provider);
+  const store = new FingerprintStore(room, progress, (error) => warnings.push(error.message));
   await store.open();
   const [, second, third] = ["a", "b", "c"].map((name) => store.admit(name)!);
   assert.equal(store.admit("d"), undefined);

@@ -7,8 +7,6 @@ import { memory } from "../../platform/memory/account.ts";
 import type { CommitNote, NoteWrite } from "../../storage/contract.ts";
 import {
   FINGERPRINTS_LEVEL,
-  LAST_SALVAGE,
-  LAST_SALVAGE_TOPIC,
   SENDER_FINGERPRINTS,
   STREAM_PROGRESS,
 } from "../../storage/notes/bridge_kinds.ts";
@@ -16,6 +14,7 @@ import { parseNote } from "../../storage/notes/kind.ts";
 import { NoteStore } from "../../storage/notes/store.ts";
 import type { OptionalSpace } from "../publishing/optional_space.ts";
 import { FINGERPRINT_LENGTH, Fingerprints, recordHash } from "./fingerprints.ts";
+import type { ProgressStore } from "./progress_store.ts";
 
 /** This is enough for 10,000 senders with one channel each. */
 const MOST_BYTES = 64 * 1024 * 1024;
@@ -37,9 +36,10 @@ export class FingerprintStore {
   #wasFull = false;
   #opening: Promise<void> | undefined;
 
-  /** @param room undefined for the records that reach no database, and are forgotten at a restart */
+  /** The records that reach no database have no `room` or `progress`, and a restart forgets them. */
   constructor(
     readonly room: OptionalSpace | undefined,
+    private readonly progress: ProgressStore | undefined,
     private readonly failed: (error: unknown) => void,
   ) {}
 
@@ -52,10 +52,10 @@ export class FingerprintStore {
   }
 
   async #open(): Promise<void> {
-    if (this.room === undefined) return;
-    const { provider } = this.room;
+    if (this.progress === undefined) return;
+    await this.progress.open();
+    const { provider, salvage } = this.progress;
     const notes = await NoteStore.open(provider, SENDER_FINGERPRINTS);
-    const salvage = await new NoteStore(provider, LAST_SALVAGE).read(LAST_SALVAGE_TOPIC);
     const older = await Array.fromAsync(notes.sound(`${FINGERPRINTS_LEVEL}/+`));
     const newer = [];
     for await (const { offset, message, message: { topic } } of notes.records("+/+")) {

@@ -8,9 +8,11 @@ import type { Refusal } from "../refusals/reason.ts";
 import type { Routes } from "../routes.ts";
 import type { Channel } from "../channels/channel.ts";
 import { compare } from "./compare.ts";
+import { ConnectedSenders } from "./connected_senders.ts";
 import { RecordedDeletions } from "./deletions.ts";
 import { Gateways } from "./gateways/gateways.ts";
 import { ReceivedStreams } from "./progress.ts";
+import { ProgressStore } from "./progress_store.ts";
 import { PeerPublisher } from "./publisher.ts";
 import { Receipts } from "./receipts.ts";
 import { Relays } from "./relays.ts";
@@ -29,6 +31,7 @@ export class Peers {
   readonly twoWay = new TwoWayLinks();
   readonly values: TopicValues;
   readonly reports: KnownReports;
+  readonly senders = new ConnectedSenders();
   readonly streams: ReceivedStreams;
   readonly resends: Resends;
   readonly gateways: Gateways;
@@ -59,8 +62,10 @@ export class Peers {
       providers.length === 1,
       configuration.ingest !== undefined,
     );
-    this.resends = new Resends(providers.map(roomIn), context.log);
-    this.streams = new ReceivedStreams(providers, this.resends, context.log);
+    const databases = providers.filter(({ kind }) => kind !== "memory")
+      .map((provider) => new ProgressStore(provider));
+    this.resends = new Resends(databases, roomIn, this.senders, context.log);
+    this.streams = new ReceivedStreams(databases, this.senders, this.resends, context.log);
     const ofSessions = providers.find(({ name }) => name === configuration.session.storage)!;
     this.gateways = new Gateways(roomIn(ofSessions), context);
     this.publisher = new PeerPublisher(context, destinations, this);

@@ -7,7 +7,7 @@ import type { CommitNote, NoteMark, NoteWrite, Provider } from "../../storage/co
 import type { NoteStore } from "../../storage/notes/store.ts";
 import { type ControlRequest, reply, utf8 } from "../control/request.ts";
 import type { PublishRequest } from "../publishing/pipeline.ts";
-import type { ClientLink } from "../session/link.ts";
+import type { ConnectedSenders } from "./connected_senders.ts";
 import type { SenderFingerprints } from "./fingerprint_store.ts";
 import {
   PROGRESS_TOPIC,
@@ -17,7 +17,7 @@ import {
   type StreamVerdict,
   type VersionReport,
 } from "./progress_format.ts";
-import { findStream, newerOf, ProgressStore, type SenderNotes } from "./progress_store.ts";
+import { findStream, newerOf, type ProgressStore, type SenderNotes } from "./progress_store.ts";
 import { emptyNote, ProviderProgress, StreamLink, type StreamRecord } from "./received_progress.ts";
 import type { Arrival } from "./relays.ts";
 import type { Resendable, Resends } from "./resends.ts";
@@ -26,7 +26,7 @@ const MOST_NOTES = 100_000;
 /** The notes of so many streams stay in memory when their connection ends. */
 const MOST_KEPT_STREAMS = 10_000;
 
-interface OpenStream {
+export interface OpenStream {
   readonly id: string;
   /** How many streams its connection has. */
   readonly count: number;
@@ -36,25 +36,20 @@ interface OpenStream {
 }
 
 export class ReceivedStreams {
-  /** By client id. A stream that only asks where to resume is not open. */
-  readonly #links = new Map<string, { link: ClientLink; streams: (OpenStream | undefined)[] }>();
   /** By the topic of the notes, least recently used first. A commit may outlast its connection. */
   readonly #kept = new Map<string, readonly NoteInDatabase[]>();
-  readonly #stores: readonly ProgressStore[];
 
   constructor(
-    providers: readonly Provider[],
+    private readonly stores: readonly ProgressStore[],
+    private readonly senders: ConnectedSenders,
     private readonly resends: Resends,
     private readonly log: Log,
-  ) {
-    this.#stores = providers.filter(({ kind }) => kind !== "memory")
-      .map((provider) => new ProgressStore(provider));
-  }
+  ) {}
 
   /** A storage failure is logged, and the next call tries again. */
   async start(): Promise<void> {
     await Promise.all(
-      this.#stores.map((store) =>
+      this.stores.map((store) =>
         store.open().catch((error) =>
           this.log.warn("cannot note which records of a bridge are stored", {
             provider: store.provider.name,
@@ -72,12 +67,12 @@ export class ReceivedStreams {
     const stored = await this.#read(sender, claims);
     if (session.link !== link) return [];
     const streams: (OpenStream | undefined)[] = [];
-    this.#links.set(clientId, { link, streams });
-    const salvages = this.#stores.map(({ salvage }) => salvage);
+    this.senders.getOrAdd(clientId).claimed = { link, streams };
+    const salvages = this.stores.map(({ salvage }) => salvage);
     return claims.map((claim, at) => {
       if (claim.resumes) {
         const kept = (id: string) => this.#keptNotes(sender, id);
-        return { sender, ...findStream(claim, this.#stores, stored, kept) };
+        return { sender, ...findStream(claim, this.stores, stored, kept) };
       }
       const notes = this.#notesOf(sender, claim.id, stored);
       const report = this.#reporter(clientId, streams, at);
@@ -91,7 +86,7 @@ export class ReceivedStreams {
   /** The result outlives the connection, so it must keep neither that nor the query in memory. */
   #reporter(clientId: string, streams: readonly unknown[], at: number) {
     return (report: VersionReport) => {
-      const current = this.#links.get(clientId);
+      const current = this.senders.get(clientId)?.claimed;
       if (current?.streams !== streams) return;
       const payload = utf8(`${at} ${report.join(" ")}`);
       reply(current, { topic: PROGRESS_TOPIC, payload, correlationData: undefined });
@@ -103,7 +98,7 @@ export class ReceivedStreams {
    * have none of its records, so it need not wait for them.
    */
   async #read(sender: string, claims: readonly StreamClaim[]): Promise<SenderNotes[]> {
-    const stores = this.#stores;
+    const { stores } = this;
     const stored: SenderNotes[] = stores.map(() => new Map());
     const ids = claims.map(({ id }) => id);
     const read = (isNeeded: (store: ProgressStore) => boolean) =>
@@ -134,7 +129,7 @@ export class ReceivedStreams {
   #notesOf(sender: string, id: string, stored: readonly SenderNotes[]): readonly NoteInDatabase[] {
     const topic = `${sender}/${id}`;
     const kept = this.#kept.get(topic);
-    const notes = this.#stores.map((store, at) => {
+    const notes = this.stores.map((store, at) => {
       const note = newerOf(kept?.[at].progress.note, stored[at].get(id));
       if (kept !== undefined && note === kept[at].progress.note) return kept[at];
       const progress = new ProviderProgress(at, note ?? emptyNote(store.provider.name));
@@ -151,17 +146,13 @@ export class ReceivedStreams {
     return notes;
   }
 
-  close(clientId: string, link: ClientLink): void {
-    if (this.#links.get(clientId)?.link === link) this.#links.delete(clientId);
-  }
-
   arrived(
     clientId: string,
     { topic, qos }: PublishRequest,
     arrival: Arrival,
   ): ArrivedRecord | undefined {
     const { step } = arrival;
-    const stream = step && this.#links.get(clientId)?.streams[step[0]];
+    const stream = step && this.senders.get(clientId)?.claimed?.streams[step[0]];
     if (!stream) return undefined;
     return new ArrivedRecord(stream, stream.link.arrived(step, topic, arrival, qos > 0), arrival);
   }

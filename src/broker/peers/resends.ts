@@ -9,9 +9,11 @@ import type { Provider } from "../../storage/contract.ts";
 import type { OptionalSpace } from "../publishing/optional_space.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
+import type { ConnectedSenders } from "./connected_senders.ts";
 import { FingerprintStore, type SenderFingerprints } from "./fingerprint_store.ts";
 import { fingerprintOf } from "./fingerprints.ts";
 import { senderOf } from "./progress_format.ts";
+import type { ProgressStore } from "./progress_store.ts";
 import { receiptKey, type RelayedRequest } from "./relays.ts";
 
 const FEWEST_OF_SENDER = 512;
@@ -20,14 +22,17 @@ const MOST_OF_SENDER = 4_096;
 export class Resends {
   /** The first is for memory providers, and for the messages that are stored nowhere. */
   readonly #stores: readonly FingerprintStore[];
-  /** By client id. */
-  readonly #links = new Map<string, SenderLink>();
 
-  constructor(rooms: readonly OptionalSpace[], log: Log) {
+  constructor(
+    databases: readonly ProgressStore[],
+    roomIn: (provider: Provider) => OptionalSpace,
+    private readonly senders: ConnectedSenders,
+    log: Log,
+  ) {
     const failed = (error: unknown) =>
       log.warn("a bridge cannot check for repeated messages", { error: errorText(error) });
-    this.#stores = [undefined, ...rooms.filter(({ provider }) => provider.kind !== "memory")]
-      .map((room) => new FingerprintStore(room, failed));
+    this.#stores = [undefined, ...databases]
+      .map((each) => new FingerprintStore(each && roomIn(each.provider), each, failed));
   }
 
   get bytes(): number {
@@ -46,22 +51,16 @@ export class Resends {
 
   connected(session: Session, link: ClientLink): void {
     const { clientId, outbox } = session;
-    this.#links.get(clientId)?.close();
+    const sender = this.senders.getOrAdd(clientId);
+    sender.fingerprints?.close();
     // A bridge has one `receive_maximum` for both directions.
     const window = outbox.window.receiveMaximum;
-    this.#links.set(clientId, new SenderLink(this.#stores, senderOf(session), link, window));
-  }
-
-  close(clientId: string, link: ClientLink): void {
-    const sender = this.#links.get(clientId);
-    if (sender?.link !== link) return;
-    this.#links.delete(clientId);
-    sender.close();
+    sender.fingerprints = new SenderLink(this.#stores, senderOf(session), link, window);
   }
 
   /** Returns undefined for a message that is never sent again, or that has no id. */
   arrived(clientId: string, request: RelayedRequest): Resendable | undefined {
-    const sender = this.#links.get(clientId);
+    const sender = this.senders.get(clientId)?.fingerprints;
     const key = sender && receiptKey(request);
     if (sender === undefined || key === undefined) return undefined;
     const { record, receivedMs } = request.arrival!;
@@ -73,7 +72,7 @@ export class Resends {
 }
 
 /** The fingerprints of one sender, as one of its connections uses them. */
-class SenderLink {
+export class SenderLink {
   /** One for each store that has had a record of the sender. */
   readonly homes: SenderFingerprints[];
   streams = 0;
