@@ -39,9 +39,7 @@ export class Note<T> {
    * @throws StorageFailure
    */
   async rewrite(value: WrittenNote<T>): Promise<void> {
-    const store = this.#notes.values;
-    if (!this.#exists || store.rewrite === undefined) await this.write(value);
-    else await store.rewrite(this.#topic, new TextEncoder().encode(JSON.stringify(value)));
+    await (this.#exists ? this.#notes.rewrite(this.#topic, value) : this.write(value));
     this.#exists = true;
   }
 }

@@ -1,5 +1,6 @@
 import { type OffsetRanges, subtract } from "../../storage/logs/offset_ranges.ts";
 import type { StreamClaim, StreamVerdict } from "../../broker/peers/progress_format.ts";
+import { EMPTY_STREAM } from "../../storage/notes/sent_streams.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { PeerLoss } from "./peer_loss.ts";
 
@@ -32,7 +33,7 @@ export interface PeerStream {
 }
 
 export function newStream(id: string): PeerStream {
-  return { id, peer: "", sent: [], top: 0, versions: [], highest: 0 };
+  return { id, ...EMPTY_STREAM };
 }
 
 /** Returns the stream without the offsets from `end` on. */

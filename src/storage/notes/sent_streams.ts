@@ -2,6 +2,9 @@ import type { Provider } from "../contract.ts";
 import { SENT_STREAM } from "./bridge_kinds.ts";
 import { NoteStore } from "./store.ts";
 
+/** A stream that has met no peer. */
+export const EMPTY_STREAM = { peer: "", sent: [], top: 0, versions: [], highest: 0 } as const;
+
 /**
  * Call it when an operator deletes the position of a bridge's rule. If the rule comes back it is
  * then a new one, and does not take its position for lost.
@@ -16,8 +19,5 @@ export async function forgetStream(
   const topic = [reader, channel, "sent"].map(encodeURIComponent).join("/");
   if (await notes.read(topic) === undefined) return;
   const id = crypto.randomUUID().slice(-16);
-  const fresh = { id, peer: "", sent: [], top: 0, versions: [], highest: 0, deleted: 0 };
-  // A rewrite needs no room, so it works in a full provider.
-  const payload = new TextEncoder().encode(JSON.stringify(fresh));
-  await (notes.values.rewrite?.(topic, payload) ?? notes.write(topic, fresh));
+  await notes.rewrite(topic, { id, ...EMPTY_STREAM, deleted: 0 });
 }

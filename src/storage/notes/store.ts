@@ -147,6 +147,15 @@ export class NoteStore<T> {
   }
 
   /**
+   * Replaces a note that exists. It needs no room, and shares the commit of a position.
+   * @throws StorageFailure
+   */
+  rewrite(topic: string, note: WrittenNote<T>): Promise<void> {
+    return this.values.rewrite?.(topic, new TextEncoder().encode(JSON.stringify(note))) ??
+      this.write(topic, note);
+  }
+
+  /**
    * Keeps a note that was written again since it was found. It also works in a full provider.
    * @throws StorageFailure
    */
