@@ -108,7 +108,7 @@ function messageValues(rows: readonly PackedRow[]): Value[] {
     rows.map((row) => row.payload.length),
     ...columnsOf(rows, "flags", "size"),
     ...ARRAY_FIELDS.map((field) => {
-      const cells = rows.map((row) => row[field.name as keyof RowFields]);
+      const [cells] = columnsOf(rows, field.name as keyof RowFields);
       return isNullable(field) && cells.every((cell) => cell === null) ? null : cells;
     }),
   ];
