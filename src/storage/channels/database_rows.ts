@@ -13,7 +13,11 @@ import { RECORD_CHECKSUM, VALUE_CHECKSUM } from "../sqlite/checksums/columns.ts"
 import { nameOfMessage, nameOfValue, rowPasses } from "../sqlite/checksums/rows.ts";
 import type { StoredData } from "../contract/stored_data.ts";
 import type { RecordOrDamage } from "./channel_data.ts";
-import { COMMON_FIELDS } from "../database/columns/message_fields.ts";
+import {
+  COMMON_FIELDS,
+  fieldsToRead,
+  type StoredField,
+} from "../database/columns/message_fields.ts";
 import { messageColumns } from "../database/columns/message_sql.ts";
 
 /** A page has at most 16 MiB of payloads, because each large one is a page of its own. */
@@ -38,16 +42,18 @@ export class StoredRows {
   /** PostgreSQL and the files of older releases have no checksums. */
   static async open(data: StoredData, kind: StoreKind): Promise<StoredRows> {
     const columns = await data.columns(MESSAGE_TABLE[kind]);
-    return new StoredRows(data, kind, columns.includes("checksum") ? CHECKSUMS[kind] : "NULL");
+    const checksum = columns.includes("checksum") ? CHECKSUMS[kind] : "NULL";
+    return new StoredRows(data, kind, fieldsToRead(COMMON_FIELDS, columns), checksum);
   }
 
   private constructor(
     private readonly data: StoredData,
     private readonly kind: StoreKind,
+    fields: readonly StoredField[],
     checksum: string,
   ) {
     const select = (payload: string) =>
-      `SELECT "offset", ${messageColumns(COMMON_FIELDS, payload)}, ${checksum} ` +
+      `SELECT "offset", ${messageColumns(fields, payload)}, ${checksum} ` +
       `FROM ${MESSAGE_TABLE[kind]} WHERE channel = $1 AND `;
     this.#page = select(`CASE WHEN length(payload) < ${LARGE_PAYLOAD_BYTES} THEN payload END`) +
       (kind === "latest"

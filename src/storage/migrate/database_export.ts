@@ -44,8 +44,9 @@ import {
   failureInMigration,
   refuseFailedSessions,
 } from "../sqlite/checksums/tables.ts";
-import { COMMON_FIELDS, RECORD_FIELDS } from "../database/columns/message_fields.ts";
+import { fieldsOfTable, fieldsToRead } from "../database/columns/message_fields.ts";
 import { AFTER_MESSAGE, messageColumns } from "../database/columns/message_sql.ts";
+import { columnsOfTable } from "../sqlite/workers/schema/upgrade.ts";
 
 const SQLITE_NOTADB = 26;
 
@@ -281,17 +282,15 @@ export class DatabaseExport implements StorageExport {
   }
 
   *#rows({ name, kind }: SourceChannel): Iterable<MessageRow> {
+    const message = this.#messageIn(TABLES[kind]);
     const rows = (sql: string) => iterate<MessageRow>(this.database, sql, [name], "arrays");
     if (kind === "append") {
       yield* rows(
-        `SELECT offset, ${messageColumns(RECORD_FIELDS)} FROM records ` +
-          "WHERE channel = ? ORDER BY offset",
+        `SELECT offset, ${message} FROM records WHERE channel = ? ORDER BY offset`,
       );
     } else if (kind === "queue") {
       yield* rows(
-        `SELECT offset, ${
-          messageColumns(COMMON_FIELDS)
-        }, attempts, CAST(first_delivered AS TEXT), ` +
+        `SELECT offset, ${message}, attempts, CAST(first_delivered AS TEXT), ` +
           "CAST(last_delivered AS TEXT) FROM queue_items WHERE channel = ? ORDER BY offset",
       );
     } else {
@@ -304,8 +303,7 @@ export class DatabaseExport implements StorageExport {
       );
       const value: StatementSync = arraysOf(
         this.database,
-        `SELECT offset, ${messageColumns(COMMON_FIELDS)} FROM latest_values ` +
-          "WHERE channel = ? AND topic = ?",
+        `SELECT offset, ${message} FROM latest_values WHERE channel = ? AND topic = ?`,
       );
       for (const { topic } of topics) {
         yield value.get(name, topic as string) as unknown as MessageRow;
@@ -316,10 +314,8 @@ export class DatabaseExport implements StorageExport {
   *#holds(channel: string): Generator<Hold> {
     const rows = iterate<HoldRow>(
       this.database,
-      `SELECT 0, ${
-        messageColumns(COMMON_FIELDS)
-      }, packet, CAST(held_at AS TEXT) FROM held_publishes ` +
-        "WHERE channel = ? ORDER BY client, packet",
+      `SELECT 0, ${this.#messageIn("held_publishes")}, packet, CAST(held_at AS TEXT) ` +
+        "FROM held_publishes WHERE channel = ? ORDER BY client, packet",
       [channel],
       "arrays",
     );
@@ -349,6 +345,10 @@ export class DatabaseExport implements StorageExport {
         ...readRanges(row.beyond),
       };
     });
+  }
+
+  #messageIn(table: string): string {
+    return messageColumns(fieldsToRead(fieldsOfTable(table), columnsOfTable(this.database, table)));
   }
 
   #count(table: string): number {

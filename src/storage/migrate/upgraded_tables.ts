@@ -5,7 +5,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { iterate } from "../sqlite/workers/connection/statements.ts";
 import { schemaVersion, tableNames, upgradeSchema } from "../sqlite/workers/schema/schema.ts";
-import { atomically } from "../sqlite/workers/schema/upgrade.ts";
+import { atomically, columnsOfTable } from "../sqlite/workers/schema/upgrade.ts";
 
 export const COUNTER_TABLES = ["channels", "positions"];
 
@@ -43,7 +43,7 @@ export function upgradedTables(file: DatabaseSync, tables: readonly string[]): D
 }
 
 export function copyRows(from: DatabaseSync, into: DatabaseSync, table: string): void {
-  const columns = from.prepare("SELECT name FROM pragma_table_info(?)").all(table);
+  const columns = columnsOfTable(from, table);
   const insert = into.prepare(`INSERT INTO ${table} VALUES (${columns.map(() => "?")})`);
   const rows = iterate<string[]>(from, `SELECT * FROM ${table}`, [], "bigint arrays");
   for (const row of rows) insert.run(...row);

@@ -10,6 +10,8 @@ import { systemClock } from "../../../src/platform/time/clock.ts";
 import {
   columnNames,
   COMMON_FIELDS,
+  fieldsOfTable,
+  fieldsToRead,
   messageCells,
   RECORD_FIELDS,
 } from "../../../src/storage/database/columns/message_fields.ts";
@@ -36,6 +38,7 @@ import {
   insertWithChecksum,
 } from "../../../src/storage/sqlite/checksums/tables.ts";
 import {
+  createOldestTables,
   createSchema,
   schemaVersion,
   upgradeSchema,
@@ -58,6 +61,7 @@ import {
   fill,
   TABLES,
 } from "./stores.ts";
+import { columnsOfTable } from "../../../src/storage/sqlite/workers/schema/upgrade.ts";
 
 const SAMPLES = samples();
 
@@ -158,9 +162,8 @@ Deno.test("a snapshot's record keeps every field", () => {
 
 Deno.test("SQLite has a column for every field", () => {
   using database = emptyDatabase();
-  const select = database.prepare("SELECT name FROM pragma_table_info(?)");
   for (const table of TABLES) {
-    const columns = select.all(table).map(({ name }) => name);
+    const columns = columnsOfTable(database, table);
     assertHasColumns("sqlite/workers/schema/schema_steps.ts", table, columns);
   }
 });
@@ -225,8 +228,7 @@ Deno.test("SQLite, its migrations, its salvage and its check have every field", 
 
     using database = openDatabase(path);
     for (const table of TABLES) {
-      const fields = table === "records" ? RECORD_FIELDS : COMMON_FIELDS;
-      for (const { column, type } of fields.filter((field) => field.inChecksum)) {
+      for (const { column, type } of fieldsOfTable(table).filter((field) => field.inChecksum)) {
         const garbled = { bytes: "x'09'", flag: `1 - ${column}` }[type] ?? "'garbled'";
         database.exec(`BEGIN; UPDATE ${table} SET ${column} = ${garbled} WHERE rowid = 1`);
         const failed = Array.from(failedMessages(database), (message) => message.table);
@@ -251,28 +253,28 @@ Deno.test("a line of an export carries every field that is not the broker's own"
   );
 });
 
-Deno.test("commands that do not upgrade a file read one without the newer columns", async (t) => {
+Deno.test("a field is marked addedByUpgrade if the first schema lacks it, and only then may be absent", () => {
+  using database = new DatabaseSync(":memory:");
+  createOldestTables(database);
+  const oldest = columnsOfTable(database, "records");
+  for (const { name, column, addedByUpgrade = false } of RECORD_FIELDS) {
+    assert.equal(addedByUpgrade, !oldest.includes(column), `addedByUpgrade of ${name} is wrong`);
+  }
+  const [first, added] = [{ column: "first" }, { column: "added", addedByUpgrade: true }];
+  assert.deepEqual(fieldsToRead([first, added], []), [first]);
+  assert.deepEqual(fieldsToRead([first, added], ["added"]), [first, added]);
+});
+
+Deno.test("a check, an export, a migration and a salvage read a file without the newer columns", async () => {
   using site = stored("stopped", RELEASE);
-  const path = site.damaged;
-  await t.step("sqlite/checksums/tables.ts", async () => {
-    assert.deepEqual((await check(path)).findings, []);
-  });
-  await t.step("channels/database_rows.ts", async () => {
-    assert.notDeepEqual(await exported(path, "events"), []);
-  });
-  await t.step("migrate/database_export.ts", async () => {
-    const report = new RecordedReport();
-    await sqliteToSnapshots(path, `${site.directory}/moved`, STAMP, report);
-    assert.deepEqual(report.failures, []);
-  });
-  await t.step("damage/salvage/", async () => {
-    await salvaged(site);
-    assertKept(
-      "a salvage",
-      await exported(site.database, "events"),
-      await exported(path, "events"),
-    );
-  });
+  assert.deepEqual((await check(site.damaged)).findings, []);
+  const events = await exported(site.damaged, "events");
+  assert.notDeepEqual(events, []);
+  const report = new RecordedReport();
+  await sqliteToSnapshots(site.damaged, `${site.directory}/moved`, STAMP, report);
+  assert.deepEqual(report.failures, []);
+  await salvaged(site);
+  assertKept("the salvage of an older file", await exported(site.database, "events"), events);
 });
 
 // With the same columns in another order, a start and a salvage would take a definition for garbled.

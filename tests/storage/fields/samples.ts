@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual } from "node:util";
 import {
+  fieldsOfTable,
   RECORD_FIELDS,
   type StoredField,
 } from "../../../src/storage/database/columns/message_fields.ts";
@@ -59,8 +60,7 @@ export function assertKept(
 }
 
 export function assertHasColumns(place: string, table: string, columns: readonly string[]): void {
-  for (const { column, broadcastOnly } of RECORD_FIELDS) {
-    if (broadcastOnly && table !== "records") continue;
+  for (const { column } of fieldsOfTable(table)) {
     assert.ok(columns.includes(column), `${table}.${column} needs a step in ${place}`);
   }
 }

@@ -24,6 +24,8 @@ type FieldDescription<Value> = FieldForm<Value> & {
   readonly survivesErasure?: true;
   /** Only the broadcast log uses it, so values, jobs and holds have no such column. */
   readonly broadcastOnly?: true;
+  /** An upgrade step adds its column, so older databases lack it. */
+  readonly addedByUpgrade?: true;
 };
 
 /** The order is that of `MessageRow`, and of the arguments of `messageChecksum`. */
@@ -63,6 +65,21 @@ export const RECORD_FIELDS: readonly StoredField[] = Object.entries(DESCRIPTIONS
 
 /** The fields that values, jobs and holds have too. */
 export const COMMON_FIELDS = RECORD_FIELDS.filter((field) => !field.broadcastOnly);
+
+export function fieldsOfTable(table: string): readonly StoredField[] {
+  return table === "records" ? RECORD_FIELDS : COMMON_FIELDS;
+}
+
+/**
+ * Returns the fields to read from a table that may not be upgraded. A column of the first schema is
+ * never left out, because its absence is damage and must fail the read.
+ */
+export function fieldsToRead(
+  fields: readonly StoredField[],
+  columns: readonly string[],
+): StoredField[] {
+  return fields.filter(({ addedByUpgrade, column }) => !addedByUpgrade || columns.includes(column));
+}
 
 export function isNullable({ type }: StoredField): boolean {
   return type === "optional text" || type === "json";

@@ -3,7 +3,7 @@ import type { DatabaseSync, SQLOutputValue } from "node:sqlite";
 import type { AmqpMessageRow } from "../../database/requests/amqp_messages.ts";
 import { type MessageRow, PAYLOAD_COLUMN } from "../../database/requests/packing.ts";
 import { iterate } from "../workers/connection/statements.ts";
-import { hasTable } from "../workers/schema/upgrade.ts";
+import { columnsOfTable, hasTable } from "../workers/schema/upgrade.ts";
 import { amqpChecksum, bodyChecksum, messageChecksum, valuesHaveChecksums } from "./checksum.ts";
 import {
   bodyChecksumOf,
@@ -35,7 +35,8 @@ import { quoted } from "../../../config/ingest/names.ts";
 import { SALVAGE_ADVICE } from "../errors/damage.ts";
 import {
   columnNames,
-  COMMON_FIELDS,
+  fieldsOfTable,
+  fieldsToRead,
   isNullable,
   RECORD_FIELDS,
   type StoredField,
@@ -44,14 +45,14 @@ import { messageColumns } from "../../database/columns/message_sql.ts";
 
 const SUMMED_COLUMNS = columnNames(RECORD_FIELDS.filter((field) => field.inChecksum));
 
+type FailureSql = (fields: readonly StoredField[]) => string;
+
 /** Reads only what `rowPasses` tests, which is the checksum and the types of the texts. */
-function fails(
-  offset: string,
-  checksum: string,
-  fields: readonly StoredField[] = COMMON_FIELDS,
-): string {
-  const tested = fields.filter((field) => field.inChecksum || isNullable(field));
-  return `saguin_fails(channel, ${offset}, ${messageColumns(tested)}, ${checksum})`;
+function fails(offset: string, checksum: string): FailureSql {
+  return (fields) => {
+    const tested = fields.filter((field) => field.inChecksum || isNullable(field));
+    return `saguin_fails(channel, ${offset}, ${messageColumns(tested)}, ${checksum})`;
+  };
 }
 
 const AMQP_FAILS = `saguin_amqp_fails(seq, exchange, rkey, props, body, body_id, checksum)
@@ -61,12 +62,12 @@ const AMQP_FAILS = `saguin_amqp_fails(seq, exchange, rkey, props, body, body_id,
 const QUEUE_NAME = "(SELECT name FROM amqp_queue WHERE id = queue_id)";
 
 /** For each table: the condition of a failed row, the two cells that name it, and their wording. */
-const TESTS: Record<MessageTable, [string, string, string, typeof nameOfMessage]> = {
-  records: [fails("offset", RECORD_CHECKSUM, RECORD_FIELDS), "channel", "offset", nameOfMessage],
+const TESTS: Record<MessageTable, [FailureSql, string, string, typeof nameOfMessage]> = {
+  records: [fails("offset", RECORD_CHECKSUM), "channel", "offset", nameOfMessage],
   latest_values: [fails("offset", VALUE_CHECKSUM), "channel", "topic", nameOfValue],
   queue_items: [fails("offset", "checksum"), "channel", "offset", nameOfMessage],
   held_publishes: [fails("0", "checksum"), "channel", "client", nameOfHold],
-  amqp_msg: [AMQP_FAILS, QUEUE_NAME, "seq", nameOfAmqpMessage],
+  amqp_msg: [() => AMQP_FAILS, QUEUE_NAME, "seq", nameOfAmqpMessage],
 };
 
 export interface FailedMessage {
@@ -82,7 +83,9 @@ export interface FailedMessage {
 export function* failedMessages(database: DatabaseSync): Generator<FailedMessage> {
   defineTests(database);
   for (const table of MESSAGE_TABLES.filter((table) => hasChecksums(database, table))) {
-    const [condition, ownerSql, keySql, nameOf] = TESTS[table];
+    const [failureSql, ownerSql, keySql, nameOf] = TESTS[table];
+    const fields = fieldsToRead(fieldsOfTable(table), columnsOfTable(database, table));
+    const condition = failureSql(fields);
     const select = `SELECT rowid, ${ownerSql}, ${keySql} FROM ${table} WHERE ${condition}`;
     type Row = [bigint, SQLOutputValue, SQLOutputValue];
     for (const [rowid, owner, key] of iterate<Row>(database, select, [], "bigint arrays")) {

@@ -147,3 +147,8 @@ export function hasTable(database: DatabaseSync, name: string): boolean {
   const select = "SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?";
   return database.prepare(select).get(name) !== undefined;
 }
+
+export function columnsOfTable(database: DatabaseSync, table: string): string[] {
+  const rows = database.prepare("SELECT name FROM pragma_table_info(?)").all(table);
+  return rows.map(({ name }) => name as string);
+}
