@@ -17,7 +17,7 @@ import {
 } from "../../../src/storage/database/columns/message_fields.ts";
 import { messageColumns } from "../../../src/storage/database/columns/message_sql.ts";
 import {
-  cellsAfterTopic,
+  boundCells,
   Packer,
   packRows,
   Unpacker,
@@ -122,10 +122,11 @@ Deno.test("newMessage and the packing between threads keep every field", () => {
   assertKept("Packer or Unpacker of packing.ts", rows.map((row) => row.message()), SAMPLES);
   for (const [i, row] of rows.entries()) {
     assert.equal(row.kind, 0, "a flag reaches beyond USER_FLAGS_SHIFT of packing.ts");
+    const [topic, ...content] = messageCells(COMMON_FIELDS, SAMPLES[i]);
     assert.deepEqual(
-      [row.topic, ...cellsAfterTopic(row)],
-      messageCells(COMMON_FIELDS, SAMPLES[i]),
-      "cellsAfterTopic of packing.ts differs from COMMON_FIELDS",
+      boundCells(row, 7, 8, 9, "channel"),
+      [...content, 7, 8, 9, "channel", topic],
+      "boundCells of packing.ts differs from COMMON_FIELDS",
     );
   }
 });

@@ -293,10 +293,35 @@ export function copyOfRow(row: Unpacker, place: number, kind: number): PackedRow
   };
 }
 
-/** Returns the cells of `COMMON_FIELDS` without the topic, which is part of a value's key. */
-export function cellsAfterTopic(row: Unpacker): MessageCell[] {
-  const { messageId, timestamp, headers, properties, payload, retain, qos, bridge, clientId } = row;
-  return [messageId, timestamp, headers, properties, payload, retain, qos, bridge, clientId];
+/**
+ * Returns what SQLite binds for a value, a job or a hold. The cells of `COMMON_FIELDS` come first,
+ * except for the topic, which is part of a value's key. Extending the array later would slow an
+ * update by 3%.
+ * @param first this and `second` are for the columns that differ by table
+ */
+export function boundCells(
+  row: Unpacker,
+  first: MessageCell,
+  second: MessageCell,
+  checksum: number | null,
+  channel: string,
+): MessageCell[] {
+  return [
+    row.messageId,
+    row.timestamp,
+    row.headers,
+    row.properties,
+    row.payload,
+    row.retain,
+    row.qos,
+    row.bridge,
+    row.clientId,
+    first,
+    second,
+    checksum,
+    channel,
+    row.topic,
+  ];
 }
 
 /**

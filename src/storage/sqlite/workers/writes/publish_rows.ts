@@ -2,20 +2,20 @@ import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { AmqpRows } from "./amqp_rows.ts";
 import type { IngestRows } from "../../tables/rows.ts";
 import { RowKind } from "../../../database/requests/messages.ts";
-import { cellsAfterTopic, type Unpacker } from "../../../database/requests/packing.ts";
+import { boundCells, type Unpacker } from "../../../database/requests/packing.ts";
 import { RecordInserts } from "./record_inserts.ts";
 import type { StoredChannel, StoredChannels } from "./stored_channels.ts";
 import { packedChecksum, valuesHaveChecksums } from "../../checksums/checksum.ts";
 import { columnNames, COMMON_FIELDS } from "../../../database/columns/message_fields.ts";
 import { placeholders } from "../../../database/columns/message_sql.ts";
 
-/** Each statement binds `cellsAfterTopic` first. */
 const CONTENT = columnNames(COMMON_FIELDS).filter((column) => column !== "topic");
 const CLIENT_CELL = CONTENT.indexOf("client");
 
-const VALUE = [...CONTENT, "offset", "checksum", "checksum_offset"];
-const JOB = [...CONTENT, "topic", "channel", "offset", "checksum"];
-const HOLD = [...CONTENT, "topic", "channel", "packet", "held_at", "checksum"];
+/** The order is that of `boundCells`. */
+const VALUE = [...CONTENT, "offset", "checksum_offset", "checksum"];
+const JOB = [...CONTENT, "offset", "attempts", "checksum", "channel", "topic"];
+const HOLD = [...CONTENT, "packet", "held_at", "checksum", "channel", "topic"];
 
 /**
  * Writes the rows of a publish batch and assigns their offsets. The caller manages the transaction.
@@ -47,8 +47,8 @@ export class PublishRows {
       "DELETE FROM latest_values WHERE channel = ? AND topic = ?",
     );
     this.#insertJob = database.prepare(
-      `INSERT INTO queue_items (${JOB}, attempts, first_delivered, last_delivered) ` +
-        `VALUES (${placeholders(JOB)}, 0, 0, 0)`,
+      `INSERT INTO queue_items (${JOB}, first_delivered, last_delivered) ` +
+        `VALUES (${placeholders(JOB)}, 0, 0)`,
     );
     this.#deleteHold = database.prepare(
       "DELETE FROM held_publishes WHERE channel = ? AND client = ? AND packet = ?",
@@ -89,10 +89,9 @@ export class PublishRows {
   }
 
   #hold({ name }: StoredChannel, row: Unpacker): void {
-    const values = cellsAfterTopic(row);
+    const values = boundCells(row, row.extra, row.heldAt, packedChecksum(name, 0, row), name);
     // The client is part of a hold's key, so it cannot be NULL.
     values[CLIENT_CELL] ??= "";
-    values.push(row.topic, name, row.extra, row.heldAt, packedChecksum(name, 0, row));
     this.#insertHold.run(...values);
   }
 
@@ -131,8 +130,7 @@ export class PublishRows {
     }
     const { name, next } = channel;
     const checksum = valuesHaveChecksums(name) ? packedChecksum(name, next, row) : null;
-    const values = cellsAfterTopic(row);
-    values.push(next, checksum, next, name, row.topic);
+    const values = boundCells(row, next, next, checksum, name);
     const replace = empty ? this.#storeDeletion : this.#updateValue;
     const isNew = Number(replace.run(...values).changes) === 0;
     if (isNew) {
@@ -150,9 +148,8 @@ export class PublishRows {
     const offset = channel.next++;
     channel.bytes += row.size;
     channel.depth++;
-    const values = cellsAfterTopic(row);
-    values.push(row.topic, channel.name, offset, packedChecksum(channel.name, offset, row));
-    this.#insertJob.run(...values);
+    const checksum = packedChecksum(channel.name, offset, row);
+    this.#insertJob.run(...boundCells(row, offset, 0, checksum, channel.name));
     return offset;
   }
 
