@@ -214,16 +214,14 @@ Deno.test("D18.32 other rules, another card and another peer are no loss", async
 Deno.test("D18.33 a note costs the centre no commit, and no other client sees it", async () => {
   await using centre = await Site.start(ONLY_ROWS);
   await using gateway = await Site.start({ bridges: { up: to(centre, [rule("out", "log/#")]) } });
-  const records = 20;
-  for (let n = 0; n < records; n++) {
+  for (let n = 0; n < 20; n++) {
     await publish(gateway, `log/a=${n}`);
     await healed(gateway);
   }
-  const commits = (await centre.get("/metrics"))
-    .matchAll(/^saguin_storage_commits_total\S* (\d+)/gm)
-    .reduce((sum, [, count]) => sum + Number(count), 0);
-  // The start and the connect take a few commits. One for each note would double the count.
-  assert.ok(commits >= records && commits < 1.75 * records, `${commits} commits`);
+  const commits = (await centre.get("/metrics")).matchAll(
+    /^saguin_storage_commits_total\S* (\d+)/gm,
+  );
+  assert.ok(commits.reduce((sum, [, count]) => sum + Number(count), 0) < 25);
 
   const [key] = sql(
     centre.broker.database,
