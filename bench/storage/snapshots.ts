@@ -1,8 +1,8 @@
 /** What a graceful stop and the start after it cost, beside a plain write and fsync of the same bytes. */
 import { systemClock } from "../../src/platform/time/clock.ts";
-import { FileDirectory } from "../../src/storage/snapshot/directory.ts";
-import { channelFile, channelsFiles } from "../../src/storage/snapshot/file_names.ts";
-import { saveSnapshot } from "../../src/storage/snapshot/save.ts";
+import { FileDirectory } from "../../src/storage/snapshot/files/directory.ts";
+import { channelFile, channelsFiles } from "../../src/storage/snapshot/files/file_names.ts";
+import { saveSnapshot } from "../../src/storage/snapshot/files/save.ts";
 import type { StoreSpec } from "../../src/storage/contract.ts";
 import { median, table } from "../support/measure.ts";
 import {

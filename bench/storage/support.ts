@@ -7,7 +7,7 @@ import { HeapTimers } from "../../src/platform/time/timers.ts";
 import type { StoreSpec } from "../../src/storage/contract.ts";
 import { MemoryProvider } from "../../src/storage/memory/provider.ts";
 import { type Message, newMessage, recordSize } from "../../src/storage/record.ts";
-import { FileDirectory } from "../../src/storage/snapshot/directory.ts";
+import { FileDirectory } from "../../src/storage/snapshot/files/directory.ts";
 import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { createSchema } from "../../src/storage/sqlite/workers/schema/schema.ts";
 

@@ -4,7 +4,7 @@ import type { ClientLink } from "../broker/session/link.ts";
 import type { Session } from "../broker/session/session.ts";
 import type { Clock } from "../platform/time/clock.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
-import { crc32c } from "../storage/snapshot/crc32c.ts";
+import { crc32c } from "../storage/hashes/crc32c.ts";
 
 /** A bridge has sent its retained values within this time after it has connected. */
 const CONNECTING_SECONDS = 300;

@@ -10,7 +10,7 @@ import {
   type IngestStore,
   type RowChoice,
 } from "../storage/contract/ingest.ts";
-import { crc32c } from "../storage/snapshot/crc32c.ts";
+import { crc32c } from "../storage/hashes/crc32c.ts";
 import { meets } from "./conditions.ts";
 import { deviceKey, type DeviceReading, type RowFacts, WatchedRow } from "./readings.ts";
 import { looksStored } from "./replay.ts";

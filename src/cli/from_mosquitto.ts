@@ -18,9 +18,9 @@ import { systemClock } from "../platform/time/clock.ts";
 import { inheritOwner, makeOwnedFolder, ownerWarning } from "../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
-import { DatabaseDraft } from "../storage/migrate/database_draft.ts";
-import { DatabaseImport } from "../storage/migrate/database_import.ts";
-import { BESIDE_DATABASE } from "../storage/migrate/places.ts";
+import { DatabaseDraft } from "../storage/migrate/sides/database_draft.ts";
+import { DatabaseImport } from "../storage/migrate/sides/database_import.ts";
+import { BESIDE_DATABASE } from "../storage/migrate/steps/places.ts";
 import { REVISION } from "../version.ts";
 
 export interface FromMosquittoCommand {

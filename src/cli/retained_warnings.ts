@@ -13,10 +13,10 @@ import {
 } from "../platform/time/clock.ts";
 import { errorText } from "../platform/log/log.ts";
 import { RETAINED } from "../storage/contract.ts";
-import { decodeChannels } from "../storage/snapshot/decode.ts";
-import { openFile } from "../storage/snapshot/file_header.ts";
-import { channelFile } from "../storage/snapshot/file_names.ts";
-import { FileKind } from "../storage/snapshot/format.ts";
+import { decodeChannels } from "../storage/snapshot/encoding/decode.ts";
+import { openFile } from "../storage/snapshot/encoding/file_header.ts";
+import { channelFile } from "../storage/snapshot/files/file_names.ts";
+import { FileKind } from "../storage/snapshot/encoding/format.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
 import { TopicHolders } from "../topics/holder.ts";
 import { counted } from "./counted.ts";

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import type { Configuration } from "../config/configuration.ts";
 import type { Provider } from "../storage/contract.ts";
-import { channelFile } from "../storage/snapshot/file_names.ts";
+import { channelFile } from "../storage/snapshot/files/file_names.ts";
 
 /** Returns true if an earlier run has left this internal store. To open a store would create it. */
 export function hasEarlierStore(

@@ -11,7 +11,7 @@ import type { Timers } from "../platform/time/timers.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { MemoryProvider } from "../storage/memory/provider.ts";
 import type { PostgresqlProvider } from "../storage/postgresql/postgresql_provider.ts";
-import { FileDirectory } from "../storage/snapshot/directory.ts";
+import { FileDirectory } from "../storage/snapshot/files/directory.ts";
 import type { SqliteProvider, SqliteProviderOptions } from "../storage/sqlite/provider.ts";
 import type { Recovery } from "../storage/damage/recovery/recovery.ts";
 

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { LOCK_FILE } from "../../src/storage/snapshot/file_names.ts";
+import { LOCK_FILE } from "../../src/storage/snapshot/files/file_names.ts";
 import {
   BrokerProcess,
   configurationText,

@@ -6,7 +6,7 @@ import {
   channelFile,
   MANIFEST_FILE,
   temporaryFile,
-} from "../../src/storage/snapshot/file_names.ts";
+} from "../../src/storage/snapshot/files/file_names.ts";
 import {
   BrokerProcess,
   configurationText,

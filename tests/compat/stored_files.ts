@@ -1,8 +1,8 @@
 /** Today's readers of stored files. They stand in for a release's, which cannot read a later format. */
 import { runToEnd } from "../support/broker_process.ts";
 
-export { decodeChannels } from "../../src/storage/snapshot/decode.ts";
-export { openFile } from "../../src/storage/snapshot/file_header.ts";
+export { decodeChannels } from "../../src/storage/snapshot/encoding/decode.ts";
+export { openFile } from "../../src/storage/snapshot/encoding/file_header.ts";
 export { SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema/schema.ts";
 
 /** Runs `--check-storage` on a database or a folder of snapshots and returns what it says. */

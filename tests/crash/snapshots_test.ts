@@ -1,9 +1,9 @@
 /** A memory provider's snapshots, by the executable and real signals. */
 import assert from "node:assert/strict";
-import { openFile } from "../../src/storage/snapshot/file_header.ts";
-import { FileKind } from "../../src/storage/snapshot/format.ts";
-import { crc32c } from "../../src/storage/snapshot/crc32c.ts";
-import { decodeChannels } from "../../src/storage/snapshot/decode.ts";
+import { openFile } from "../../src/storage/snapshot/encoding/file_header.ts";
+import { FileKind } from "../../src/storage/snapshot/encoding/format.ts";
+import { crc32c } from "../../src/storage/hashes/crc32c.ts";
+import { decodeChannels } from "../../src/storage/snapshot/encoding/decode.ts";
 import {
   type BrokerOptions,
   BrokerProcess,

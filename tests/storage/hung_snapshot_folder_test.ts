@@ -1,7 +1,7 @@
 /** Opening a named pipe that nobody reads hangs, as any call on a dead mount does. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { FileDirectory } from "../../src/storage/snapshot/directory.ts";
+import { FileDirectory } from "../../src/storage/snapshot/files/directory.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { within } from "../support/wait.ts";
 

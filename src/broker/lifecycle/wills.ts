@@ -3,7 +3,7 @@ import type { ClientRules } from "../../auth/acl/client_rules.ts";
 import { USER_REMOVED } from "../../auth/login.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
 import { ChannelFull, isAtBound, type Login, type StoredWill } from "../../storage/contract.ts";
-import { willCharge } from "../../storage/memory/session_charge.ts";
+import { willCharge } from "../../storage/sessions/session_charge.ts";
 import type { Context } from "../context.ts";
 import type { WillCause } from "../diagnostics/counters.ts";
 import { deniedWill } from "../subscribing/denials.ts";

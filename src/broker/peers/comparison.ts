@@ -12,7 +12,7 @@
 import { createHash } from "node:crypto";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { Headers, Message, PublishProperties, QoS } from "../../storage/record.ts";
-import { crc32c } from "../../storage/snapshot/crc32c.ts";
+import { crc32c } from "../../storage/hashes/crc32c.ts";
 import type { ValueKind } from "./values.ts";
 import type { Setback } from "./own_times.ts";
 import type { StreamClaim, StreamVerdict } from "./progress_format.ts";

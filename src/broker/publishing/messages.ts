@@ -3,7 +3,7 @@ import {
   NO_PROPERTIES,
   type PublishProperties,
 } from "../../storage/record.ts";
-import { crc32c } from "../../storage/snapshot/crc32c.ts";
+import { crc32c } from "../../storage/hashes/crc32c.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
 import {

@@ -9,7 +9,7 @@ import {
   systemClock,
 } from "../../platform/time/clock.ts";
 import { type Message, recordSize } from "../../storage/record.ts";
-import { moment } from "../../storage/snapshot/file_header.ts";
+import { moment } from "../../storage/snapshot/encoding/file_header.ts";
 import { intersects } from "../../topics/filter.ts";
 import { counted } from "../counted.ts";
 import { type ListedReader, readersOf } from "./readers.ts";

@@ -2,7 +2,7 @@
 import { visible, visibleJson } from "../../platform/text/visible.ts";
 import { fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import type { ChannelCounters, ChannelData } from "../../storage/channels/channel_data.ts";
-import { moment } from "../../storage/snapshot/file_header.ts";
+import { moment } from "../../storage/snapshot/encoding/file_header.ts";
 import { ENTRY_NOUNS } from "../../storage/opening/unconfigured.ts";
 import { counted } from "../counted.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";

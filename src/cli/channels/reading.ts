@@ -4,7 +4,7 @@ import { visible } from "../../platform/text/visible.ts";
 import { openChannels, sourceError } from "../../storage/channels/open.ts";
 import type { ChannelData } from "../../storage/channels/channel_data.ts";
 import type { Target } from "../../storage/postgresql/client/connection.ts";
-import { moment } from "../../storage/snapshot/file_header.ts";
+import { moment } from "../../storage/snapshot/encoding/file_header.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";
 import { ProgressLine } from "../storage/progress_line.ts";
 import { namingUnreadableFile } from "../storage/file_error.ts";

@@ -8,7 +8,7 @@ import { ownerWarning } from "../../platform/file_owner.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { ProviderLock } from "../../storage/opening/lock.ts";
-import { sourceDatabase } from "../../storage/migrate/places.ts";
+import { sourceDatabase } from "../../storage/migrate/steps/places.ts";
 import { describeLosses, describeNeeds } from "../../storage/damage/salvage/report.ts";
 import { salvage } from "../../storage/damage/salvage/salvage.ts";
 import type { CheckStreams } from "./check_storage.ts";

@@ -4,7 +4,7 @@ import { checkSnapshots } from "../../storage/damage/check/check_snapshots.ts";
 import type { CheckedCounts, CheckReport } from "../../storage/damage/check/report.ts";
 import { StorageFailure } from "../../storage/contract.ts";
 import type { Target } from "../../storage/postgresql/client/connection.ts";
-import { FileDirectory } from "../../storage/snapshot/directory.ts";
+import { FileDirectory } from "../../storage/snapshot/files/directory.ts";
 import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
 import { counted } from "../counted.ts";

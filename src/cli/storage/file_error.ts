@@ -1,5 +1,5 @@
 import { sqliteCode, suggestsFailedRead } from "../../storage/sqlite/errors/result_codes.ts";
-import { isFileDiskFailure } from "../../storage/migrate/disk_failures.ts";
+import { isFileDiskFailure } from "../../storage/migrate/steps/disk_failures.ts";
 import { demandReadable } from "../../storage/damage/files/blocks.ts";
 import { demandSomeBlock } from "../../storage/damage/files/disk.ts";
 import { advisedText } from "../../storage/sqlite/errors/damage.ts";

@@ -9,10 +9,10 @@ import {
   anythingMoved,
   type MigrationReport,
   type MovedChannel,
-} from "../../storage/migrate/report.ts";
+} from "../../storage/migrate/steps/report.ts";
 import { snapshotsToSqlite } from "../../storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../storage/migrate/sqlite_to_snapshots.ts";
-import { MANIFEST_FILE, SESSIONS_FILE } from "../../storage/snapshot/file_names.ts";
+import { MANIFEST_FILE, SESSIONS_FILE } from "../../storage/snapshot/files/file_names.ts";
 import { REVISION } from "../../version.ts";
 import { counted } from "../counted.ts";
 import { isFileError } from "./file_error.ts";

@@ -12,8 +12,12 @@ import { HeapTimers } from "../../platform/time/timers.ts";
 import { MadeFolders } from "../../server/folders.ts";
 import { loadProviderTypes, makeProviders } from "../../server/providers.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { BESIDE_DATABASE } from "../../storage/migrate/places.ts";
-import { isSnapshotFile, LOCK_FILE, MANIFEST_FILE } from "../../storage/snapshot/file_names.ts";
+import { BESIDE_DATABASE } from "../../storage/migrate/steps/places.ts";
+import {
+  isSnapshotFile,
+  LOCK_FILE,
+  MANIFEST_FILE,
+} from "../../storage/snapshot/files/file_names.ts";
 import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { REVISION } from "../../version.ts";
 import type { Dependencies } from "../main.ts";

@@ -11,7 +11,7 @@ import {
   type IngestScan,
   type ScannedRow,
 } from "../../storage/contract/ingest.ts";
-import { crc32c } from "../../storage/snapshot/crc32c.ts";
+import { crc32c } from "../../storage/hashes/crc32c.ts";
 import { FIRST_VALID_TIME } from "../../storage/tables/times.ts";
 import { EVERY_ROW } from "../maintenance/removal.ts";
 import { isBacklogRow } from "../payloads/sparkplug_marks.ts";

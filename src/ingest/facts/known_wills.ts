@@ -5,7 +5,7 @@ import type { Cell } from "../../storage/contract/ingest.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import type { TABLE_WILL } from "../../storage/notes/table_kinds.ts";
 import type { BorrowedMessage } from "../../storage/record.ts";
-import { crc32c } from "../../storage/snapshot/crc32c.ts";
+import { crc32c } from "../../storage/hashes/crc32c.ts";
 import { RowValues } from "../../storage/tables/column_values.ts";
 import { documentOf } from "../../storage/tables/document.ts";
 import { LONGEST_READ_BYTES } from "../payloads/decoded.ts";

@@ -11,7 +11,7 @@ import type { Configuration, ProviderConfiguration } from "../../config/configur
 import { errorText, type Log } from "../../platform/log/log.ts";
 import type { StoreKind } from "../../storage/contract.ts";
 import { ENTRIES } from "../../storage/database/start/unclaimed.ts";
-import { FileDirectory } from "../../storage/snapshot/directory.ts";
+import { FileDirectory } from "../../storage/snapshot/files/directory.ts";
 import { openLeavingNoFile } from "../../storage/sqlite/workers/connection/connection.ts";
 import { channelsOfStores, entriesIn } from "../../storage/opening/unconfigured.ts";
 import { inUse, placeOf, realPath } from "../places.ts";

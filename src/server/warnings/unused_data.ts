@@ -4,7 +4,7 @@ import type { Configuration, ProviderConfiguration } from "../../config/configur
 import { defaultLocation } from "../../config/defaults/storage.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
 import { DEFAULT_PROVIDER_NAME } from "../../config/table/storage.ts";
-import { isSnapshotFile } from "../../storage/snapshot/file_names.ts";
+import { isSnapshotFile } from "../../storage/snapshot/files/file_names.ts";
 import { ifReachable, inUse, placeOf, realPath } from "../places.ts";
 
 /**

@@ -14,7 +14,7 @@ import {
   freeForDatabase,
   lookAt,
   refusal,
-} from "../migrate/places.ts";
+} from "../migrate/steps/places.ts";
 import { countFailedChecksums } from "../sqlite/checksums/tables.ts";
 import { freeSpaceOf } from "../sqlite/file/free_space.ts";
 import { openInPlace, openToInspect, pragma } from "../sqlite/workers/connection/connection.ts";

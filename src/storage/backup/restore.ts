@@ -4,7 +4,7 @@ import { demandOwner, makeOwnedFolder } from "../../platform/file_owner.ts";
 import { behindLinks, syncDirectory } from "../../platform/files.ts";
 import { isOfBadSector } from "../damage/files/blocks.ts";
 import { ProviderLock } from "../opening/lock.ts";
-import { BESIDE_DATABASE, lookAt, refusal, sourceDatabase } from "../migrate/places.ts";
+import { BESIDE_DATABASE, lookAt, refusal, sourceDatabase } from "../migrate/steps/places.ts";
 import { copyChecked, type CopyProgress, type CopySummary } from "./copy.ts";
 import { fileTime } from "./names.ts";
 

@@ -5,10 +5,10 @@ import { withoutDeadLetterSuffix } from "../../topics/dead_letter.ts";
 import { StorageFailure } from "../contract.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import { ChannelFile, type IndexedChannel } from "../snapshot/channel_file.ts";
-import { decodeSessions } from "../snapshot/decode.ts";
-import { openFile } from "../snapshot/file_header.ts";
-import { channelFile, channelOfFile, SESSIONS_FILE } from "../snapshot/file_names.ts";
-import { FileKind, SnapshotFault } from "../snapshot/format.ts";
+import { decodeSessions } from "../snapshot/encoding/decode.ts";
+import { openFile } from "../snapshot/encoding/file_header.ts";
+import { channelFile, channelOfFile, SESSIONS_FILE } from "../snapshot/files/file_names.ts";
+import { FileKind, SnapshotFault } from "../snapshot/encoding/format.ts";
 import {
   type ChannelCounters,
   type ChannelData,

@@ -22,7 +22,7 @@ import { recordSize } from "../record.ts";
 import { QueueLeases } from "../jobs/leases.ts";
 import { readerEnded } from "../sessions/readers.ts";
 import { ProviderLock } from "../opening/lock.ts";
-import { LOCK_FILE } from "../snapshot/file_names.ts";
+import { LOCK_FILE } from "../snapshot/files/file_names.ts";
 import { type SnapshotSettings, SnapshotStore } from "../snapshot/snapshot_store.ts";
 import {
   removeSnapshot,
@@ -30,15 +30,15 @@ import {
   unconfiguredSnapshots,
 } from "../snapshot/unconfigured_files.ts";
 import type { AnyStore, StoredChannelSummary } from "../opening/unconfigured.ts";
-import { MemoryAppendStore } from "./append_store.ts";
-import { ByteCount } from "./byte_count.ts";
-import { MemoryJobRows } from "./job_rows.ts";
-import { MemoryLatestStore } from "./latest_store.ts";
-import type { MemoryStore } from "./memory_store.ts";
-import { MemorySessionStore } from "./session_store.ts";
+import { MemoryAppendStore } from "./stores/append_store.ts";
+import { ByteCount } from "./stores/byte_count.ts";
+import { MemoryJobRows } from "./stores/job_rows.ts";
+import { MemoryLatestStore } from "./stores/latest_store.ts";
+import type { MemoryStore } from "./stores/memory_store.ts";
+import { MemorySessionStore } from "./stores/session_store.ts";
 import type { ChannelSnapshot, ProviderState } from "./state.ts";
 import { DELETED_TIMES } from "../notes/deleted_times.ts";
-import { MemoryDeletedTimes } from "./deleted_times.ts";
+import { MemoryDeletedTimes } from "./stores/deleted_times.ts";
 
 interface MemoryProviderOptions {
   readonly name: string;

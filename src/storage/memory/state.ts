@@ -1,5 +1,5 @@
 import type { GroupImage, Hold, Job, Position, SessionImage, StoreKind } from "../contract.ts";
-import type { PackedRecords } from "../snapshot/packed_records.ts";
+import type { PackedRecords } from "../snapshot/encoding/packed_records.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 
 /**

@@ -12,12 +12,12 @@ import { createRollup } from "../sqlite/tables/rollup_rows.ts";
 import { createIngestTables } from "../sqlite/tables/schema.ts";
 import { AMQP_TABLES } from "../sqlite/workers/schema/amqp_schema.ts";
 import { atomically, openPart } from "../sqlite/workers/schema/upgrade.ts";
-import { DatabaseDraft } from "./database_draft.ts";
-import { notedPageSize } from "./page_size_note.ts";
-import { refusal } from "./places.ts";
-import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
-import type { MigrationStamp } from "./report.ts";
-import { tablesHaveUserData } from "./user_data.ts";
+import { DatabaseDraft } from "./sides/database_draft.ts";
+import { notedPageSize } from "./steps/page_size_note.ts";
+import { refusal } from "./steps/places.ts";
+import { asOwner, storedRollup, type TableReport } from "./sides/postgresql_side.ts";
+import type { MigrationStamp } from "./steps/report.ts";
+import { tablesHaveUserData } from "./steps/user_data.ts";
 import { insertWithChecksum, sumBodies } from "../sqlite/checksums/tables.ts";
 
 const ROWS_A_PIECE = 4_000;

@@ -1,13 +1,13 @@
 import { ProviderLock } from "../opening/lock.ts";
-import { LOCK_FILE } from "../snapshot/file_names.ts";
-import { DatabaseDraft } from "./database_draft.ts";
-import { DatabaseImport } from "./database_import.ts";
-import { isDatabaseDiskFailure } from "./disk_failures.ts";
-import { NOTE_FILE, notedPageSize } from "./page_size_note.ts";
-import { freeForDatabase, lookAt, sourceDirectory } from "./places.ts";
-import type { MigrationOutcome, MigrationReport, MigrationStamp } from "./report.ts";
-import { SnapshotExport } from "./snapshot_export.ts";
-import { transfer } from "./transfer.ts";
+import { LOCK_FILE } from "../snapshot/files/file_names.ts";
+import { DatabaseDraft } from "./sides/database_draft.ts";
+import { DatabaseImport } from "./sides/database_import.ts";
+import { isDatabaseDiskFailure } from "./steps/disk_failures.ts";
+import { NOTE_FILE, notedPageSize } from "./steps/page_size_note.ts";
+import { freeForDatabase, lookAt, sourceDirectory } from "./steps/places.ts";
+import type { MigrationOutcome, MigrationReport, MigrationStamp } from "./steps/report.ts";
+import { SnapshotExport } from "./sides/snapshot_export.ts";
+import { transfer } from "./steps/transfer.ts";
 
 /**
  * Copies a stopped broker's snapshot directory, which is not changed, into a new database. Throws a

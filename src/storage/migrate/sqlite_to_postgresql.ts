@@ -50,12 +50,12 @@ import {
   runSteps,
   versionAfter,
 } from "../sqlite/workers/schema/upgrade.ts";
-import { pageSizeNote } from "./page_size_note.ts";
-import { refusal, sourceDatabase } from "./places.ts";
-import { asOwner, storedRollup, type TableReport } from "./postgresql_side.ts";
-import type { MigrationStamp } from "./report.ts";
-import { tablesHaveUserData } from "./user_data.ts";
-import { demandWholeLog, LOG_COUNTS } from "./whole_logs.ts";
+import { pageSizeNote } from "./steps/page_size_note.ts";
+import { refusal, sourceDatabase } from "./steps/places.ts";
+import { asOwner, storedRollup, type TableReport } from "./sides/postgresql_side.ts";
+import type { MigrationStamp } from "./steps/report.ts";
+import { tablesHaveUserData } from "./steps/user_data.ts";
+import { demandWholeLog, LOG_COUNTS } from "./steps/whole_logs.ts";
 import { advisedText } from "../sqlite/errors/damage.ts";
 import {
   failedMessages,

@@ -1,18 +1,18 @@
 import { behindLinks } from "../../platform/files.ts";
 import { ProviderLock } from "../opening/lock.ts";
-import { DatabaseExport } from "./database_export.ts";
-import { isFileDiskFailure } from "./disk_failures.ts";
-import { NOTE_FILE } from "./page_size_note.ts";
-import { sourceDatabase } from "./places.ts";
+import { DatabaseExport } from "./sides/database_export.ts";
+import { isFileDiskFailure } from "./steps/disk_failures.ts";
+import { NOTE_FILE } from "./steps/page_size_note.ts";
+import { sourceDatabase } from "./steps/places.ts";
 import {
   anythingMoved,
   type MigrationOutcome,
   type MigrationReport,
   type MigrationStamp,
-} from "./report.ts";
-import { SnapshotImport } from "./snapshot_import.ts";
-import { SnapshotsDraft } from "./snapshots_draft.ts";
-import { transfer } from "./transfer.ts";
+} from "./steps/report.ts";
+import { SnapshotImport } from "./sides/snapshot_import.ts";
+import { SnapshotsDraft } from "./sides/snapshots_draft.ts";
+import { transfer } from "./steps/transfer.ts";
 
 /**
  * Copies a stopped broker's database, which is not changed, into snapshot files. Data that a memory

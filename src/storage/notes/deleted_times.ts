@@ -15,7 +15,7 @@ import { retainedText } from "./rows.ts";
 import { FIRST_OFFSET, type Message, type Offset } from "../record.ts";
 import { noteKind, parseNote } from "./kind.ts";
 import { count, fields } from "./shapes.ts";
-import { crc32c } from "../snapshot/crc32c.ts";
+import { crc32c } from "../hashes/crc32c.ts";
 
 const shape = fields({ floor: count, at: count, latest: count, unknown: count, checksum: count });
 

@@ -6,12 +6,18 @@ import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { ChannelContents, ChannelCounters } from "../channels/channel_data.ts";
 import type { Position } from "../contract.ts";
 import { type Offset, recordSize, type StoredRecord } from "../record.ts";
-import { ByteReader } from "./byte_reader.ts";
-import { crc32c } from "./crc32c.ts";
-import { decodeHold, decodeJob, decodePosition } from "./decode.ts";
-import { decodeRecord } from "./decode_record.ts";
-import { checkBeginning, checkSum, readHeader } from "./file_header.ts";
-import { BODY_AT, CHECKSUM_BYTES, FileKind, SnapshotFault, STORE_KINDS } from "./format.ts";
+import { ByteReader } from "./encoding/byte_reader.ts";
+import { crc32c } from "../hashes/crc32c.ts";
+import { decodeHold, decodeJob, decodePosition } from "./encoding/decode.ts";
+import { decodeRecord } from "./encoding/decode_record.ts";
+import { checkBeginning, checkSum, readHeader } from "./encoding/file_header.ts";
+import {
+  BODY_AT,
+  CHECKSUM_BYTES,
+  FileKind,
+  SnapshotFault,
+  STORE_KINDS,
+} from "./encoding/format.ts";
 
 const WINDOW_BYTES = 256 * 1024;
 const BLOCK_RECORDS = 512;

@@ -1,9 +1,9 @@
 import type { Log } from "../../platform/log/log.ts";
 import { StorageFailure, type StoreSpec } from "../contract.ts";
 import { demandLockFile } from "../opening/lock.ts";
-import { FileDirectory } from "./directory.ts";
-import { channelFile, LOCK_FILE } from "./file_names.ts";
-import { otherKind, SnapshotLoader } from "./load.ts";
+import { FileDirectory } from "./files/directory.ts";
+import { channelFile, LOCK_FILE } from "./files/file_names.ts";
+import { otherKind, SnapshotLoader } from "./files/load.ts";
 
 const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {}, enabled: () => false };
 

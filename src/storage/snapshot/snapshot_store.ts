@@ -3,11 +3,11 @@ import { errorText, type Log } from "../../platform/log/log.ts";
 import { StorageFailure, type StoreSpec } from "../contract.ts";
 import { ProviderLock } from "../opening/lock.ts";
 import type { ChannelSnapshot, ProviderState } from "../memory/state.ts";
-import type { SnapshotDirectory } from "./directory.ts";
-import { LOCK_FILE } from "./file_names.ts";
-import type { ManifestEntry } from "./format.ts";
-import { type LoadedSnapshot, SnapshotLoader } from "./load.ts";
-import { saveSnapshot } from "./save.ts";
+import type { SnapshotDirectory } from "./files/directory.ts";
+import { LOCK_FILE } from "./files/file_names.ts";
+import type { ManifestEntry } from "./encoding/format.ts";
+import { type LoadedSnapshot, SnapshotLoader } from "./files/load.ts";
+import { saveSnapshot } from "./files/save.ts";
 
 export interface SnapshotSettings {
   readonly directory: SnapshotDirectory;

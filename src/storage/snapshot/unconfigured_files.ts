@@ -5,13 +5,13 @@ import type { StoreSpec } from "../contract.ts";
 import type { ChannelSnapshot } from "../memory/state.ts";
 import type { StoredChannelSummary } from "../opening/unconfigured.ts";
 import { ChannelFile } from "./channel_file.ts";
-import { checkChannel } from "./consistency.ts";
-import { decodeChannels, decodeManifest } from "./decode.ts";
-import type { SnapshotDirectory } from "./directory.ts";
-import { openFile } from "./file_header.ts";
-import { channelFile, channelOfFile, MANIFEST_FILE } from "./file_names.ts";
-import { FileKind, SnapshotFault } from "./format.ts";
-import { inOffsetOrder, SnapshotWriter } from "./save.ts";
+import { checkChannel } from "./encoding/consistency.ts";
+import { decodeChannels, decodeManifest } from "./encoding/decode.ts";
+import type { SnapshotDirectory } from "./files/directory.ts";
+import { openFile } from "./encoding/file_header.ts";
+import { channelFile, channelOfFile, MANIFEST_FILE } from "./files/file_names.ts";
+import { FileKind, SnapshotFault } from "./encoding/format.ts";
+import { inOffsetOrder, SnapshotWriter } from "./files/save.ts";
 
 export async function unconfiguredSnapshots(
   directory: SnapshotDirectory,

@@ -11,7 +11,7 @@ import { errorText } from "../../platform/log/log.ts";
 import { columnsOf as storedColumns, isIngestTable } from "../damage/check/ingest_tables.ts";
 import { errorOf } from "../database/writes/outcomes.ts";
 import { isReadOnly, sqliteCode } from "./errors/result_codes.ts";
-import { copyRows, SESSION_TABLES } from "../migrate/upgraded_tables.ts";
+import { copyRows, SESSION_TABLES } from "../migrate/sides/upgraded_tables.ts";
 import { type OpeningRequest, type StoredData, Unreadable } from "../contract/stored_data.ts";
 import { definitionOf, storedDefinition } from "./tables/column_sql.ts";
 import { IngestRows } from "./tables/rows.ts";

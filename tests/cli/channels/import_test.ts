@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { fill, kept } from "../../../bench/support/traffic.ts";
-import { channelFile } from "../../../src/storage/snapshot/file_names.ts";
+import { channelFile } from "../../../src/storage/snapshot/files/file_names.ts";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
 import { outcomeOf } from "../../support/in_process.ts";

@@ -5,7 +5,7 @@ import { crc32 } from "node:zlib";
 import * as fc from "fast-check";
 import { identityOf, readRecordLine, type RecordLine } from "../../../src/import/records/line.ts";
 import { IMPORTED_LINE_NOTES } from "../../../src/storage/notes/rows.ts";
-import { channelFile } from "../../../src/storage/snapshot/file_names.ts";
+import { channelFile } from "../../../src/storage/snapshot/files/file_names.ts";
 import { outcomeOf } from "../../support/in_process.ts";
 import { HOUR, jsonLines, type Line, NOW, parsed, siteOn } from "./site.ts";
 

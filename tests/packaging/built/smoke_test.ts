@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { BROADCAST_LOG } from "../../../src/storage/contract.ts";
-import { openFile } from "../../../src/storage/snapshot/file_header.ts";
-import { MAGIC } from "../../../src/storage/snapshot/format.ts";
+import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
+import { MAGIC } from "../../../src/storage/snapshot/encoding/format.ts";
 import { VERSION } from "../../../src/version.ts";
 import { CHANNELS, checkSessions, live } from "../../crash/household.ts";
 import { rowsOf } from "../../storage/migrate/support.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, RETAINED } from "../../../src/storage/contract.ts";
 import type { ChannelSnapshot, ProviderState } from "../../../src/storage/memory/state.ts";
-import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
+import { FileDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 import { type Deliveries, Dice, draw } from "../conformance/random_steps.ts";
 import { message } from "../conformance/subject.ts";
 import { contents, inDirectory, STAMP, writeSnapshots } from "../migrate/support.ts";

@@ -1,7 +1,7 @@
 /** The checker as tests ask it: everything it says, in order. */
 import { checkDatabase } from "../../../src/storage/damage/check/check_database.ts";
 import { checkSnapshots } from "../../../src/storage/damage/check/check_snapshots.ts";
-import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
+import { FileDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 
 export interface Said {
   readonly findings: string[];

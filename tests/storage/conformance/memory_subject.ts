@@ -1,6 +1,6 @@
 import { LogfmtLog } from "../../../src/platform/log/log.ts";
 import { systemClock } from "../../../src/platform/time/clock.ts";
-import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
+import { FileDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 import { MemoryProvider } from "../../../src/storage/memory/provider.ts";
 import { type Bound, type Opened, STORES, type Subject } from "./subject.ts";
 

@@ -26,12 +26,12 @@ import {
 import { snapshotsToSqlite } from "../../../src/storage/migrate/snapshots_to_sqlite.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
 import { type Message, newMessage } from "../../../src/storage/record.ts";
-import { ByteReader } from "../../../src/storage/snapshot/byte_reader.ts";
-import { ByteWriter } from "../../../src/storage/snapshot/byte_writer.ts";
-import { decodeRecord, SMALLEST } from "../../../src/storage/snapshot/decode_record.ts";
-import { encodeRecord } from "../../../src/storage/snapshot/encode.ts";
-import { FORMAT_VERSION } from "../../../src/storage/snapshot/format.ts";
-import { PackedRecords } from "../../../src/storage/snapshot/packed_records.ts";
+import { ByteReader } from "../../../src/storage/snapshot/encoding/byte_reader.ts";
+import { ByteWriter } from "../../../src/storage/snapshot/encoding/byte_writer.ts";
+import { decodeRecord, SMALLEST } from "../../../src/storage/snapshot/encoding/decode_record.ts";
+import { encodeRecord } from "../../../src/storage/snapshot/encoding/encode.ts";
+import { FORMAT_VERSION } from "../../../src/storage/snapshot/encoding/format.ts";
+import { PackedRecords } from "../../../src/storage/snapshot/encoding/packed_records.ts";
 import { packedChecksum, rowChecksum } from "../../../src/storage/sqlite/checksums/checksum.ts";
 import {
   failedMessages,
@@ -142,22 +142,26 @@ Deno.test("a snapshot's record keeps every field", () => {
       assert.notDeepEqual(
         encoded({ ...empty, [field.name]: valueOf(field) }),
         encoded(empty),
-        `snapshot/encode.ts does not write ${field.name} of ${way} message`,
+        `snapshot/encoding/encode.ts does not write ${field.name} of ${way} message`,
       );
     }
   }
   const decoded = SAMPLES.map((message) => decodeRecord(new ByteReader(encoded(message))).message);
-  assertKept("snapshot/decode_record.ts", decoded, SAMPLES);
+  assertKept("snapshot/encoding/decode_record.ts", decoded, SAMPLES);
   assert.ok(SMALLEST.record <= encoded(newMessage({})).length, "SMALLEST.record is too large");
   for (const message of SAMPLES) {
     const listOfOne = new ByteReader(Uint8Array.of(1, 0, 0, 0, ...encoded(message)));
     PackedRecords.read(listOfOne);
-    assert.equal(listOfOne.left, 0, "PlainScan of snapshot/packed_records.ts misses a field");
+    assert.equal(
+      listOfOne.left,
+      0,
+      "PlainScan of snapshot/encoding/packed_records.ts misses a field",
+    );
   }
   assert.equal(
     FIELDS_OF_FORMAT[FORMAT_VERSION],
     RECORD_FIELDS.length,
-    "a new field needs a new format in snapshot/format.ts, and that an entry in FIELDS_OF_FORMAT",
+    "a new field needs a new format in snapshot/encoding/format.ts, and that an entry in FIELDS_OF_FORMAT",
   );
 });
 

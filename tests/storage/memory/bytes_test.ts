@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { systemClock } from "../../../src/platform/time/clock.ts";
 import { RETAINED, type SessionRecord } from "../../../src/storage/contract.ts";
-import { ByteCount, MESSAGE_BYTES } from "../../../src/storage/memory/byte_count.ts";
-import { sessionCharge } from "../../../src/storage/memory/session_charge.ts";
-import { MemorySessionStore } from "../../../src/storage/memory/session_store.ts";
+import { ByteCount, MESSAGE_BYTES } from "../../../src/storage/memory/stores/byte_count.ts";
+import { sessionCharge } from "../../../src/storage/sessions/session_charge.ts";
+import { MemorySessionStore } from "../../../src/storage/memory/stores/session_store.ts";
 import {
   appended,
   enqueued,

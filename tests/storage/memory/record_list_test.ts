@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { RecordList } from "../../../src/storage/memory/record_list.ts";
+import { RecordList } from "../../../src/storage/memory/stores/record_list.ts";
 
 interface Entry {
   readonly offset: number;

@@ -2,7 +2,7 @@
 import type { Position, SessionImage } from "../../../src/storage/contract.ts";
 import { BROADCAST_LOG, RETAINED } from "../../../src/storage/contract.ts";
 import type { ChannelSnapshot, ProviderState } from "../../../src/storage/memory/state.ts";
-import type { MigrationReport, MovedSessions } from "../../../src/storage/migrate/report.ts";
+import type { MigrationReport, MovedSessions } from "../../../src/storage/migrate/steps/report.ts";
 import {
   type Headers,
   type Message,
@@ -13,11 +13,11 @@ import {
   type QoS,
 } from "../../../src/storage/record.ts";
 import { retainedText } from "../../../src/storage/notes/rows.ts";
-import { decodeChannels } from "../../../src/storage/snapshot/decode.ts";
-import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
-import { openFile } from "../../../src/storage/snapshot/file_header.ts";
-import { FileKind } from "../../../src/storage/snapshot/format.ts";
-import { saveSnapshot } from "../../../src/storage/snapshot/save.ts";
+import { decodeChannels } from "../../../src/storage/snapshot/encoding/decode.ts";
+import { FileDirectory } from "../../../src/storage/snapshot/files/directory.ts";
+import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
+import { FileKind } from "../../../src/storage/snapshot/encoding/format.ts";
+import { saveSnapshot } from "../../../src/storage/snapshot/files/save.ts";
 import { TABLE_NAMES } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import type { Dice } from "../conformance/random_steps.ts";
 import { session } from "../snapshot/fixture.ts";

@@ -24,7 +24,7 @@ import {
   ROLLUP_PLACED,
   SPARKPLUG_BIRTH,
 } from "../../../src/storage/notes/table_kinds.ts";
-import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
+import { FileDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 import { RecordingLog } from "../../broker/rig.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { openDatabase } from "../../support/database.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { openFile } from "../../../src/storage/snapshot/file_header.ts";
+import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
 import { ForgetfulDirectory } from "./forgetful_directory.ts";
 import { live, shown, SnapshotFixture } from "./fixture.ts";
 

@@ -8,7 +8,7 @@ import {
   type StoreSpec,
 } from "../../../src/storage/contract.ts";
 import { MemoryProvider } from "../../../src/storage/memory/provider.ts";
-import type { SnapshotDirectory } from "../../../src/storage/snapshot/directory.ts";
+import type { SnapshotDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 import {
   appended,
   enqueued,

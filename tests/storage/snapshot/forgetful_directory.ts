@@ -1,4 +1,4 @@
-import type { NewFile, SnapshotDirectory } from "../../../src/storage/snapshot/directory.ts";
+import type { NewFile, SnapshotDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 
 /** Thrown by every call from the moment the process "dies". */
 export class Death extends Error {}

@@ -1,21 +1,21 @@
-import { encodeChannels } from "../../../src/storage/snapshot/encode.ts";
+import { encodeChannels } from "../../../src/storage/snapshot/encoding/encode.ts";
 import assert from "node:assert/strict";
-import { ByteReader } from "../../../src/storage/snapshot/byte_reader.ts";
-import { ByteWriter } from "../../../src/storage/snapshot/byte_writer.ts";
-import { crc32c } from "../../../src/storage/snapshot/crc32c.ts";
+import { ByteReader } from "../../../src/storage/snapshot/encoding/byte_reader.ts";
+import { ByteWriter } from "../../../src/storage/snapshot/encoding/byte_writer.ts";
+import { crc32c } from "../../../src/storage/hashes/crc32c.ts";
 import {
   decodeChannels,
   decodeManifest,
   decodeSessions,
-} from "../../../src/storage/snapshot/decode.ts";
-import { headerBytes, openFile } from "../../../src/storage/snapshot/file_header.ts";
+} from "../../../src/storage/snapshot/encoding/decode.ts";
+import { headerBytes, openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
 import {
   channelFile,
   channelsFiles,
   isTemporaryFile,
   temporaryFile,
-} from "../../../src/storage/snapshot/file_names.ts";
-import { FileKind, SnapshotFault } from "../../../src/storage/snapshot/format.ts";
+} from "../../../src/storage/snapshot/files/file_names.ts";
+import { FileKind, SnapshotFault } from "../../../src/storage/snapshot/encoding/format.ts";
 import { Dice } from "../conformance/random_steps.ts";
 
 const encoder = new TextEncoder();

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
-import { ByteWriter } from "../../../src/storage/snapshot/byte_writer.ts";
-import { crc32c } from "../../../src/storage/snapshot/crc32c.ts";
+import { ByteWriter } from "../../../src/storage/snapshot/encoding/byte_writer.ts";
+import { crc32c } from "../../../src/storage/hashes/crc32c.ts";
 import {
   decodeChannels,
   decodeManifest,
   decodeSessions,
-} from "../../../src/storage/snapshot/decode.ts";
-import { encodeChannels } from "../../../src/storage/snapshot/encode.ts";
-import { openFile } from "../../../src/storage/snapshot/file_header.ts";
-import { FileKind, SnapshotFault } from "../../../src/storage/snapshot/format.ts";
+} from "../../../src/storage/snapshot/encoding/decode.ts";
+import { encodeChannels } from "../../../src/storage/snapshot/encoding/encode.ts";
+import { openFile } from "../../../src/storage/snapshot/encoding/file_header.ts";
+import { FileKind, SnapshotFault } from "../../../src/storage/snapshot/encoding/format.ts";
 import { message } from "../conformance/subject.ts";
 import { Dice } from "../conformance/random_steps.ts";
 import { ForgetfulDirectory } from "./forgetful_directory.ts";

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { BROADCAST_LOG, type StoreSpec } from "../../../src/storage/contract.ts";
-import { ByteWriter } from "../../../src/storage/snapshot/byte_writer.ts";
-import { crc32c } from "../../../src/storage/snapshot/crc32c.ts";
-import { encodeChannels, encodeSessions } from "../../../src/storage/snapshot/encode.ts";
-import { headerBytes } from "../../../src/storage/snapshot/file_header.ts";
-import { FileKind } from "../../../src/storage/snapshot/format.ts";
+import { ByteWriter } from "../../../src/storage/snapshot/encoding/byte_writer.ts";
+import { crc32c } from "../../../src/storage/hashes/crc32c.ts";
+import { encodeChannels, encodeSessions } from "../../../src/storage/snapshot/encoding/encode.ts";
+import { headerBytes } from "../../../src/storage/snapshot/encoding/file_header.ts";
+import { FileKind } from "../../../src/storage/snapshot/encoding/format.ts";
 import type { ChannelSnapshot } from "../../../src/storage/memory/state.ts";
-import { FileDirectory } from "../../../src/storage/snapshot/directory.ts";
+import { FileDirectory } from "../../../src/storage/snapshot/files/directory.ts";
 import type { InFlight, Position, SessionImage } from "../../../src/storage/contract.ts";
 import { Dice } from "../conformance/random_steps.ts";
 import { appended, message, STORES, submit } from "../conformance/subject.ts";

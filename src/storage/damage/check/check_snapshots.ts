@@ -3,9 +3,9 @@ import { DEAD_LETTER_SUFFIX } from "../../../topics/dead_letter.ts";
 import { BROADCAST_LOG, RETAINED } from "../../contract.ts";
 import type { ChannelSnapshot } from "../../memory/state.ts";
 import { isPayloadPart, isSharedPayload } from "../../logs/shared_payload.ts";
-import { decodeChannels, decodeManifest, decodeSessions } from "../../snapshot/decode.ts";
-import type { SnapshotDirectory } from "../../snapshot/directory.ts";
-import { moment, openFile } from "../../snapshot/file_header.ts";
+import { decodeChannels, decodeManifest, decodeSessions } from "../../snapshot/encoding/decode.ts";
+import type { SnapshotDirectory } from "../../snapshot/files/directory.ts";
+import { moment, openFile } from "../../snapshot/encoding/file_header.ts";
 import {
   channelsFiles,
   isSnapshotFile,
@@ -13,9 +13,9 @@ import {
   LOG_FILE,
   MANIFEST_FILE,
   SESSIONS_FILE,
-} from "../../snapshot/file_names.ts";
-import { FileKind, SnapshotFault } from "../../snapshot/format.ts";
-import { contradictions, joinSessions } from "../../snapshot/consistency.ts";
+} from "../../snapshot/files/file_names.ts";
+import { FileKind, SnapshotFault } from "../../snapshot/encoding/format.ts";
+import { contradictions, joinSessions } from "../../snapshot/encoding/consistency.ts";
 import { unfinishedSnapshots } from "../../opening/unfinished.ts";
 import { checkWhole, movedMessageOf } from "./entries.ts";
 import { NoteCheck } from "./notes.ts";

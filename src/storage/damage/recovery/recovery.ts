@@ -8,7 +8,7 @@ import { inodeAt, removeIfThere } from "../../../platform/files.ts";
 import { errorText, type Log } from "../../../platform/log/log.ts";
 import { type Problem, warning } from "../../../platform/problem.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
-import { lookAt } from "../../migrate/places.ts";
+import { lookAt } from "../../migrate/steps/places.ts";
 import { keepDamagedLog, KEPT_LOG, RESTORE_ADVICE } from "../salvage/damaged_file.ts";
 import { type IgnoredCommits, isEmptied, neverHadLog } from "../files/log_file.ts";
 import { StorageDamaged } from "../../sqlite/errors/damage.ts";

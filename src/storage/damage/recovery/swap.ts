@@ -15,7 +15,7 @@
 import { basename, dirname } from "node:path/posix";
 import { makeOwnedFolder } from "../../../platform/file_owner.ts";
 import { syncDirectory } from "../../../platform/files.ts";
-import { BESIDE_DATABASE, lookAt } from "../../migrate/places.ts";
+import { BESIDE_DATABASE, lookAt } from "../../migrate/steps/places.ts";
 import { KEPT_LOG } from "../salvage/damaged_file.ts";
 import { SALVAGING } from "../../opening/unfinished.ts";
 

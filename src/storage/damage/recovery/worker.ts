@@ -15,7 +15,7 @@ import { checkPatiently, failsCheck } from "../check/lasting_findings.ts";
 import { demandDisk, diskFailure } from "../files/disk.ts";
 import { FileSystemFailure } from "../files/blocks.ts";
 import { showsDamage } from "../../sqlite/errors/damage.ts";
-import { isDatabaseDiskFailure } from "../../migrate/disk_failures.ts";
+import { isDatabaseDiskFailure } from "../../migrate/steps/disk_failures.ts";
 import { SQLITE_BUSY, sqliteCode } from "../../sqlite/errors/result_codes.ts";
 
 /** An alert must fit into a message. The folder of the damaged file gets the whole list. */

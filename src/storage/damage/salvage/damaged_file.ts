@@ -10,7 +10,7 @@ import { inheritOwner } from "../../../platform/file_owner.ts";
 import { removeIfThere, syncDirectory } from "../../../platform/files.ts";
 import type { Log } from "../../../platform/log/log.ts";
 import { StorageFailure } from "../../contract.ts";
-import { BESIDE_DATABASE, lookAt, refusal } from "../../migrate/places.ts";
+import { BESIDE_DATABASE, lookAt, refusal } from "../../migrate/steps/places.ts";
 import { showsDamage } from "../../sqlite/errors/damage.ts";
 import {
   endsBefore,

@@ -1,7 +1,7 @@
 /** Gives the new database the broker's own tables, and all other objects that can still be read. */
 import type { DatabaseSync } from "node:sqlite";
 import { errorText } from "../../../platform/log/log.ts";
-import { refusal } from "../../migrate/places.ts";
+import { refusal } from "../../migrate/steps/places.ts";
 import { SCAFFOLD } from "../../sqlite/tables/index_building.ts";
 import { isInSchema } from "../../sqlite/tables/index_list.ts";
 import { AMQP_TABLES } from "../../sqlite/workers/schema/amqp_schema.ts";
