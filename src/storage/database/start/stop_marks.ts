@@ -8,7 +8,7 @@
  */
 import { type Position, sessionReader } from "../../contract.ts";
 import { FIRST_OFFSET } from "../../record.ts";
-import { textChecksum } from "../../sqlite/checksums/checksum.ts";
+import { textChecksum } from "../../hashes/fnv.ts";
 
 export const STOP_MARKS = "$saguin/stop-marks";
 

@@ -7,11 +7,10 @@
  * costs as much as hashing a hundred bytes here.
  */
 import { RETAINED } from "../../contract.ts";
+import { FNV_BASIS, withNumber, withText } from "../../hashes/fnv.ts";
 import type { Offset } from "../../record.ts";
 import type { MessageRow, Unpacker } from "../../database/requests/packing.ts";
 
-const FNV_BASIS = 0x811c9dc5;
-const FNV_PRIME = 0x01000193;
 const LONG_BYTES = 512;
 const SMALL_LETTER = /[a-z]/;
 
@@ -87,31 +86,12 @@ export function bodyChecksum(id: number, body: Uint8Array): number {
   return withBytes(withNumber(FNV_BASIS, id), body);
 }
 
-export function textChecksum(text: string): number {
-  return withText(FNV_BASIS, text) >>> 0;
-}
-
 /**
  * The broker's notes have no checksum, and their store has its own rule for a garbled one. Release
  * 0.4.0 rewrites a note in place, which would look like damage after a return to this version.
  */
 export function valuesHaveChecksums(channel: string): boolean {
   return channel === RETAINED || !channel.startsWith("$");
-}
-
-function withNumber(hash: number, number: number): number {
-  return Math.imul(hash ^ number, FNV_PRIME);
-}
-
-/** Hashes the UTF-16 units of a text as the driver reads it back: well formed, and up to a NUL. */
-function withText(hash: number, given: string): number {
-  const text = given.toWellFormed();
-  for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i);
-    if (unit === 0) break;
-    hash = withNumber(hash, unit);
-  }
-  return withNumber(hash, 0);
 }
 
 function withBytes(hash: number, bytes: Uint8Array): number {

@@ -5,7 +5,7 @@
  */
 import type { DatabaseSync } from "node:sqlite";
 import type { Offset } from "../../record.ts";
-import { textChecksum } from "./checksum.ts";
+import { textChecksum } from "../../hashes/fnv.ts";
 
 const HALF = 2 ** 23;
 

@@ -4,7 +4,7 @@
  */
 import type { DatabaseSync } from "node:sqlite";
 import type { Fault } from "../../damage/check/faults.ts";
-import { textChecksum } from "./checksum.ts";
+import { textChecksum } from "../../hashes/fnv.ts";
 
 /** SQL can test for these after `defineSessionTests`. */
 export const FAILED_WILL: Fault = ["sessions", "will IS NOT NULL AND NOT saguin_will_passes(will)"];
