@@ -208,7 +208,7 @@ test-executable: bin/saguin peers
 release-files: bin/saguin peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(RELEASE_TESTS)
 
-# `compat` with that executable, without the files that today's tests still contain.
+# `compat` with that executable, without the tests that today's files still contain.
 compat-executable:
 	@$(MAKE) --no-print-directory compat ARGS=--changed $(IF_BUILT)
 

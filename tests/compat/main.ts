@@ -1,8 +1,8 @@
 /**
  * Runs the black-box tests and example configurations of the last release against today's
  * executable, which SAGUIN_BIN names. With arguments, it runs the files of any release whose
- * `COMMIT/tests/PATH` contains one of them, so `tests/` runs all. `--changed` leaves out the files
- * that today's tests still contain, for a CI that has just run those.
+ * `COMMIT/tests/PATH` contains one of them, so `tests/` runs all. `--changed` leaves out the tests
+ * that today's files still contain, for a CI that has just run those.
  *
  *     deno run --allow-all tests/compat/main.ts [--changed] [TEXT]...
  */
@@ -10,14 +10,7 @@ import { resolve } from "node:path";
 import { executable } from "../support/broker_process.ts";
 import { runSideBySide, type TestFile } from "../support/lanes.ts";
 import { forBuildKind } from "./compiled_kind.ts";
-import {
-  blackBoxFiles,
-  changedSince,
-  hasHistory,
-  installDependencies,
-  type Release,
-  unpack,
-} from "./release.ts";
+import { blackBoxFiles, hasHistory, installDependencies, type Release, unpack } from "./release.ts";
 import { RELEASE_0AE012C6 } from "./release_0ae012c6.ts";
 import { RELEASE_169433F4 } from "./release_169433f4.ts";
 import { RELEASE_391B364C } from "./release_391b364c.ts";
@@ -52,8 +45,7 @@ function testFiles(release: Release): TestFile[] {
   const { commit, exceptions } = release;
   const cwd = unpack(release);
   installDependencies(cwd);
-  const wanted = Deno.args.includes("--changed") ? changedSince(release, cwd) : () => true;
-  const files = blackBoxFiles(release, cwd).filter(wanted)
+  const files = blackBoxFiles(release, cwd, Deno.args.includes("--changed"))
     .map((path) => ({ name: `${commit}/${path}`, args: [...TEST, path], cwd }))
     .filter(({ name }) => TEXTS.length === 0 || TEXTS.some((text) => name.includes(text)));
   console.log(`compat: ${files.length} files of ${commit}, with ${exceptions.length} exceptions`);

@@ -1,13 +1,12 @@
 /** Unpacks a released commit, so that its own tests can run against today's executable. */
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { executable } from "../support/broker_process.ts";
-import { COMMENT, keepBlackBoxTests } from "./black_box.ts";
+import { keepBlackBoxTests } from "./black_box.ts";
+import { changedStatements } from "./changed.ts";
 import type { Exception } from "./exception.ts";
 
 const ROOT = new URL("../../", import.meta.url).pathname;
-const IMPORT_LINE = '^(import |} from ")';
-const TESTS_EXAMPLES = /\/(manual|examples)\//;
-const READS_EXAMPLES = /rfcs\/|README|manual|fixtures\/(?!stored)/;
 
 export interface Release {
   readonly commit: string;
@@ -84,27 +83,25 @@ export function installDependencies(folder: string): void {
   if (!success) run(Deno.execPath(), ...install);
 }
 
-/** Lists the release's files that have black-box tests, and switches their other tests off. */
-export function blackBoxFiles({ commit, notBlackBox }: Release, folder: string): string[] {
+/**
+ * Lists the release's files that have black-box tests, and switches their other tests off.
+ * @param onlyChanged also switches off the tests that today's files still contain
+ */
+export function blackBoxFiles(
+  { commit, notBlackBox, exceptions }: Release,
+  folder: string,
+  onlyChanged: boolean,
+): string[] {
   const leftOut = Object.keys(notBlackBox).map((prefix) => `tests/${prefix}`);
+  const changedIn = (path: string) => {
+    const released = exceptions.some(({ file }) => path === `tests/${file}`)
+      ? run("git", "show", `${commit}:${path}`)
+      : Deno.readTextFileSync(`${folder}/${path}`);
+    const today = existsSync(ROOT + path) ? Deno.readTextFileSync(ROOT + path) : "";
+    return changedStatements(`${folder}/${path}`, released, today);
+  };
   return run("git", "ls-tree", "-r", "--name-only", commit, "tests").split("\n").filter((path) =>
     path.endsWith("_test.ts") && !leftOut.some((prefix) => path.startsWith(prefix)) &&
-    keepBlackBoxTests(`${folder}/${path}`)
+    keepBlackBoxTests(`${folder}/${path}`, onlyChanged ? changedIn(path) : undefined)
   );
-}
-
-/**
- * Returns a test of whether a released file may ask for something that today's does not, because it has
- * lost a line other than an import since the release, or reads the release's examples.
- */
-export function changedSince({ commit }: Release, folder: string): (path: string) => boolean {
-  const changed = new Set(
-    run("git", "diff", "--numstat", "--no-renames", `-I${IMPORT_LINE}`, commit, "--", "tests")
-      .split("\n")
-      .map((line) => line.split("\t")).filter(([, deleted]) => deleted !== "0")
-      .map(([, , path]) => path),
-  );
-  return (path) =>
-    changed.has(path) || TESTS_EXAMPLES.test(path) ||
-    READS_EXAMPLES.test(Deno.readTextFileSync(`${folder}/${path}`).replace(COMMENT, ""));
 }

@@ -1,0 +1,41 @@
+/**
+ * Finds the released tests that may ask for something that today's do not. Such a test has lost a line
+ * since the release, uses code of its file that has, or reads the release's examples. Imports and
+ * comments do not count, and neither do changes to helpers in other files.
+ */
+import { codesOf, DECLARATION, reachIn, Search } from "./statements.ts";
+
+const TESTS_EXAMPLES = /\/tests\/(manual|interop\/examples)\//;
+const NAMES_EXAMPLES = /rfcs\/|README|manual|fixtures\/(?!stored)/;
+const EXAMPLES = new Search(NAMES_EXAMPLES);
+
+/** Whether `today` has all lines of `released` in their order. */
+function contains(today: string, released: string): boolean {
+  const missing = released.split("\n").filter(Boolean);
+  for (const line of today.split("\n")) if (line === missing[0]) missing.shift();
+  return missing.length === 0;
+}
+
+/**
+ * Returns the indexes of the statements that have to run.
+ * @param path the unpacked file, in which the exceptions have been made
+ * @param released its source without them
+ * @param today the source of today's file, which is empty if that is gone
+ */
+export function changedStatements(path: string, released: string, today: string): Set<number> {
+  const codes = codesOf(Deno.readTextFileSync(path));
+  const [releasedCodes, todaysCodes] = [released, today].map(codesOf);
+  const all = new Set(codes.keys());
+  if (TESTS_EXAMPLES.test(path) || codes.length !== releasedCodes.length) return all;
+  const isLost = codes.map((code, index) =>
+    !todaysCodes.includes(code) &&
+    !todaysCodes.some((todays) => contains(todays, releasedCodes[index]))
+  );
+  // Many files only borrow a configuration through a helper, and are not about the examples.
+  const isAboutExamples = codes.some((code) => NAMES_EXAMPLES.test(code));
+  const changed = reachIn(codes, (_, index) => isLost[index]).reaching
+    .union(isAboutExamples ? EXAMPLES.inFile(path).reaching : new Set());
+  // A hook or a bare call may affect tests that do not name it.
+  const affectsAll = (code: string) => !DECLARATION.test(code) && !code.includes("Deno.test(");
+  return [...changed].some((index) => affectsAll(codes[index])) ? all : changed;
+}
