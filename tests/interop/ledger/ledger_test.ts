@@ -8,11 +8,11 @@
 import assert from "node:assert/strict";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { serverOfFile } from "../postgresql/support/server.ts";
-import { planOf } from "./catalogue.ts";
 import { allHttpMeetings, allPairs, httpMeetingsOf, pairsOf } from "./coverage.ts";
 import { gateway } from "./features/gateway.ts";
 import { describePlan } from "./plan.ts";
 import { play } from "./play.ts";
+import { planOf } from "./short_plans.ts";
 
 /** Release 6d4f713 fails the first six as their comments say. The others complete the coverage. */
 const SEEDS = [
