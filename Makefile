@@ -37,7 +37,8 @@ TESTS := $(QUICK_TESTS)
 # CI and `test-release` divide these files between them.
 WITH_EXECUTABLE := $(INTEROP_TESTS) $(LONG_TESTS) $(QUICK_TESTS)
 RELEASE_TESTS := $(filter $(shell grep '^t' tests/release_tests.txt),$(WITH_EXECUTABLE))
-CAMPAIGNS = $(shell grep -lE 'support/campaign\.ts|\bseeded."' $(OWN_TESTS) $(INTEROP_TESTS))
+CAMPAIGNS = $(shell grep -lE 'support/campaign\.ts|\bseeded."' $(OWN_TESTS) $(INTEROP_TESTS)) \
+	$(filter %/indexes_test.ts,$(LONG_TESTS) $(INTEROP_TESTS))
 # The files that ask for the kind of executable, and those about other work of a launcher.
 KIND_TESTS = $(shell grep -l 'support/build_kind\.ts' $(ALL_TESTS)) \
 	tests/packaging/built/cleaned_cache_test.ts tests/packaging/turns_test.ts
@@ -131,7 +132,7 @@ bench-smoke:
 	$(MAKE) --no-print-directory bench ARGS=--smoke
 
 # The seeded campaigns (kills under load, malformed streams, fuzzing, random steps) at ten times their
-# length in CI, and the whole sweep. Their seeds are printed; SAGUIN_SEED repeats one.
+# length in CI or more, and the whole sweep. Their seeds are printed; SAGUIN_SEED repeats one.
 SWEEP := tests/crash/sweep/sweep_test.ts
 campaign: bin/saguin peers
 	export SAGUIN_CAMPAIGN=10; \

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
-import { CAMPAIGN } from "../support/campaign.ts";
+import { rounds } from "../support/campaign.ts";
 import { published } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
 import { seeded } from "../support/random.ts";
@@ -177,13 +177,13 @@ export async function assertIndexesChangeNothing(
   const compare = (runs: number) =>
     fc.assert(agree, {
       seed: seed + serial,
-      numRuns: runs * CAMPAIGN,
+      numRuns: runs,
       examples: EXAMPLES,
       endOnFailure: true,
     });
   await publish(200);
-  await compare(40);
+  await compare(rounds(16, 40));
   // A stopped clock gives more equal entries than one step of a scan reads.
   await publish(1_100, { ts: T0, device: undefined });
-  await compare(4);
+  await compare(rounds(2, 4));
 }

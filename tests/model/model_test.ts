@@ -3,14 +3,14 @@
  * promised (`model.ts` says which invariant is asserted where). A schedule that breaks a promise is shrunk
  * and written below run/; what was a defect stays in cases/, and is carried out for ever.
  */
-import { CAMPAIGN } from "../support/campaign.ts";
+import { rounds } from "../support/campaign.ts";
 import { Random, seeded } from "../support/random.ts";
 import { InProcessBroker } from "./in_process_broker.ts";
 import { type Failure, Runner } from "./runner.ts";
 import { draw, type Schedule, type StorageKind } from "./schedule.ts";
 import { shrink } from "./shrink.ts";
 
-const SEEDS = 100 * CAMPAIGN;
+const SEEDS = rounds(30, 100);
 const CASES = new URL("./cases/", import.meta.url);
 const FOUND = new URL("../../run/model/", import.meta.url);
 const STORAGES: readonly StorageKind[] = ["sqlite", "memory"];

@@ -4,6 +4,11 @@
  */
 export const CAMPAIGN = times(Deno.env.get("SAGUIN_CAMPAIGN") ?? "1");
 
+/** The length of a slow seeded test: `short` outside a campaign, which multiplies `full` instead. */
+export function rounds(short: number, full: number): number {
+  return CAMPAIGN === 1 ? short : full * CAMPAIGN;
+}
+
 function times(text: string): number {
   const value = Number(text);
   if (!Number.isInteger(value) || value < 1) {

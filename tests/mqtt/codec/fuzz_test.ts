@@ -4,9 +4,9 @@ import { MalformedPacket } from "../../../src/mqtt/codec/fault.ts";
 import type { InboundPacket } from "../../../src/mqtt/packet.ts";
 import { bytesOf, generateStream, mutate } from "../../support/generate_packets.ts";
 import { type Random, seeded } from "../../support/random.ts";
-import { CAMPAIGN } from "../../support/campaign.ts";
+import { rounds } from "../../support/campaign.ts";
 
-const STREAMS = 10_000 * CAMPAIGN;
+const STREAMS = rounds(3_000, 10_000);
 const LIMITS = { maximumPacketSize: 8192, maximumConnectSize: 2048 };
 /** The level of an oversize CONNECT stands at most this far into it. */
 const LONGEST_OPENING = 14;
@@ -55,7 +55,7 @@ function runWhole(bytes: Uint8Array): Run {
   return { packets, fault };
 }
 
-Deno.test("10,000 spoiled streams: no error but MalformedPacket, no memory beyond the bound", () => {
+Deno.test("spoiled streams: no error but MalformedPacket, no memory beyond the bound", () => {
   const random = seeded("fuzz");
   let faults = 0;
   for (let i = 0; i < STREAMS; i++) {

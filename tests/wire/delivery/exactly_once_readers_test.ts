@@ -10,6 +10,7 @@ import {
   subscribed,
   takenAll,
 } from "../../support/clients.ts";
+import { rounds } from "../../support/campaign.ts";
 import { House, overBoth, property, text } from "../../support/house.ts";
 import type { ServerPacket } from "../../support/mqtt_bytes.ts";
 import { Receiver } from "../../support/receiver.ts";
@@ -409,6 +410,6 @@ Deno.test("D11.15 D11.22 QoS 2 arrives once and in order, whatever is lost in ki
         await house[Symbol.asyncDispose]();
       }
     }),
-    { seed: seeded("QoS 2 readers").seed | 0, numRuns: 12, endOnFailure: true },
+    { seed: seeded("QoS 2 readers").seed | 0, numRuns: rounds(5, 12), endOnFailure: true },
   );
 });
