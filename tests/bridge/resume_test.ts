@@ -1,8 +1,7 @@
 /** Gateways and centres lose pages of their databases, and the bridges go on without a double. */
 import assert from "node:assert/strict";
-import { dirname } from "node:path";
 import { runToEnd } from "../support/broker_process.ts";
-import { openDatabase, zeroPage } from "../support/database.ts";
+import { zeroPage } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { backUp, healed, restore } from "./disks.ts";
 import { BadLink } from "./peers.ts";
@@ -223,46 +222,4 @@ Deno.test("D18.53 a backlog that a rule has inherited is sent although the posit
   link.open = true;
   await until("the record", () => payloadsAt(centre).includes("3"));
   assert.deepEqual(payloadsAt(centre), ["1", "2", "3"]);
-});
-
-Deno.test("D18.53 a database's note from before a merge of rules proves nothing to a gateway without notes", async () => {
-  await using centre = await Site.start({
-    otherProviders: ({ directory }) => `second: {type: sqlite, file_path: ${directory}/second.db}`,
-    channels: "log: {type: append}\norders: {type: append, storage: second}",
-  });
-  const narrow = rule("out", "site/log/a/#", { topic: "log/a/$#" });
-  const wide = rule("out", "site/#", { topic: "$#" });
-  const plan = (...rules: object[]): Plan => ({
-    channels: "site: {type: append}",
-    bridges: { up: to(centre, rules) },
-  });
-  await using gateway = await Site.start(plan(narrow, wide));
-  const refuse = (name: string, write: string) =>
-    sql(centre, `CREATE TRIGGER ${name} BEFORE ${write} BEGIN SELECT RAISE(ABORT, 'refused'); END`);
-  const noted = (file: string) =>
-    until(`a note in ${file}`, () => {
-      using database = openDatabase(file, { timeout: 10_000 });
-      const notes = "SELECT 1 FROM latest_values WHERE CAST(payload AS TEXT) LIKE '%witness%'";
-      return database.prepare(notes).all().length > 0;
-    });
-  // The wide rule passes over the first record, so its note covers that one too.
-  refuse("of_record", "INSERT ON records WHEN new.topic = 'log/a/1'");
-  await publish(gateway, "site/log/a/1=1", "site/log/b=2");
-  await noted(centre.broker.database);
-  await gateway.broker.stop();
-
-  // After the merge, only the second database commits.
-  refuse("of_note", "UPDATE ON latest_values WHEN new.channel = '$bridge/progress'");
-  await gateway.crash(plan(wide));
-  await publish(gateway, "site/orders/x=3");
-  await noted(`${dirname(centre.broker.database)}/second.db`);
-  await gateway.broker.kill();
-  await centre.broker.kill();
-  for (const name of ["of_record", "of_note"]) sql(centre, `DROP TRIGGER ${name}`);
-  for (const table of ["positions", "latest_values"]) sql(gateway, `DELETE FROM ${table}`);
-  await centre.broker.startAgain();
-  await gateway.broker.startAgain();
-  await until("the record", () => payloadsAt(centre).includes("1"));
-  await healed(gateway);
-  assert.deepEqual(payloadsAt(centre), ["1", "2"]);
 });

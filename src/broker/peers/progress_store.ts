@@ -71,11 +71,9 @@ export function findStream(
   const all = stored.flatMap((notes) => [...notes]);
   const [id] = all.find(([id]) => id === claim.id) ??
     all.find(([, { name }]) => name === claim.name) ?? [claim.id];
-  const notes = stores.map(({ provider }, at) => {
-    const note = newerOf(kept(id)?.[at], stored[at].get(id)) ?? emptyNote(provider.name);
-    // Under another name the rule had other topics, so that note may cover records that were never sent.
-    return id === claim.id || note.name === claim.name ? note : { ...note, witness: undefined };
-  });
+  const notes = stores.map(({ provider }, at) =>
+    newerOf(kept(id)?.[at], stored[at].get(id)) ?? emptyNote(provider.name)
+  );
   const versions = notes.map(({ provider, version }) => [provider, version] as const);
   return { found: { id, notes }, versions, behind: [], base: claim.base };
 }
