@@ -1,12 +1,8 @@
 /** The provider's own insert through the same library, without a broker or a fence. */
 import { systemClock } from "../../src/platform/time/clock.ts";
-import { Packer } from "../../src/storage/database/requests/packing.ts";
+import { type PackedRow, Packer } from "../../src/storage/database/requests/packing.ts";
 import type { PostgresqlConnection } from "../../src/storage/postgresql/client/connection.ts";
-import {
-  appendRecords,
-  entriesOf,
-  type PackedRow,
-} from "../../src/storage/postgresql/writes/publishes.ts";
+import { appendRecords, entriesOf } from "../../src/storage/postgresql/writes/publishes.ts";
 import { recordSize } from "../../src/storage/record.ts";
 import { message } from "../../tests/storage/conformance/subject.ts";
 import { median } from "../support/measure.ts";

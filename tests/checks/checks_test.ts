@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
+import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
 import { cycles, layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
@@ -69,6 +70,7 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [links, LOG, "[up](../README.md)", "leads to no file"],
   [links, LOG, "[down](#gone)", "leads to no heading"],
   [links, "rfcs/manual/new.md", "", `${INDEX} has no link`],
+  [importedNames, "bench/a.ts", `import { type A } from "../${LOW}";`, "does not export A"],
   [paths, "README.md", "See `src/gone/`.", "there is no src/gone"],
   [paths, LOW, "// See high/b.ts.", "there is no high/b.ts"],
   [logMessages, LOW, 'log.error(\n"it broke", {});', 'no row for "it broke"'],

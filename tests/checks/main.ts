@@ -5,6 +5,7 @@
  *     deno run --allow-read tests/checks/main.ts [ROOT]
  */
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
+import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
 import { cycles, layers } from "./layers.ts";
 import { links, paths } from "./links.ts";
@@ -19,6 +20,7 @@ const CHECKS = [
   layers,
   cycles,
   loading,
+  importedNames,
   iteration,
   links,
   paths,

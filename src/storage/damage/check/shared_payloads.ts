@@ -1,7 +1,7 @@
 /**
  * Checks the references to shared payloads. When a retained message is queued for many sessions,
  * its payload is stored only once. Each queued message must refer to a valid record with that
- * payload. `../shared_payload.ts` describes the format.
+ * payload. `logs/shared_payload.ts` describes the format.
  */
 import { BROADCAST_LOG } from "../../contract.ts";
 import { IN_BROADCAST_LOG } from "../../sessions/in_flight.ts";
