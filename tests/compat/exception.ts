@@ -4,6 +4,7 @@
 type ChangeOfTheBroker =
   | "a corrected wrong result"
   | "a reworded error"
+  | "the number of the version"
   | "the page's wording or layout"
   | "input that is newly accepted"
   /** Its first line is as released, and `log_level: debug` writes all of them. */

@@ -1,4 +1,5 @@
 /** What differs between the tests of release 391b364c and today's executable. */
+import { VERSION } from "../../src/version.ts";
 import { KILLED_MIGRATION } from "./first_two_releases.ts";
 import { LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX, withHistory } from "./later_releases.ts";
 import type { Exception, Replacement } from "./exception.ts";
@@ -53,6 +54,12 @@ export const RELEASE_391B364C: Release = {
     // This release no longer has the test that `KILLED_MIGRATION` switches off.
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     ...UNKNOWN_BD_SEQ,
+    {
+      file: "../README.md",
+      reason: "the number of the version",
+      detail: "The demonstration shows the first line of a start, which names the version.",
+      replace: [["saguin 0.5.0 is running", `saguin ${VERSION} is running`]],
+    },
     {
       file: "interop/postgresql/administration_test.ts",
       reason: "a test that depends on the machine",
