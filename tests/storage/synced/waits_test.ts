@@ -23,6 +23,8 @@ async function flushesOf(site: Site, sql: string, ask: (n: number) => Promise<un
   site.card.stall();
   const answers = Promise.all(Array.from({ length: MANY }, (_, n) => ask(n)));
   await until("all commits", () => site.server.sql(sql)[0] === MANY);
+  // The writer also runs this read, so the broker has heard of those commits when it is answered.
+  await site.broker.providers.get("store").append("log").lowestPositions(1);
   site.card.resume();
   await answers;
   return site.card.flushes - flushes;
@@ -100,8 +102,9 @@ Deno.test("X39 many answers share a flush", async () => {
   const connect = async (n: number) => clients[n] = await site.client(`pump${n}`);
   assert.ok(await flushesOf(site, "SELECT count(*) FROM sessions", connect) <= 2);
 
-  const subscribed = "SELECT count(*) FROM positions WHERE channel = 'log'";
-  assert.ok(await flushesOf(site, subscribed, (n) => subscribes(clients[n], "log/#")) <= 3);
+  // A SUBSCRIBE commits its position first, and its subscription last.
+  const subscribed = "SELECT count(*) FROM saguin_subscriptions";
+  assert.ok(await flushesOf(site, subscribed, (n) => subscribes(clients[n], "log/#")) <= 2);
 
   const declare = async (n: number) => (await site.amqp()).declare(`q${n}`, { durable: true });
   assert.ok(await flushesOf(site, "SELECT count(*) FROM amqp_queue", declare) <= 2);
