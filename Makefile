@@ -59,6 +59,7 @@ comma := ,
 
 VERSION := $(shell sed -n 's/^export const VERSION = "\(.*\)";/\1/p' src/version.ts)
 HOST := $(shell uname -sm | sed "s/Linux /linux-/; s/Darwin /macos-/; s/aarch64/arm64/")
+# The path of the clone may have spaces, so recipes quote these and no function of make gets them.
 BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 # The executable that the tests of CI and of a release start.
 TESTED := $(BUILT)-$(HOST)/saguin
@@ -173,25 +174,25 @@ small-debian: $(DOWNLOADS) .packaging/debian.tar
 	packaging/debian/root.sh $@
 
 test-packages: small-debian
-	SAGUIN_PORTS=20000-21000 SAGUIN_BIN=$(TESTED) $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
+	SAGUIN_PORTS=20000-21000 SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
 
 test-alone: small-debian
 	rm -rf run/debian && mkdir -p run/debian run/tests
 	tar -xf .packaging/debian.tar -C run/debian
-	install -D -m 0755 $(BUILT)-$(HOST)/saguin run/debian/srv/alone/saguin
-	SAGUIN_PORTS=21000-22000 SAGUIN_ROOT=$(CURDIR)/run/debian \
-	  SAGUIN_BIN=$(CURDIR)/tests/packaging/built/support/in_debian.sh $(SMOKE)
+	install -D -m 0755 "$(BUILT)-$(HOST)/saguin" run/debian/srv/alone/saguin
+	SAGUIN_PORTS=21000-22000 SAGUIN_ROOT="$(CURDIR)/run/debian" \
+	  SAGUIN_BIN="$(CURDIR)/tests/packaging/built/support/in_debian.sh" $(SMOKE)
 	rm -rf run/debian
 
 test-arm64: small-debian
 	rm -rf .packaging/cache-arm64
 	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 \
-	  SAGUIN_CACHE=$(CURDIR)/.packaging/cache-arm64 SAGUIN_FILE=$(BUILT)-linux-arm64/saguin \
-	  SAGUIN_BIN=$(CURDIR)/tests/packaging/built/support/on_arm64.sh $(SMOKE)
+	  SAGUIN_CACHE="$(CURDIR)/.packaging/cache-arm64" SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
+	  SAGUIN_BIN="$(CURDIR)/tests/packaging/built/support/on_arm64.sh" $(SMOKE)
 
 # Starts the executable that `build` made for this machine, with no variable of the runtime set.
 smoke: dependencies
-	SAGUIN_BIN=$(TESTED) $(SMOKE)
+	SAGUIN_BIN="$(TESTED)" $(SMOKE)
 
 # The walk through the first hour in a browser, with the executable that `build` made.
 first-hour: peers
@@ -200,8 +201,8 @@ first-hour: peers
 # The tests of CI in one run, with the executable that `build` made, which starts in half the time.
 # If there is none they run from source.
 # The variable is the service's, for a compiled executable; a portable one drops it and sets its own.
-EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 SAGUIN_BIN=$(TESTED) SAGUIN_CACHE=$(CURDIR)/.packaging/cache
-IF_BUILT = $(if $(wildcard $(TESTED)),$(EXECUTABLE))
+EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 SAGUIN_BIN="$(TESTED)" SAGUIN_CACHE="$(CURDIR)/.packaging/cache"
+IF_BUILT = $(if $(shell test -e "$(TESTED)" && echo yes),$(EXECUTABLE))
 test-executable: bin/saguin peers
 	@$(IF_BUILT) $(DENO) run --allow-all --cached-only tests/warm_cache.ts
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
@@ -221,8 +222,8 @@ power-cuts: bin/saguin peers
 
 # What is tested in place of a compiled file where the base of `deno compile` cannot be had.
 stand-in: dependencies
-	rm -rf $(STAND_IN)
-	$(DENO) run --allow-all --cached-only packaging/stand_in.ts $(STAND_IN)
+	rm -rf "$(STAND_IN)"
+	$(DENO) run --allow-all --cached-only packaging/stand_in.ts "$(STAND_IN)"
 
 # The smoke test and the tests that differ by kind, against the stand-in.
 test-kinds: TESTED := $(STAND_IN)/saguin
@@ -235,7 +236,7 @@ RELEASED = $(KIND_TESTS)
 test-stand-in: TESTED := $(STAND_IN)/saguin
 test-stand-in:
 	@$(MAKE) --no-print-directory ci STAGES='test-kinds test-executable release-files compat' \
-	  TESTED=$(TESTED) ARGS='$(RELEASED)' $(EXECUTABLE)
+	  TESTED="$(TESTED)" ARGS='$(RELEASED)' $(EXECUTABLE)
 
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
 # With KIND=portable these notes also say that the compiled files failed.
@@ -320,11 +321,12 @@ FLAGS = $(shell tr '\n' ' ' <packaging/run_flags)
 
 # The quickstart keeps its files below run/ instead of where an installed broker would. Paths are
 # absolute, so they follow a clone that was moved; whatever else was changed in the file stays.
+RUN_FOR_SED := $(subst &,\&,$(CURDIR))/run
 run/saguin.yaml: fixtures/quickstart.yaml FORCE
 	@mkdir -p run
-	@if [ ! -e $@ ] || [ $< -nt $@ ]; then sed 's#/var/lib/saguin#$(CURDIR)/run#g' $< > $@; fi
+	@if [ ! -e $@ ] || [ $< -nt $@ ]; then sed "s#/var/lib/saguin#$(RUN_FOR_SED)#g" $< > $@; fi
 	@was=$$(sed -n 's#.*file_path: \(/.*/run\)/quickstart.db.*#\1#p' $@); \
-	if [ -n "$$was" ] && [ "$$was" != '$(CURDIR)/run' ]; then \
-	  sed "s#$$was/#$(CURDIR)/run/#g" $@ > $@.new && mv $@.new $@; \
+	if [ -n "$$was" ] && [ "$$was" != "$(CURDIR)/run" ]; then \
+	  sed "s#$$was/#$(RUN_FOR_SED)/#g" $@ > $@.new && mv $@.new $@; \
 	fi
 FORCE:

@@ -4,6 +4,7 @@
  *
  *     SAGUIN_BIN=dist/.../saguin deno run -A bench/ordinary_day.ts --rates 50 --only ordinary,floor
  */
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { temporaryPlace } from "../tests/support/broker_process.ts";
 import { sleep } from "../tests/support/wait.ts";
@@ -48,7 +49,7 @@ const floor: Contender = {
   name: "floor",
   async start() {
     const { port, database, directory } = temporaryPlace();
-    const script = new URL("support/floor.ts", import.meta.url).pathname;
+    const script = fileURLToPath(new URL("support/floor.ts", import.meta.url));
     const run = ["run", "--quiet", "--no-config", "--allow-all", script];
     const args = [...run, `${port}`, database, pageSize ?? "512"];
     const server = await start("floor", port, Deno.execPath(), args);

@@ -5,6 +5,7 @@
  *
  *     SAGUIN_BIN=dist/.../saguin deno run -A bench/shapes.ts --only picture,wake --beside /usr/bin/saguin
  */
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { hashPassword, writeHash } from "../src/passwords/hash.ts";
 import { Certified } from "../tests/support/certificates.ts";
@@ -68,7 +69,7 @@ function startSaguin(name: string, { tls, ws }: Ports, more: string, executable?
 
 function startFloor({ tls, ws }: Ports) {
   const port = freePort();
-  const script = new URL("shapes/floor.ts", import.meta.url).pathname;
+  const script = fileURLToPath(new URL("shapes/floor.ts", import.meta.url));
   const args = ["run", "--no-config", "-NR", script, folder, ITERATIONS, port, tls, ws];
   return start("floor", port, Deno.execPath(), args.map(String));
 }

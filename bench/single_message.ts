@@ -4,6 +4,7 @@
  *
  *     SAGUIN_BIN=dist/.../saguin deno run -A bench/single_message.ts --beside /usr/bin/saguin
  */
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { freePort } from "../tests/support/ports.ts";
 import { mosquitto, plainSaguin, start } from "./support/brokers.ts";
@@ -31,7 +32,7 @@ const LOADS = [
 
 function startFloor() {
   const port = freePort();
-  const script = new URL("support/relay.ts", import.meta.url).pathname;
+  const script = fileURLToPath(new URL("support/relay.ts", import.meta.url));
   return start("floor", port, Deno.execPath(), ["run", "--no-config", "-N", script, `${port}`]);
 }
 

@@ -13,6 +13,7 @@
  * locally. Otherwise it becomes a portable single file (rfcs/0008-one-file.md). `--kind compiled`
  * lets Deno download the base binary.
  */
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
 import { type BuildKind, VERSION } from "../src/version.ts";
@@ -31,7 +32,7 @@ import { shellFile, singleFile } from "./single_file.ts";
 import { tar } from "./tar.ts";
 import { hostTarget, type Target, targetsNamed } from "./targets.ts";
 
-const ROOT = new URL("..", import.meta.url).pathname.replace(/\/$/, "");
+const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 const DIST = `${ROOT}/dist`;
 const WORK = `${DIST}/.work`;
 const RUNTIMES = `${ROOT}/.packaging/runtimes`;

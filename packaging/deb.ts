@@ -4,6 +4,7 @@
  *
  *     deno run -A packaging/deb.ts [--targets linux-x86_64]
  */
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
 import { VERSION } from "../src/version.ts";
@@ -16,7 +17,7 @@ import { removeTree } from "./program.ts";
 import { type Revision, revisionOf } from "./revision.ts";
 import { type Target, targetsNamed } from "./targets.ts";
 
-const ROOT = new URL("..", import.meta.url).pathname.replace(/\/$/, "");
+const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 const DIST = `${ROOT}/dist`;
 const SCRIPTS = ["postinst", "prerm", "postrm"];
 

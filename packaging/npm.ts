@@ -3,13 +3,14 @@
  * depends only on the runtime. An install from git contains the sources instead.
  * packaging/npm/saguin runs either form.
  */
+import { fileURLToPath } from "node:url";
 import { documents, put } from "./beside.ts";
 import { output } from "./command.ts";
 import { thirdPartyNotices } from "./notices.ts";
 import { bundle, removeTree } from "./program.ts";
 import { revisionOf } from "./revision.ts";
 
-const ROOT = new URL("..", import.meta.url).pathname.replace(/\/$/, "");
+const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 const DIST = `${ROOT}/dist`;
 const WORK = `${DIST}/.npm`;
 const TREE = `${WORK}/package`;

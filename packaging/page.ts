@@ -5,9 +5,10 @@
  * With `--check`, it only tests that the file was built from today's sources.
  */
 import { createHash } from "node:crypto";
+import { fileURLToPath } from "node:url";
 import { output } from "./command.ts";
 
-const ROOT = new URL("..", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("..", import.meta.url));
 const BUNDLE = `${ROOT}src/operations/page/bundle.html`;
 
 /** The style sheets below page/styles. A later sheet overrides an earlier one. */

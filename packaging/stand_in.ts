@@ -6,6 +6,7 @@
  *     deno run -A packaging/stand_in.ts FOLDER
  */
 import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
 import { put } from "./beside.ts";
 import { COMPILED_FLAGS, runFlags } from "./compile.ts";
 import { thirdPartyNotices } from "./notices.ts";
@@ -13,7 +14,7 @@ import { bundle, ENTRY } from "./program.ts";
 import { revisionOf } from "./revision.ts";
 import { requirePinnedRuntime } from "./runtimes.ts";
 
-const ROOT = new URL("..", import.meta.url).pathname.replace(/\/$/, "");
+const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 
 function quoted(word: string): string {
   return `'${word.replaceAll("'", "'\\''")}'`;

@@ -4,9 +4,10 @@
  *
  *     deno run --allow-all tests/coverage.ts FILE...
  */
+import { fileURLToPath } from "node:url";
 import { runSideBySide } from "./support/lanes.ts";
 
-const ROOT = new URL("../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const OUTPUT = "run/coverage";
 const NEVER_RUN = `${OUTPUT}/never_run.txt`;
 

@@ -1,4 +1,5 @@
 /** The centre of the manual's fleet. Only its port and its paths differ from the manual's. */
+import { fileURLToPath } from "node:url";
 import { hashPassword, writeHash } from "../../src/passwords/hash.ts";
 import { examples } from "../../tests/manual/pages.ts";
 import { BrokerProcess, type Place, temporaryPlace } from "../../tests/support/broker_process.ts";
@@ -7,7 +8,7 @@ import { openDatabase } from "../../tests/support/database.ts";
 import { freePort } from "../../tests/support/ports.ts";
 import { WireClient } from "../../tests/support/wire.ts";
 
-const MANUAL = new URL("../../rfcs/manual/fleet.md", import.meta.url).pathname;
+const MANUAL = fileURLToPath(new URL("../../rfcs/manual/fleet.md", import.meta.url));
 const PASSWORD = "0123456789abcdef0123456789abcdef";
 
 export function gatewayName(index: number): string {

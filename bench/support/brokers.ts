@@ -2,6 +2,7 @@
  * The brokers that the benches compare: saguin in the shapes the promises of speed are about, and Debian's
  * mosquitto. Each is a process of its own on a port of its own.
  */
+import { fileURLToPath } from "node:url";
 import {
   type BrokerOptions,
   BrokerProcess,
@@ -11,10 +12,10 @@ import {
 import { freePort } from "../../tests/support/ports.ts";
 import { until } from "../../tests/support/wait.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 export const MOSQUITTO = Deno.env.get("MOSQUITTO") ?? "/usr/sbin/mosquitto";
 export const NEWER_MOSQUITTO = Deno.env.get("NEWER_MOSQUITTO") ??
-  new URL("../../.bench/mosquitto/sbin/mosquitto", import.meta.url).pathname;
+  fileURLToPath(new URL("../../.bench/mosquitto/sbin/mosquitto", import.meta.url));
 const START_MS = 60_000;
 
 /** A broker that runs and can be loaded. */

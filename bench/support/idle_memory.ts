@@ -1,8 +1,9 @@
+import { fileURLToPath } from "node:url";
 import { sleep } from "../../tests/support/wait.ts";
 import type { Running } from "./brokers.ts";
 import { residentBytes } from "./measure.ts";
 
-const HOLDER = new URL("hold.ts", import.meta.url).pathname;
+const HOLDER = fileURLToPath(new URL("hold.ts", import.meta.url));
 
 /** Resident bytes of `broker` before it holds the connections, at once and idle; and how long they took. */
 export async function idleMemory(

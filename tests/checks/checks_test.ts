@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
+import { fileUrls } from "./file_urls.ts";
 import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
 import { cycles, layers } from "./layers.ts";
@@ -124,4 +125,11 @@ Deno.test("a cycle of imports may have 15 files, and no more", () => {
     ]));
   assert.deepEqual(cycles(ring(15)), []);
   assert.match(cycles(ring(16)).join(), /cycle of 16 files/);
+});
+
+Deno.test("the pathname of a module's URL is refused, and that of a request is not", () => {
+  const url = 'new URL("..", import.meta.url)';
+  const source = `fileURLToPath(${url});\n${url}\n  .pathname;\nnew URL(request.url).pathname;`;
+  const found = fileUrls(new Map([["bench/a.ts", source]]));
+  assert.deepEqual(found.map((line) => line.split(": ")[0]), ["bench/a.ts:2"]);
 });

@@ -5,6 +5,7 @@
  *     deno run --allow-read tests/checks/main.ts [ROOT]
  */
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
+import { fileUrls } from "./file_urls.ts";
 import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
 import { cycles, layers } from "./layers.ts";
@@ -26,6 +27,7 @@ const CHECKS = [
   paths,
   logMessages,
   typeNames,
+  fileUrls,
 ];
 
 const tree = readTree(`${Deno.args[0] ?? "."}/`);

@@ -1,5 +1,6 @@
 /** What the check, the start and the page say of settings that do not do what they seem to. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { hasStartLink } from "../../src/operations/start_link.ts";
 import { accepted, load } from "../config/support.ts";
 import { ShortStart } from "../operations/short_start.ts";
@@ -153,7 +154,7 @@ Deno.test("05 17.40 start_link decides on the link and on the page that comes wi
 });
 
 Deno.test("05 17.40 no shipped file gets the link because of a block", () => {
-  const root = new URL("../../", import.meta.url).pathname;
+  const root = fileURLToPath(new URL("../../", import.meta.url));
   const variables = { SAGUIN_BROKER__HTTP__LISTEN__TCP__ADDRESS: "127.0.0.1:9999" };
   const fixtures = [...Deno.readDirSync(`${root}fixtures`)].map(({ name }) => `fixtures/${name}`);
   for (const file of ["packaging/saguin.yaml", ...fixtures]) {

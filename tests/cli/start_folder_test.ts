@@ -1,6 +1,7 @@
 /** A broker whose working directory is deleted or moved while it runs. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { BACKUP_WORKER } from "../../src/storage/backup/names.ts";
 import { executable, temporaryPlace } from "../support/broker_process.ts";
 import { serverCases } from "../support/certificate_cases.ts";
@@ -120,7 +121,7 @@ Deno.test("M47 the runtime finds a relative NODE_EXTRA_CA_CERTS", async () => {
     `broker: {storage: {providers: {disk: {type: postgresql, url: "${url}"}}}}\n`,
   );
   // The portable executable hides NODE_* from the runtime, so this always runs from source.
-  const fromSource = new URL("../../bin/saguin", import.meta.url).pathname;
+  const fromSource = fileURLToPath(new URL("../../bin/saguin", import.meta.url));
   // The server refuses every login that it hears, and so the start.
   const { output } = await typed(`${fromSource} -c saguin.yaml`, {
     cwd: directory,
@@ -146,7 +147,7 @@ Deno.test("M47 a thread starts in a working directory that was deleted a moment 
     const flag = new Int32Array(new SharedArrayBuffer(4));
     const [database, target] = ["${directory}/a.db", "${directory}/b.db"];
     thread.postMessage({ database, target, cancelled: flag, collect: flag });`;
-  const config = new URL("../../deno.json", import.meta.url).pathname;
+  const config = fileURLToPath(new URL("../../deno.json", import.meta.url));
   const { code, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["eval", "--config", config, script],
     cwd: directory,

@@ -65,3 +65,11 @@ Deno.test("today's file may have a released test with its exception or without",
   assert.deepEqual(running(excepted, RELEASED, excepted), []);
   assert.deepEqual(running(RELEASED.replace("(2)", "(4)"), RELEASED, excepted), ["small"]);
 });
+
+Deno.test("another spelling of a file's path makes no released test run, and another path does", () => {
+  const url = 'new URL("a", import.meta.url)';
+  const released = RELEASED.replace("100", `${url}.pathname`);
+  const today = RELEASED.replace("100", `fileURLToPath(\n  ${url},\n)`);
+  assert.deepEqual(running(today, released), []);
+  assert.deepEqual(running(today.replace('"a"', '"b"'), released), ["large"]);
+});

@@ -1,12 +1,13 @@
 /** Unpacks a released commit, so that its own tests can run against today's executable. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
 import { executable } from "../support/broker_process.ts";
 import { keepBlackBoxTests } from "./black_box.ts";
 import { changedStatements } from "./changed.ts";
 import type { Exception } from "./exception.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export interface Release {
   readonly commit: string;

@@ -26,9 +26,14 @@ export function statementsOf(source: string): string[] {
   return source.split(STATEMENT);
 }
 
-/** Returns the statements without their comments. */
+/** Releases up to 0.6.0 ask for a file's path in another way, which changes nothing that a test asks for. */
+const PATH_OF_URL = /fileURLToPath\(\s*(new URL\([^()]*\)),?\s*\)/g;
+
+/** Returns the statements without their comments, and with one spelling for the path of a file. */
 export function codesOf(source: string): string[] {
-  return statementsOf(source).map((statement) => statement.replace(COMMENT, "").trim());
+  return statementsOf(source).map((statement) =>
+    statement.replace(COMMENT, "").replace(PATH_OF_URL, "$1.pathname").trim()
+  );
 }
 
 function words(text: string): string[] {

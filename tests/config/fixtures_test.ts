@@ -1,5 +1,6 @@
 /** The configurations that are shipped load, from disk. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { loadCredentials } from "../../src/auth/credentials.ts";
 import { parseAddress } from "../../src/config/values/address.ts";
 import { Findings } from "../../src/config/yaml/finding.ts";
@@ -28,7 +29,7 @@ function* written(block: Block): Generator<Setting> {
 }
 
 Deno.test("01 8 the quickstart loads and holds one channel of each type", () => {
-  const path = new URL("../../fixtures/quickstart.yaml", import.meta.url).pathname;
+  const path = fileURLToPath(new URL("../../fixtures/quickstart.yaml", import.meta.url));
   const configuration = accepted(loadConfiguration(path));
   assert.deepEqual(configuration.channels.map(({ name, type, filter }) => [name, type, filter]), [
     ["events", "append", "iot/+/devices/telemetry/#"],

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { readdirSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { checkDatabase } from "../../src/storage/damage/check/check_database.ts";
 import { describeLosses } from "../../src/storage/damage/salvage/report.ts";
@@ -169,7 +170,7 @@ Deno.test("damage that no read would show", async (t) => {
 });
 
 Deno.test("S370 the files that releases have written pass the check of a start", async () => {
-  const folder = new URL("../../fixtures/stored/", import.meta.url).pathname;
+  const folder = fileURLToPath(new URL("../../fixtures/stored/", import.meta.url));
   const path = await Deno.makeTempFile();
   try {
     const packed = readdirSync(folder, { recursive: true, encoding: "utf8" })

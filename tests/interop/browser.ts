@@ -1,7 +1,8 @@
 /** A headless Chromium, driven by page_driver.mjs in a Node process of its own. */
+import { fileURLToPath } from "node:url";
 import { TextLineStream } from "./lines.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const PLAYWRIGHT = `${ROOT}.interop/operations/node_modules/playwright-core/package.json`;
 
 export interface Opening {

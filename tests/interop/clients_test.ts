@@ -1,9 +1,10 @@
 /** Unmodified clients against a running broker. `clients.sh` puts them in place before. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { BrokerProcess } from "../support/broker_process.ts";
 import { quickstart, run } from "./quickstart.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const CLIENT_MS = 120_000;
 
 /** A client script prints "ok <check>" a line; every one of these, in this order, and nothing else. */

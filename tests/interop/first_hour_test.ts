@@ -1,12 +1,13 @@
 /** What a new user does on the page, in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { left, subscribed, taken } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
 import { FirstHour } from "../support/first_hour.ts";
 import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const ROOMS = ["bathroom", "bedroom", "cellar", "kitchen", "living room"];
 const HOUR_MS = 3_600_000;
 

@@ -1,12 +1,13 @@
 /** What somebody gets who has Node, npm and make, and has just cloned this. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { asNobody, passesAMessage, PublicFolder } from "../packaging/installed.ts";
 import { freePort } from "../support/ports.ts";
 import { ConnectionEnded, Silence, WireClient } from "../support/wire.ts";
 import { sleep, until, within } from "../support/wait.ts";
 
 const PAGE = `127.0.0.1:${freePort()}`;
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 /** What a clone does not have: everything .gitignore names, and the history. */
 const NOT_CLONED = new Set([
   ...[".git", ".deno", "node_modules", "bin", "dist", "run", ".interop", ".bench"],

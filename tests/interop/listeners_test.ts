@@ -1,11 +1,12 @@
 /** Every kind of listener under unmodified clients: MQTT.js on Node and mosquitto's. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { devices, servers, tls, write } from "../support/tls_listeners.ts";
 import { freePort } from "../support/ports.ts";
 import { within } from "../support/wait.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const CLIENT_MS = 120_000;
 
 async function run(command: string, args: readonly string[]) {

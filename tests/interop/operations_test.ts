@@ -1,9 +1,10 @@
 /** The metrics, the alerts and the dashboard in the hands of promtool. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { parse, stringify } from "yaml";
 import { aDay } from "../operations/day.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Of the machine, or the one that operations_tools.sh put there. */
 function promtool(): string {

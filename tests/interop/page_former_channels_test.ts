@@ -1,12 +1,13 @@
 /** A former channel on the page, in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { fill } from "../../bench/support/traffic.ts";
 import { restartWith } from "../operations/former_channels.ts";
 import { PASSWORD, Plant } from "../operations/plant.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 
 Deno.test("05 17.51 the warning of a former channel leads to its drop", async () => {
   await using plant = await Plant.open();

@@ -1,11 +1,12 @@
 /** A fleet on the page, in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { standIn, tell } from "../bridge/gateways.ts";
 import { PASSWORD, Plant } from "../operations/plant.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MARKUP = "<img src=x onerror=alert(1)><b>1</b>";
 
 Deno.test("D18.71 down, behind and old gateways come first among 200, and a report is text", async () => {

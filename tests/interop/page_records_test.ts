@@ -1,5 +1,6 @@
 /** A channel's records and the move of a group in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { kept } from "../../bench/support/traffic.ts";
 import { PASSWORD, Plant } from "../operations/plant.ts";
 import { left, published, subscribed, takenAll } from "../support/clients.ts";
@@ -7,7 +8,7 @@ import { sleep, until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MARKUP = "<img src=x onerror=alert(1)>";
 /** Asia/Kolkata has no summer time. */
 const ZONE_MS = 5.5 * 3_600_000;

@@ -1,12 +1,13 @@
 /** Saving tables and alerts on the page, in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { example } from "../manual/pages.ts";
 import { subscribed, taken } from "../support/clients.ts";
 import { FirstHour } from "../support/first_hour.ts";
 import { WireClient } from "../support/wire.ts";
 import { Browser } from "./browser.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const CHARGE = "N/c0619ab1f2e4/battery/512/Soc";
 const MODE = 'N/c0619ab1f2e4/system/${env:SAGUIN_SITE} "mode"';
 const TEXT = 'off"}\nbroker: ${env:SAGUIN_SITE}';

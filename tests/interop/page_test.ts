@@ -1,5 +1,6 @@
 /** The page in Chromium. Screenshots stay below run/operations; a campaign takes them of every view. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { fill, forEach, kept } from "../../bench/support/traffic.ts";
 import { CHANNELS, PASSWORD, Plant } from "../operations/plant.ts";
 import { left, published, subscribed } from "../support/clients.ts";
@@ -11,7 +12,7 @@ import { assertFits, assertWidth, WIDTH, type Width } from "./page_width.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { openDatabase } from "../support/database.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MARKUP = "<img src=x onerror=alert(1)>";
 const LONG = "gateway".repeat(17);
 const ADA = { user: "ada", password: PASSWORD };

@@ -1,5 +1,6 @@
 /** A topic's plot, tables and the newer lists in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { kept } from "../../bench/support/traffic.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { ShortStart } from "../operations/short_start.ts";
@@ -8,7 +9,7 @@ import { freePort } from "../support/ports.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MARKUP = "<img src=x onerror=alert(1)>";
 const KILN = "iot/hall/kiln";
 

@@ -1,10 +1,11 @@
 /** The page's view of the run-time users, in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { PASSWORD, Site } from "../auth/users/site.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MAC = "AA:BB:CC:00:11:22";
 const MARKUP = "<img src=x onerror=alert(1)>";
 

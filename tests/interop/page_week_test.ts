@@ -3,13 +3,14 @@
  * week-pins-1280.png is the manual's picture. page_alerts_test.ts has the task of being told.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { openDatabase } from "../support/database.ts";
 import { FirstHour } from "../support/first_hour.ts";
 import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
-const SHOTS = new URL("../../run/operations/", import.meta.url).pathname;
+const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
 const ZONE = "Europe/Berlin";
 const ROOMS = ["Büro", "bedroom", "cellar", "kitchen", "living room"];

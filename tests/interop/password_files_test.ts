@@ -1,12 +1,13 @@
 /** Password files both ways: written by Debian's mosquitto_passwd and read here, and the reverse. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { PasswordChecker } from "../../src/auth/password_checker.ts";
 import { readPasswordFile } from "../../src/auth/password_file.ts";
 import { Findings } from "../../src/config/yaml/finding.ts";
 import { freePort } from "../support/ports.ts";
 import { until, within } from "../support/wait.ts";
 
-const SAGUIN = new URL("../../bin/saguin", import.meta.url).pathname;
+const SAGUIN = fileURLToPath(new URL("../../bin/saguin", import.meta.url));
 const STEP_MS = 120_000;
 
 /** Users as both programs write them, with passwords that need quoting somewhere. */

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { executable, temporaryPlace } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
 
-const SCRIPT = new URL("paused_terminal.py", import.meta.url).pathname;
+const SCRIPT = fileURLToPath(new URL("paused_terminal.py", import.meta.url));
 const SCENARIOS = ["terminal", "terminal that hangs up", "full pipe"];
 
 for (const scenario of SCENARIOS) {

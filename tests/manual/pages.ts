@@ -1,6 +1,7 @@
 /** The pages that users read, and the fenced examples in them. */
+import { fileURLToPath } from "node:url";
 
-export const ROOT = new URL("../../", import.meta.url).pathname;
+export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export interface Example {
   readonly page: string;

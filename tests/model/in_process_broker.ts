@@ -5,6 +5,7 @@
  */
 import { setImmediate } from "node:timers";
 import { setTimeout } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import { AccessControl } from "../../src/auth/acl/access.ts";
 import type { Acl } from "../../src/auth/acl/acl.ts";
 import type { Broker } from "../../src/broker/broker.ts";
@@ -41,7 +42,7 @@ function parentDirectory(): string {
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
   }
-  const run = new URL("../../run/tests", import.meta.url).pathname;
+  const run = fileURLToPath(new URL("../../run/tests", import.meta.url));
   Deno.mkdirSync(run, { recursive: true });
   return run;
 }

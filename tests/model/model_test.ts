@@ -3,6 +3,7 @@
  * promised (`model.ts` says which invariant is asserted where). A schedule that breaks a promise is shrunk
  * and written below run/; what was a defect stays in cases/, and is carried out for ever.
  */
+import { fileURLToPath } from "node:url";
 import { rounds } from "../support/campaign.ts";
 import { Random, seeded } from "../support/random.ts";
 import { InProcessBroker } from "./in_process_broker.ts";
@@ -53,7 +54,7 @@ async function told(seed: number, schedule: Schedule, { rule }: Failure): Promis
   const short = await shrink(schedule, rule, run);
   const failure = await run(short);
   Deno.mkdirSync(FOUND, { recursive: true });
-  const path = new URL(`${rule}-${seed}.json`, FOUND).pathname;
+  const path = fileURLToPath(new URL(`${rule}-${seed}.json`, FOUND));
   const defect = failure?.message ?? "";
   Deno.writeTextFileSync(path, JSON.stringify({ defect, steps: short.steps }, null, 2) + "\n");
   return `SAGUIN_SEED=${seed} breaks ${rule}: ${defect}\n` +

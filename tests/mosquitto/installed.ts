@@ -1,10 +1,11 @@
 /** An installation of fixtures/mosquitto in a directory of its own, with free ports on this machine. */
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { BrokerProcess, runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
 
-const FIXTURES = new URL("../../fixtures/mosquitto/", import.meta.url).pathname;
+const FIXTURES = fileURLToPath(new URL("../../fixtures/mosquitto/", import.meta.url));
 
 export class Installed implements Disposable {
   readonly directory = temporaryPlace().directory;

@@ -1,6 +1,7 @@
 /** A counter is declared once, in a table, for MQTT and for AMQP. */
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { counter } from "../../src/broker/diagnostics/counter_table.ts";
 import { withCounters } from "../../src/operations/metrics/counter_families.ts";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
@@ -11,7 +12,7 @@ import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Starts a broker with an AMQP listener and an operations listener. */
 async function start(command?: (directory: string) => string[]) {

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { parse } from "yaml";
 import { Metrics } from "../support/metrics.ts";
 import { AMQP_CATALOGUE, BRIDGE_CATALOGUE, CATALOGUE, INGEST_CATALOGUE } from "./catalogue.ts";
@@ -9,7 +10,7 @@ const ALL = [...CATALOGUE, ...AMQP_CATALOGUE, ...INGEST_CATALOGUE]
   .filter(([name]) => name !== "saguin_provider_estimated_memory_bytes")
   .filter(([name]) => name !== "saguin_storage_failed_checksums_total");
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 /** Labels that a Prometheus adds. */
 const ADDED = ["instance", "job"];

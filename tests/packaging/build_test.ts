@@ -1,6 +1,7 @@
 /** The parts of a build that need neither a compiler nor the network. */
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
+import { fileURLToPath } from "node:url";
 import { documents, filesBeside } from "../../packaging/beside.ts";
 import { writeChecksums } from "../../packaging/checksums.ts";
 import { output } from "../../packaging/command.ts";
@@ -20,7 +21,7 @@ import { BUILD, REVISION, versionLine } from "../../src/version.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { deadLinks } from "./links.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 async function withDirectory(use: (directory: string) => void | Promise<void>): Promise<void> {
   const { directory } = temporaryPlace();

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 
-const SCRIPT = new URL("../every_test_runs.sh", import.meta.url).pathname;
+const SCRIPT = fileURLToPath(new URL("../every_test_runs.sh", import.meta.url));
 
 /** What the check says of a tree whose targets run one test file, and that has `others` beside it. */
 async function checked(...others: string[]): Promise<[code: number, said: string]> {

@@ -1,10 +1,11 @@
 /** The workflow of a tag and the targets of a release, as far as they can be tried without GitHub. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { parse } from "yaml";
 import { output } from "../../packaging/command.ts";
 import { TARGETS } from "../../packaging/targets.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const { jobs } = parse(Deno.readTextFileSync(`${ROOT}.github/workflows/release.yml`));
 
 /**
@@ -83,8 +84,8 @@ Deno.test("the stand-in gets the test files that a compiled release gives its ex
       .filter((line) => executable.test(line) && line.includes("side_by_side.ts"))
       .filter((line) => !line.includes("SAGUIN_CAMPAIGN"))
       .flatMap((line) => line.match(/\S+_test\.ts/g));
-  const released = await filesRunWith("release", /SAGUIN_BIN=\S+\/dist\//);
-  const tried = await filesRunWith("test-release", /SAGUIN_BIN=\S+\/stand-in\//);
+  const released = await filesRunWith("release", /SAGUIN_BIN="[^"]+\/dist\//);
+  const tried = await filesRunWith("test-release", /SAGUIN_BIN="[^"]+\/stand-in\//);
   assert.ok(released.length > 0);
   assert.deepEqual(released.filter((file) => !tried.includes(file)), []);
 });

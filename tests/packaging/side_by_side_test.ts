@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 
-const RUNNER = new URL("../side_by_side.ts", import.meta.url).pathname;
+const RUNNER = fileURLToPath(new URL("../side_by_side.ts", import.meta.url));
 
 Deno.test("the test runner prints a line a file, failures in full, and one total", async () => {
   const cwd = Deno.makeTempDirSync();

@@ -1,5 +1,6 @@
 /** A disk that cannot read a block of one file until that block is written. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { executable, temporaryPlace } from "./broker_process.ts";
 
 export const BLOCK = 4096;
@@ -32,7 +33,7 @@ export class BadDisk {
   #skip = 0;
 
   constructor() {
-    const source = new URL("./bad_disk.c", import.meta.url).pathname;
+    const source = fileURLToPath(new URL("./bad_disk.c", import.meta.url));
     const args = ["-shared", "-fPIC", "-o", `${this.#folder}/disk.so`, source];
     assert.ok(new Deno.Command("cc", { args, stderr: "inherit" }).outputSync().success);
   }

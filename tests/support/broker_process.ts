@@ -2,12 +2,13 @@
  * A broker as its users run it: the executable, a configuration file, a port, files on a real disk.
  * SAGUIN_BIN names the executable; without it bin/saguin of this clone is used.
  */
+import { fileURLToPath } from "node:url";
 import { reportFailedInvariants } from "./invariants.ts";
 import { encodeConnect, encodeDisconnect } from "./mqtt_bytes.ts";
 import { freePort } from "./ports.ts";
 import { ANSWER_MS, patient, sleep, until, within } from "./wait.ts";
 
-const ROOT = new URL("../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 /** How long a broker may take to open its port. CI machines are slow at the first start. */
 const START_MS = patient(30_000);

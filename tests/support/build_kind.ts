@@ -3,10 +3,11 @@
  * test file that imports this one against the stand-in for a compiled file.
  */
 import { execFileSync } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import type { BuildKind } from "../../src/version.ts";
 import { executable } from "./broker_process.ts";
 
-const CGROUP_SCRIPT = new URL("../../packaging/cgroup.sh", import.meta.url).pathname;
+const CGROUP_SCRIPT = fileURLToPath(new URL("../../packaging/cgroup.sh", import.meta.url));
 
 let kind: BuildKind | undefined;
 

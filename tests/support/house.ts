@@ -9,6 +9,7 @@
  * await house.time.pass(60_000);
  * ```
  */
+import { fileURLToPath } from "node:url";
 import type { Amqp } from "../../src/amqp/amqp.ts";
 import type { Broker } from "../../src/broker/broker.ts";
 import { Counters } from "../../src/broker/diagnostics/counters.ts";
@@ -34,7 +35,7 @@ import { until } from "./wait.ts";
 import { WireClient } from "./wire.ts";
 import { openDatabase } from "./database.ts";
 
-const RUN = new URL("../../run/tests/", import.meta.url).pathname;
+const RUN = fileURLToPath(new URL("../../run/tests/", import.meta.url));
 
 export type ProviderKind = "memory" | "sqlite";
 

@@ -1,9 +1,10 @@
 /** Runs conda-forge's RabbitMQ as a peer. Each node has its own ports and its own directory. */
+import { fileURLToPath } from "node:url";
 import { freePort } from "./ports.ts";
 import { until } from "./wait.ts";
 
 /** The directory that tests/interop/install/rabbitmq.sh fills. */
-const PREFIX = new URL("../../.interop/rabbitmq", import.meta.url).pathname;
+const PREFIX = fileURLToPath(new URL("../../.interop/rabbitmq", import.meta.url));
 const SERVER = `${PREFIX}/lib/rabbitmq/sbin/rabbitmq-server`;
 const START_MS = 120_000;
 

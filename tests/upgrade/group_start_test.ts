@@ -1,5 +1,6 @@
 /** Where a new group begins in a channel that the first release stored. Its channel `log` has 2,101 records. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import {
   BrokerProcess,
@@ -14,7 +15,7 @@ import { House } from "../support/house.ts";
 import { WireClient } from "../support/wire.ts";
 import { consumers } from "../../src/operations/v1/channels/consumers.ts";
 
-const STORED = new URL("../../fixtures/stored/schema-20/", import.meta.url).pathname;
+const STORED = fileURLToPath(new URL("../../fixtures/stored/schema-20/", import.meta.url));
 const CHANNELS = "log: {type: append}\nstate: {type: latest}\njobs: {type: queue}";
 const END = 2_102;
 

@@ -1,6 +1,7 @@
 /** What earlier releases stored, under the broker as its users run it. */
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { OLDEST_SCHEMA, SCHEMA_VERSION } from "../../src/storage/sqlite/workers/schema/schema.ts";
 import { runSteps } from "../../src/storage/sqlite/workers/schema/upgrade.ts";
@@ -9,8 +10,8 @@ import { rule, to } from "../bridge/sites.ts";
 import { BrokerProcess, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { Contents, type Kind, KINDS, query, RELEASES } from "./contents.ts";
 
-const FIXTURES = new URL("../../fixtures/stored/", import.meta.url).pathname;
-const KILLED_UPGRADE = new URL("killed_upgrade.ts", import.meta.url).pathname;
+const FIXTURES = fileURLToPath(new URL("../../fixtures/stored/", import.meta.url));
+const KILLED_UPGRADE = fileURLToPath(new URL("killed_upgrade.ts", import.meta.url));
 
 function unpacked(kind: Kind, name: string = RELEASES[0].folder): Place {
   const place = temporaryPlace();

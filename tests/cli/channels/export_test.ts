@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { BrokerProcess, executable } from "../../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
@@ -9,7 +10,7 @@ import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { HOUR, jsonLines, NOW, numbered, parsed, siteOn } from "./site.ts";
 
-const FIXTURES = new URL("../../../fixtures/stored/", import.meta.url).pathname;
+const FIXTURES = fileURLToPath(new URL("../../../fixtures/stored/", import.meta.url));
 
 Deno.test("beside a running broker, an export is what the HTTP route answers", async () => {
   using site = siteOn("sqlite");

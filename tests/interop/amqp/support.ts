@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { BrokerProcess, configurationText, type Place } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
 import { within } from "../../support/wait.ts";
 
-export const ROOT = new URL("../../../", import.meta.url).pathname;
-export const HERE = new URL("./", import.meta.url).pathname;
+export const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+export const HERE = fileURLToPath(new URL("./", import.meta.url));
 const CLIENT_MS = 120_000;
 
 /** A broker with an AMQP listener, and that listener's port. */

@@ -3,6 +3,7 @@
  * Home Assistant, Zigbee2MQTT, Tasmota and Telegraf with their default settings.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { published, subscribed, taken, takenAll } from "../../support/clients.ts";
 import { text } from "../../support/house.ts";
 import { type ConnectOptions, encodePublish, join } from "../../support/mqtt_bytes.ts";
@@ -12,7 +13,7 @@ import { Browser } from "../browser.ts";
 import { TextLineStream } from "../lines.ts";
 import { PASSWORD, Started } from "./started.ts";
 
-const INTEROP = new URL("../../../.interop/", import.meta.url).pathname;
+const INTEROP = fileURLToPath(new URL("../../../.interop/", import.meta.url));
 const PLAIN = { qos: 0 };
 const RETAINED = { qos: 0, retain: true };
 
@@ -42,7 +43,7 @@ Deno.test("Zigbee2MQTT itself starts with 60 devices, and all that it retains is
   await using hub = await started();
   await using zigbee = new Deno.Command(`${INTEROP}zigbee2mqtt/node/bin/node`, {
     args: [
-      new URL("zigbee2mqtt.mjs", import.meta.url).pathname,
+      fileURLToPath(new URL("zigbee2mqtt.mjs", import.meta.url)),
       `${INTEROP}zigbee2mqtt/node_modules/zigbee2mqtt/package.json`,
       ...[String(hub.port(1883)), "devices", PASSWORD, "60"],
     ],

@@ -1,5 +1,6 @@
 /** The starting configurations as somebody uses them who types what their first lines say. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import {
   BrokerProcess,
   executable,
@@ -9,7 +10,7 @@ import {
 import { freePort } from "../../support/ports.ts";
 import { within } from "../../support/wait.ts";
 
-const FIXTURES = new URL("../../../fixtures/", import.meta.url).pathname;
+const FIXTURES = fileURLToPath(new URL("../../../fixtures/", import.meta.url));
 const STEP_MS = 120_000;
 export const PASSWORD = "correct horse";
 

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { inTempDir } from "../../storage/sqlite/support/provider.ts";
 
-const CHILD = new URL("../../storage/sqlite/support/full_disk_child.ts", import.meta.url).pathname;
+const CHILD = fileURLToPath(
+  new URL("../../storage/sqlite/support/full_disk_child.ts", import.meta.url),
+);
 
 Deno.test("S178 a full disk refuses with full, loses nothing, is said once, and ends when there is room", () =>
   inTempDir(async (_, dir) => {
@@ -26,8 +29,9 @@ Deno.test("S178 a full disk refuses with full, loses nothing, is said once, and 
 
 Deno.test("S155 a lock is taken on a full disk too, and keeps a second broker out", () =>
   inTempDir(async (_, dir) => {
-    const child =
-      new URL("../../storage/sqlite/support/full_lock_child.ts", import.meta.url).pathname;
+    const child = fileURLToPath(
+      new URL("../../storage/sqlite/support/full_lock_child.ts", import.meta.url),
+    );
     const script = 'mount -t tmpfs -o size=1m tmpfs "$1" && exec "$2" run --no-check ' +
       '--allow-read --allow-write --allow-sys --allow-env "$3" "$1"';
     const output = await new Deno.Command("unshare", {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 
 Deno.test("M30 to M32 outages of the uplink, in a network namespace of their own", async () => {
-  const scenario = new URL("./scenario.ts", import.meta.url).pathname;
+  const scenario = fileURLToPath(new URL("./scenario.ts", import.meta.url));
   const root = Deno.uid() === 0 ? [] : ["--map-root-user"];
   const test = [Deno.execPath(), "test", "--allow-all", "--cached-only", "--no-check", scenario];
   const { success, stdout, stderr } = await new Deno.Command("unshare", {

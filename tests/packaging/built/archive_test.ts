@@ -1,5 +1,6 @@
 /** The archives of the last build, as whoever downloads one finds them. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { filesBelow } from "../../../packaging/beside.ts";
 import { output } from "../../../packaging/command.ts";
 import { TARGETS } from "../../../packaging/targets.ts";
@@ -7,7 +8,7 @@ import { VERSION } from "../../../src/version.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { deadLinks } from "../links.ts";
 
-const DIST = new URL("../../../dist", import.meta.url).pathname;
+const DIST = fileURLToPath(new URL("../../../dist", import.meta.url));
 
 Deno.test("01 7 an archive unpacks into one directory, whose pages link to what is in it", async () => {
   const names = TARGETS.map(({ name }) => `saguin-${VERSION}-${name}`);

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { fileURLToPath } from "node:url";
 import { put } from "../../../packaging/beside.ts";
 import { compile, runFlags } from "../../../packaging/compile.ts";
 import { packageOf } from "../../../packaging/deb.ts";
@@ -13,7 +14,7 @@ import { hostTarget } from "../../../packaging/targets.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { expectLintianPasses } from "./support/debian.ts";
 
-const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
+const ROOT = fileURLToPath(new URL("../../..", import.meta.url)).replace(/\/$/, "");
 
 Deno.test("a compiled executable", async (t) => {
   const { directory } = temporaryPlace();

@@ -4,6 +4,7 @@
  * this machine.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { filesBelow } from "../../../packaging/beside.ts";
 import { debianFileName } from "../../../packaging/debian_version.ts";
 import { output } from "../../../packaging/command.ts";
@@ -13,7 +14,7 @@ import { WireClient } from "../../support/wire.ts";
 import { deadLinks } from "../links.ts";
 import { ARCHITECTURE, Debian, expectLintianPasses } from "./support/debian.ts";
 
-const ROOT = new URL("../../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const PACKAGE = `${ROOT}dist/${debianFileName(VERSION, ARCHITECTURE)}`;
 /** Of systemd-analyze(1), in tenths: 100 is a service that may do anything. */
 const MOST_EXPOSED = 20;

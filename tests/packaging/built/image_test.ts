@@ -3,12 +3,13 @@
  * of others are not fetched for it.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { parse, parseAllDocuments } from "yaml";
 import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
 import { ARCHITECTURE, Debian } from "./support/debian.ts";
 
-const CONTEXT = new URL("../../../dist/oci", import.meta.url).pathname;
+const CONTEXT = fileURLToPath(new URL("../../../dist/oci", import.meta.url));
 
 const fixture = (name: string) =>
   Deno.readTextFileSync(new URL(`../../../fixtures/containers/${name}`, import.meta.url));

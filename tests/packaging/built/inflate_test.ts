@@ -4,13 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { fileURLToPath } from "node:url";
 import { constants, deflateRawSync, inflateRawSync } from "node:zlib";
 import { output } from "../../../packaging/command.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { Random } from "../../support/random.ts";
 
-const HERE = new URL(".", import.meta.url).pathname;
-const LAUNCHER = new URL("../../../packaging/launcher/", import.meta.url).pathname;
+const HERE = fileURLToPath(new URL(".", import.meta.url));
+const LAUNCHER = fileURLToPath(new URL("../../../packaging/launcher/", import.meta.url));
 
 const INFLATED = 0;
 const BAD_STREAM = 1;

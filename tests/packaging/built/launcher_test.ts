@@ -3,6 +3,7 @@
  * called with. The C launcher is the one of this machine.
  */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { deflateRawSync } from "node:zlib";
 import { compileLauncher, shellLauncher } from "../../../packaging/launchers.ts";
 import type { Program } from "../../../packaging/program.ts";
@@ -10,7 +11,7 @@ import { type Runtime, shellFile, singleFile } from "../../../packaging/single_f
 import { hostTarget } from "../../../packaging/targets.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 
-const ROOT = new URL("../../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 /** Somebody who owns nothing. */
 const NOBODY = 65534;
 const MIB = 1024 * 1024;

@@ -1,11 +1,12 @@
 /** The package of `make npm` and a git URL, each installed by npm in a clean folder. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { output } from "../../../packaging/command.ts";
 import { revisionOf } from "../../../packaging/revision.ts";
 import { VERSION } from "../../../src/version.ts";
 import { asNobody, passesAMessage, PublicFolder } from "../installed.ts";
 
-const ROOT = new URL("../../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const PACKAGE = `${ROOT}dist/saguin-${VERSION}.tgz`;
 
 /** A repository of the files as they are now, committed or not. */

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { globSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import * as fc from "fast-check";
 import { systemClock } from "../../../src/platform/time/clock.ts";
@@ -31,7 +32,7 @@ import { openDatabase } from "../../support/database.ts";
 import { seeded } from "../../support/random.ts";
 import { type Sample, SAMPLES } from "./samples.ts";
 
-const STORED = new URL("../../../fixtures/stored/", import.meta.url).pathname;
+const STORED = fileURLToPath(new URL("../../../fixtures/stored/", import.meta.url));
 
 async function opened(kind: Sample["kind"]) {
   const log = new RecordingLog();

@@ -1,4 +1,5 @@
 import { rmSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { salvage } from "../../../src/storage/damage/salvage/salvage.ts";
 import { type Place, temporaryPlace } from "../../support/broker_process.ts";
@@ -12,7 +13,9 @@ const WITHOUT_CHECKSUMS = "schema-22-0ae012c6";
 /** What a release has stored is at `damaged`, and nothing is at `database` yet. */
 export function stored(kind = "stopped", release: string = WITHOUT_CHECKSUMS): Site {
   const place = temporaryPlace();
-  const from = new URL(`../../../fixtures/stored/${release}/${kind}/`, import.meta.url).pathname;
+  const from = fileURLToPath(
+    new URL(`../../../fixtures/stored/${release}/${kind}/`, import.meta.url),
+  );
   Deno.mkdirSync(`${place.directory}/old`);
   for (const { name } of Deno.readDirSync(from)) {
     const bytes = gunzipSync(Deno.readFileSync(from + name));

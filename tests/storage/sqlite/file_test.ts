@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { BROADCAST_LOG, RETAINED, type StoreSpec } from "../../../src/storage/contract.ts";
 import { createSchema } from "../../../src/storage/sqlite/workers/schema/schema.ts";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
@@ -9,7 +10,7 @@ const SPECS: StoreSpec[] = [
   { channel: BROADCAST_LOG, kind: "append" },
   { channel: RETAINED, kind: "latest" },
 ];
-const SOURCES = new URL("../../../src/", import.meta.url).pathname;
+const SOURCES = fileURLToPath(new URL("../../../src/", import.meta.url));
 
 function* sources(directory: string): Generator<string> {
   for (const { name, isDirectory } of Deno.readDirSync(directory)) {

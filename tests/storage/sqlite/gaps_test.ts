@@ -1,5 +1,6 @@
 /** Which gaps in offsets and which counters are damage, and which the broker leaves itself. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { type AppendStore, BROADCAST_LOG, type StoreSpec } from "../../../src/storage/contract.ts";
 import { sqliteToSnapshots } from "../../../src/storage/migrate/sqlite_to_snapshots.ts";
@@ -308,7 +309,7 @@ Deno.test("S361 reads that race with retention, erasing and refused publishes fi
 
 Deno.test("S361 S364 nothing that a release has stored is damage, after a stop or a kill", async () => {
   for (const { folder } of RELEASES) {
-    const release = new URL(`../../../fixtures/stored/${folder}/`, import.meta.url).pathname;
+    const release = fileURLToPath(new URL(`../../../fixtures/stored/${folder}/`, import.meta.url));
     for (const { name: kind } of Deno.readDirSync(release)) {
       if (!/(stopped|killed)$/.test(kind)) continue;
       await inTempDir(async (_, dir) => {

@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { appendRow, inTempDir, message, publish, withProvider } from "./support/provider.ts";
 import { openDatabase } from "../../support/database.ts";
 
-const CHILD = new URL("./support/loaded_child.ts", import.meta.url).pathname;
+const CHILD = fileURLToPath(new URL("./support/loaded_child.ts", import.meta.url));
 const ROUNDS = 5;
 
 /** Runs the loaded child for a while, kills it with SIGKILL, and answers what it acknowledged. */

@@ -1,5 +1,6 @@
 /** What stays behind when every periodic job and every kind of request has run thousands of times. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
 import { left, published, publishedTwice, subscribed, taken } from "../../support/clients.ts";
@@ -99,7 +100,7 @@ Deno.test("L13 periodic jobs and requests leave no statement, descriptor, timer 
     command: [
       Deno.execPath(),
       ..."run --quiet --allow-all --cached-only --v8-flags=--max-semi-space-size=2".split(" "),
-      new URL("probe/main.ts", import.meta.url).pathname,
+      fileURLToPath(new URL("probe/main.ts", import.meta.url)),
       `${probe}`,
       statementsFile,
     ],

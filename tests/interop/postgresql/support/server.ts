@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { type PostgresqlUrl, readUrl } from "../../../../src/config/values/postgresql_url.ts";
 import {
   PostgresqlConnection,
@@ -15,7 +16,7 @@ import {
 import { freePort } from "../../../support/ports.ts";
 import { until } from "../../../support/wait.ts";
 
-const ROOT = new URL("../../../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
 const NOBODY = 65534;
 export const PASSWORD = "s3cret-word";
 

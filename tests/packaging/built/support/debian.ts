@@ -1,11 +1,12 @@
 /** A small Debian (packaging/debian/root.sh; SAGUIN_DEBIAN names its tar file), and commands in it. Takes root. */
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { output } from "../../../../packaging/command.ts";
 import { temporaryPlace } from "../../../support/broker_process.ts";
 import { until, within } from "../../../support/wait.ts";
 import { ConnectionEnded, WireClient } from "../../../support/wire.ts";
 
-const ROOT = new URL("../../../../", import.meta.url).pathname;
+const ROOT = fileURLToPath(new URL("../../../../", import.meta.url));
 const TAR = Deno.env.get("SAGUIN_DEBIAN") ?? `${ROOT}.packaging/debian.tar`;
 const START_MS = 60_000;
 const STOP_MS = 10_000;
