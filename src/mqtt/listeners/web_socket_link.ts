@@ -1,19 +1,21 @@
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { sharedPages } from "../../platform/page_pool.ts";
+import {
+  FIN,
+  frame,
+  LONGEST_HEADER_BYTES,
+  MASKED,
+  maskedPiece,
+  OPCODE_BINARY,
+  OPCODE_CLOSE,
+  OPCODE_CONTINUATION,
+  OPCODE_PING,
+  OPCODE_PONG,
+  OPCODE_TEXT,
+  PacketFramer,
+} from "./web_socket_frames.ts";
 
-const OPCODE_CONTINUATION = 0x0;
-const OPCODE_TEXT = 0x1;
-const OPCODE_BINARY = 0x2;
-const OPCODE_CLOSE = 0x8;
-const OPCODE_PING = 0x9;
-const OPCODE_PONG = 0xa;
-
-const FIN = 0x80;
 const RESERVED = 0x70;
-const MASKED = 0x80;
-
-/** Two fixed bytes, eight for the length and four for the mask. */
-const LONGEST_HEADER_BYTES = 14;
 const LONGEST_CONTROL_BYTES = 125;
 
 /** Close codes (RFC 6455 section 7.4.1). */
@@ -29,7 +31,8 @@ const GOODBYE_MS = 1_000;
  * as client.
  *
  * MQTT ignores WebSocket message and frame boundaries (MQTT 5, section 6). Payload bytes are
- * therefore passed on as they arrive, and a long message needs no extra memory.
+ * therefore passed on as they arrive, and a long message needs no extra memory. A server must
+ * write only MQTT packets, because it sends each as one frame.
  *
  * A text frame or a protocol violation closes the connection. A frame with a reserved bit set is a
  * violation, because compression is never negotiated.
@@ -49,8 +52,9 @@ export class WebSocketLink implements ByteLink {
   #control: Uint8Array | undefined;
   #controlHave = 0;
   #writing: Promise<void> | undefined;
-  /** The answer to the latest ping waits here until the current write has finished. */
+  /** The answer to the latest ping waits here until a write ends between two frames. */
   #pong: Uint8Array | undefined;
+  readonly #framer = new PacketFramer();
   #closing = false;
 
   /**
@@ -132,7 +136,8 @@ export class WebSocketLink implements ByteLink {
    * them.
    */
   #begin(): void {
-    const [first, second] = this.#header;
+    const first = this.#header[0];
+    const second = this.#header[1];
     const length = second & 0x7f;
     this.#opcode = first & 0x0f;
     const final = (first & FIN) !== 0;
@@ -156,15 +161,14 @@ export class WebSocketLink implements ByteLink {
 
   #headerRead(): void {
     const header = this.#header;
-    const view = new DataView(header.buffer);
     const length = header[1] & 0x7f;
     this.#maskAt = 0;
     if (length < 126) this.#remaining = length;
     else if (length === 126) {
-      this.#remaining = view.getUint16(2);
+      this.#remaining = header[2] << 8 | header[3];
       if (this.#remaining < 126) return this.#refuse(PROTOCOL_ERROR);
     } else {
-      const long = view.getBigUint64(2);
+      const long = new DataView(header.buffer).getBigUint64(2);
       if (long < 0x1_0000n || long >= 1n << 53n) return this.#refuse(PROTOCOL_ERROR);
       this.#remaining = Number(long);
     }
@@ -190,7 +194,7 @@ export class WebSocketLink implements ByteLink {
    */
   #answerPing(payload: Uint8Array): void {
     const pong = frame(this.side, OPCODE_PONG, payload);
-    if (this.#writing !== undefined) this.#pong = pong;
+    if (this.#writing !== undefined || this.#framer.insideFrame) this.#pong = pong;
     // A write error can be ignored here, because the reader also sees that the peer is gone.
     else this.#send(pong).catch(() => {});
   }
@@ -199,13 +203,13 @@ export class WebSocketLink implements ByteLink {
     while (this.#writing !== undefined) await this.#writing;
     if (this.#closing) throw new Error("the connection is closed");
     // A new buffer for each piece of a large message would leave the whole message as garbage.
-    const page = sharedPages.take(LONGEST_HEADER_BYTES + bytes.length);
-    await this.#send(frame(this.side, OPCODE_BINARY, bytes, page));
+    const { page, frames } = this.side === "server" ? this.#framer.next(bytes) : maskedPiece(bytes);
+    if (frames.length > 0) await this.#send(frames);
     sharedPages.giveBack(page);
   }
 
   /**
-   * Writes a frame, and then any pong that was queued meanwhile. No other write may be in progress.
+   * Writes frames, and then any pong that was queued meanwhile. No other write may be in progress.
    */
   #send(bytes: Uint8Array): Promise<void> {
     const writing = this.#sendAll(bytes).finally(() => {
@@ -218,6 +222,7 @@ export class WebSocketLink implements ByteLink {
 
   async #sendAll(bytes: Uint8Array): Promise<void> {
     await this.link.write(bytes);
+    if (this.#framer.insideFrame) return;
     for (let pong = this.#pong; pong !== undefined; pong = this.#pong) {
       this.#pong = undefined;
       await this.link.write(pong);
@@ -239,7 +244,8 @@ export class WebSocketLink implements ByteLink {
     this.#closing = true;
     this.#rest = undefined;
     // A peer that has not accepted the previous write would not accept a close frame either.
-    if (this.#writing !== undefined) {
+    // Inside another frame, it would take the close frame for part of a message.
+    if (this.#writing !== undefined || this.#framer.insideFrame) {
       this.link.close();
       return;
     }
@@ -263,36 +269,4 @@ function closeCode(payload: Uint8Array): number {
     (code >= 1000 && code <= 1014 && code !== 1004 && code !== 1005 && code !== 1006) ||
     (code >= 3000 && code <= 4999);
   return lawful ? code : PROTOCOL_ERROR;
-}
-
-/** Encodes one frame, into `page` if it is given. Only a client masks the payload. */
-function frame(
-  side: "server" | "client",
-  opcode: number,
-  payload: Uint8Array,
-  page?: Uint8Array,
-): Uint8Array {
-  const { length } = payload;
-  const size = length < 126 ? 2 : length < 0x1_0000 ? 4 : 10;
-  const total = size + (side === "client" ? 4 : 0) + length;
-  const bytes = page?.subarray(0, total) ?? new Uint8Array(total);
-  bytes[0] = FIN | opcode;
-  if (size === 2) bytes[1] = length;
-  else {
-    const view = new DataView(bytes.buffer);
-    if (size === 4) {
-      bytes[1] = 126;
-      view.setUint16(2, length);
-    } else {
-      bytes[1] = 127;
-      view.setBigUint64(2, BigInt(length));
-    }
-  }
-  if (side === "server") bytes.set(payload, size);
-  else {
-    bytes[1] |= MASKED;
-    const mask = crypto.getRandomValues(bytes.subarray(size, size + 4));
-    for (let i = 0; i < length; i++) bytes[size + 4 + i] = payload[i] ^ mask[i & 3];
-  }
-  return bytes;
 }

@@ -102,6 +102,7 @@ export class WebSocketCarriage implements Carriage {
   /** Of the close frame that came. */
   closeCode: number | undefined;
   readonly pongs: Uint8Array[] = [];
+  binaryFrames = 0;
 
   private constructor(readonly conn: Pick<Deno.Conn, "read" | "write" | "close">) {}
 
@@ -127,8 +128,10 @@ export class WebSocketCarriage implements Carriage {
       const frame = parseServerFrame(this.#unread);
       if (frame !== undefined) {
         this.#unread = this.#unread.slice(frame.size);
-        if (frame.opcode === Opcode.Binary) this.#payload = frame.payload;
-        else if (frame.opcode === Opcode.Pong) this.pongs.push(frame.payload);
+        if (frame.opcode === Opcode.Binary) {
+          this.#payload = frame.payload;
+          this.binaryFrames++;
+        } else if (frame.opcode === Opcode.Pong) this.pongs.push(frame.payload);
         else if (frame.opcode === Opcode.Close) {
           this.closeCode = frame.payload[0] << 8 | frame.payload[1];
         } else throw new Error(`a server's frame has the opcode ${frame.opcode}`);

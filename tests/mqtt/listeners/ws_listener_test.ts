@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText, type Place } from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
+import { published, subscribed } from "../../support/clients.ts";
 import { encodeConnect, encodePublish, join } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
 import { clientFrame, Opcode } from "../../support/web_socket_bytes.ts";
@@ -303,4 +304,19 @@ Deno.test("a stopping broker tells its WebSocket clients", async () => {
       return true;
     }
   });
+});
+
+Deno.test("02b 4.20 a client that reads one packet from each frame gets all retained messages", async () => {
+  const { broker, port } = await start();
+  await using _ = broker;
+  using device = await WireClient.connected(broker.port);
+  const sizes = [...Array(50).fill(1_000), 200_000, 4];
+  for (const [n, size] of sizes.entries()) {
+    await published(device, `rooms/${n}`, "x".repeat(size), { retain: true });
+  }
+  const { carriage, client } = await connected(port, "panel");
+  await subscribed(client, "rooms/#", 0);
+  for (const _ of sizes) assert.equal((await client.next()).type, "publish");
+  assert.equal(carriage.binaryFrames, 2 + sizes.length, "with the CONNACK and the SUBACK");
+  client.close();
 });
