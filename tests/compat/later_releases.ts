@@ -1,4 +1,5 @@
 /** The exceptions for tests that are the same in several releases from f744dc1f on. */
+import { VERSION } from "../../src/version.ts";
 import { type Exception, fewer } from "./exception.ts";
 import { KILLED_MIGRATION, NOT_BLACK_BOX } from "./first_two_releases.ts";
 
@@ -27,6 +28,22 @@ export function withHistory(file: string, specifier: string): Exception {
     replace: [[specifier, import.meta.resolve("./release.ts")]],
   };
 }
+
+export function withVersion(released: string): Exception {
+  return {
+    file: "../README.md",
+    reason: "the number of the version",
+    detail: "The demonstration shows the first line of a start, which names the version.",
+    replace: [[`saguin ${released} is running`, `saguin ${VERSION} is running`]],
+  };
+}
+
+export const STARTED_FROM_SOURCE: Exception = {
+  file: "cli/start_folder_test.ts",
+  reason: "a step that uses the release's own source",
+  detail: "One test always runs from source, and the unpacked bin/saguin may be a built file.",
+  replace: [["../../bin/saguin", import.meta.resolve("../../bin/saguin")]],
+};
 
 export const LATER_EXCEPTIONS: readonly Exception[] = [
   KILLED_MIGRATION,

@@ -13,6 +13,7 @@ import { forBuildKind } from "./compiled_kind.ts";
 import { blackBoxFiles, hasHistory, installDependencies, type Release, unpack } from "./release.ts";
 import { RELEASE_0AE012C6 } from "./release_0ae012c6.ts";
 import { RELEASE_169433F4 } from "./release_169433f4.ts";
+import { RELEASE_1C7A1F63 } from "./release_1c7a1f63.ts";
 import { RELEASE_391B364C } from "./release_391b364c.ts";
 import { RELEASE_3D60CF96 } from "./release_3d60cf96.ts";
 import { RELEASE_6D4F713 } from "./release_6d4f713.ts";
@@ -27,6 +28,7 @@ const RELEASES: readonly Release[] = [
   RELEASE_169433F4,
   RELEASE_0AE012C6,
   RELEASE_391B364C,
+  RELEASE_1C7A1F63,
 ];
 /** These files start first, so that no long file runs alone at the end. */
 const SLOW = /\/(interop|crash|bridge|model)\//;

@@ -1,7 +1,12 @@
 /** What differs between the tests of release 391b364c and today's executable. */
-import { VERSION } from "../../src/version.ts";
 import { KILLED_MIGRATION } from "./first_two_releases.ts";
-import { LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX, withHistory } from "./later_releases.ts";
+import {
+  LATER_EXCEPTIONS,
+  LATER_NOT_BLACK_BOX,
+  STARTED_FROM_SOURCE,
+  withHistory,
+  withVersion,
+} from "./later_releases.ts";
 import type { Exception, Replacement } from "./exception.ts";
 import type { Release } from "./release.ts";
 
@@ -54,12 +59,7 @@ export const RELEASE_391B364C: Release = {
     // This release no longer has the test that `KILLED_MIGRATION` switches off.
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     ...UNKNOWN_BD_SEQ,
-    {
-      file: "../README.md",
-      reason: "the number of the version",
-      detail: "The demonstration shows the first line of a start, which names the version.",
-      replace: [["saguin 0.5.0 is running", `saguin ${VERSION} is running`]],
-    },
+    withVersion("0.5.0"),
     {
       file: "interop/postgresql/administration_test.ts",
       reason: "a test that depends on the machine",
@@ -74,11 +74,6 @@ export const RELEASE_391B364C: Release = {
     },
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
-    {
-      file: "cli/start_folder_test.ts",
-      reason: "a step that uses the release's own source",
-      detail: "One test always runs from source, and the unpacked bin/saguin may be a built file.",
-      replace: [["../../bin/saguin", import.meta.resolve("../../bin/saguin")]],
-    },
+    STARTED_FROM_SOURCE,
   ],
 };

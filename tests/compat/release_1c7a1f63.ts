@@ -1,0 +1,26 @@
+/** What differs between the tests of release 1c7a1f63 and today's executable. */
+import { KILLED_MIGRATION } from "./first_two_releases.ts";
+import {
+  LATER_EXCEPTIONS,
+  LATER_NOT_BLACK_BOX,
+  STARTED_FROM_SOURCE,
+  withHistory,
+  withVersion,
+} from "./later_releases.ts";
+import type { Release } from "./release.ts";
+
+export const RELEASE_1C7A1F63: Release = {
+  commit: "1c7a1f63",
+  notBlackBox: LATER_NOT_BLACK_BOX,
+  exceptions: [
+    ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
+    withVersion("0.6.0"),
+    STARTED_FROM_SOURCE,
+    withHistory("bridge/gateway_releases_test.ts", "../compat/release.ts"),
+    withHistory("crash/redelivered.ts", "../compat/release.ts"),
+    withHistory("import/released_test.ts", "../compat/release.ts"),
+    withHistory("ingest/changes_test.ts", "../compat/release.ts"),
+    withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
+    withHistory("interop/postgresql/resends_test.ts", "../../compat/release.ts"),
+  ],
+};
