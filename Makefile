@@ -239,11 +239,10 @@ test-stand-in:
 	  TESTED="$(TESTED)" ARGS='$(RELEASED)' $(EXECUTABLE)
 
 # Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
-# With KIND=portable these notes also say that the compiled files failed.
 release-check: dependencies
 	@mkdir -p .packaging
 	$(DENO) run --allow-read --allow-write=.packaging --cached-only packaging/release_check.ts \
-	  "$(TAG)" .packaging/notes.md '$(KIND)'
+	  "$(TAG)" .packaging/notes.md
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
 release: peers deb npm
@@ -252,7 +251,7 @@ release: peers deb npm
 	$(MAKE) built-and-benches
 	cd dist && sha256sum --check checksums.txt
 
-# What the workflow of a tag runs for each kind that it tries: make tagged-release TAG=v1.2.3 KIND=compiled
+# What the workflow of a tag runs for each kind: make tagged-release TAG=v1.2.3 KIND=compiled
 tagged-release: release-check
 	$(MAKE) release TARGETS='$(TARGETS)'
 	cp .packaging/notes.md dist/

@@ -2,10 +2,10 @@
  * Checks a release. The git tag, the version constant, deno.json and the changelog must have the
  * same version, and the changelog must give the release date.
  *
- *     deno run -A packaging/release_check.ts v0.1.0 [NOTES_FILE [KIND]]
+ *     deno run -A packaging/release_check.ts v0.1.0 [NOTES_FILE]
  *
  * On a mismatch it prints the problems and exits with 1. Otherwise it writes the release's notes to
- * NOTES_FILE. KIND is the kind of the release's executables.
+ * NOTES_FILE.
  */
 import { VERSION } from "../src/version.ts";
 
@@ -69,17 +69,9 @@ export function newestEntry(
   };
 }
 
-/** The workflow builds portable files only after the compiled ones have failed. */
-const PORTABLE_NOTE =
-  "**The executables of this release are portable ones, because the compiled ones failed to build " +
-  "or to pass their tests.** They hold the same program and have passed the release's tests. " +
-  "At its first start, such a file unpacks about 100 MB into a cache directory. " +
-  "Set `SAGUIN_CACHE` to choose it.";
-
 /** Returns the text of the release's page, from a changelog that `disagreements` has accepted. */
-export function releaseNotes(changelog: string, kind: string): string {
-  const { text } = newestEntry(changelog)!;
-  return kind === "portable" ? `${PORTABLE_NOTE}\n\n${text}\n` : `${text}\n`;
+export function releaseNotes(changelog: string): string {
+  return `${newestEntry(changelog)!.text}\n`;
 }
 
 function isDay(text: string): boolean {
@@ -89,12 +81,12 @@ function isDay(text: string): boolean {
 }
 
 if (import.meta.main) {
-  const [tag = "", notes, kind = ""] = Deno.args;
+  const [tag = "", notes] = Deno.args;
   const read = (name: string) => Deno.readTextFileSync(new URL(`../${name}`, import.meta.url));
   const changelog = read("CHANGELOG.md");
   const manifest = (JSON.parse(read("deno.json")) as { version: string }).version;
   const found = disagreements({ tag, constant: VERSION, manifest, changelog });
   for (const sentence of found) console.error(`release refused: ${sentence}`);
   if (found.length > 0) Deno.exit(1);
-  if (notes !== undefined) Deno.writeTextFileSync(notes, releaseNotes(changelog, kind));
+  if (notes !== undefined) Deno.writeTextFileSync(notes, releaseNotes(changelog));
 }

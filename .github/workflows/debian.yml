@@ -12,7 +12,11 @@ on:
         type: number
         required: true
       keep:
-        description: The files to keep as the artifact `downloads`.
+        description: The files to keep for later jobs.
+        type: string
+        default: ""
+      artifact:
+        description: The name under which they are kept.
         type: string
         default: ""
 
@@ -36,7 +40,7 @@ jobs:
       - if: inputs.keep != ''
         uses: actions/upload-artifact@v7
         with:
-          name: downloads
+          name: ${{ inputs.artifact }}
           path: ${{ inputs.keep }}
           if-no-files-found: error
           # A job that failed during its upload may have left one.

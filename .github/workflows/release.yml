@@ -1,7 +1,7 @@
-# A tag makes a release: every target compiled, everything tested, the files attached. Refused before
-# anything is built when the tag, the version constant, deno.json and the changelog disagree.
-# If the compiled files fail, portable ones are built, tested and attached, and the release's notes say
-# so. The job `compiled` stays failed, and with it the run.
+# A tag makes a release: every target is built and tested in both kinds, and the files are attached. It is
+# refused before anything is built when the tag, the version constant, deno.json and the changelog disagree.
+# If one kind fails, the other is attached and the release's notes say so. That kind's job stays failed,
+# and with it the run.
 name: release
 
 on:
@@ -25,6 +25,7 @@ jobs:
     uses: ./.github/workflows/debian.yml
     with:
       command: make tagged-release TAG="$GITHUB_REF_NAME" KIND=compiled
+      artifact: compiled
       minutes: 300
       keep: |
         dist/saguin-*.tar.gz
@@ -32,13 +33,12 @@ jobs:
         dist/checksums.txt
         dist/notes.md
 
-  # A job of its own has a clean machine and its own time, also after the compiled files ran out of theirs.
   portable:
-    needs: [check, compiled]
-    if: ${{ !cancelled() && needs.check.result == 'success' && needs.compiled.result != 'success' }}
+    needs: check
     uses: ./.github/workflows/debian.yml
     with:
       command: make tagged-release TAG="$GITHUB_REF_NAME" KIND=portable
+      artifact: portable
       minutes: 300
       keep: |
         dist/saguin-*.tar.gz
@@ -54,19 +54,51 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v8
+      - uses: actions/checkout@v6
         with:
-          name: downloads
-          path: dist
+          persist-credentials: false
+      - if: needs.compiled.result == 'success'
+        uses: actions/download-artifact@v8
+        with:
+          name: compiled
+          path: compiled
+      - if: needs.portable.result == 'success'
+        uses: actions/download-artifact@v8
+        with:
+          name: portable
+          path: portable
+      - run: packaging/downloads.sh
       - name: Attach
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
-          case "$GITHUB_REF_NAME" in
-          *-*) kind=--prerelease ;;
-          *) kind=--latest ;;
-          esac
-          gh release create "$GITHUB_REF_NAME" "$kind" --verify-tag --title "$GITHUB_REF_NAME" \
-            --notes-file dist/notes.md \
-            dist/saguin-*.tar.gz dist/saguin_*.deb dist/checksums.txt
+          tag=$GITHUB_REF_NAME
+          files=(dist/saguin-*.tar.gz dist/saguin_*.deb dist/checksums.txt)
+          # A second run replaces the notes between these marks, and keeps what a person wrote.
+          begin='<!-- begin of generated notes -->'
+          end='<!-- end of generated notes -->'
+          notes=$(printf '%s\n\n' "$begin" "$(cat dist/notes.md)" "$end")
+          if ! body=$(gh release view "$tag" --json body --jq .body); then
+            case "$tag" in
+            *-*) kind=--prerelease ;;
+            *) kind=--latest ;;
+            esac
+            echo "$notes" >body.md
+            gh release create "$tag" "$kind" --verify-tag --title "$tag" --notes-file body.md "${files[@]}"
+            exit
+          fi
+          # The release was created in the browser, or by an earlier run.
+          attached=$(gh release view "$tag" --json assets --jq '.assets[].name')
+          if [[ $attached == *-portable.tar.gz* && ${files[*]} != *-portable.tar.gz* ]]; then
+            echo "The release has portable files that this run's checksums lack. Run the job portable again." >&2
+            exit 1
+          fi
+          if [[ $body == *"$begin"*"$end"* ]]; then
+            printf '%s\n' "${body%%"$begin"*}$notes${body##*"$end"}" >body.md
+          else
+            printf '%s\n\n%s\n' "$body" "$notes" >body.md
+          fi
+          gh release upload "$tag" --clobber "${files[@]}"
+          # An interrupted `gh release create` leaves a draft.
+          gh release edit "$tag" --draft=false --notes-file body.md

@@ -37,12 +37,8 @@ Deno.test("01 7 a release whose tag, constant, manifest and dated entry agree is
   });
 });
 
-Deno.test("the notes of a release are its entry, after a warning if its files are portable", () => {
-  assert.equal(releaseNotes(CHANGELOG, "compiled"), "- Something new.\n");
-  assert.match(
-    releaseNotes(CHANGELOG, "portable"),
-    /^.* are portable ones, because the compiled ones failed .*\n\n- Something new\.\n$/,
-  );
+Deno.test("the notes of a release are its entry", () => {
+  assert.equal(releaseNotes(CHANGELOG), "- Something new.\n");
 });
 
 Deno.test("01 7 a release is refused when one of them says another version", () => {

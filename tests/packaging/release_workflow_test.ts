@@ -35,19 +35,22 @@ function plan(command: string): Promise<string> {
   });
 }
 
-Deno.test("a tag attaches the compiled files, or else the portable ones if those pass", () => {
-  assert.deepEqual(jobsRun({}), ["check", "compiled", "attach"]);
+const BUILDING = ["check", "compiled", "portable"];
+
+Deno.test("a tag builds both kinds, and attaches files if either passes", () => {
+  assert.deepEqual(jobsRun({}), [...BUILDING, "attach"]);
   // A job that runs out of time is cancelled, although the run is not.
-  for (const compiled of ["failure", "cancelled"]) {
-    assert.deepEqual(jobsRun({ compiled }), ["check", "compiled", "portable", "attach"]);
-    assert.deepEqual(jobsRun({ compiled, portable: "failure" }), ["check", "compiled", "portable"]);
+  for (const end of ["failure", "cancelled"]) {
+    assert.deepEqual(jobsRun({ compiled: end }), [...BUILDING, "attach"]);
+    assert.deepEqual(jobsRun({ portable: end }), [...BUILDING, "attach"]);
+    assert.deepEqual(jobsRun({ compiled: end, portable: end }), BUILDING);
   }
 });
 
-Deno.test("a tag that is refused or cancelled builds no portable files and attaches nothing", () => {
+Deno.test("a tag that is refused or cancelled attaches nothing", () => {
   assert.deepEqual(jobsRun({ check: "failure" }), ["check"]);
-  assert.deepEqual(jobsRun({ compiled: "cancelled" }, true), ["check", "compiled"]);
-  assert.deepEqual(jobsRun({}, true), ["check", "compiled"]);
+  assert.deepEqual(jobsRun({ compiled: "cancelled" }, true), BUILDING);
+  assert.deepEqual(jobsRun({}, true), BUILDING);
 });
 
 Deno.test("no workflow of a tag hides a job that failed", () => {
@@ -61,7 +64,7 @@ for (const kind of ["compiled", "portable"]) {
   Deno.test(`the job for ${kind} files builds every target, tests them and keeps their notes`, async () => {
     const targets = TARGETS.map(({ name }) => name).join(",");
     const steps = [
-      `"v1.2.3" .packaging/notes.md '${kind}'`,
+      `"v1.2.3" .packaging/notes.md`,
       `packaging/build.ts --targets '${targets}' --kind '${kind}'`,
       "tests/compat/main.ts tests/\n",
       "sha256sum --check",
@@ -72,8 +75,6 @@ for (const kind of ["compiled", "portable"]) {
       .sort((a, b) => planned.indexOf(a) - planned.indexOf(b));
     assert.deepEqual(inOrder, steps);
     assert.doesNotMatch(planned, /stand-in/);
-    const attached = jobs.attach.steps.at(-1).run.match(/dist\/\S+/g);
-    assert.deepEqual(jobs[kind].with.keep.trim().split("\n").sort(), attached.sort());
   });
 }
 
