@@ -30,6 +30,7 @@ import type { LifecycleDependencies } from "./lifecycle/dependencies.ts";
 import { Restoration } from "./lifecycle/restore.ts";
 import { type Placement, Routes } from "./routes.ts";
 import { Sessions } from "./lifecycle/sessions.ts";
+import { SeveralIdentifiers } from "./session/several_identifiers.ts";
 import { Shares } from "./share/shares.ts";
 import { Subscriptions } from "./subscribing/subscribe.ts";
 import { Sweeps } from "./lifecycle/sweeps.ts";
@@ -61,6 +62,7 @@ export class Broker {
   readonly shares: Shares;
   readonly groups: ConsumerGroups;
   readonly budgets: PublishBudgets;
+  readonly severalIdentifiers: SeveralIdentifiers;
   readonly system: SystemTopics;
   /** Set while presence is switched on. Connections tell it when they begin and end. */
   presence: Presence | undefined;
@@ -149,6 +151,8 @@ export class Broker {
     this.publisher.direct.configure(configuration.session.storeAfterMs);
     this.optionalSpace = roomIn(this.#sessionProvider);
     this.budgets = new PublishBudgets(context.clock, context.timers);
+    this.severalIdentifiers = new SeveralIdentifiers(context.log);
+    this.severalIdentifiers.configure(configuration.mqtt.singleIdentifierFor);
     this.#wills = new Wills(
       context,
       this.publisher,
@@ -355,6 +359,7 @@ export class Broker {
     }
     this.configuration = next;
     this.publisher.direct.configure(next.session.storeAfterMs);
+    this.severalIdentifiers.configure(next.mqtt.singleIdentifierFor);
     for (const settings of next.channels) {
       const before = this.channelSettings.get(settings.name);
       if (isDeepStrictEqual(before, settings)) continue;

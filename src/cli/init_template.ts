@@ -12,6 +12,7 @@ broker:
     # Add a user with: saguin --passwd add ${USERS_FILE} NAME
     password_file: ${USERS_FILE}
     control_characters: refuse # in topics and properties; many clients disconnect on them
+    single_identifier_for: ["nodered*", "node-red*"] # Node-RED drops messages with several Subscription Identifiers
     listen:
       tcp:
         - name: plain

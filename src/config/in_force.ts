@@ -70,6 +70,7 @@ export function settingsInForce(
     "qos0_commit_interval",
   ]);
   take(broker.block("session"), written.block("session"), ["store_after"]);
+  take(broker.block("mqtt"), written.block("mqtt"), ["single_identifier_for"]);
   broker.block("mqtt").blocks.set("sparkplug", written.block("mqtt").block("sparkplug"));
   const presence = written.blocks.get("presence");
   if (presence !== undefined) broker.blocks.set("presence", presence);

@@ -84,6 +84,8 @@ export function translate(
         password_file: sharedPasswordFile(listeners),
         acl_file: permissions.restricted ? aclFile : undefined,
         control_characters: "refuse",
+        // mosquitto sends a copy for each subscription, so Node-RED never saw several identifiers.
+        single_identifier_for: ["nodered*", "node-red*"],
         sys_interval: seconds(sysInterval),
       },
       limits: limits(broker, listeners, carried),

@@ -482,13 +482,22 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
   }
 
   deliver(delivery: BorrowedDelivery, packetId: number, dup: boolean): boolean {
-    return this.#state !== "connected" || this.dialect.deliver(this, delivery, packetId, dup);
+    return this.#state !== "connected" ||
+      this.dialect.deliver(this, this.#forClient(delivery), packetId, dup);
+  }
+
+  #forClient(delivery: BorrowedDelivery): BorrowedDelivery {
+    if (delivery.identifiers.length < 2) return delivery;
+    return this.#broker.severalIdentifiers.asSentTo(this.name, delivery);
   }
 
   writePublish(delivery: BorrowedDelivery, packetId: number, dup: boolean): boolean {
     // Replies to control topics come here too. Beyond the session's limit, they count as replies.
     const withinLimit = this.output.buffered <= this.#broker.context.limits.sessionQueueBytes;
     if (!this.output.packets.publish(delivery, packetId, dup)) return false;
+    if (delivery.identifiers.length > 1 && this.level === 5) {
+      this.#broker.severalIdentifiers.sent(this.name, delivery.message.topic);
+    }
     if (withinLimit) this.output.delivered();
     this.output.schedule();
     return true;
@@ -499,7 +508,8 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
     // This is a fast path: most clients set no size limit, and a shared subscription checks every
     // delivery.
     if (packets.maximumPacketSize - delivery.message.payload.length > AMPLE_BYTES) return true;
-    return packets.publishSize(this.dialect.asSent(delivery)) <= packets.maximumPacketSize;
+    const sent = this.dialect.asSent(this.#forClient(delivery));
+    return packets.publishSize(sent) <= packets.maximumPacketSize;
   }
 
   release(packetId: number, code: ReasonCode = Reason.Success): void {

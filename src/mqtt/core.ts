@@ -5,6 +5,7 @@ import type { Context } from "../broker/context.ts";
 import type { Presence } from "../broker/presence/presence.ts";
 import type { ExactlyOnce } from "../broker/publishing/exactly_once.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
+import type { SeveralIdentifiers } from "../broker/session/several_identifiers.ts";
 import type { Provider } from "../storage/contract.ts";
 
 export interface MqttCore {
@@ -15,5 +16,6 @@ export interface MqttCore {
   readonly publisher: Publisher;
   readonly exactlyOnce: ExactlyOnce;
   readonly clients: ClientRequests;
+  readonly severalIdentifiers: SeveralIdentifiers;
   readonly presence: Presence | undefined;
 }

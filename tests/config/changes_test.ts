@@ -59,7 +59,7 @@ Deno.test("02b 17 keys that are new, changed or gone are named by their full pat
 const RELOADABLE = new RegExp(
   "^(bridges|alerts)\\.|^channels\\..*retention_|^ingest\\.routes\\.(rollups\\.)?retention_period$|" +
     "^ingest\\.routes\\.(filter|payload|each|valid_if|store_cleared|received_at|qos0_commit_interval)$|" +
-    "^broker\\.(log_level|presence|mqtt\\.sparkplug|session\\.store_after|auth\\.(jwt|http)\\.|" +
+    "^broker\\.(log_level|presence|mqtt\\.(sparkplug|single_)|session\\.store_after|auth\\.(jwt|http)\\.|" +
     "storage\\.default_retention|retained\\.(qos0|retention))|(same_origin|allowed_origins)$",
 );
 

@@ -40,6 +40,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       sparkplug: { certificates: false, requestRebirth: false },
       aclFile: undefined,
       controlCharacters: "allow",
+      singleIdentifierFor: undefined,
       sysIntervalMs: undefined,
     },
     storage: {

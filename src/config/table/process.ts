@@ -92,6 +92,18 @@ export const PROCESS_KEYS = [
       "protects them.",
   },
   {
+    path: "broker.mqtt.single_identifier_for",
+    kind: {
+      of: "texts",
+      fault: (text: string) =>
+        text === "" ? 'is empty; write a client id, or a pattern such as "nodered*"' : undefined,
+    },
+    default: { says: "empty" },
+    doc: "Patterns of client ids, in which `*` matches any text. These clients get no " +
+      "Subscription Identifier with a message that would have several, which [departs from " +
+      "MQTT 5](clients.md#overlapping-subscriptions). Node-RED needs it.",
+  },
+  {
     path: "broker.mqtt.sparkplug",
     kind: block,
     doc: "Settings that help Sparkplug applications and tables that have [missed a node's birth " +

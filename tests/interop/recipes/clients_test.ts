@@ -7,7 +7,7 @@ import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Browser } from "../browser.ts";
 import { quickstart } from "../quickstart.ts";
-import { Program } from "./program.ts";
+import { startNodeRed } from "./node_red.ts";
 import { openDatabase } from "../../support/database.ts";
 
 const PAGE = "rfcs/manual/recipes.md";
@@ -71,23 +71,6 @@ Deno.test("a client with Telegraf's settings does not read the log again at its 
     await telegraf.disconnect();
   }
 });
-
-function startNodeRed(directory: string, flow: string): Program {
-  Deno.writeTextFileSync(`${directory}/flows.json`, flow);
-  const settings = {
-    httpAdminRoot: false,
-    httpNodeRoot: false,
-    mqttReconnectTime: 200,
-    telemetry: { enabled: false },
-  };
-  Deno.writeTextFileSync(
-    `${directory}/settings.cjs`,
-    `module.exports = ${JSON.stringify(settings)}`,
-  );
-  const red = `${ROOT}.interop/recipes/node_modules/node-red/red.js`;
-  const args = [red, "-u", directory, "-s", `${directory}/settings.cjs`, "flows.json"];
-  return new Program("node", ...args);
-}
 
 Deno.test("D19.19 Node-RED stays online after it and the broker are killed together", async () => {
   await using broker = await BrokerProcess.start((place) =>
