@@ -37,8 +37,14 @@ const INTERFACE = /^(lo|(eth|wlan|br|tun|tap|wg|docker|usb|ppp)\d+|(en|wl)[ops]\
 const UNSERVED: Readonly<Record<string, string>> = {
   psk_hint: "give its clients certificates or passwords",
   mount_point: "let its clients use the whole topics, and confine them in acl.yaml",
-  enable_proxy_protocol: "point the proxy at a unix listener with proxy_protocol: true",
 };
+
+/** Only a Unix socket takes a certificate's name from a PROXY header. */
+function proxyNote(section: Section): string {
+  return section.flag("use_identity_as_username")
+    ? `names users only on a socket here: ${LEFT_OUT}; point the proxy at a unix listener with proxy_protocol: true`
+    : `needs the proxy's address here: ${LEFT_OUT}; add the listener with that address in trusted_proxies`;
+}
 
 export class Listeners {
   readonly all: MosquittoListener[] = [];
@@ -73,6 +79,8 @@ export class Listeners {
     for (const [key, remedy] of unserved) {
       section.note(key, `has no counterpart: ${LEFT_OUT}; ${remedy}`);
     }
+    const proxied = section.get("enable_proxy_protocol") !== undefined;
+    if (proxied) section.note("enable_proxy_protocol", proxyNote(section));
     const protocol = section.word("protocol", "mqtt", "websockets", "http_api");
     if (protocol === "http_api") {
       return section.note(
@@ -94,7 +102,7 @@ export class Listeners {
       );
     }
     const tls = encrypted ? translateTls(section, name, this.move) : undefined;
-    if (unserved.length > 0 || (encrypted && tls === undefined)) return;
+    if (unserved.length > 0 || proxied || (encrypted && tls === undefined)) return;
     const users = this.#users(section, tls?.client_ca_file !== undefined, !!tls?.name_from);
     const plugin = this.#plugins.of(section);
     const pages = kind === "ws" && this.#pages(section);
