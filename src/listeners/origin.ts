@@ -28,6 +28,19 @@ export function originAllowed(
   return allowedOrigins.some((allowed) => serializedOrigin(allowed) === page);
 }
 
+/** The limit of DNS (RFC 1035, section 2.3.4), as text. */
+const LONGEST_HOST_NAME = 253;
+
+/**
+ * Returns true if a refused origin would pass with another `Host`. Paho sends the address that it
+ * dials as its origin, so it looks like a foreign page once a proxy has replaced that header.
+ */
+export function passesWithOwnHost(origin: string, rules: OriginRules): boolean {
+  const url = URL.parse(origin);
+  return url !== null && url.hostname.length <= LONGEST_HOST_NAME &&
+    originAllowed(origin, url.host, rules);
+}
+
 /**
  * Normalizes an origin as browsers do, in lower case and without a default port. Returns undefined
  * if the text is not an origin.

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import type { ByteLink } from "../../listeners/byte_link.ts";
-import { originAllowed, type OriginRules } from "../../listeners/origin.ts";
+import { originAllowed, type OriginRules, passesWithOwnHost } from "../../listeners/origin.ts";
 import {
   type BadRequest,
   headEnd,
@@ -19,6 +19,9 @@ const SUB_PROTOCOLS = ["mqtt", "mqttv3.1"];
 /** RFC 6455, section 1.3. */
 const ACCEPT_SUFFIX = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
+const KEEP_HOST = "list the origin if it is yours, or let a proxy pass Host on unchanged " +
+  "(nginx: proxy_set_header Host $http_host)";
+
 const REASONS: ReadonlyMap<number, string> = new Map([
   [400, "Bad Request"],
   [403, "Forbidden"],
@@ -33,12 +36,17 @@ export type Upgrade =
   | { readonly response: Uint8Array; readonly rest: Uint8Array }
   | UpgradeRefusal;
 
-/** `refusal` is the response, `reason` is for the log, and `origin` is set if it was the cause. */
-interface UpgradeRefusal {
+/**
+ * `refusal` is the response, and the rest is for the operator. `origin` and `host` are set if the
+ * origin was the cause.
+ */
+export interface UpgradeRefusal {
   readonly refusal: Uint8Array;
   readonly status: number;
   readonly reason: string;
   readonly origin: string | undefined;
+  readonly host?: string;
+  readonly remedy?: string;
 }
 
 /**
@@ -102,7 +110,8 @@ function judge(
   if (!originAllowed(origin, host, rules)) {
     const reason =
       "pages of this origin may not connect; same_origin and allowed_origins of the listener say which may";
-    return { ...refused({ status: 403, reason }), origin: origins!.join(", ") };
+    const remedy = origin && passesWithOwnHost(origin, rules) ? KEEP_HOST : undefined;
+    return { ...refused({ status: 403, reason }), origin: origins!.join(", "), host, remedy };
   }
   // Subprotocol names are case-sensitive, so `listed` cannot be used here.
   const offered = (head.fields.get("sec-websocket-protocol") ?? []).flatMap((value) =>

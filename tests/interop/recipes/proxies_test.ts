@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parseDocument } from "yaml";
 import { example, ROOT } from "../../manual/pages.ts";
-import { BrokerProcess } from "../../support/broker_process.ts";
+import { BrokerProcess, type Place } from "../../support/broker_process.ts";
 import { Certified } from "../../support/certificates.ts";
 import { FirstHour } from "../../support/first_hour.ts";
 import { freePort } from "../../support/ports.ts";
@@ -62,6 +62,62 @@ Deno.test("nginx passes the WebSockets of its own pages, and the broker refuses 
   assert.equal(own.stdout, "acknowledged\n", own.stderr);
   assert.equal((await publishFrom("https://other.example")).stdout, "");
   await broker.line(/level=WARN.*other\.example/);
+});
+
+const PAHO_PUBLISH = `
+import sys, paho.mqtt.client as paho
+client = paho.Client(transport="websockets")
+client.tls_set("clients-ca.pem")
+client.ws_set_options(sys.argv[2])
+client.on_connect = lambda *_: client.publish("a", "1", 1)
+client.on_publish = lambda *_: (print("acknowledged"), client.disconnect())
+client.connect("localhost", int(sys.argv[1]))
+client.loop_forever()`;
+
+Deno.test("Paho is refused behind an nginx that changes Host, and both cures that the broker names work", async () => {
+  const [inner, port, pagePort] = [freePort(), freePort(), freePort()];
+  const listing = (origins: string) => (place: Place) =>
+    quickstart(
+      place,
+      pagePort,
+      `broker: {mqtt: {listen: {ws: {address: "127.0.0.1:${inner}", allowed_origins: [${origins}]}}}}`,
+    );
+  await using broker = await BrokerProcess.start(listing(""));
+  const cwd = broker.directory;
+  const cure = "proxy_set_header Host $http_host";
+  const recipe = example(PAGE, "nginx", "nginx").replace(/\b8083\b/, `${inner}`)
+    .replace("8443", `127.0.0.1:${port}`);
+  const withoutCure = (block: string) => block.replace("/mqtt", "/changed").replace(`${cure};`, "");
+  await using nginx = startNginx(
+    cwd,
+    recipe.replace(/location \/mqtt {[^}]*}/, (block) => block + withoutCure(block)),
+  );
+  await nginx.until("its port", () => accepts(port));
+  const publish = (path: string) =>
+    run("/usr/bin/python3", ["-c", PAHO_PUBLISH, `${port}`, path], {
+      cwd,
+      port,
+      timeoutMs: CLIENT_MS,
+    });
+
+  assert.match((await publish("/changed")).stderr, /WebSocket handshake error/);
+  const origin = `https://localhost:${port}`;
+  const line = await broker.line(/without opening a WebSocket/);
+  const { recent } = await (await fetch(`http://127.0.0.1:${pagePort}/v1/operations/refused`))
+    .json();
+  for (const said of [line, recent[0].detail]) {
+    for (const part of [origin, `127.0.0.1:${inner}`, cure, "allowed_origins"]) {
+      assert.ok(said.includes(part), said);
+    }
+  }
+
+  assert.equal((await publish("/mqtt")).stdout, "acknowledged\n");
+  broker.configure(listing(`"${origin}"`));
+  broker.signal("SIGHUP");
+  await nginx.until(
+    "the reload",
+    async () => (await publish("/changed")).stdout === "acknowledged\n",
+  );
 });
 
 Deno.test("the page and event streams work below a path of nginx", async () => {
