@@ -245,9 +245,11 @@ release-check: dependencies
 	  "$(TAG)" .packaging/notes.md
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
-release: peers deb npm
-	$(MAKE) test-executable release-files power-cuts $(EXECUTABLE)
-	$(MAKE) compat ARGS=tests/ $(EXECUTABLE)
+# The last release's tests run whole, so neither today's nor older ones repeat them.
+release: bin/saguin peers deb npm
+	@$(EXECUTABLE) $(DENO) run --allow-all --cached-only tests/warm_cache.ts
+	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
+	$(MAKE) power-cuts compat ARGS='--distinct tests/' $(EXECUTABLE)
 	$(MAKE) built-and-benches
 	cd dist && sha256sum --check checksums.txt
 

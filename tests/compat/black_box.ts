@@ -6,6 +6,13 @@ import { DECLARATION, Search, statementsOf } from "./statements.ts";
 
 const EXECUTABLE = new Search(/SAGUIN_BIN|bin\/saguin/);
 
+/** Returns the indexes of the statements that reach the executable when the file is run. */
+export function blackBoxStatements(path: string): Set<number> {
+  const statements = statementsOf(Deno.readTextFileSync(path));
+  const { reaching } = EXECUTABLE.inFile(path);
+  return new Set([...reaching].filter((index) => !DECLARATION.test(statements[index])));
+}
+
 /**
  * Marks the file's other tests as ignored. Returns whether a black-box test is left.
  * @param wanted the indexes of the statements that may run, if not all may
@@ -20,5 +27,8 @@ export function keepBlackBoxTests(path: string, wanted?: ReadonlySet<number>): b
     return stays ? statement : statement.replaceAll("Deno.test(", "Deno.test.ignore(");
   });
   Deno.writeTextFileSync(path, kept.join(""));
-  return [...running].some((index) => !DECLARATION.test(statements[index]));
+  // An exception may have switched the only black-box test off.
+  return [...running].some((index) =>
+    !DECLARATION.test(statements[index]) && !statements[index].startsWith("Deno.test.ignore(")
+  );
 }

@@ -16,6 +16,15 @@ function contains(today: string, released: string): boolean {
   return missing.length === 0;
 }
 
+/** Returns the indexes of the statements that try the release's examples. */
+export function exampleStatements(path: string): ReadonlySet<number> {
+  const codes = codesOf(Deno.readTextFileSync(path));
+  if (TESTS_EXAMPLES.test(path)) return new Set(codes.keys());
+  // Many files only borrow a configuration through a helper, and are not about the examples.
+  const isAboutExamples = codes.some((code) => NAMES_EXAMPLES.test(code));
+  return isAboutExamples ? EXAMPLES.inFile(path).reaching : new Set();
+}
+
 /**
  * Returns the indexes of the statements that have to run.
  * @param path the unpacked file, in which the exceptions have been made
@@ -26,15 +35,13 @@ export function changedStatements(path: string, released: string, today: string)
   const codes = codesOf(Deno.readTextFileSync(path));
   const [releasedCodes, todaysCodes] = [released, today].map(codesOf);
   const all = new Set(codes.keys());
-  if (TESTS_EXAMPLES.test(path) || codes.length !== releasedCodes.length) return all;
+  if (codes.length !== releasedCodes.length) return all;
   const isLost = codes.map((code, index) =>
     !todaysCodes.includes(code) &&
     !todaysCodes.some((todays) => contains(todays, releasedCodes[index]))
   );
-  // Many files only borrow a configuration through a helper, and are not about the examples.
-  const isAboutExamples = codes.some((code) => NAMES_EXAMPLES.test(code));
   const changed = reachIn(codes, (_, index) => isLost[index]).reaching
-    .union(isAboutExamples ? EXAMPLES.inFile(path).reaching : new Set());
+    .union(exampleStatements(path));
   // A hook or a bare call may affect tests that do not name it.
   const affectsAll = (code: string) => !DECLARATION.test(code) && !code.includes("Deno.test(");
   return [...changed].some((index) => affectsAll(codes[index])) ? all : changed;

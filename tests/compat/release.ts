@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { executable } from "../support/broker_process.ts";
-import { keepBlackBoxTests } from "./black_box.ts";
 import { changedStatements } from "./changed.ts";
 import type { Exception } from "./exception.ts";
 
@@ -14,6 +13,11 @@ export interface Release {
   /** Tests that start a broker but would not try today's executable, by path prefix, with the reason. */
   readonly notBlackBox: Readonly<Record<string, string>>;
   readonly exceptions: readonly Exception[];
+  /**
+   * The helpers that differ from those of the release before, but send the same and check no less for
+   * an unchanged caller. Each path below `tests/` has what changed. Read the whole diff before adding one.
+   */
+  readonly rewrittenHelpers?: Readonly<Record<string, string>>;
 }
 
 function run(program: string, ...args: string[]): string {
@@ -84,25 +88,23 @@ export function installDependencies(folder: string): void {
   if (!success) run(Deno.execPath(), ...install);
 }
 
-/**
- * Lists the release's files that have black-box tests, and switches their other tests off.
- * @param onlyChanged also switches off the tests that today's files still contain
- */
-export function blackBoxFiles(
-  { commit, notBlackBox, exceptions }: Release,
-  folder: string,
-  onlyChanged: boolean,
-): string[] {
+/** Lists the release's test files, without those of `notBlackBox`. */
+export function testPaths({ commit, notBlackBox }: Release): string[] {
   const leftOut = Object.keys(notBlackBox).map((prefix) => `tests/${prefix}`);
-  const changedIn = (path: string) => {
-    const released = exceptions.some(({ file }) => path === `tests/${file}`)
-      ? run("git", "show", `${commit}:${path}`)
-      : Deno.readTextFileSync(`${folder}/${path}`);
-    const today = existsSync(ROOT + path) ? Deno.readTextFileSync(ROOT + path) : "";
-    return changedStatements(`${folder}/${path}`, released, today);
-  };
   return run("git", "ls-tree", "-r", "--name-only", commit, "tests").split("\n").filter((path) =>
-    path.endsWith("_test.ts") && !leftOut.some((prefix) => path.startsWith(prefix)) &&
-    keepBlackBoxTests(`${folder}/${path}`, onlyChanged ? changedIn(path) : undefined)
+    path.endsWith("_test.ts") && !leftOut.some((prefix) => path.startsWith(prefix))
   );
+}
+
+/** Returns the indexes of the statements of a released test file that today's no longer contains. */
+export function changedSince(
+  { commit, exceptions }: Release,
+  folder: string,
+  path: string,
+): Set<number> {
+  const released = exceptions.some(({ file }) => path === `tests/${file}`)
+    ? run("git", "show", `${commit}:${path}`)
+    : Deno.readTextFileSync(`${folder}/${path}`);
+  const today = existsSync(ROOT + path) ? Deno.readTextFileSync(ROOT + path) : "";
+  return changedStatements(`${folder}/${path}`, released, today);
 }

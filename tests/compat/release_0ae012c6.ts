@@ -5,6 +5,11 @@ import type { Release } from "./release.ts";
 export const RELEASE_0AE012C6: Release = {
   commit: "0ae012c6",
   notBlackBox: LATER_NOT_BLACK_BOX,
+  rewrittenHelpers: {
+    "upgrade/contents.ts": "It lists a further release.",
+    "../src/passwords/hash.ts": "It copies bytes in another way.",
+    "ingest/plant.ts": "It has a further operator.",
+  },
   exceptions: [
     ...LATER_EXCEPTIONS,
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),

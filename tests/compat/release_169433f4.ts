@@ -5,6 +5,11 @@ import type { Release } from "./release.ts";
 export const RELEASE_169433F4: Release = {
   commit: "169433f4",
   notBlackBox: LATER_NOT_BLACK_BOX,
+  rewrittenHelpers: {
+    "../src/storage/record.ts": "It has other types.",
+    "support/wait.ts": "It polls less often, and waits longer for a busy machine.",
+    "../src/platform/log/log.ts": "It describes an error that has no message.",
+  },
   exceptions: [
     ...LATER_EXCEPTIONS,
     {

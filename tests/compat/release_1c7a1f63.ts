@@ -12,6 +12,21 @@ import type { Release } from "./release.ts";
 export const RELEASE_1C7A1F63: Release = {
   commit: "1c7a1f63",
   notBlackBox: LATER_NOT_BLACK_BOX,
+  rewrittenHelpers: {
+    "bridge/peers.ts": "It has a further getter.",
+    "support/broker_process.ts":
+      "It fails at a broken invariant, and waits longer for a test's own command.",
+    "support/shell_broker.ts":
+      "It fails at a broken invariant, and may signal a process that has just ended.",
+    "support/wire.ts": "It compares the same fields with less work.",
+    "support/mqtt_server_packets.ts": "It decodes with fewer copies.",
+    "alerts/site.ts": "It sends the same packets in one write.",
+    "amqp/support/amqp_bytes.ts": "It knows a further method.",
+    "amqp/support/client.ts": "It reads into one buffer.",
+    "bridge/sites.ts": "It can start another command.",
+    "interop/postgresql/support/server.ts": "It keeps a copy of what initdb made.",
+    "upgrade/contents.ts": "It lists a further release.",
+  },
   exceptions: [
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     withVersion("0.6.0"),

@@ -55,6 +55,13 @@ const UNKNOWN_BD_SEQ: readonly Exception[] = [
 export const RELEASE_391B364C: Release = {
   commit: "391b364c",
   notBlackBox: LATER_NOT_BLACK_BOX,
+  rewrittenHelpers: {
+    "support/broker_process.ts": "It can configure alerts.",
+    "alerts/site.ts": "It can publish bytes.",
+    "bridge/peers.ts": "It also counts segments.",
+    "operations/plant.ts": "It has a further operator.",
+    "upgrade/contents.ts": "It lists a further release.",
+  },
   exceptions: [
     // This release no longer has the test that `KILLED_MIGRATION` switches off.
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),

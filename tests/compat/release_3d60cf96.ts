@@ -5,6 +5,13 @@ import type { Release } from "./release.ts";
 export const RELEASE_3D60CF96: Release = {
   commit: "3d60cf96",
   notBlackBox: LATER_NOT_BLACK_BOX,
+  rewrittenHelpers: {
+    "bridge/receiver.ts": "It can be given its port.",
+    "support/certificates.ts": "It has further options.",
+    "bridge/sites.ts": "It has further options.",
+    "amqp/support/site.ts": "It takes further keys for AMQP.",
+    "ingest/plant.ts": "It can start another command.",
+  },
   exceptions: [
     ...LATER_EXCEPTIONS,
     CONVERTED_QOS,

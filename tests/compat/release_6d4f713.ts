@@ -153,5 +153,8 @@ const FIXTURES =`,
 export const RELEASE_6D4F713: Release = {
   commit: "6d4f713",
   notBlackBox: NOT_BLACK_BOX,
+  rewrittenHelpers: {
+    "support/broker_process.ts": "It has further options.",
+  },
   exceptions: [...SHARED_EXCEPTIONS, ...CHANGES_OF_THE_BROKER, ...CHANGES_OF_THE_TESTS],
 };

@@ -49,6 +49,13 @@ const CHANGES_OF_THE_TESTS: readonly Exception[] = [
 export const RELEASE_F744DC1F: Release = {
   commit: "f744dc1f",
   notBlackBox: LATER_NOT_BLACK_BOX,
+  rewrittenHelpers: {
+    "ingest/plant.ts": "It has other names.",
+    "support/broker_process.ts": "It has other names and a further option.",
+    "support/guarded.ts": "It has other names and a further parameter.",
+    "support/certificates.ts": "It has further options.",
+    "amqp/support/amqp_bytes.ts": "It can send a user id.",
+  },
   exceptions: [
     PASSED_READER,
     PAGE_BUTTONS,

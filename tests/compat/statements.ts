@@ -6,13 +6,13 @@
 import { dirname, join } from "node:path";
 
 const STATEMENT =
-  /^(?=(?:import|export|const|let|async|function|class|for|if|await|type|interface)\b|[\w.]+\()/m;
+  /^(?=(?:import|export|const|let|async|function|abstract|class|enum|for|if|await|type|interface)\b|[\w.]+\()/m;
 const COMMENT = /^ *(?:\/\/.*|\/\*\*[^]*?\*\/)$/gm;
 const IMPORT = /^(?:import|export) \{([^}]*)\} from "(\.[^"]+)"/;
 export const DECLARATION =
-  /^(?:export )?(?:async |await )?(?:const|let|using|function\*?|class) (\w+|[{[][^=]*)/;
+  /^(?:export )?(?:async |await |abstract )?(?:const|let|using|function\*?|class|enum) (\w+|[{[][^=]*)/;
 
-const RUNS_NOTHING = /^(import|(export )?(type|interface|\{)) /;
+export const RUNS_NOTHING = /^(import|(export )?(type|interface|\{)) /;
 
 interface Reach {
   /** The indexes of the statements that reach what is sought. */
@@ -36,7 +36,7 @@ export function codesOf(source: string): string[] {
   );
 }
 
-function words(text: string): string[] {
+export function words(text: string): string[] {
   return text.match(/\w+/g) ?? [];
 }
 

@@ -66,7 +66,7 @@ for (const kind of ["compiled", "portable"]) {
     const steps = [
       `"v1.2.3" .packaging/notes.md`,
       `packaging/build.ts --targets '${targets}' --kind '${kind}'`,
-      "tests/compat/main.ts tests/\n",
+      "tests/compat/main.ts --distinct tests/\n",
       "sha256sum --check",
       "cp .packaging/notes.md dist/",
     ];
