@@ -8,12 +8,15 @@ export interface Need {
   readonly scope: string;
   /** True if it also needs `broker.operations.actions`. */
   readonly actions: boolean;
+  /** True if it also needs `broker.operations.edits_file`. */
+  readonly editsFile?: boolean;
 }
 
 export const PAYLOADS: Need = { scope: "/v1/operations/topics", actions: true };
 export const MESSAGES: Need = { scope: "/v1/operations/messages", actions: true };
 export const USERS: Need = { scope: "/v1/users", actions: true };
 export const DELETING: Need = { scope: "everything", actions: true };
+export const SAVING: Need = { ...DELETING, editsFile: true };
 
 export function code(text: string): Content {
   return h("code", null, text);
@@ -36,8 +39,31 @@ export function steps(...items: Content[]): Content {
   return h("ol.steps", null, items.map((item) => item && h("li", null, item)));
 }
 
-/** Returns the steps that give the broker these lines of configuration, with a restart. */
-function restartWith(yaml: string): Content[] {
+/** Keys below `broker.operations`, with their values. */
+type OperationsKeys = Readonly<Record<string, string>>;
+
+function missingKeys(need: Need): OperationsKeys {
+  const { actions_on: actionsOn, edits_file: hasEditsFile, files } = state.me;
+  // Neither the service nor the container may write beside its configuration.
+  const isInstalled = files?.configuration.startsWith("/etc/saguin/");
+  const file = isInstalled ? "/var/lib/saguin/edits.yaml" : "saguin-edits.yaml";
+  return {
+    ...need.actions && !actionsOn && { actions: "true" },
+    ...need.editsFile && !hasEditsFile && { edits_file: file },
+  };
+}
+
+/** Whoever logs in as SAGUIN_USER may run a container, whose file cannot be edited. */
+function orVariables(keys: OperationsKeys): Content {
+  const lines = Object.entries(keys)
+    .map(([key, value]) => `SAGUIN_BROKER__OPERATIONS__${key.toUpperCase()}=${value}`);
+  return [h("p", null, "Or add these variables to its start:"), snippet(lines.join("\n"))];
+}
+
+/** Returns the steps that give the broker these keys, with a restart. */
+function restartWith(keys: OperationsKeys): Content[] {
+  const lines = Object.entries(keys).map(([key, value]) => `\n    ${key}: ${value}`);
+  const yaml = `broker:\n  operations:${lines.join("")}`;
   const { config_file: hasFile, files } = state.me;
   const file = files ? code(files.configuration) : hasFile && "the configuration file";
   return hasFile ? [["Set these keys in ", file, ":", snippet(yaml)], "Restart the broker."] : [[
@@ -59,16 +85,14 @@ export function startWithFile(): Content {
 }
 
 /** Lists the steps for a broker without a file of operators, where nobody has scopes. */
-function newOperator(): Content {
+function newOperator(keys: OperationsKeys): Content {
   const file = forShell(state.me.files!.configuration.replace(/[^/]*$/, "operators.passwd"));
   return steps(
     [
       "Create an operator:",
       snippet(`saguin --passwd add ${file} admin\nsaguin --passwd scope ${file} admin everything`),
     ],
-    ...restartWith(
-      "broker:\n  operations:\n    actions: true\n    password_file: operators.passwd",
-    ),
+    ...restartWith({ actions: "true", password_file: "operators.passwd", ...keys }),
   );
 }
 
@@ -77,36 +101,45 @@ function lacksScope({ scope }: Need): boolean {
   return lacks.includes(scope) && !(ofEnvironment && scope === MESSAGES.scope);
 }
 
-/** Says in one sentence what this operator lacks. */
+/** Says what this operator lacks. */
 function whatOpens(need: Need): string {
-  const { name, actions_on: actionsOn, link } = state.me;
-  const setting = need.actions && !actionsOn && "broker.operations.actions: true";
+  const { name, link } = state.me;
+  const keys = missingKeys(need);
+  const setting = keys.actions && "broker.operations.actions: true";
+  const file = keys.edits_file && "broker.operations.edits_file";
   const scope = `the scope ${need.scope}`;
   if (name === null) {
     const login = [`an operator with ${scope}`, setting].filter(Boolean).join(" and ");
-    return link
+    const rights = link
       ? `To use this, open the link with the token that the broker printed at its start. Or it needs ${login}.`
       : `This needs ${login}.`;
+    return file ? `${rights} In any case it needs ${file}.` : rights;
   }
-  const lacking = [lacksScope(need) && scope, setting].filter(Boolean);
+  const lacking = [lacksScope(need) && scope, setting, file].filter(Boolean);
   return `This needs ${lacking.join(" and ")}.`;
 }
 
 /** Says what the operator lacks, and lists the steps that grant it. */
 export function howToOpen(need: Need): Content {
-  const { name, scopes, actions_on: actionsOn, of_environment: ofEnvironment, files } = state.me;
+  const { name, scopes, of_environment: ofEnvironment, files } = state.me;
+  const keys = missingKeys(need);
   const say = (more = "") => h("p", null, whatOpens(need), more);
-  if (name === null) return [say(), newOperator()];
+  if (name === null) return [say(), newOperator(keys)];
   if (name === "link:start") {
     return say(
       " The link with the token lacks it. Open this page in a private window, and log in as an operator.",
     );
   }
   if (ofEnvironment && lacksScope(need)) {
-    return [say(" SAGUIN_USER cannot have scopes, but an operator of a file can."), newOperator()];
+    return [
+      say(" SAGUIN_USER cannot have scopes, but an operator of a file can."),
+      newOperator(keys),
+    ];
   }
   // The command replaces the list, and any list would take rights from an operator who has none.
-  const wanted = scopes === null || need === DELETING ? "everything" : [...scopes, need.scope];
+  const wanted = scopes === null || need.scope === DELETING.scope
+    ? "everything"
+    : [...scopes, need.scope];
   const file = files?.operators ?? "FILE";
   const command = ["saguin", "--passwd", "scope", file, name, String(wanted)];
   return [
@@ -118,10 +151,9 @@ export function howToOpen(need: Need): Content {
         ":",
         snippet(command.map(forShell).join(" ")),
       ],
-      ...need.actions && !actionsOn
-        ? restartWith("broker:\n  operations:\n    actions: true")
-        : [howToReload()],
+      ...Object.keys(keys).length > 0 ? restartWith(keys) : [howToReload()],
     ),
+    ofEnvironment && need.editsFile && orVariables(keys),
   ];
 }
 

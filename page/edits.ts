@@ -1,5 +1,5 @@
 // Reads and changes the file in which the page saves routes and alert rules.
-import { closedNote, code, DELETING } from "./closed.ts";
+import { closedNote, code, SAVING } from "./closed.ts";
 import { closeDialog } from "./dialogs.ts";
 import { type Content, type FieldEvent, h } from "./dom.ts";
 import { ask, change, type Feed, feed, readAllAgain, type RouteError, state } from "./state.ts";
@@ -62,9 +62,9 @@ export function howToGetSave(): Content {
   return !maySave() && h(
     "p.about",
     { key: "get-save" },
-    state.me.edits_file
-      ? closedNote("Save is closed to you", DELETING)
-      : ["To get a Save button here, set ", code("broker.operations.edits_file"), "."],
+    state.me.deletes
+      ? ["To get a Save button here, set ", code("broker.operations.edits_file"), "."]
+      : closedNote("Save is closed to you", SAVING),
   );
 }
 

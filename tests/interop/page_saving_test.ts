@@ -289,3 +289,25 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
     assert.deepEqual([value, keep_firing_for], ["text", undefined]);
   });
 });
+
+Deno.test("the page names all that Save lacks at once, and one restart with it is enough", async () => {
+  await using hour = new FirstHour();
+  const login = { SAGUIN_USER: "admin", SAGUIN_PASSWORD: "secret" };
+  await using browser = Browser.start();
+  const startWith = async (variables = {}) => {
+    await hour.start("", { ...login, ...variables });
+    await hour.publish({ userName: "admin", password: "secret" }, "garden/bed", '{"wet": 3}');
+    const url = `http://127.0.0.1:${hour.page}/#topics?topic=garden/bed`;
+    await browser.open({ url, user: "admin", password: "secret", width: 1280 });
+  };
+  await startWith();
+  await browser.until("#keep-history", "needs broker.operations.actions: true and .*edits_file");
+  await browser.click("#keep-history button:text-is('Show the steps')");
+  await browser.until("dialog", "actions: true\\s+edits_file: ");
+  Deno.mkdirSync(SHOTS, { recursive: true });
+  await browser.screenshot(`${SHOTS}saving-steps.png`);
+  const shown = (await browser.texts("dialog pre")).join("\n").matchAll(/^(SAGUIN_\w+)=(.*)/gm);
+  await startWith(Object.fromEntries(shown.map((match) => match.slice(1))));
+  await browser.click("#save-history");
+  await browser.until("main:not(:has(#keep-history)) .trail", "table ");
+});
