@@ -4,6 +4,7 @@ import type { ConfigurationPair } from "../config/in_force.ts";
 import { behindLinks } from "../platform/files.ts";
 import { errorText } from "../platform/log/log.ts";
 import { dryRunStorage } from "../server/dry_run/data.ts";
+import { editsFolderWarnings } from "../server/dry_run/edits_folder.ts";
 import { tryPorts } from "../server/dry_run/ports.ts";
 import { lossesIn } from "../server/dry_run/stored.ts";
 import { unusedData } from "../server/warnings/unused_data.ts";
@@ -42,6 +43,7 @@ export async function dryRunStart(
   }
   const read = passed.map(({ name }) => name);
   if (!strict) return { refusals, read, warnings, lines: notes };
+  warnings.push(...editsFolderWarnings(loaded));
   const isStopped = unread.length + refusals.length === 0 && hasClosedFiles(loaded);
   const lines: string[] = [];
   for (const { protocol, name, where, error } of await tryPorts(configuration)) {

@@ -96,6 +96,10 @@ export function missingFolders(configuration: Configuration): string[] {
   });
 }
 
+export function isMadeAtStart(folder: string, configuration: Configuration): boolean {
+  return neededBy(configuration).some((needed) => `${needed.folder}/`.startsWith(`${folder}/`));
+}
+
 /** @throws the start's error if something is in the way of a folder */
 export function demandFolders(configuration: Configuration): void {
   for (const needed of neededBy(configuration)) {
