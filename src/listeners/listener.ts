@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type { Address, TlsConfiguration } from "../config/configuration.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
 import { addressesOf } from "../platform/net/lookup.ts";
@@ -11,7 +12,13 @@ import {
   tlsLayer,
   trustedProxyLayer,
 } from "./layers.ts";
-import { readTlsFiles, type TlsStatus } from "./tls/files.ts";
+import {
+  type PairTexts,
+  readTlsFiles,
+  type TlsMaterial,
+  type TlsStatus,
+  withPair,
+} from "./tls/files.ts";
 import { TlsTerminator } from "./tls/terminator.ts";
 import { CannotListen } from "./cannot_listen.ts";
 import { UnixSocket } from "./unix_socket.ts";
@@ -86,7 +93,7 @@ export class Listener {
   #unbound: string[] = [];
   /** The further sockets of a host name that has several IP addresses. */
   readonly #further: Deno.Listener[] = [];
-  #validity: TlsStatus | undefined;
+  #material: TlsMaterial | undefined;
   #socket: UnixSocket | undefined;
   #closed = false;
   #accepting: Promise<unknown> | undefined;
@@ -101,7 +108,7 @@ export class Listener {
     }
     if (configuration.kind !== "unix" && configuration.tls !== undefined) {
       const { tls, path } = configuration;
-      const material = this.#validity = readTlsFiles(tls, path);
+      const material = this.#material = readTlsFiles(tls, path);
       this.#terminator = new TlsTerminator(tls, material);
       layers.push(tlsLayer(this.#terminator));
     }
@@ -173,9 +180,13 @@ export class Listener {
     }
   }
 
+  get tls(): TlsConfiguration | undefined {
+    return this.configuration.kind === "unix" ? undefined : this.configuration.tls;
+  }
+
   /** Undefined for a listener without TLS. */
   get validity(): TlsStatus | undefined {
-    return this.#validity;
+    return this.#material;
   }
 
   /**
@@ -291,8 +302,21 @@ export class Listener {
     const material = readTlsFiles(configuration.tls, configuration.path);
     return {
       expires: material.expires,
-      apply: () => this.#terminator!.renew(this.#validity = material),
+      apply: () => this.#terminator!.renew(this.#material = material),
     };
+  }
+
+  serves(pair: PairTexts): boolean {
+    return isDeepStrictEqual(pair, this.#material?.pair);
+  }
+
+  /**
+   * Serves another certificate and key to future connections. The listener must have TLS.
+   * @throws Error if the pair cannot be used, and changes nothing then
+   */
+  replacePair(pair: PairTexts): void {
+    this.#material = withPair(this.#material!, pair, this.tls!, this.configuration.path);
+    this.#terminator!.renew(this.#material);
   }
 
   /**

@@ -86,6 +86,7 @@ export async function startBroker(
     if (!configuration.standby) services.bindForClients();
     operations?.bind();
     for (const socket of sockets) socket.bindFurther(log);
+    services.watchCertificates();
     services.recoveries = makeRecoveries(configuration, context, services, stop, spawn);
     const providers = makeProviders(configuration, {
       clock,

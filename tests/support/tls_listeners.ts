@@ -1,4 +1,6 @@
 /** Authorities, and listeners that are configured with their certificates. */
+import { once } from "node:events";
+import { connect } from "node:tls";
 import type { Place } from "./broker_process.ts";
 import { Certified } from "./certificates.ts";
 
@@ -24,4 +26,13 @@ export function tls(place: Place, algorithm: "rsa" | "ecdsa", clients?: Certifie
     keys.push(`client_ca_file: ${write(place, `${name}.crt`, clients.cert)}`);
   }
   return `tls: {${keys.join(", ")}}`;
+}
+
+/** Connects as a client that trusts `servers`, and returns the name in the listener's certificate. */
+export async function servedName(port: number): Promise<string> {
+  const socket = connect({ host: "127.0.0.1", servername: "localhost", port, ca: servers.cert });
+  await once(socket, "secureConnect");
+  const name = socket.getPeerCertificate().subject.CN;
+  await once(socket.destroy(), "close");
+  return name;
 }

@@ -286,7 +286,7 @@ function connectRulesOf(listener: Block): Pick<MqttListenerConfiguration, "conne
 function tlsOf(listener: Block): TlsConfiguration | undefined {
   const tls = listener.blocks.get("tls");
   if (tls === undefined) return undefined;
-  const { chainFile, requireCrl, nameFrom, ...fields } = fieldsOf(
+  const { chainFile, requireCrl, nameFrom, watch, ...fields } = fieldsOf(
     tls,
     "broker.mqtt.listen.tcp.tls",
   );
@@ -295,6 +295,7 @@ function tlsOf(listener: Block): TlsConfiguration | undefined {
     ...chainFile !== undefined && { chainFile },
     ...requireCrl && { requireCrl },
     ...nameFrom && { nameFrom },
+    ...watch && { watch },
     requireCertificate: tls.flag("require_certificate") === true,
   };
 }

@@ -91,6 +91,13 @@ function tcpKeys<Path extends string>(listener: Path, service: keyof typeof DEFA
       doc: "The private key in PEM format.",
     },
     {
+      path: `${listener}.tls.watch`,
+      kind: flag,
+      default: { says: "false" },
+      doc: "Whether the listener takes up a changed `cert_file`, `key_file` and `chain_file` " +
+        "within a minute, [without a reload](certificates.md#renew-without-a-reload).",
+    },
+    {
       path: `${listener}.tls.min_version`,
       kind: word("a TLS version this broker speaks", "1.2", "1.3"),
       default: "1.2",

@@ -26,9 +26,13 @@ export interface TlsStatus extends CertificateValidity {
   readonly warnings: readonly TlsFault[];
 }
 
+/** The texts of a listener's certificate, key and chain, by the paths of their files. */
+export type PairTexts = ReadonlyMap<string, string>;
+
 export interface TlsMaterial extends TlsStatus {
-  readonly context: SecureContextOptions;
+  readonly context: SecureContextOptions & { readonly ca?: string[] };
   readonly trust: ClientTrust;
+  readonly pair: PairTexts;
 }
 
 interface TlsFault {
@@ -51,12 +55,51 @@ const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
  * @throws Error if a file cannot be used
  */
 export function readTlsFiles(tls: TlsConfiguration, listener: string): TlsMaterial {
-  const read = new TlsFiles(tls, readNamedFile);
-  const [fault] = read.faults;
-  if (fault !== undefined) {
-    throw new Error(`${listener}.tls.${fault.key}: ${fault.file} ${fault.says}`);
-  }
-  return read.material!;
+  return materialOf(new TlsFiles(tls, readNamedFile), listener);
+}
+
+/** @throws Error if a file cannot be read */
+export function readPair(tls: TlsConfiguration, listener: string, readFile: ReadFile): PairTexts {
+  return new Map(
+    pairFiles(tls).map(([key, file]) => {
+      try {
+        return [file, new TextDecoder().decode(readFile(file))];
+      } catch (error) {
+        throw errorOf({ key, file, says: unreadable(error) }, listener);
+      }
+    }),
+  );
+}
+
+/**
+ * Returns `material` with another certificate and key. It trusts the same clients as before.
+ * @throws Error if the pair cannot be used
+ */
+export function withPair(
+  material: TlsMaterial,
+  pair: PairTexts,
+  tls: TlsConfiguration,
+  listener: string,
+): TlsMaterial {
+  const read = (file: string) => new TextEncoder().encode(pair.get(file));
+  const ofPair = { ...tls, clientCaFile: undefined, crlFile: undefined };
+  const { trust, warnings, context } = material;
+  const files = new TlsFiles(ofPair, read, context.ca?.join("\n"));
+  return { ...materialOf(files, listener), trust, warnings };
+}
+
+function pairFiles({ certFile, keyFile, chainFile }: TlsConfiguration) {
+  const chain = chainFile ? [["chain_file", chainFile] as const] : [];
+  return [["cert_file", certFile], ["key_file", keyFile], ...chain] as const;
+}
+
+function materialOf({ faults, material }: TlsFiles, listener: string): TlsMaterial {
+  if (material === undefined) throw errorOf(faults[0], listener);
+  return material;
+}
+
+function errorOf({ key, file, says }: TlsFault, listener: string): Error {
+  return new Error(`${listener}.tls.${key}: ${file} ${says}`);
 }
 
 function everyListener({ mqtt, operations, amqp, http }: Configuration) {
@@ -121,12 +164,14 @@ export class TlsFiles {
   readonly faults: TlsFault[] = [];
   /** Undefined if any file has a problem. */
   readonly material: TlsMaterial | undefined;
+  readonly #texts = new Map<string, string>();
 
-  constructor(tls: TlsConfiguration, private readonly readFile: ReadFile) {
+  /** @param keptCa the clients' authorities in PEM, if `tls` names no file of them */
+  constructor(tls: TlsConfiguration, private readonly readFile: ReadFile, keptCa?: string) {
     const cert = this.#text("cert_file", tls.certFile);
     const key = this.#text("key_file", tls.keyFile);
     const ca = tls.clientCaFile === undefined
-      ? undefined
+      ? keptCa
       : this.#text("client_ca_file", tls.clientCaFile);
     const own = cert !== undefined && this.#certificates("cert_file", tls.certFile, cert)?.[0];
     const privateKey = key !== undefined && this.#key(tls.keyFile, key);
@@ -158,6 +203,7 @@ export class TlsFiles {
       begins: (own as X509Certificate).validFromDate,
       expires: (own as X509Certificate).validToDate,
       trust: new ClientTrust(authorities, revoked!, tls.requireCrl),
+      pair: new Map(pairFiles(tls).map(([, file]) => [file, this.#texts.get(file)!])),
       warnings,
     };
     try {
@@ -175,7 +221,9 @@ export class TlsFiles {
 
   #text(key: TlsFault["key"], file: string): string | undefined {
     try {
-      return new TextDecoder().decode(this.readFile(file));
+      const text = this.#texts.get(file) ?? new TextDecoder().decode(this.readFile(file));
+      this.#texts.set(file, text);
+      return text;
     } catch (error) {
       return this.#fault(key, file, unreadable(error));
     }

@@ -67,7 +67,7 @@ export class TlsTerminator {
   renew(material: TlsMaterial): void {
     this.#server.setSecureContext(material.context);
     keepAuthoritiesOutOfChain(this.#server);
-    this.#verified = new Map();
+    if (material.trust !== this.trust) this.#verified = new Map();
     this.trust = material.trust;
   }
 

@@ -1,8 +1,9 @@
-/** Renews the listeners' certificates at a reload, and reports those that expire or cannot work. */
+/** Renews the listeners' certificates, and reports those that expire or cannot work. */
 import type { Context } from "../../broker/context.ts";
 import type { Listener, Renewal } from "../../listeners/listener.ts";
 import { certificateState } from "../../listeners/tls/files.ts";
-import type { Problem } from "../../platform/problem.ts";
+import { PairWatch } from "../../listeners/tls/pair_watch.ts";
+import { type Problem, warning } from "../../platform/problem.ts";
 import type { Family } from "../../platform/exposition.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import type { PreparedReload } from "../../config/prepared_reload.ts";
@@ -33,10 +34,24 @@ export function renewCertificates(
 }
 
 export class CertificateWatch {
+  readonly #watches: readonly PairWatch[];
+
   constructor(
     private readonly listeners: readonly Listener[],
     private readonly context: Pick<Context, "clock" | "timers" | "log">,
-  ) {}
+  ) {
+    this.#watches = listeners.flatMap((each) =>
+      each.tls?.watch ? new PairWatch(each, each.tls, context, () => this.warn([each])) : []
+    );
+  }
+
+  watchFiles(): void {
+    for (const watch of this.#watches) watch.start();
+  }
+
+  stop(): void {
+    for (const watch of this.#watches) watch.stop();
+  }
 
   start(): void {
     if (this.#certificates().length === 0) return;
@@ -44,14 +59,14 @@ export class CertificateWatch {
     this.context.timers.after(CHECK_EVERY_MS, () => this.start());
   }
 
-  warn(): void {
+  warn(listeners = this.listeners): void {
     const { log } = this.context;
-    for (const { listener, expires, state } of this.#certificates()) {
+    for (const { listener, expires, state } of this.#certificates(listeners)) {
       const fields = { listener, expires: expires.toISOString() };
       if (state === "expired") log.warn("the certificate of a listener has expired", fields);
       if (state === "expiring") log.warn("the certificate of a listener expires soon", fields);
     }
-    for (const { configuration: { path }, validity } of this.listeners) {
+    for (const { configuration: { path }, validity } of listeners) {
       for (const { key, file, says } of validity?.warnings ?? []) {
         const fields = { key: `${path}.tls.${key}`, file, reason: says };
         log.warn("a TLS file of a listener cannot work as written", fields);
@@ -59,7 +74,18 @@ export class CertificateWatch {
     }
   }
 
-  problems(): Problem[] {
+  *problems(): Iterable<Problem> {
+    yield* this.#expiries();
+    for (const { isFailing, listener: { configuration: { path } } } of this.#watches) {
+      if (!isFailing) continue;
+      const text = `The certificate or key file of ${path} is unusable, so the old pair is still ` +
+        "served, and a restart would fail. Correct what the log names";
+      // With the listener as its subject, this alert would hide a later one of the expiry.
+      yield { ...warning("certificate", "", text), alert: { subject: `${path}.tls` } };
+    }
+  }
+
+  #expiries(): Problem[] {
     return this.#certificates().filter(({ state }) => state !== "valid").map((
       { listener, expires, state },
     ) => ({
@@ -90,9 +116,9 @@ export class CertificateWatch {
    * Listeners are identified by their configuration path, because an MQTT and an AMQP listener can
    * have the same name.
    */
-  #certificates() {
+  #certificates(listeners = this.listeners) {
     const now = toMilliseconds(this.context.clock.wall());
-    return this.listeners.flatMap(({ configuration: { path }, validity }) =>
+    return listeners.flatMap(({ configuration: { path }, validity }) =>
       validity === undefined
         ? []
         : [{ listener: path, expires: validity.expires, state: certificateState(validity, now) }]

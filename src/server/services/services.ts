@@ -129,6 +129,11 @@ export class Services {
     return { all, ofEdits: [tables, this.#alerts.reload] };
   }
 
+  /** A standby needs this too, or it would take over with the certificates of its start. */
+  watchCertificates(): void {
+    this.#certificates.watchFiles();
+  }
+
   /** Binds the ports of clients, which are all except those of operators. */
   bindForClients(): void {
     const { amqp, http } = this.features;
@@ -290,6 +295,7 @@ export class Services {
   close(): void {
     const { http, ingest, operations } = this.features;
     this.#stopAccepting();
+    this.#certificates.stop();
     http?.stop();
     ingest?.stop();
     operations?.stop();
