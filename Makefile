@@ -147,6 +147,10 @@ PAGES := all
 sweep: bin/saguin
 	SAGUIN_PAGES='$(PAGES)' $(DENO) $(TEST) $(SWEEP)
 
+# Targets that somebody names, and those of packages and releases, are never left out.
+ifeq ($(filter-out clean check test,$(MAKECMDGOALS)) $(origin TARGETS),build file)
+TARGETS := $(shell packaging/buildable.sh $(HOST) $(subst $(comma), ,$(TARGETS)))
+endif
 build: dependencies
 	packaging/tools.sh $(subst $(comma), ,$(TARGETS))
 	$(DENO) run --allow-all --cached-only packaging/build.ts --targets '$(TARGETS)' --kind '$(KIND)'
