@@ -8,8 +8,8 @@
 #                       cuts, and the tests against the stand-in for a compiled file
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
-# nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes of
-# other machines, and `build`, `deb` and `test-built` for tools (packaging/tools.sh).
+# nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes and
+# their C library, and `build`, `deb` and `test-built` for tools (packaging/tools.sh).
 
 DENO_VERSION := 2.9.6
 
@@ -66,7 +66,7 @@ TESTED := $(BUILT)-$(HOST)/saguin
 STAND_IN := $(CURDIR)/.packaging/stand-in
 
 .PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
-	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 smoke release-check release \
+	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 test-portable smoke release-check release \
 	ci check-and-build test-release release-files built-and-benches stand-in test-kinds test-stand-in \
 	power-cuts tagged-release clean dependencies
 
@@ -153,7 +153,7 @@ TARGETS := $(shell packaging/buildable.sh $(HOST) $(subst $(comma), ,$(TARGETS))
 endif
 build: dependencies
 	packaging/tools.sh $(subst $(comma), ,$(TARGETS))
-	$(DENO) run --allow-all --cached-only packaging/build.ts --targets '$(TARGETS)' --kind '$(KIND)'
+	$(DENO) run --allow-all --cached-only packaging/build.ts --targets '$(TARGETS)' --kind '$(KIND)' $(BUILD_FLAGS)
 
 deb: TARGETS := $(LINUX)
 deb: build
@@ -170,7 +170,7 @@ DOWNLOADS := deb npm
 SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
 test-built: test-arm64 test-packages test-alone
 
-small-debian: $(DOWNLOADS) .packaging/debian.tar
+small-debian: peers $(DOWNLOADS) .packaging/debian.tar
 	packaging/tools.sh test
 
 .packaging/debian.tar:
@@ -193,6 +193,13 @@ test-arm64: small-debian
 	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 \
 	  SAGUIN_CACHE="$(CURDIR)/.packaging/cache-arm64" SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
 	  SAGUIN_BIN="$(CURDIR)/tests/packaging/built/support/on_arm64.sh" $(SMOKE)
+	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
+	  SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) tests/packaging/built/anywhere_test.ts
+
+# The part of `test-built` that CI runs: the launcher, its cache, and a root that has only BusyBox.
+test-portable: dependencies peers
+	@SAGUIN_ROOTS=BusyBox $(EXECUTABLE) $(SIDE_BY_SIDE) \
+	  $(patsubst %,tests/packaging/built/%_test.ts,anywhere launcher runtime_cache)
 
 # Starts the executable that `build` made for this machine, with no variable of the runtime set.
 smoke: dependencies
@@ -208,7 +215,6 @@ first-hour: peers
 EXECUTABLE = DENO_TOKIO_EVENT_INTERVAL=1 SAGUIN_BIN="$(TESTED)" SAGUIN_CACHE="$(CURDIR)/.packaging/cache"
 IF_BUILT = $(if $(shell test -e "$(TESTED)" && echo yes),$(EXECUTABLE))
 test-executable: bin/saguin peers
-	@$(IF_BUILT) $(DENO) run --allow-all --cached-only tests/warm_cache.ts
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
 release-files: bin/saguin peers
@@ -250,8 +256,8 @@ release-check: dependencies
 
 # Builds every download once and tests these very files. The sums show that no test changed one.
 # The last release's tests run whole, so neither today's nor older ones repeat them.
+release: BUILD_FLAGS := --release
 release: bin/saguin peers deb npm
-	@$(EXECUTABLE) $(DENO) run --allow-all --cached-only tests/warm_cache.ts
 	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
 	$(MAKE) power-cuts compat ARGS='--distinct tests/' $(EXECUTABLE)
 	$(MAKE) built-and-benches
@@ -263,7 +269,7 @@ tagged-release: release-check
 	cp .packaging/notes.md dist/
 
 # A stage that fails does not stop the next ones.
-STAGES := check-and-build test-executable compat-executable smoke test-kinds
+STAGES := check-and-build test-executable compat-executable smoke test-portable test-kinds
 ci:
 	@times=; failed=; for stage in $(STAGES); do \
 	  from=$$(date +%s); \

@@ -7,17 +7,21 @@
  *     oci/                                build context of the container image
  *     checksums.txt                       SHA-256 of every download
  *
- *     deno run -A packaging/build.ts [--targets linux-x86_64,linux-arm64] [--kind compiled|portable]
+ *     deno run -A packaging/build.ts [--targets linux-x86_64,linux-arm64] [--kind compiled|portable] [--release]
  *
  * Without --kind, a target is built with `deno compile` if its base binary (denort) is available
  * locally. Otherwise it becomes a portable single file (rfcs/0008-one-file.md). `--kind compiled`
  * lets Deno download the base binary.
+ *
+ * With --release, a portable file for Linux must get its C library, and the source of that is written
+ * to saguin-<version>-libc-source.tar.gz.
  */
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
 import { type BuildKind, VERSION } from "../src/version.ts";
 import { filesBelow, filesBeside, put } from "./beside.ts";
+import { type CLibrary, cLibraryOf, sourceArchive } from "./c_library.ts";
 import { writeChecksums } from "./checksums.ts";
 import { output } from "./command.ts";
 import { compile, runFlags } from "./compile.ts";
@@ -36,12 +40,17 @@ const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 const DIST = `${ROOT}/dist`;
 const WORK = `${DIST}/.work`;
 const RUNTIMES = `${ROOT}/.packaging/runtimes`;
+const LIBRARIES = `${ROOT}/.packaging/libc`;
 const EXECUTABLE_MODE = 0o755;
 const FILE_MODE = 0o644;
 
 async function main(): Promise<void> {
   const { values } = parseArgs({
-    options: { targets: { type: "string" }, kind: { type: "string" } },
+    options: {
+      targets: { type: "string" },
+      kind: { type: "string" },
+      release: { type: "boolean", default: false },
+    },
   });
   const targets = targetsNamed(values.targets);
   const forced = readKind(values.kind);
@@ -49,28 +58,31 @@ async function main(): Promise<void> {
   const revision = await revisionOf(ROOT);
   const flags = runFlags(ROOT);
   Deno.mkdirSync(WORK, { recursive: true });
-  const notices = await thirdPartyNotices(ROOT);
-  const programs = new Map<BuildKind, Program>();
-  const programOf = async (kind: BuildKind) => {
-    const known = programs.get(kind);
-    if (known !== undefined) return known;
-    const program = await bundle(ROOT, WORK, kind, revision.text, notices);
-    programs.set(kind, program);
-    return program;
+  const commonNotices = await thirdPartyNotices(ROOT);
+  const sources = new Set<string>();
+  let last: { kind: BuildKind; notices: string; program: Program } | undefined;
+  const programOf = async (kind: BuildKind, notices: string) => {
+    if (last?.kind !== kind || last.notices !== notices) {
+      last = { kind, notices, program: await bundle(ROOT, WORK, kind, revision.text, notices) };
+    }
+    return last.program;
   };
 
   for (const target of targets) {
     const base = forced === "portable" ? undefined : await compileBase(target);
     const kind = forced ?? (base === undefined ? "portable" : "compiled");
+    const library = kind === "portable" ? await libraryFor(target, values.release) : undefined;
+    library?.sources.forEach((source) => sources.add(source));
+    const notices = commonNotices + (library?.notices ?? "");
     const directory = `${DIST}/saguin-${VERSION}-${target.name}`;
     removeTree(directory);
     Deno.mkdirSync(directory, { recursive: true });
     const executable = `${directory}/saguin`;
-    const program = await programOf(kind);
+    const program = await programOf(kind, notices);
     try {
       if (kind === "compiled") {
         await compile(target, program, flags, executable, base?.denortBin);
-      } else await pack(target, program, flags, executable);
+      } else await pack(target, program, flags, executable, library);
       requireLargePagesFit(target, Deno.readFileSync(executable));
       Deno.chmodSync(executable, EXECUTABLE_MODE);
       await compareVersion(target, executable, kind, revision);
@@ -85,6 +97,13 @@ async function main(): Promise<void> {
     const size = (path: string) => `${(Deno.statSync(path).size / 1e6).toFixed(1)} MB`;
     console.log(`${target.name}: ${kind}, ${size(executable)}, archive ${size(archive)}`);
   }
+  const name = `saguin-${VERSION}-libc-source`;
+  // That of an earlier build may be of other versions.
+  removeTree(`${DIST}/${name}.tar.gz`);
+  if (values.release && sources.size > 0) {
+    const archive = await sourceArchive([...sources], `${WORK}/${name}`, revision.writtenAt);
+    Deno.writeFileSync(`${DIST}/${name}.tar.gz`, archive);
+  }
   removeTree(WORK);
   writeChecksums(DIST, VERSION);
 }
@@ -95,13 +114,29 @@ function readKind(given: string | undefined): "compiled" | "portable" | undefine
   throw new Error(`--kind "${given}" is neither compiled nor portable`);
 }
 
+async function libraryFor(target: Target, required: boolean): Promise<CLibrary | undefined> {
+  if (target.debian === undefined) return undefined;
+  const store = `${LIBRARIES}/${target.name}`;
+  // A release has the distribution's latest fixes.
+  if (required) removeTree(store);
+  try {
+    return await cLibraryOf(target, store);
+  } catch (cause) {
+    const fault = `cannot get the C library for ${target.name}: ${(cause as Error).message}`;
+    if (required) throw new Error(`${fault}\nA release needs it.`, { cause });
+    console.error(`build: ${fault}\nThe file will run only on machines with glibc 2.27 or newer.`);
+    return undefined;
+  }
+}
+
 async function pack(
   target: Target,
   program: Program,
   flags: readonly string[],
   executable: string,
+  library: CLibrary | undefined,
 ): Promise<void> {
-  const runtime = await runtimeOf(target, RUNTIMES);
+  const runtime = { ...await runtimeOf(target, RUNTIMES), libraries: library?.files };
   requireLargePagesFit(target, runtime.bytes);
   const bytes = target.compilers.length > 0
     ? singleFile(await compileLauncher(ROOT, WORK, target), runtime, program, flags)

@@ -31,10 +31,12 @@ const SOURCES = [
   "analysis.c",
   "cache.c",
   "cgroup.c",
+  "child.c",
   "crc32.c",
   "inflate.c",
   "launcher.c",
   "package.c",
+  "runtime.c",
   "sha256.c",
   "system.c",
 ];

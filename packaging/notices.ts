@@ -39,7 +39,7 @@ export async function thirdPartyNotices(root: string): Promise<string> {
   ].join("\n\n").replace(/^\n+/, "") + "\n";
 }
 
-function heading(text: string): string {
+export function heading(text: string): string {
   return `${text}\n${"=".repeat(text.length)}`;
 }
 

@@ -20,6 +20,13 @@ export interface Runtime {
   readonly bytes: Uint8Array;
   /** The runtime compressed with raw deflate (RFC 1951). */
   readonly packed: Uint8Array;
+  /** The C library for machines whose own cannot run the runtime, with its loader first. */
+  readonly libraries?: readonly NamedFile[];
+}
+
+export interface NamedFile {
+  readonly file: string;
+  readonly bytes: Uint8Array;
 }
 
 interface PackedFile {
@@ -50,20 +57,21 @@ function unpacked(runtime: Runtime, program: Program): readonly PackedFile[] {
     file,
     bytes: Deno.readFileSync(`${program.directory}/${file}`),
   }));
-  const identity = sources.flatMap(({ file, bytes }) => [Buffer.from(`${file}\0`), sha256(bytes)]);
-  const programDirectory = `program-${name(sha256(...identity))}`;
-  return [
-    {
-      path: `runtime-${name(sha256(runtime.bytes))}/saguin`,
-      executable: true,
-      ...runtime,
-    },
-    ...sources.map(({ file, bytes }) => ({
-      path: `${programDirectory}/${file}`,
-      executable: false,
+  const directory = (kind: string, files: readonly NamedFile[], executable: boolean) => {
+    const identity = files.flatMap(({ file, bytes }) => [Buffer.from(`${file}\0`), sha256(bytes)]);
+    const hash = name(sha256(...identity));
+    return files.map(({ file, bytes }) => ({
+      path: `${kind}-${hash}/${file}`,
+      executable,
       bytes,
       packed: deflateRawSync(bytes, { level: 9 }),
-    })),
+    }));
+  };
+  const { bytes, packed, libraries = [] } = runtime;
+  return [
+    { path: `runtime-${name(sha256(bytes))}/saguin`, executable: true, bytes, packed },
+    ...directory("libc", libraries, true),
+    ...directory("program", sources, false),
   ];
 }
 

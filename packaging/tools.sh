@@ -43,6 +43,7 @@ for what in "$@"; do
     need dpkg-deb dpkg
     need lintian lintian
     need unshare util-linux
+    need pkill procps
     need /sbin/mkfs.ext4 e2fsprogs
     need mmdebstrap mmdebstrap
     need /usr/share/keyrings/debian-archive-keyring.gpg debian-archive-keyring

@@ -1,21 +1,22 @@
 #include "analysis.h"
-#include "system.h"
+#include "cache.h"
+#include "crc32.h"
 
 /*
- * The analysis is an SQLite database, and one wrong letter in it stops every start. Its rows have
- * checksums only while they are in the write-ahead log. They stay there until the log has a thousand
- * pages, and until then the database file has just its first page.
+ * The analysis is an SQLite database, and one wrong letter in it stops every start. SQLite has checksums
+ * for its write-ahead log, and the launcher keeps one for the database file. That file stays as it is
+ * once every module is analysed. Without a checksum it may have only its first page, which has no rows.
  */
-enum { FIRST_PAGE_BYTES = 4096 };
+static const char database[] = "dep_analysis_cache_v2";
 
-static const char *path_of(const char *directory, const char *suffix) {
-  static struct text path;
-  path.used = 0;
-  add(&path, directory);
-  add(&path, "/dep_analysis_cache_v2");
-  add(&path, suffix);
-  return path.bytes;
-}
+enum {
+  FIRST_PAGE_BYTES = 4096,
+  /* A process keeps 35 bytes for each byte that it analyses, and should stay smaller than a broker. */
+  BATCH_BYTES = 400 * 1000,
+  /* After so many attempts in a row have not finished, the next ones are an hour apart. */
+  PROMPT_ATTEMPTS = 3,
+  RETRY_SECONDS = 3600,
+};
 
 static bool removed(const char *path) {
   const long result = sys_remove(path, false);
@@ -24,26 +25,86 @@ static bool removed(const char *path) {
 
 /* The database goes last, so that the next start finishes what a killed one began. */
 static bool discard(const char *directory) {
-  return removed(path_of(directory, "-wal")) && removed(path_of(directory, "-shm")) &&
-         removed(path_of(directory, ""));
+  const char *path = below(directory, database);
+  return removed(below(directory, "checksum")) && removed(joined(path, "-wal")) &&
+         removed(joined(path, "-shm")) && removed(path);
 }
 
-/* Leaves an empty file with the name of the program's directory. True if it was not there. */
-static bool first_start(const char *directory, const struct packed_file *program) {
-  static struct text path;
-  add(&path, directory);
-  add(&path, "/");
-  for (size_t i = 0; i < program->directory; i++) add(&path, (const char[]){program->path[i], 0});
-  sys_make_directory(directory, 0755);
-  const long file = sys_open(path.bytes, OPEN_CREATE | OPEN_EXCLUSIVE | OPEN_CLOSE_ON_EXEC, 0644);
-  if (file >= 0) sys_close(file);
-  return file >= 0;
+static bool append(const char *path, const void *bytes, size_t count) {
+  const long file = sys_open(path, OPEN_READ_WRITE | OPEN_CREATE | OPEN_APPEND, 0644);
+  if (file < 0) return false;
+  const long written = sys_write(file, bytes, count);
+  sys_close(file);
+  return written == (long)count;
 }
 
-bool analysis_prepare(const struct package *package, const char *directory) {
-  /* The log has no room for two versions. The runtime is the first file, and the program follows. */
-  if (first_start(directory, &package->list[package->files - 1])) return discard(directory);
+static bool matches_checksum(const char *directory) {
+  uint32_t expected, found;
+  const long file = sys_open(below(directory, "checksum"), OPEN_READ, 0);
+  if (file < 0) return false;
+  const long got = sys_read(file, &expected, sizeof expected);
+  sys_close(file);
+  return got == sizeof expected && crc32_of_file(below(directory, database), &found) && found == expected;
+}
+
+static bool write_checksum(const char *directory) {
+  uint32_t crc;
+  return crc32_of_file(below(directory, database), &crc) &&
+         append(below(directory, "checksum"), &crc, sizeof crc);
+}
+
+/*
+ * The file has one byte for each attempt. It is written first, because a supervisor's time limit may
+ * kill the launcher, and must not do so at every start.
+ */
+static bool begin_attempt(const char *attempts) {
   struct stat found;
-  if (sys_stat(path_of(directory, ""), &found) < 0 || found.st_size <= FIRST_PAGE_BYTES) return true;
-  return discard(directory);
+  if (sys_stat(attempts, &found) == 0 && found.st_size >= PROMPT_ATTEMPTS) {
+    const long age = sys_seconds() - (long)found.st_mtime;
+    if (-RETRY_SECONDS < age && age < RETRY_SECONDS) return false;
+  }
+  return append(attempts, ".", 1);
+}
+
+/* The runtime's command `cache` runs none of the program, so it opens no data and no port. */
+static bool analyse(const struct runtime *runtime, struct text *output) {
+  char *const command[] = {"cache", "--quiet", "--no-config", "--no-lock", "--no-remote", "--no-npm", NULL};
+  static char *batch[MOST_FILES + 1];
+  const struct package *package = runtime->package;
+  for (uint32_t next = 0; next < package->files;) {
+    size_t taken = 0;
+    for (uint64_t bytes = 0; next < package->files && bytes < BATCH_BYTES; next++) {
+      const struct packed_file *file = &package->list[next];
+      if (file->executable) continue;
+      batch[taken++] = below(runtime->base, file->path);
+      bytes += file->bytes;
+    }
+    batch[taken] = NULL;
+    if (runtime_run(runtime, joined_lists(command, batch), output) != 0) return false;
+  }
+  return true;
+}
+
+static void fill(const struct runtime *runtime, const char *directory) {
+  const char *attempts = below(directory, "attempts");
+  if (!begin_attempt(attempts) || !discard(directory)) return;
+  struct text output = {.used = 0};
+  if (analyse(runtime, &output) && write_checksum(directory)) {
+    sys_remove(attempts, false);
+    return;
+  }
+  say(output.bytes);
+  say(joined(joined("saguin: could not fill its cache in ", directory),
+             ", so this start takes more time and memory\n"));
+}
+
+bool analysis_prepare(const struct runtime *runtime, const char *directory) {
+  if (matches_checksum(directory)) return true;
+  const long lock = cache_lock(directory);
+  if (lock >= 0 && !matches_checksum(directory)) fill(runtime, directory);
+  struct stat found;
+  const bool sound = matches_checksum(directory) || sys_stat(below(directory, database), &found) < 0 ||
+                     found.st_size <= FIRST_PAGE_BYTES || discard(directory);
+  if (lock >= 0) sys_close(lock);
+  return sound;
 }

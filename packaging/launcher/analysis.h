@@ -1,11 +1,10 @@
 /* The runtime's cache of what each module imports. V8 checks the compiled code beside it. */
 #pragma once
-#include "package.h"
-#include <stdbool.h>
+#include "runtime.h"
 
 /*
- * Removes the analysis in `directory` if damage to it would go unnoticed, or if it is of another
- * version. The runtime then makes it again. False if it cannot be removed, and so the runtime must not
- * use that directory.
+ * Has the runtime analyse the whole program into `directory`, which is its DENO_DIR, unless a sound
+ * analysis is there. False if one that may be damaged cannot be removed, and so the runtime must not use
+ * that directory.
  */
-bool analysis_prepare(const struct package *package, const char *directory);
+bool analysis_prepare(const struct runtime *runtime, const char *directory);

@@ -28,9 +28,10 @@ static void path_of(struct text *path, const char *base, const struct packed_fil
   path_to(path, base, "", file->path, length(file->path));
 }
 
-/* Whether the file is the first one of the index in its directory: directories are handled by these. */
+/* Whether the file is the first one of a directory that is needed: directories are handled by these. */
 static bool opens_directory(const struct package *package, uint32_t at) {
   const struct packed_file *file = &package->list[at];
+  if (file == package_loader(package)) return package->with_libraries;
   for (uint32_t i = 0; i < at; i++) {
     const struct packed_file *other = &package->list[i];
     if (other->directory != file->directory) continue;
@@ -64,16 +65,8 @@ static bool same_digest(const uint8_t *a, const uint8_t *b) {
 
 /* Every start tests the program for damage. With SHA-256, that took a twelfth of the start. */
 static bool crc_matches(const char *path, uint32_t expected) {
-  static uint8_t piece[READ_PIECE];
-  const long file = sys_open(path, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
-  if (file < 0) return false;
-  uint32_t crc = 0;
-  long got;
-  while ((got = sys_read(file, piece, sizeof piece)) > 0 || got == INTERRUPTED) {
-    if (got > 0) crc = crc32_add(crc, piece, (size_t)got);
-  }
-  sys_close(file);
-  return got == 0 && crc == expected;
+  uint32_t crc;
+  return crc32_of_file(path, &crc) && crc == expected;
 }
 
 static bool directory_holds(const struct package *package, const char *base, uint32_t first) {
@@ -90,7 +83,7 @@ static bool directory_holds(const struct package *package, const char *base, uin
     if (path.cut || sys_stat_link(path.bytes, &found) < 0) return false;
     if ((found.st_mode & KIND) != REGULAR || (uint64_t)found.st_size != file->bytes) return false;
     if (!ours(&found) || (found.st_mode & WRITABLE_BY_OTHERS) != 0) return false;
-    if (!file->executable && !crc_matches(path.bytes, file->crc)) return false;
+    if (i != RUNTIME_FILE && !crc_matches(path.bytes, file->crc)) return false;
   }
   return true;
 }
@@ -269,8 +262,17 @@ static bool fill_locked(const struct package *package, const char *base, struct 
   return true;
 }
 
+long cache_lock(const char *directory) {
+  const long lock = sys_open(below(directory, ".lock"), OPEN_READ_WRITE | OPEN_CREATE | OPEN_CLOSE_ON_EXEC, 0600);
+  if (lock < 0) return lock;
+  long locked;
+  do locked = sys_lock(lock);
+  while (locked == INTERRUPTED);
+  if (locked < 0) sys_close(lock);
+  return locked < 0 ? locked : lock;
+}
+
 bool cache_fill(const struct package *package, const char *base, int mode, struct text *why) {
-  static struct text path;
   const long made = make_directories(base, mode);
   if (made < 0) return fails(why, "", made);
   if (!trusted(base, why)) return false;
@@ -279,13 +281,9 @@ bool cache_fill(const struct package *package, const char *base, int mode, struc
     add(why, "is mounted noexec");
     return false;
   }
-  path_to(&path, base, "", ".lock", 5);
-  const long lock = sys_open(path.bytes, OPEN_READ_WRITE | OPEN_CREATE | OPEN_CLOSE_ON_EXEC, 0600);
+  const long lock = cache_lock(base);
   if (lock < 0) return fails(why, "", lock);
-  long locked;
-  do locked = sys_lock(lock);
-  while (locked == INTERRUPTED);
-  const bool filled = locked < 0 ? fails(why, "", locked) : fill_locked(package, base, why);
+  const bool filled = fill_locked(package, base, why);
   sys_close(lock);
   return filled;
 }

@@ -17,3 +17,6 @@ bool cache_holds(const struct package *package, const char *base);
  * unpacks and the others wait for it. False when it cannot be done: `why` then says so.
  */
 bool cache_fill(const struct package *package, const char *base, int mode, struct text *why);
+
+/* Waits until no other start writes in `directory`. Returns a file to close afterwards, or an error. */
+long cache_lock(const char *directory);

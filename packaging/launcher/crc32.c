@@ -1,6 +1,6 @@
 #include "crc32.h"
 
-enum { AT_ONCE = 8 };
+enum { AT_ONCE = 8, READ_PIECE = 64 * 1024 };
 static const uint32_t POLYNOMIAL = 0xedb88320;
 
 /* table[n][byte] is the remainder of the byte followed by n zero bytes. */
@@ -16,7 +16,7 @@ static void fill_table(void) {
   }
 }
 
-uint32_t crc32_add(uint32_t crc, const uint8_t *bytes, size_t count) {
+static uint32_t crc32_add(uint32_t crc, const uint8_t *bytes, size_t count) {
   if (table[0][1] == 0) fill_table();
   uint32_t rest = ~crc;
   for (; count >= AT_ONCE; bytes += AT_ONCE, count -= AT_ONCE) {
@@ -26,4 +26,17 @@ uint32_t crc32_add(uint32_t crc, const uint8_t *bytes, size_t count) {
   }
   for (size_t i = 0; i < count; i++) rest = rest >> 8 ^ table[0][bytes[i] ^ (rest & 0xff)];
   return ~rest;
+}
+
+bool crc32_of_file(const char *path, uint32_t *crc) {
+  static uint8_t piece[READ_PIECE];
+  const long file = sys_open(path, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
+  if (file < 0) return false;
+  *crc = 0;
+  long got;
+  while ((got = sys_read(file, piece, sizeof piece)) > 0 || got == INTERRUPTED) {
+    if (got > 0) *crc = crc32_add(*crc, piece, (size_t)got);
+  }
+  sys_close(file);
+  return got == 0;
 }

@@ -6,10 +6,12 @@
 #include "cache.h"
 #include "cgroup.h"
 #include "package.h"
+#include "runtime.h"
 #include "system.h"
 
 enum {
   REFUSED = 1,
+  SIGNALLED = 128,
   SHARED_MODE = 0755,
   PRIVATE_MODE = 0700,
   FILE_MASK = 0022,
@@ -19,12 +21,9 @@ enum {
 /* Where an installation unpacks for everybody; a start only looks here. */
 static const char installed[] = "/usr/lib/saguin";
 
-static void say(const struct text *text) {
-  for (size_t at = 0; at < text->used;) {
-    const long written = sys_write(2, text->bytes + at, text->used - at);
-    if (written < 0 && written != INTERRUPTED) return; /* nobody listens */
-    if (written > 0) at += (size_t)written;
-  }
+static _Noreturn void refuse(const char *message) {
+  say(message);
+  sys_exit(REFUSED);
 }
 
 static const char *variable(char *const environment[], const char *name) {
@@ -114,8 +113,16 @@ static _Noreturn void refuse_directories(const struct search *search) {
   add(&message, "name one with SAGUIN_CACHE=DIRECTORY: this user writes there, ");
   add_number(&message, package_bytes(search->package) / MEBIBYTE + 1);
   add(&message, " MiB are free, and programs may run from it\n");
-  say(&message);
-  sys_exit(REFUSED);
+  refuse(message.bytes);
+}
+
+/* Returns the directory that has all that is needed of the package. */
+static const char *unpacked(const struct package *package, char *const environment[]) {
+  struct search search = {.package = package};
+  const long mask = sys_umask(FILE_MASK);
+  if (!find_directory(&search, environment)) refuse_directories(&search);
+  sys_umask((int)mask);
+  return joined(search.base.bytes, "");
 }
 
 /* ------------------------------------------------------------------------------ what is executed */
@@ -124,26 +131,13 @@ static _Noreturn void refuse_directories(const struct search *search) {
  * The runtime reads variables of its own, and some of them would change what it runs or send what it
  * does elsewhere. It sees none but those for V8, by which an operator bounds its memory.
  */
-static bool kept(const char *entry) {
+static bool kept(const struct package *package, const char *entry) {
+  /* What the machine preloads was made for its own C library. */
+  if (begins(entry, "LD_PRELOAD=")) return !package->with_libraries;
   if (begins(entry, "DENO_V8_FLAGS=")) return entry[length("DENO_V8_FLAGS=")] != 0; /* empty is refused */
   /* The launcher sets these two. */
   if (begins(entry, "SAGUIN_CGROUP_BYTES=") || begins(entry, "SAGUIN_OPEN_FILES=")) return false;
   return !begins(entry, "DENO_") && !begins(entry, "NODE_") && !begins(entry, "OTEL_");
-}
-
-static size_t count(char *const list[]) {
-  size_t found = 0;
-  while (list[found] != NULL) found++;
-  return found;
-}
-
-static char *joined(const char *first, const char *second) {
-  const size_t a = length(first), b = length(second);
-  char *result = sys_memory(a + b + 1);
-  if (result == NULL) sys_exit(REFUSED);
-  for (size_t i = 0; i < a; i++) result[i] = first[i];
-  for (size_t i = 0; i < b; i++) result[a + i] = second[i];
-  return result;
 }
 
 static char *numbered(const char *name, uint64_t number) {
@@ -159,82 +153,95 @@ static const char *compiled_code(const char *base, char *const environment[]) {
   return service != NULL && *service == '/' ? service : base;
 }
 
-/* No directory can be made below /dev/null, so the runtime then works without a cache. */
-static const char *runtime_cache(const struct package *package, const char *base,
-                                 char *const environment[]) {
-  const char *directory = joined(compiled_code(base, environment), "/compiled");
-  return analysis_prepare(package, directory) ? directory : "/dev/null/compiled";
+/* Each version has its own, so that none discards what another has made. */
+static const char *runtime_cache(const struct runtime *runtime, char *const environment[]) {
+  const struct package *package = runtime->package;
+  const char *parent = below(compiled_code(runtime->base, environment), "compiled");
+  const char *directory = below(parent, packed_directory(&package->list[package->files - 1]));
+  sys_make_directory(parent, SHARED_MODE);
+  sys_make_directory(directory, SHARED_MODE);
+  return directory;
 }
 
-static _Noreturn void execute(const struct package *package, const char *base, char *const given[],
-                              char *const environment[]) {
-  const size_t own = package->arguments;
-  char **arguments = sys_memory((own + count(given) + 1) * sizeof *arguments);
-  char **variables = sys_memory((count(environment) + 7) * sizeof *variables);
-  if (arguments == NULL || variables == NULL) sys_exit(REFUSED);
-  const char *runtime = NULL;
-  size_t at = 0;
-  for (size_t i = 0; i < own; i++) {
-    const char *argument = package->argument[i];
-    char *whole = begins(argument, "@/") ? joined(base, argument + 1) : joined(argument, "");
-    if (i == 0) {
-      runtime = whole;
-      whole = "saguin";
-    }
-    arguments[at++] = whole;
+/* The first variable is DENO_DIR. */
+static char **runtime_environment(const struct package *package, const char *cache,
+                                  char *const environment[]) {
+  char *const own[] = {
+      joined("DENO_DIR=", cache),
+      "DENO_NO_UPDATE_CHECK=1",
+      "DENO_NO_PACKAGE_JSON=1",
+      "DENO_TOKIO_EVENT_INTERVAL=1",
+      numbered("SAGUIN_CGROUP_BYTES=", cgroup_memory_limit()),
+      /* The runtime raises the soft limit to the hard one. */
+      numbered("SAGUIN_OPEN_FILES=", sys_most_files()),
+      NULL,
+  };
+  char **variables = joined_lists(own, environment);
+  size_t at = sizeof own / sizeof *own - 1;
+  for (; *environment != NULL; environment++) {
+    if (kept(package, *environment)) variables[at++] = *environment;
   }
-  for (size_t i = 0; given[i] != NULL; i++) arguments[at++] = given[i];
-  size_t kept_count = 0;
-  for (size_t i = 0; environment[i] != NULL; i++) {
-    if (kept(environment[i])) variables[kept_count++] = environment[i];
-  }
-  variables[kept_count++] = joined("DENO_DIR=", runtime_cache(package, base, environment));
-  variables[kept_count++] = "DENO_NO_UPDATE_CHECK=1";
-  variables[kept_count++] = "DENO_NO_PACKAGE_JSON=1";
-  variables[kept_count++] = "DENO_TOKIO_EVENT_INTERVAL=1";
-  variables[kept_count++] = numbered("SAGUIN_CGROUP_BYTES=", cgroup_memory_limit());
-  /* The runtime raises the soft limit to the hard one. */
-  variables[kept_count++] = numbered("SAGUIN_OPEN_FILES=", sys_most_files());
+  variables[at] = NULL;
+  return variables;
+}
 
-  const long error = sys_execute(runtime, arguments, variables);
+static _Noreturn void execute(const struct runtime *runtime, char *const given[]) {
+  static char *own[MOST_ARGUMENTS + 1];
+  for (size_t i = 0; i < runtime->package->arguments; i++) {
+    const char *argument = runtime->package->argument[i];
+    own[i] = begins(argument, "@/") ? joined(runtime->base, argument + 1) : joined(argument, "");
+  }
+  const long error = runtime_execute(runtime, joined_lists(own + 1, given));
   struct text message = {.used = 0};
   add(&message, "saguin: ");
-  add(&message, runtime);
+  add(&message, own[0]);
   add(&message, " cannot be executed: ");
   if (error == NOT_FOUND) add(&message, "this machine has no GNU C library (glibc), which the runtime needs");
   else add_error(&message, error);
   add(&message, "\n");
-  say(&message);
-  sys_exit(REFUSED);
+  refuse(message.bytes);
 }
 
 /* ----------------------------------------------------------------------------------------- start */
 
 static long open_itself(const char *called) {
-  const long file = sys_open("/proc/self/exe", OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
-  return file >= 0 ? file : sys_open(called, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
+  static const char itself[] = "/proc/self/exe";
+  const long file = sys_open(itself, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
+  if (file >= 0) return file;
+  /* The runtime reads this link too, and panics without it. */
+  struct stat found;
+  if (sys_stat_link(itself, &found) == NOT_FOUND) {
+    refuse("saguin: needs /proc, which is not mounted; mount it with: mount -t proc proc /proc\n");
+  }
+  return sys_open(called, OPEN_READ | OPEN_CLOSE_ON_EXEC, 0);
 }
+
+static void end_by(int signal) { sys_exit(SIGNALLED + signal); }
 
 /* `stack` is what the kernel puts there: argument count, arguments, NULL, environment, NULL. */
 _Noreturn void begin(long *stack);
 _Noreturn void begin(long *stack) {
   char **given = (char **)(stack + 1);
   char **environment = given + stack[0] + 1;
+  /* The first process of a container gets only the signals that it handles. */
+  if (sys_process() == 1) sys_on_signal(TERMINATE, end_by), sys_on_signal(INTERRUPT, end_by);
   static struct package package;
-  static struct search search;
   const long file = open_itself(stack[0] > 0 ? given[0] : "");
   if (file < 0 || !package_read(&package, file)) {
     struct text message = {.used = 0};
     add(&message, "saguin: this file cannot be read, or is cut short or damaged");
     if (file < 0) add(&message, ": "), add_error(&message, file);
     add(&message, "; copy it again and compare its checksum\n");
-    say(&message);
-    sys_exit(REFUSED);
+    refuse(message.bytes);
   }
-  search.package = &package;
-  const long mask = sys_umask(FILE_MASK);
-  const bool found = find_directory(&search, environment);
-  sys_umask((int)mask);
-  if (!found) refuse_directories(&search);
-  execute(&package, search.base.bytes, stack[0] > 0 ? given + 1 : given, environment);
+  struct runtime runtime = {&package, unpacked(&package, environment), environment};
+  if (package_loader(&package) != NULL && !runtime_fits_machine(&runtime)) {
+    package.with_libraries = true;
+    runtime.base = unpacked(&package, environment);
+  }
+  const char *cache = runtime_cache(&runtime, environment);
+  runtime.environment = runtime_environment(&package, cache, environment);
+  /* No directory can be made below /dev/null, so the runtime then works without a cache. */
+  if (!analysis_prepare(&runtime, cache)) runtime.environment[0] = "DENO_DIR=/dev/null/compiled";
+  execute(&runtime, stack[0] > 0 ? given + 1 : given);
 }

@@ -14,6 +14,7 @@ user=$(id -u)
 tried=
 unpacking=
 locked=
+analysing=
 trap release EXIT
 trap 'exit 1' HUP INT TERM
 
@@ -61,6 +62,7 @@ lock() { # BASE
 }
 
 release() {
+  [ -z "$analysing" ] || kill "$analysing" 2>/dev/null || true
   [ -z "$unpacking" ] || rm -rf -- "$unpacking"
   [ -z "$locked" ] || rm -rf -- "$locked"
   unpacking=
@@ -128,13 +130,27 @@ fi
 for name in $(env | sed -n 's/^\(DENO_[A-Z0-9_]*\|NODE_[A-Z0-9_]*\|OTEL_[A-Z0-9_]*\)=.*/\1/p'); do
   if [ "$name" != DENO_V8_FLAGS ] || [ -z "$DENO_V8_FLAGS" ]; then unset "$name"; fi
 done
-export DENO_DIR="$base/compiled" DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1 DENO_TOKIO_EVENT_INTERVAL=1
-# An analysis of more than one page has rows without a checksum, and two versions do not fit its log;
-# see analysis.c.
+export DENO_DIR="$base/compiled/${entry%/*}" DENO_NO_UPDATE_CHECK=1 DENO_NO_PACKAGE_JSON=1 DENO_TOKIO_EVENT_INTERVAL=1
+
+# analysis.c says why the runtime's analysis of the modules needs a checksum.
 analysis=$DENO_DIR/dep_analysis_cache_v2
-first_start() { (umask 022 && set -C && mkdir -p -- "$DENO_DIR" && : >"$DENO_DIR/${entry%/*}") 2>/dev/null; }
-if first_start || [ -n "$(find "$analysis" -size +4096c 2>/dev/null)" ]; then
-  rm -f -- "$analysis-wal" "$analysis-shm" "$analysis" 2>/dev/null || DENO_DIR=/dev/null/compiled
+matches_checksum() { { sum=$(cksum <"$analysis") && [ "$sum" = "$(cat "$DENO_DIR/checksum")" ]; } 2>/dev/null; }
+discard() { rm -f -- "$DENO_DIR/checksum" "$analysis-wal" "$analysis-shm" "$analysis" 2>/dev/null; }
+analyse() {
+  # The shell takes a signal at once only while it waits for a job in the background.
+  "$base/$runtime" cache --quiet --no-config --no-lock --no-remote --no-npm "$base/${entry%/*}"/* >&2 &
+  analysing=$!
+  { wait "$analysing" && cksum <"$analysis" >"$DENO_DIR/checksum"; } ||
+    printf '%s\n' "saguin: could not fill its cache in $DENO_DIR, so this start takes more time and memory" >&2
+  analysing=
+}
+if ! matches_checksum; then
+  # On a full or read-only disk, the lock would be awaited in vain.
+  if (umask 022 && mkdir -p -- "$DENO_DIR/.$$" && rmdir -- "$DENO_DIR/.$$") 2>/dev/null && lock "$DENO_DIR"; then
+    if ! matches_checksum && discard; then analyse; fi
+  fi
+  matches_checksum || [ -z "$(find "$analysis" -size +4096c 2>/dev/null)" ] || discard || DENO_DIR=/dev/null/compiled
+  release
 fi
 unset SAGUIN_OPEN_FILES # An inherited value may be wrong, and without one the broker finds the limit.
 trap - EXIT HUP INT TERM

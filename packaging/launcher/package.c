@@ -106,3 +106,14 @@ uint64_t package_bytes(const struct package *package) {
   for (uint32_t i = 0; i < package->files; i++) sum += package->list[i].bytes;
   return sum;
 }
+
+const struct packed_file *package_loader(const struct package *package) {
+  const struct packed_file *second = &package->list[RUNTIME_FILE + 1];
+  return second->executable ? second : NULL;
+}
+
+char *packed_directory(const struct packed_file *file) {
+  char *name = joined(file->path, "");
+  name[file->directory] = 0;
+  return name;
+}

@@ -10,13 +10,16 @@
  *
  * A path is `<directory>/<name>`, its directory named after the hashes of what is in it, so that a
  * directory that exists is complete and never changes. An argument that begins with "@/" is a path.
+ *
+ * The runtime is the first file. The C library may follow, with its loader first. The program comes last,
+ * and only its files are not executable.
  */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-enum { MOST_FILES = 2048, MOST_ARGUMENTS = 64, DIGEST = 32 };
+enum { MOST_FILES = 2048, MOST_ARGUMENTS = 64, DIGEST = 32, RUNTIME_FILE = 0 };
 
 struct packed_file {
   const char *path;
@@ -33,9 +36,13 @@ struct package {
   struct packed_file list[MOST_FILES];
   uint32_t arguments;
   const char *argument[MOST_ARGUMENTS];
+  bool with_libraries; /* whether the packed C library is unpacked and used */
 };
 
 /* False when the file is not what was built. */
 bool package_read(struct package *package, long file);
 /* What it takes when unpacked. */
 uint64_t package_bytes(const struct package *package);
+/* The loader of the packed C library, or NULL if the build had none. */
+const struct packed_file *package_loader(const struct package *package);
+char *packed_directory(const struct packed_file *file);

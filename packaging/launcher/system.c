@@ -52,6 +52,9 @@ enum {
   READ_AND_WRITE = 3,
   PRIVATE_ANONYMOUS = 0x22,
   SEEK_END_ = 2,
+  HAS_RESTORER = 0x04000000, /* SA_RESTORER */
+  PARENT_DEATH_SIGNAL = 1,   /* PR_SET_PDEATHSIG */
+  KILL = 9,
 };
 
 static long at(long number, const char *path, long b, long c, long d) {
@@ -120,6 +123,40 @@ long sys_execute(const char *path, char *const arguments[], char *const environm
   return call(__NR_execve, (long)path, (long)arguments, (long)environment, 0, 0, 0);
 }
 
+long sys_process(void) { return call(__NR_getpid, 0, 0, 0, 0, 0, 0); }
+long sys_fork(void) { return call(__NR_clone, CHILD_ENDED, 0, 0, 0, 0, 0); }
+
+long sys_wait(long child) {
+  int status = 0;
+  const long result = call(__NR_wait4, child, (long)&status, 0, 0, 0, 0);
+  return result < 0 ? result : status;
+}
+
+long sys_pipe(int ends[2]) { return call(__NR_pipe2, (long)ends, 0, 0, 0, 0, 0); }
+long sys_duplicate(long file, long as) { return call(__NR_dup3, file, as, 0, 0, 0, 0); }
+
+/* x86_64 calls no handler without the flag, although this one never returns to a restorer. */
+long sys_on_signal(int signal, void (*handler)(int)) {
+  const struct { void (*handler)(int); long flags, restorer, mask; } action = {handler, HAS_RESTORER, 0, 0};
+  return call(__NR_rt_sigaction, signal, (long)&action, 0, sizeof action.mask, 0, 0);
+}
+
+long sys_alarm(long seconds) {
+  const struct { long interval[2], first[2]; } timer = {{0, 0}, {seconds, 0}};
+  return call(__NR_setitimer, 0, (long)&timer, 0, 0, 0, 0);
+}
+
+bool sys_end_with(long parent) {
+  call(__NR_prctl, PARENT_DEATH_SIGNAL, KILL, 0, 0, 0, 0);
+  return call(__NR_getppid, 0, 0, 0, 0, 0, 0) == parent;
+}
+
+long sys_seconds(void) {
+  long time[2] = {0, 0};
+  call(__NR_gettimeofday, (long)time, 0, 0, 0, 0, 0);
+  return time[0];
+}
+
 void *sys_memory(size_t bytes) {
   const long result =
       call(__NR_mmap, 0, (long)bytes, READ_AND_WRITE, PRIVATE_ANONYMOUS, -1, 0);
@@ -161,6 +198,43 @@ bool equal(const char *a, const char *b) {
 bool begins(const char *text, const char *prefix) {
   while (*prefix != 0 && *text == *prefix) text++, prefix++;
   return *prefix == 0;
+}
+
+bool contains(const char *text, const char *part) {
+  while (*text != 0 && !begins(text, part)) text++;
+  return *text != 0;
+}
+
+void say(const char *text) {
+  while (*text != 0) {
+    const long written = sys_write(2, text, length(text));
+    if (written < 0 && written != INTERRUPTED) return; /* nobody listens */
+    if (written > 0) text += written;
+  }
+}
+
+/* Zeros follow the two parts, which end a text or a list. */
+static void *concatenated(const void *first, size_t first_bytes, const void *second, size_t second_bytes) {
+  char *result = sys_memory(first_bytes + second_bytes + sizeof(char *));
+  if (result == NULL) say("saguin: out of memory\n"), sys_exit(1);
+  memcpy(result + first_bytes, second, second_bytes);
+  return memcpy(result, first, first_bytes);
+}
+
+char *joined(const char *first, const char *second) {
+  return concatenated(first, length(first), second, length(second));
+}
+
+char *below(const char *directory, const char *name) { return joined(joined(directory, "/"), name); }
+
+static size_t list_bytes(char *const list[]) {
+  size_t count = 0;
+  while (list[count] != NULL) count++;
+  return count * sizeof *list;
+}
+
+char **joined_lists(char *const first[], char *const second[]) {
+  return concatenated(first, list_bytes(first), second, list_bytes(second));
 }
 
 void add(struct text *text, const char *more) {

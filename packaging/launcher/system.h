@@ -1,7 +1,7 @@
 /*
  * The kernel and nothing else: system calls, and the few memory routines that a compiler expects to
  * find. There is no C library below this, so one launcher runs on every Linux of its processor, however
- * old or small, and can say in words what the runtime is missing there.
+ * old or small.
  */
 #pragma once
 #include <stdbool.h>
@@ -31,6 +31,15 @@ long sys_umask(int mask);
 long sys_user(void);
 uint64_t sys_most_files(void); /* the hard limit on open files; 0 when it is not known */
 long sys_execute(const char *path, char *const arguments[], char *const environment[]);
+long sys_process(void);
+long sys_fork(void);
+long sys_wait(long child); /* its status */
+long sys_pipe(int ends[2]);
+long sys_duplicate(long file, long as);
+long sys_on_signal(int signal, void (*handler)(int)); /* which must not return; NULL is the default action */
+long sys_alarm(long seconds);
+bool sys_end_with(long parent); /* false when that has ended already */
+long sys_seconds(void);
 void *sys_memory(size_t bytes); /* zeroed; NULL when there is none */
 _Noreturn void sys_exit(int code);
 
@@ -40,11 +49,15 @@ enum {
   OPEN_READ_WRITE = 02,
   OPEN_CREATE = 0100,
   OPEN_EXCLUSIVE = 0200,
+  OPEN_APPEND = 02000,
   OPEN_CLOSE_ON_EXEC = 02000000,
   KIND = 0170000,      /* of st_mode: S_IFMT, S_IFREG, S_IFDIR */
   REGULAR = 0100000,
   DIRECTORY = 0040000,
   MOUNTED_NOEXEC = 8, /* ST_NOEXEC of statfs(2) */
+  INTERRUPT = 2, /* SIGINT, SIGTERM, SIGCHLD */
+  TERMINATE = 15,
+  CHILD_ENDED = 17,
   INTERRUPTED = -4,
   NOT_FOUND = -2,
   EXISTS = -17,
@@ -53,6 +66,14 @@ enum {
 size_t length(const char *text);
 bool equal(const char *a, const char *b);
 bool begins(const char *text, const char *prefix);
+bool contains(const char *text, const char *part);
+/* Writes to standard error. */
+void say(const char *text);
+
+/* These return new memory, and end the process if there is none. A list ends with NULL. */
+char *joined(const char *first, const char *second);
+char *below(const char *directory, const char *name);
+char **joined_lists(char *const first[], char *const second[]);
 
 /* A text of bounded length that is built up; what does not fit is cut, and `cut` says so. */
 struct text {

@@ -3,6 +3,7 @@
  * called with. The C launcher is the one of this machine.
  */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { deflateRawSync } from "node:zlib";
 import { compileLauncher, shellLauncher } from "../../../packaging/launchers.ts";
@@ -10,14 +11,23 @@ import type { Program } from "../../../packaging/program.ts";
 import { type Runtime, shellFile, singleFile } from "../../../packaging/single_file.ts";
 import { hostTarget } from "../../../packaging/targets.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
+import { until } from "../../support/wait.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 /** Somebody who owns nothing. */
 const NOBODY = 65534;
 const MIB = 1024 * 1024;
 
-/** Ends with a status of its own, so that it is seen to be handed on. */
+/**
+ * Ends with a status of its own, so that it is seen to be handed on. When it is asked to fill its cache,
+ * it notes its process id, writes two pages, and then runs the command in FILLING.
+ */
 const RUNTIME = `#!/bin/sh
+if [ "$1" = cache ]; then
+  head -c 8192 /dev/zero >"$DENO_DIR/dep_analysis_cache_v2"
+  echo $$ >>"$DENO_DIR/../fills"
+  exec \${FILLING:-true}
+fi
 echo "at $0"
 for argument in "$@"; do echo "argument $argument"; done
 env | sed 's/^/variable /'
@@ -145,6 +155,30 @@ function unpackedIn(directory: string): string[] {
     .filter((name) => name !== ".lock" && name !== "compiled").sort();
 }
 
+/** The directory of the runtime's caches, for the one version in `cache`. */
+function compiledIn(cache: string): string {
+  return `${cache}/compiled/${unpackedIn(cache)[0]}`;
+}
+
+/** The processes that were asked to fill the cache. */
+function fillsOf(cache: string): string[] {
+  const path = `${cache}/compiled/fills`;
+  return existsSync(path) ? Deno.readTextFileSync(path).match(/\d+/g) ?? [] : [];
+}
+
+/** Starts a command, and returns while the runtime is filling its cache without end. */
+async function filling(cache: string, ...[command, ...args]: string[]) {
+  const env = { SAGUIN_CACHE: cache, FILLING: "sleep 600" };
+  const child = new Deno.Command(command, { args, env, stdout: "piped" }).spawn();
+  await until("the cache to be filled", () => fillsOf(cache).length > 0);
+  return child;
+}
+
+function isSleeping(pid: string): boolean {
+  const { stdout } = new Deno.Command("cat", { args: [`/proc/${pid}/cmdline`] }).outputSync();
+  return stdout.length > 0;
+}
+
 for (const launcher of LAUNCHERS) {
   const test = (name: string, body: () => Promise<void>) =>
     Deno.test(`${launcher.name} launcher: ${name}`, body);
@@ -180,21 +214,56 @@ for (const launcher of LAUNCHERS) {
     assert.equal(unpackedIn(cache).length, 2);
   });
 
-  test("removes the runtime's analysis of another version, and one without checksums", async () => {
+  test("fills the runtime's cache once, and again when it has changed or gone", async () => {
+    using file = rig(launcher);
+    const cache = file.path("cache");
+    const fillsAfterStart = async () => {
+      const { code, stderr } = await file.start({ env: { SAGUIN_CACHE: cache } });
+      assert.deepEqual([code, stderr], [7, ""]);
+      return fillsOf(cache).length;
+    };
+    assert.deepEqual([await fillsAfterStart(), await fillsAfterStart()], [1, 1]);
+    const analysis = `${compiledIn(cache)}/dep_analysis_cache_v2`;
+    const damages = [
+      () => Deno.writeFileSync(analysis, new Uint8Array(8192).fill(1, 8191)),
+      () => Deno.removeSync(analysis),
+      () => Deno.truncateSync(`${compiledIn(cache)}/checksum`),
+    ];
+    for (const [at, damage] of damages.entries()) {
+      damage();
+      assert.deepEqual([await fillsAfterStart(), await fillsAfterStart()], [at + 2, at + 2]);
+    }
+  });
+
+  test("uses a cache that it cannot write only while that is sound", async () => {
     using file = rig(launcher);
     const env = { SAGUIN_CACHE: file.path("cache") };
-    const directory = file.path("cache/compiled");
-    const leftOf = async (bytes: number) => {
-      for (const suffix of ["", "-wal", "-shm"]) {
-        Deno.writeFileSync(`${directory}/dep_analysis_cache_v2${suffix}`, new Uint8Array(bytes));
-      }
-      assert.equal((await file.start({ env })).code, 7);
-      return [...Deno.readDirSync(directory)].filter(({ name }) => name.startsWith("dep_")).length;
-    };
-    Deno.mkdirSync(directory, { recursive: true, mode: 0o755 });
-    assert.equal(await leftOf(4096), 0);
-    assert.equal(await leftOf(4096), 3);
-    assert.equal(await leftOf(8192), 0);
+    await file.start({ env });
+    const directory = compiledIn(env.SAGUIN_CACHE);
+    const variables = async () => valuesOf(await file.start({ env, uid: NOBODY }), "variable");
+    assert.ok((await variables()).includes(`DENO_DIR=${directory}`));
+    Deno.writeFileSync(`${directory}/dep_analysis_cache_v2`, new Uint8Array(8192).fill(1));
+    assert.ok((await variables()).includes("DENO_DIR=/dev/null/compiled"));
+  });
+
+  test("says that it could not fill the cache, and starts without what is there", async () => {
+    using file = rig(launcher);
+    const cache = file.path("cache");
+    const { code, stderr } = await file.start({ env: { SAGUIN_CACHE: cache, FILLING: "false" } });
+    assert.equal(code, 7);
+    assert.match(stderr, /^saguin: could not fill its cache in /);
+    assert.ok(!existsSync(`${compiledIn(cache)}/dep_analysis_cache_v2`));
+  });
+
+  test("obeys SIGTERM while it fills the cache, and the next start fills it", async () => {
+    using file = rig(launcher);
+    const cache = file.path("cache");
+    const child = await filling(cache, file.file);
+    child.kill("SIGTERM");
+    assert.equal((await child.output()).stdout.length, 0);
+    await until("the runtime to end", () => !isSleeping(fillsOf(cache)[0]));
+    assert.equal((await file.start({ env: { SAGUIN_CACHE: cache } })).code, 7);
+    assert.equal(fillsOf(cache).length, 2);
   });
 
   test("keeps variables that change the runtime from it, and says where it may keep code", async () => {
@@ -216,7 +285,7 @@ for (const launcher of LAUNCHERS) {
       .filter((entry) => !/^(PWD|OLDPWD|SHLVL|_|SAGUIN_(CGROUP_BYTES|OPEN_FILES))=/.test(entry))
       .sort();
     assert.deepEqual(variables, [
-      `DENO_DIR=${cache}/compiled`,
+      `DENO_DIR=${compiledIn(cache)}`,
       "DENO_NO_PACKAGE_JSON=1",
       "DENO_NO_UPDATE_CHECK=1",
       "DENO_TOKIO_EVENT_INTERVAL=1",
@@ -316,6 +385,8 @@ for (const launcher of LAUNCHERS) {
     assert.deepEqual(names.map((name) => name.replace(/-.*/, "")), ["program", "runtime"]);
     assert.deepEqual(unpackedIn(`${cache}/${names[0]}`), ["chunk-A.js", "chunk-B.js", "main.js"]);
     assert.deepEqual(unpackedIn(`${cache}/${names[1]}`), ["saguin"]);
+    // The C launcher analyses these files in two batches.
+    assert.equal(fillsOf(cache).length, launcher.name === "C" ? 2 : 1);
   });
 
   test("versions with one runtime share it", async () => {
@@ -344,6 +415,38 @@ for (const launcher of LAUNCHERS) {
 }
 
 const [C] = LAUNCHERS;
+
+Deno.test("C launcher: obeys SIGTERM as the first process of a container", async () => {
+  using file = rig(C);
+  const child = await filling(file.path("cache"), "unshare", "--pid", "--fork", file.file);
+  new Deno.Command("pkill", { args: ["-TERM", "--parent", `${child.pid}`] }).outputSync();
+  assert.equal((await child.output()).code, 128 + 15);
+});
+
+Deno.test("C launcher: after three failures it tries to fill the cache once an hour", async () => {
+  using file = rig(C);
+  const cache = file.path("cache");
+  const env = { SAGUIN_CACHE: cache, FILLING: "false" };
+  for (let n = 0; n < 5; n++) assert.equal((await file.start({ env })).code, 7);
+  assert.equal(fillsOf(cache).length, 3);
+  // A board's clock may also have gone back.
+  for (const hours of [-2, 2]) {
+    const then = new Date(Date.now() + hours * 3_600_000);
+    Deno.utimeSync(`${compiledIn(cache)}/attempts`, then, then);
+    for (let n = 0; n < 2; n++) await file.start({ env });
+  }
+  assert.equal(fillsOf(cache).length, 5);
+});
+
+Deno.test("C launcher: says that /proc is missing", async () => {
+  using file = rig(C);
+  const { code, stderr } = await file.start({
+    file: "/usr/sbin/chroot",
+    args: [file.directory, "/saguin"],
+  });
+  assert.equal(code, 1);
+  assert.match(stderr, /^saguin: needs \/proc, .*mount -t proc proc \/proc\n$/);
+});
 
 Deno.test("C launcher: a file that is cut short says so, wherever it is cut", async () => {
   using file = rig(C);
@@ -397,7 +500,7 @@ Deno.test("C launcher: in a service it unpacks to the directory the service mana
   const outcome = await file.start({ env, uid: NOBODY });
   assert.equal(outcome.code, 7);
   assert.ok(valuesOf(outcome, "at")[0].startsWith(`${cache}/runtime-`));
-  assert.ok(valuesOf(outcome, "variable").includes(`DENO_DIR=${cache}/compiled`));
+  assert.ok(valuesOf(outcome, "variable").includes(`DENO_DIR=${compiledIn(cache)}`));
 });
 
 Deno.test("C launcher: a link that somebody else put into /var/tmp is not followed", async () => {
