@@ -6,6 +6,8 @@ import { KILLED_MIGRATION, NOT_BLACK_BOX } from "./first_two_releases.ts";
 export const LATER_NOT_BLACK_BOX = {
   ...NOT_BLACK_BOX,
   "compat/": "It tests how earlier releases are run.",
+  "interop/sqlite/power_cut_test.ts": "Its tests are ignored outside a campaign.",
+  "interop/transcript/transcript_test.ts": "Its test is ignored without a baseline.",
 };
 
 export const CONVERTED_QOS: Exception = {

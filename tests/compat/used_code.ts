@@ -16,8 +16,6 @@ const PROGRAM = /[\w./]+\.ts(?=["`?])/g;
 /** Tests talk to their own PostgreSQL server with the release's client, as they would with a package. */
 const POSTGRESQL_CLIENT =
   /^src\/(storage\/postgresql\/(client\/)?(connection|statement)|config\/.*postgresql_url)\.ts$/;
-/** Releases up to 0.6.0 write `.pathname` for this. */
-const FILE_PATH = /fileURLToPath\(\s*(new URL\([^()]*\)),?\s*\)/g;
 const TEST_NAME = /(?<=Deno\.test\(\s*)"(?:[^"\\]|\\.)*"/g;
 
 /** A top-level statement, or a member of a class. */
@@ -47,10 +45,7 @@ function part(path: string, code: string, members: Part[] = []): Part {
 }
 
 function statement(path: string, text: string): Part {
-  const code = text.replace(/^export /, "").replace(TEST_NAME, '""').replace(
-    FILE_PATH,
-    "$1.pathname",
-  ).replace(/\n+/g, "\n");
+  const code = text.replace(/^export /, "").replace(TEST_NAME, '""').replace(/\n+/g, "\n");
   if (!PLAIN_CLASS.test(code)) return part(path, code);
   const [head, ...members] = code.replace(/\}$/, "").split(MEMBER);
   return part(path, head, members.map((member) => part(path, member)));
