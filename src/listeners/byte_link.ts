@@ -1,3 +1,13 @@
+import type { OutputBuffer } from "../platform/output_buffer.ts";
+
+/** Gives each outgoing packet the header that its link needs. */
+export interface PacketFraming {
+  /** Writes the header for a packet of `size` bytes, and reserves `reserved` bytes behind it. */
+  begin(out: OutputBuffer, size: number, reserved: number): void;
+  /** How many bytes of the link's latest write were such headers. */
+  readonly lastHeaderBytes: number;
+}
+
 /** A byte stream in both directions. At most one read and one write may be pending at a time. */
 export interface ByteLink {
   /**
@@ -14,6 +24,8 @@ export interface ByteLink {
   write(bytes: Uint8Array): Promise<void>;
   /** Like `write`, but resolves to a count as soon as the kernel has accepted some of the bytes. */
   writeSome?(bytes: Uint8Array): Promise<number>;
+  /** If the link has this, every packet that is written must have been begun with it. */
+  readonly framing?: PacketFraming;
   /** The bytes that have arrived but cannot be read yet, because their TLS record is incomplete. */
   readonly arriving?: number;
   /** True after `close`. Only the link of a socket has it. */

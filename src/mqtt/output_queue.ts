@@ -69,6 +69,7 @@ export class OutputQueue implements WriteEvents {
     private readonly context: OutputContext,
     private readonly sender: OutputOwner,
   ) {
+    this.packets.framing = link.framing;
     this.#socket = new SocketWriter(link, this.packets.output, this);
   }
 
@@ -124,7 +125,9 @@ export class OutputQueue implements WriteEvents {
     if (this.#timer === undefined) this.#watch();
   }
 
-  afterWrite(bytes: number): void {
+  afterWrite(written: number): void {
+    // The metrics count MQTT's own bytes, whatever carries them.
+    const bytes = written - (this.packets.framing?.lastHeaderBytes ?? 0);
     this.context.counters.bytesSent += bytes;
     this.bytesSent += bytes;
     if (this.#socket.pending > 0) return;

@@ -1,5 +1,6 @@
 import type { ConnackPacket } from "../packet.ts";
 import { packetTrace } from "../../broker/diagnostics/trace.ts";
+import type { PacketFraming } from "../../listeners/byte_link.ts";
 import type { LogFields } from "../../platform/log/log.ts";
 import { type TracedConnection, traceDelivery, traceSent } from "../tracing.ts";
 import { PacketType } from "../packet.ts";
@@ -57,6 +58,8 @@ export class PacketWriter {
 
   /** Writes any pending messages that must precede the next packet. */
   beforePacket: (() => void) | undefined = undefined;
+
+  framing: PacketFraming | undefined = undefined;
 
   readonly output: OutputBuffer;
 
@@ -270,10 +273,16 @@ export class PacketWriter {
     if (size > this.maximumPacketSize || remaining > LARGEST_VARIABLE_BYTE_INTEGER) return false;
     this.beforePacket?.();
     this.uncounted++;
-    this.output.reserve(size - elsewhere);
+    this.reservePacket(size, elsewhere);
     this.output.uint8(first);
     writeVariableByteInteger(this.output, remaining);
     return true;
+  }
+
+  /** Every packet must begin with this call. `size` is exact, and includes the fixed header. */
+  reservePacket(size: number, elsewhere = 0): void {
+    if (this.framing === undefined) this.output.reserve(size - elsewhere);
+    else this.framing.begin(this.output, size, size - elsewhere);
   }
 
   // The Reason String and User Properties that `#explained` chose for the current packet.

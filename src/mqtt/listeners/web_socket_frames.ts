@@ -1,5 +1,6 @@
 /** Encodes WebSocket frames (RFC 6455, section 5.2). `WebSocketLink` decides when they are written. */
-import { sharedPages } from "../../platform/page_pool.ts";
+import type { PacketFraming } from "../../listeners/byte_link.ts";
+import type { OutputBuffer } from "../../platform/output_buffer.ts";
 
 export const OPCODE_CONTINUATION = 0x0;
 export const OPCODE_TEXT = 0x1;
@@ -14,85 +15,56 @@ export const MASKED = 0x80;
 /** Two fixed bytes, eight for the length and four for the mask. */
 export const LONGEST_HEADER_BYTES = 14;
 
-/** Frames at the start of a page, which goes back to `sharedPages` once they are written. */
-export interface PagedFrames {
-  readonly page: Uint8Array;
-  readonly frames: Uint8Array;
-}
-
 /**
  * Puts each MQTT packet of a server's output into one binary frame. The standard allows any framing,
  * but Paho C and others read one packet from each frame, and some cannot join continuation frames.
  *
- * The output may be cut anywhere. A packet's fixed header tells the length of its frame, so a large
- * packet passes piece by piece.
+ * The headers are written while the packets are encoded. Inserting them afterwards would move every
+ * packet again, which costs a burst to many subscribers an eighth of its rate.
  */
-export class PacketFramer {
-  /** The bytes that the current frame still lacks. */
+export class PacketFramer implements PacketFraming {
+  lastHeaderBytes = 0;
+  /** How much of the current frame's header has passed. It is 0 once the header is complete. */
+  #headerHave = 0;
+  #headerNeeds = 2;
+  /** The payload bytes that the current frame still lacks. */
   #owed = 0;
-  /** The start of a fixed header, which waits for the rest of its Remaining Length. */
-  #held: Uint8Array | undefined;
+
+  begin(out: OutputBuffer, size: number, reserved: number): void {
+    out.reserve(headerSize(size) + reserved);
+    out.at = writeHeader(out.page, out.at, OPCODE_BINARY, size);
+  }
 
   /** While this is true, any other frame would become part of a packet. */
   get insideFrame(): boolean {
-    return this.#owed > 0;
+    return this.#headerHave > 0 || this.#owed > 0;
   }
 
-  next(piece: Uint8Array): PagedFrames {
-    const held = this.#held;
-    if (held === undefined) return this.#frame(piece);
-    this.#held = undefined;
-    const joined = sharedPages.take(held.length + piece.length);
-    joined.set(held);
-    joined.set(piece, held.length);
-    const framed = this.#frame(joined.subarray(0, held.length + piece.length));
-    sharedPages.giveBack(joined);
-    return framed;
-  }
-
-  #frame(piece: Uint8Array): PagedFrames {
-    const { length } = piece;
-    // The piece is copied behind the room for all headers, and its packets then move forward.
-    // Copying them one by one from the piece would allocate a view for each.
-    const room = headersSize(piece, this.#owed);
-    const page = sharedPages.take(room + length);
-    page.set(piece, room);
-    let at = this.#owed;
-    let to = Math.min(at, length);
-    if (room > 0 && to > 0) page.copyWithin(0, room, room + to);
-    for (let size; (size = packetSize(piece, at)) > 0; at += size) {
-      to = writeHeader(page, to, OPCODE_BINARY, size);
-      const count = Math.min(size, length - at);
-      if (to < room + at) page.copyWithin(to, room + at, room + at + count);
-      to += count;
+  /** Follows the frames through the next piece of output, which may be cut anywhere. */
+  pass(piece: Uint8Array): void {
+    let have = this.#headerHave;
+    let owed = this.#owed;
+    let headerBytes = 0;
+    for (let at = 0; at < piece.length;) {
+      if (have === 0 && owed > 0) {
+        const count = Math.min(owed, piece.length - at);
+        at += count;
+        owed -= count;
+        continue;
+      }
+      const byte = piece[at++];
+      headerBytes++;
+      have++;
+      if (have === 2) {
+        this.#headerNeeds = byte < 126 ? 2 : byte === 126 ? 4 : 10;
+        if (byte < 126) owed = byte;
+      } else if (have > 2) owed = owed << 8 | byte;
+      if (have === this.#headerNeeds) have = 0;
     }
-    if (at < length) this.#held = Uint8Array.from(piece.subarray(at));
-    this.#owed = Math.max(0, at - length);
-    return { page, frames: page.subarray(0, to) };
+    this.#headerHave = have;
+    this.#owed = owed;
+    this.lastHeaderBytes = headerBytes;
   }
-}
-
-/** Returns 0 unless `bytes` contain the whole fixed header of a packet at `start`. */
-function packetSize(bytes: Uint8Array, start: number): number {
-  let remaining = 0;
-  for (let at = start + 1, shift = 0; at < bytes.length; at++, shift += 7) {
-    remaining |= (bytes[at] & 0x7f) << shift;
-    if (bytes[at] < 0x80) return at + 1 - start + remaining;
-  }
-  return 0;
-}
-
-/** Sums the frame headers of the packets from `at` on. */
-function headersSize(bytes: Uint8Array, at: number): number {
-  let sum = 0;
-  for (let size; (size = packetSize(bytes, at)) > 0; at += size) sum += headerSize(size);
-  return sum;
-}
-
-/** A client puts each piece of its output into one frame, wherever the packets end. */
-export function maskedPiece(piece: Uint8Array): PagedFrames {
-  const page = sharedPages.take(LONGEST_HEADER_BYTES + piece.length);
-  return { page, frames: frame("client", OPCODE_BINARY, piece, page) };
 }
 
 /** Encodes one frame, into `page` if it is given. Only a client masks the payload. */

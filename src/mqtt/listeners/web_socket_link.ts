@@ -5,7 +5,6 @@ import {
   frame,
   LONGEST_HEADER_BYTES,
   MASKED,
-  maskedPiece,
   OPCODE_BINARY,
   OPCODE_CLOSE,
   OPCODE_CONTINUATION,
@@ -31,13 +30,14 @@ const GOODBYE_MS = 1_000;
  * as client.
  *
  * MQTT ignores WebSocket message and frame boundaries (MQTT 5, section 6). Payload bytes are
- * therefore passed on as they arrive, and a long message needs no extra memory. A server must
- * write only MQTT packets, because it sends each as one frame.
+ * therefore passed on as they arrive, and a long message needs no extra memory. A server sends
+ * one frame for each packet, through `framing`, and a client one for each write.
  *
  * A text frame or a protocol violation closes the connection. A frame with a reserved bit set is a
  * violation, because compression is never negotiated.
  */
 export class WebSocketLink implements ByteLink {
+  readonly framing: PacketFramer | undefined;
   /** Bytes that arrived together with the HTTP headers and have not been read yet. */
   #rest: Uint8Array | undefined;
   readonly #header = new Uint8Array(LONGEST_HEADER_BYTES);
@@ -54,7 +54,6 @@ export class WebSocketLink implements ByteLink {
   #writing: Promise<void> | undefined;
   /** The answer to the latest ping waits here until a write ends between two frames. */
   #pong: Uint8Array | undefined;
-  readonly #framer = new PacketFramer();
   #closing = false;
 
   /**
@@ -68,6 +67,7 @@ export class WebSocketLink implements ByteLink {
     private readonly side: "server" | "client" = "server",
   ) {
     if (rest.length > 0) this.#rest = rest;
+    if (side === "server") this.framing = new PacketFramer();
   }
 
   async read(buffer: Uint8Array): Promise<number | null> {
@@ -194,7 +194,7 @@ export class WebSocketLink implements ByteLink {
    */
   #answerPing(payload: Uint8Array): void {
     const pong = frame(this.side, OPCODE_PONG, payload);
-    if (this.#writing !== undefined || this.#framer.insideFrame) this.#pong = pong;
+    if (this.#writing !== undefined || this.framing?.insideFrame) this.#pong = pong;
     // A write error can be ignored here, because the reader also sees that the peer is gone.
     else this.#send(pong).catch(() => {});
   }
@@ -202,9 +202,13 @@ export class WebSocketLink implements ByteLink {
   async write(bytes: Uint8Array): Promise<void> {
     while (this.#writing !== undefined) await this.#writing;
     if (this.#closing) throw new Error("the connection is closed");
+    if (this.framing !== undefined) {
+      this.framing.pass(bytes);
+      return await this.#send(bytes);
+    }
     // A new buffer for each piece of a large message would leave the whole message as garbage.
-    const { page, frames } = this.side === "server" ? this.#framer.next(bytes) : maskedPiece(bytes);
-    if (frames.length > 0) await this.#send(frames);
+    const page = sharedPages.take(LONGEST_HEADER_BYTES + bytes.length);
+    await this.#send(frame(this.side, OPCODE_BINARY, bytes, page));
     sharedPages.giveBack(page);
   }
 
@@ -222,7 +226,7 @@ export class WebSocketLink implements ByteLink {
 
   async #sendAll(bytes: Uint8Array): Promise<void> {
     await this.link.write(bytes);
-    if (this.#framer.insideFrame) return;
+    if (this.framing?.insideFrame) return;
     for (let pong = this.#pong; pong !== undefined; pong = this.#pong) {
       this.#pong = undefined;
       await this.link.write(pong);
@@ -245,7 +249,7 @@ export class WebSocketLink implements ByteLink {
     this.#rest = undefined;
     // A peer that has not accepted the previous write would not accept a close frame either.
     // Inside another frame, it would take the close frame for part of a message.
-    if (this.#writing !== undefined || this.#framer.insideFrame) {
+    if (this.#writing !== undefined || this.framing?.insideFrame) {
       this.link.close();
       return;
     }

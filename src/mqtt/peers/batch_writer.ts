@@ -165,7 +165,7 @@ export class BatchWriter {
     const remaining = textFieldSize(BATCH_TOPIC) + 2 + variableByteIntegerSize(ids) +
       randoms.length + body.length;
     const { output } = this.packets;
-    output.reserve(5 + remaining);
+    this.packets.reservePacket(1 + variableByteIntegerSize(remaining) + remaining);
     output.uint8(PacketType.Publish << 4);
     writeVariableByteInteger(output, remaining);
     writeString(output, BATCH_TOPIC);

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { WebSocketLink } from "../../../src/mqtt/listeners/web_socket_link.ts";
+import { OutputBuffer } from "../../../src/platform/output_buffer.ts";
+import { PagePool } from "../../../src/platform/page_pool.ts";
 import { join } from "../../support/mqtt_bytes.ts";
 import { type Random, seeded } from "../../support/random.ts";
 import { until } from "../../support/wait.ts";
@@ -77,12 +79,16 @@ Deno.test("what followed the request's head is read first", async () => {
   assert.deepEqual(await readAll(link), bytes(3_000));
 });
 
-/** An MQTT packet with this Remaining Length. */
-function packet(remaining: number): Uint8Array {
-  const header = [0x30];
-  let rest = remaining;
-  for (; rest > 0x7f; rest >>= 7) header.push(rest & 0x7f | 0x80);
-  return join(header, [rest], bytes(remaining));
+/** What an encoder writes to `link` for packets of these sizes. */
+function encoded(link: WebSocketLink, ...sizes: number[]): Uint8Array {
+  const out = new OutputBuffer(new PagePool(), 256);
+  for (const size of sizes) {
+    link.framing!.begin(out, size, size);
+    out.copy(bytes(size));
+  }
+  const parts = [];
+  while (out.length > 0) parts.push(out.take()!);
+  return join(...parts);
 }
 
 /** The opcode and the payload of each frame that was written. */
@@ -98,39 +104,44 @@ function framesIn(pipe: Pipe): [number, Uint8Array][] {
   return frames;
 }
 
-Deno.test("02b 4.20 each packet leaves as one whole frame, wherever the output is cut", async () => {
-  const small = [0, 0, 2, 123, 124, 127, 128, 16_383, 16_384, 0].map(packet);
-  const large = [...small, ...[65_531, 65_532, 2_097_152, 1].map(packet)];
-  for (const size of [1, 2, 3, 5, 131, 4_099, 32_768, 3_000_000]) {
-    const packets = size < 1_000 ? small : large;
-    const pipe = new Pipe();
-    const link = new WebSocketLink(pipe, NOTHING);
-    const cut = pieces(join(...packets), size);
-    for (const piece of cut) await link.write(piece);
-    const frames = framesIn(pipe);
-    assert.equal(frames.length, packets.length);
-    assert.deepEqual(frames, packets.map((each) => [Opcode.Binary, each]));
-    assert.ok(pipe.written.length <= cut.length, "many frames share a write");
-    assert.ok(pipe.written.every(({ length }) => length < size + 100), "no packet is collected");
+Deno.test("02b 4.20 each packet leaves as one whole frame, whose end is known wherever the output is cut", async () => {
+  const sizes = [2, 2, 125, 126, 127, 65_535, 65_536, 4];
+  const ends = [4, 8, 135, 265, 396, 65_935, 131_481, 131_487];
+  const pipe = new Pipe();
+  const link = new WebSocketLink(pipe, NOTHING);
+  const output = encoded(link, ...sizes);
+  await link.write(output);
+  assert.equal(pipe.written.length, 1, "many frames share a write");
+  assert.deepEqual(framesIn(pipe), sizes.map((size) => [Opcode.Binary, bytes(size)]));
+  const framing = link.framing!;
+  for (const size of [1, 3, 5, 132, 32_768]) {
+    let [at, headers] = [0, 0];
+    for (const piece of pieces(output, size)) {
+      framing.pass(piece);
+      at += piece.length;
+      headers += framing.lastHeaderBytes;
+      assert.equal(framing.insideFrame, !ends.includes(at));
+    }
+    assert.equal(headers, 30);
   }
 });
 
 Deno.test("02b 4.20 a pong waits for the end of a frame that spans writes", async () => {
   const pipe = new Pipe();
   const link = new WebSocketLink(pipe, NOTHING);
-  const [first, ...others] = pieces(packet(1_000), 300);
+  const [first, ...others] = pieces(encoded(link, 1_000), 300);
   await link.write(first);
   pipe.receive(clientFrame({ opcode: Opcode.Ping, payload: bytes(3) }));
   pipe.end();
   await readAll(link);
   for (const piece of others) await link.write(piece);
-  assert.deepEqual(framesIn(pipe), [[Opcode.Binary, packet(1_000)], [Opcode.Pong, bytes(3)]]);
+  assert.deepEqual(framesIn(pipe), [[Opcode.Binary, bytes(1_000)], [Opcode.Pong, bytes(3)]]);
 });
 
 Deno.test("02b 4.20 a close inside a frame sends no close frame, which could complete the packet", async () => {
   const pipe = new Pipe();
   const link = new WebSocketLink(pipe, NOTHING);
-  await link.write(packet(100).subarray(0, -4));
+  await link.write(encoded(link, 100).subarray(0, -4));
   link.close();
   await until("the close", () => pipe.closed);
   assert.equal(pipe.written.length, 1);
@@ -139,7 +150,7 @@ Deno.test("02b 4.20 a close inside a frame sends no close frame, which could com
 Deno.test("02b 4.20 a bridge sends each write as one masked frame", async () => {
   for (const length of [1, 200, 70_000]) {
     const pipe = new Pipe();
-    const payload = join(packet(2), packet(length));
+    const payload = bytes(length);
     await new WebSocketLink(pipe, NOTHING, undefined, "client").write(payload);
     const mask = [...pipe.written[0].subarray(-payload.length - 4, -payload.length)];
     assert.deepEqual(pipe.written, [clientFrame({ payload, mask })]);
@@ -211,7 +222,7 @@ Deno.test("pings without end to a peer that reads nothing keep one pong, and no 
   const link = new WebSocketLink(pipe, NOTHING);
   let release!: () => void;
   pipe.held = new Promise((resolve) => release = resolve);
-  const writes = [link.write(packet(8)), link.write(packet(18))];
+  const writes = [link.write(encoded(link, 10)), link.write(encoded(link, 20))];
   for (let i = 0; i < 1_000; i++) {
     pipe.receive(clientFrame({ opcode: Opcode.Ping, payload: Uint8Array.of(i >> 8, i & 0xff) }));
   }
@@ -245,7 +256,7 @@ Deno.test("close does not wait for a peer that takes nothing", async () => {
   const link = new WebSocketLink(pipe, NOTHING);
   let release!: () => void;
   pipe.held = new Promise((resolve) => release = resolve);
-  const writing = link.write(packet(8));
+  const writing = link.write(encoded(link, 10));
   link.close();
   assert.ok(pipe.closed);
   release();

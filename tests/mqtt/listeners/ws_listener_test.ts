@@ -4,6 +4,7 @@ import { Certified } from "../../support/certificates.ts";
 import { published, subscribed } from "../../support/clients.ts";
 import { encodeConnect, encodePublish, join } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
+import { Server } from "../../support/server.ts";
 import { clientFrame, Opcode } from "../../support/web_socket_bytes.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -319,4 +320,16 @@ Deno.test("02b 4.20 a client that reads one packet from each frame gets all reta
   for (const _ of sizes) assert.equal((await client.next()).type, "publish");
   assert.equal(carriage.binaryFrames, 2 + sizes.length, "with the CONNACK and the SUBACK");
   client.close();
+});
+
+Deno.test("saguin_bytes_sent_total counts no frame headers", async () => {
+  const port = freePort();
+  await using server = await Server.start({ listen: `ws: {address: "127.0.0.1:${port}"}` });
+  using conn = await tcpConnection(port);
+  const framed = await WebSocketCarriage.open(conn);
+  await framed.write(encodeConnect({ level: 4, clientId: "panel" }));
+  const connackBytes = await framed.read(new Uint8Array(100));
+  const { counters } = server.broker.context;
+  await until("the count", () => counters.bytesSent > 0);
+  assert.equal(counters.bytesSent, connackBytes);
 });
