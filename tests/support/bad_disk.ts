@@ -28,6 +28,8 @@ export interface ReadFault {
 
 export class BadDisk {
   readonly #folder = temporaryPlace().directory;
+  /** LD_PRELOAD cannot name a path with a space, which that of the clone may have. */
+  readonly #links = Deno.makeTempDirSync({ prefix: "saguin-preload-" });
   /** While the file is open, no new one can get its inode. */
   #file: Deno.FsFile | undefined;
   #skip = 0;
@@ -36,6 +38,7 @@ export class BadDisk {
     const source = fileURLToPath(new URL("./bad_disk.c", import.meta.url));
     const args = ["-shared", "-fPIC", "-o", `${this.#folder}/disk.so`, source];
     assert.ok(new Deno.Command("cc", { args, stderr: "inherit" }).outputSync().success);
+    Deno.symlinkSync(`${this.#folder}/disk.so`, `${this.#links}/disk.so`);
   }
 
   /** Returns the command that runs the executable with this fault, which outlasts a restart. */
@@ -54,7 +57,7 @@ export class BadDisk {
     const variables = Object.entries({ ...all, whole: fault.failsWhole ? 1 : 0 }).map((
       [name, value],
     ) => `BAD_${name.toUpperCase()}=${value}`);
-    return ["env", `LD_PRELOAD=${this.#folder}/disk.so`, ...variables, executable()];
+    return ["env", `LD_PRELOAD=${this.#links}/disk.so`, ...variables, executable()];
   }
 
   begin(): void {
@@ -69,5 +72,6 @@ export class BadDisk {
   [Symbol.dispose](): void {
     this.#file?.close();
     Deno.removeSync(this.#folder, { recursive: true });
+    Deno.removeSync(this.#links, { recursive: true });
   }
 }
