@@ -143,7 +143,8 @@ for (const [name, packages] of Object.entries(ROOTS)) {
 }
 
 Deno.test("each start takes the packed C library only if the machine's cannot serve", {
-  ignore: compiled,
+  // The choice is the same code on both processors, and the emulator is slow.
+  ignore: compiled || MACHINE !== Deno.build.arch,
 }, async (t) => {
   using root = await SmallRoot.with(["libc6", "libgcc-s1", "musl"]);
   const library = (name: string) => root.path(`/lib/${MACHINE}-linux-gnu/${name}`);

@@ -5,6 +5,8 @@
 # the broker's own. With the flag F, the emulator also serves after a chroot.
 magic='\x7fELF\x02\x01\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x00\xb7\x00'
 mask='\xff\xff\xff\xff\xff\xff\xff\x00\xff\xff\xff\xff\xff\xff\xff\xff\xfe\xff\xff\xff'
+# This is the processor of a Raspberry Pi 4. The default one takes far longer to emulate.
+export QEMU_CPU=cortex-a72
 export QEMU_LD_PREFIX=/usr/aarch64-linux-gnu
 # shellcheck disable=SC2016 # expanded in there
 exec unshare --user --map-root-user --mount sh -euc '
