@@ -13,6 +13,8 @@ enum {
   FIRST_PAGE_BYTES = 4096,
   /* A process keeps 35 bytes for each byte that it analyses, and should stay smaller than a broker. */
   BATCH_BYTES = 400 * 1000,
+  /* The log takes half of this. A runtime that cannot store its analysis reports no failure. */
+  NEEDED_BYTES = 8 << 20,
   /* After so many attempts in a row have not finished, the next ones are an hour apart. */
   PROMPT_ATTEMPTS = 3,
   RETRY_SECONDS = 3600,
@@ -86,6 +88,8 @@ static bool analyse(const struct runtime *runtime, struct text *output) {
 }
 
 static void fill(const struct runtime *runtime, const char *directory) {
+  const long room = sys_free_bytes(directory);
+  if (room >= 0 && room < NEEDED_BYTES) return;
   const char *attempts = below(directory, "attempts");
   if (!begin_attempt(attempts) || !discard(directory)) return;
   struct text output = {.used = 0};

@@ -96,6 +96,13 @@ long sys_file_system_flags(const char *path) {
   return result < 0 ? result : words[10];
 }
 
+/* The second word is the size of a block. The third counts all blocks, and the fifth the free ones. */
+long sys_free_bytes(const char *path) {
+  long words[32];
+  const long result = call(__NR_statfs, (long)path, (long)words, 0, 0, 0, 0);
+  return result < 0 || words[2] == 0 ? -1 : words[1] * words[4];
+}
+
 long sys_list(long directory, void *into, size_t bytes) {
   return call(__NR_getdents64, directory, (long)into, (long)bytes, 0, 0, 0);
 }

@@ -22,6 +22,7 @@ long sys_stat(const char *path, struct stat *into);
 long sys_stat_link(const char *path, struct stat *into); /* of the link itself, where it is one */
 long sys_file_size(long file);
 long sys_file_system_flags(const char *path);
+long sys_free_bytes(const char *path); /* 0 on a full file system, and negative when it is not known */
 long sys_list(long directory, void *into, size_t bytes);
 long sys_make_directory(const char *path, int mode);
 long sys_rename(const char *from, const char *to);

@@ -438,6 +438,22 @@ Deno.test("C launcher: after three failures it tries to fill the cache once an h
   assert.equal(fillsOf(cache).length, 5);
 });
 
+Deno.test("C launcher: does not try to fill a cache on a nearly full disk", async () => {
+  using file = rig(C);
+  const { code, stderr } = await file.start({
+    file: "unshare",
+    args: [
+      "--mount",
+      "sh",
+      "-c",
+      'mount -t tmpfs -o size=2m,mode=755 small "$SAGUIN_CACHE" && "$0"',
+      file.file,
+    ],
+    env: { SAGUIN_CACHE: file.make("cache"), FILLING: "false" },
+  });
+  assert.deepEqual([code, stderr], [7, ""]);
+});
+
 Deno.test("C launcher: says that /proc is missing", async () => {
   using file = rig(C);
   const { code, stderr } = await file.start({
