@@ -15,6 +15,8 @@ export interface Context {
   readonly limits: Limits;
   readonly counters: Counters;
   readonly refusesControlCharacters?: boolean;
+  /** MQTT 5 clients get no DISCONNECT at a stop, because some never reconnect after one. */
+  readonly stopsSilently?: boolean;
   /** True while the broker keeps Sparkplug certificates. A reload may change it. */
   keepsCertificates?: boolean;
   /** The longest time that an acknowledgement waits before it is written to storage. */

@@ -13,6 +13,7 @@ broker:
     password_file: ${USERS_FILE}
     control_characters: refuse # in topics and properties; many clients disconnect on them
     single_identifier_for: ["nodered*", "node-red*"] # Node-RED drops messages with several Subscription Identifiers
+    announce_stop: false # libmosquitto on MQTT 5 does not reconnect after a DISCONNECT
     listen:
       tcp:
         - name: plain

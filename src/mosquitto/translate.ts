@@ -86,6 +86,7 @@ export function translate(
         control_characters: "refuse",
         // mosquitto sends a copy for each subscription, so Node-RED never saw several identifiers.
         single_identifier_for: ["nodered*", "node-red*"],
+        announce_stop: false,
         sys_interval: seconds(sysInterval),
       },
       limits: limits(broker, listeners, carried),

@@ -66,6 +66,12 @@ const LAST_WRITE_MS = 5_000;
  */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
+/**
+ * How long the backlog of a WebSocket client waits for that client's first packet. Node-RED always
+ * subscribes again, so the longer wait for the clients of `single_identifier_for` delays nothing.
+ */
+const BACKLOG_WAIT_MS = { usual: 500, nodeRed: 10_000 };
+
 type MqttConnectionState = "opening" | "connected" | "closing" | "closed";
 
 /**
@@ -185,6 +191,7 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       this.pacing.busy = this.#connect(packet as ConnectPacket);
       return false;
     }
+    this.output.resume();
     switch (packet.type) {
       case PacketType.Publish:
         if (this.dialect.consumes?.(packet)) return true;
@@ -273,12 +280,23 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       session_present: claim.sessionPresent,
       expiry: claim.expiry,
     });
+    if (claim.sessionPresent) this.#separateBacklog();
     claim.complete(this);
     if (this.open) this.dialect.connected?.(claim.session, this);
     this.#broker.presence?.mqttConnected(claim.session, this);
     this.#broker.clients.connected(claim.session);
     // Handle no further packet until the state of the replaced session has been deleted.
     if (!await claim.session.lifetime.ready) this.end(NOT_ENDED);
+  }
+
+  /**
+   * Over WebSocket, MQTT.js handles all frames of one read before it reports the connection. Node-RED
+   * only listens from then on, so it would acknowledge and lose what arrives with the CONNACK.
+   */
+  #separateBacklog(): void {
+    if (this.link.framing === undefined || this.dialect !== PLAIN_MQTT) return;
+    const isNodeRed = this.#broker.severalIdentifiers.names(this.name);
+    this.output.pause(isNodeRed ? BACKLOG_WAIT_MS.nodeRed : BACKLOG_WAIT_MS.usual);
   }
 
   /**
@@ -538,7 +556,9 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
       code: closeReason.code,
       reason: closeReason.reason,
     });
-    this.output.packets.disconnect(closeReason.code, { reasonString: closeReason.reason });
+    if (closeReason.code !== Reason.ServerShuttingDown || !this.#broker.context.stopsSilently) {
+      this.output.packets.disconnect(closeReason.code, { reasonString: closeReason.reason });
+    }
     this.pacing.end();
     if (this.#session !== undefined) {
       const session = this.#session;

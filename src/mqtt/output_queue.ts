@@ -59,6 +59,8 @@ export class OutputQueue implements WriteEvents {
   #checkedAt = 0;
   #answers = 0;
   #timer: Timer | undefined;
+  /** Set during a `pause`. */
+  #paused: Timer | undefined;
   /**
    * The position in the connection's outgoing byte stream at which the last delivered message ends.
    */
@@ -96,20 +98,35 @@ export class OutputQueue implements WriteEvents {
 
   /** Call it after encoding packets into this queue. */
   schedule(): void {
-    this.#socket.schedule();
+    if (this.#paused === undefined) this.#socket.schedule();
+  }
+
+  /** Starts no write for `ms`, unless somebody calls `resume` or waits for a write. */
+  pause(ms: number): void {
+    this.#paused = this.context.timers.after(ms, () => this.resume());
+  }
+
+  resume(): void {
+    if (this.#paused === undefined) return;
+    this.#paused.cancel();
+    this.#paused = undefined;
+    this.schedule();
   }
 
   flushed(): Promise<void> {
+    this.resume();
     return this.#socket.flushed();
   }
 
   /** Resolves when the current socket write has finished, or when the connection has failed. */
   taken(): Promise<void> {
+    this.resume();
     return this.#socket.taken();
   }
 
   stop(): void {
     this.#timer?.cancel();
+    this.#paused?.cancel();
     unchecked.get(this.context.timers)?.delete(this);
     this.#socket.stop();
   }

@@ -53,6 +53,7 @@ export function coreContext({ limits, session, mqtt }: Configuration, outside: O
     limits,
     counters,
     refusesControlCharacters: mqtt.controlCharacters === "refuse",
+    stopsSilently: !mqtt.announceStop,
     ackCommitIntervalMs: session.ackCommitIntervalMs,
     bursts: new Bursts(limits, timers),
     drain: new AckDrain(session.ackCommitIntervalMs, timers, log),

@@ -41,6 +41,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
       aclFile: undefined,
       controlCharacters: "allow",
       singleIdentifierFor: undefined,
+      announceStop: true,
       sysIntervalMs: undefined,
     },
     storage: {

@@ -3,11 +3,12 @@ import { parse } from "yaml";
 import { TEMPLATE } from "../../src/cli/init_template.ts";
 import { translated } from "./translated.ts";
 
-Deno.test("a conversion names Node-RED's client ids, as --init and the home's example do", () => {
+Deno.test("a conversion suits Node-RED and libmosquitto, as --init and the home's example do", () => {
   const home = Deno.readTextFileSync(new URL("../../fixtures/home-hub.yaml", import.meta.url));
   const converted = translated({ "mosquitto.conf": "listener 1883\n" });
   for (const { broker } of [converted, parse(TEMPLATE), parse(home)]) {
     assert.deepEqual(broker.mqtt.single_identifier_for, ["nodered*", "node-red*"]);
+    assert.equal(broker.mqtt.announce_stop, false);
   }
 });
 

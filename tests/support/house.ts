@@ -118,7 +118,7 @@ export class House implements AsyncDisposable {
     Object.assign(this, { broker, ingest, amqp });
     this.#watch();
     const [listener] = this.configuration.mqtt.listeners;
-    if (listener.kind !== "tcp") throw new Error("a house has one tcp listener");
+    if (listener.kind === "unix") throw new Error("a house has one tcp or ws listener");
     this.#listener = new MqttListener(listener);
     this.#listener.bind();
     this.#listener.serve(broker, rules, new Admission(this.configuration.limits.maxConnections));

@@ -20,9 +20,12 @@ export class SeveralIdentifiers {
     this.#patterns = patterns.map((text) => new Pattern(text));
   }
 
+  names(clientId: string): boolean {
+    return this.#patterns.some((pattern) => pattern.matches(clientId));
+  }
+
   asSentTo(clientId: string, delivery: BorrowedDelivery): BorrowedDelivery {
-    const named = this.#patterns.some((pattern) => pattern.matches(clientId));
-    return named ? { ...delivery, identifiers: [] } : delivery;
+    return this.names(clientId) ? { ...delivery, identifiers: [] } : delivery;
   }
 
   /** A client that discards such a message still acknowledges it, so this line is the only trace. */

@@ -104,6 +104,13 @@ export const PROCESS_KEYS = [
       "MQTT 5](clients.md#overlapping-subscriptions). Node-RED needs it.",
   },
   {
+    path: "broker.mqtt.announce_stop",
+    kind: flag,
+    default: "true",
+    doc: "Whether a stopping broker sends MQTT 5 clients a DISCONNECT with `0x8B`. Programs " +
+      "that use libmosquitto 2.0.11 [never reconnect](clients.md#reconnecting) after one.",
+  },
+  {
     path: "broker.mqtt.sparkplug",
     kind: block,
     doc: "Settings that help Sparkplug applications and tables that have [missed a node's birth " +
