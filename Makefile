@@ -38,7 +38,7 @@ TESTS := $(QUICK_TESTS)
 WITH_EXECUTABLE := $(INTEROP_TESTS) $(LONG_TESTS) $(QUICK_TESTS)
 RELEASE_TESTS := $(filter $(shell grep '^t' tests/release_tests.txt),$(WITH_EXECUTABLE))
 CAMPAIGNS = $(shell grep -lE 'support/campaign\.ts|\bseeded."' $(OWN_TESTS) $(INTEROP_TESTS)) \
-	$(filter %/indexes_test.ts,$(LONG_TESTS) $(INTEROP_TESTS))
+	$(filter %/indexes_test.ts tests/interop/applications/%,$(LONG_TESTS) $(INTEROP_TESTS))
 # The files that ask for the kind of executable, and those about other work of a launcher.
 KIND_TESTS = $(shell grep -l 'support/build_kind\.ts' $(ALL_TESTS)) \
 	tests/packaging/built/cleaned_cache_test.ts tests/packaging/turns_test.ts
@@ -65,7 +65,7 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 TESTED := $(BUILT)-$(HOST)/saguin
 STAND_IN := $(CURDIR)/.packaging/stand-in
 
-.PHONY: page reference run test test-long coverage check peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
+.PHONY: page reference run test test-long coverage check peers release-peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 test-portable smoke release-check release \
 	ci check-and-build test-release release-files built-and-benches stand-in test-kinds test-stand-in \
 	power-cuts tagged-release clean dependencies
@@ -108,8 +108,12 @@ check: dependencies
 peers:
 	set -e; for script in tests/interop/install/*.sh bench/support/*.sh; do $$script; done
 
+# Those, and the clients that CI does not need.
+release-peers: peers
+	set -e; for script in tests/interop/install/release/*.sh; do $$script; done
+
 # Unmodified clients against a running broker.
-interop: bin/saguin peers
+interop: bin/saguin release-peers
 	@$(SIDE_BY_SIDE) $(filter-out $(FIRST_HOUR),$(INTEROP_TESTS))
 
 # The last release's own tests and examples against today's broker. Those of every release:
@@ -135,7 +139,7 @@ bench-smoke:
 # The seeded campaigns (kills under load, malformed streams, fuzzing, random steps) at ten times their
 # length in CI or more, and the whole sweep. Their seeds are printed; SAGUIN_SEED repeats one.
 SWEEP := tests/crash/sweep/sweep_test.ts
-campaign: bin/saguin peers
+campaign: bin/saguin release-peers
 	export SAGUIN_CAMPAIGN=10; \
 	$(SIDE_BY_SIDE) $(filter-out $(SWEEP),$(sort $(CAMPAIGNS) $(filter tests/crash/%,$(LONG_TESTS)))); \
 	status=$$?; $(MAKE) --no-print-directory sweep && exit $$status
@@ -217,7 +221,7 @@ IF_BUILT = $(if $(shell test -e "$(TESTED)" && echo yes),$(EXECUTABLE))
 test-executable: bin/saguin peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
-release-files: bin/saguin peers
+release-files: bin/saguin release-peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(RELEASE_TESTS)
 
 # `compat` with that executable, without the tests that today's files still contain.
@@ -257,7 +261,7 @@ release-check: dependencies
 # Builds every download once and tests these very files. The sums show that no test changed one.
 # The last release's tests run whole, so neither today's nor older ones repeat them.
 release: BUILD_FLAGS := --release
-release: bin/saguin peers deb npm
+release: bin/saguin release-peers deb npm
 	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
 	$(MAKE) power-cuts compat ARGS='--distinct tests/' $(EXECUTABLE)
 	$(MAKE) built-and-benches
