@@ -58,9 +58,8 @@ for (const qos of [0, 1, 2]) {
     using other = await overlapping(server, "panel-2", qos);
     for (const topic of [...TOPICS, "plain/b"]) {
       const sent = (qos === 2 ? publishedTwice : published)(device, topic, "1", { qos });
-      const got = [await taken(named, topic), await taken(other, topic)].map(identifiers);
-      assert.deepEqual(got, topic === "plain/b" ? [[2], [2]] : [[], [1, 2]]);
-      await sent;
+      const [, ...got] = await Promise.all([sent, taken(named, topic), taken(other, topic)]);
+      assert.deepEqual(got.map(identifiers), topic === "plain/b" ? [[2], [2]] : [[], [1, 2]]);
     }
     assert.deepEqual(hints(server), [{ level: "info", client: "panel-2", topic: "plain/a" }]);
   });
