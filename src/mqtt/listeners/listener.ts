@@ -114,11 +114,14 @@ export class MqttListener {
   /**
    * Stops accepting publishes, and waits up to `deadlineMs` until those already accepted are
    * acknowledged. Without the acknowledgement, a client would resend a message that is already
-   * stored.
+   * stored. Call it after `stopAccepting`.
    */
   async finishAccepted(deadlineMs: number): Promise<void> {
     let waiting = [...this.#connections];
     for (const { pacing } of waiting) pacing.stopping = true;
+    // Deno keeps a closed port open until its pending accept has ended. A client that came back by
+    // then would be reset, and libmosquitto gives up for good if that happens in a TLS handshake.
+    await this.socket.ended();
     for (const end = performance.now() + deadlineMs; performance.now() < end; await sleep(2)) {
       waiting = waiting.filter(({ open, pacing }) => open && !pacing.idle);
       if (waiting.length === 0) return;

@@ -1,4 +1,7 @@
 /** What some client libraries need in order to come back and get their messages. */
+import assert from "node:assert/strict";
+import { Admission } from "../../../src/listeners/admission.ts";
+import { MqttListener } from "../../../src/mqtt/listeners/listener.ts";
 import { webSocketClient } from "../../mqtt/listeners/clients.ts";
 import { published, subscribed } from "../../support/clients.ts";
 import { House } from "../../support/house.ts";
@@ -10,6 +13,17 @@ Deno.test("announce_stop: false leaves out the DISCONNECT of a stop, and no othe
   await first.expectClose(0x8e);
   await house.broker.stopSessions();
   await second.expectClose();
+});
+
+Deno.test("a stop has closed the port before it ends connections, so no quick return is reset", async () => {
+  await using house = await House.open({ provider: "memory" });
+  const listener = new MqttListener(house.configuration.mqtt.listeners[0]);
+  listener.bind();
+  const port = Number(listener.address.split(":")[1]);
+  listener.serve(house.broker, {}, new Admission(1));
+  listener.stopAccepting();
+  await listener.finishAccepted(1_000);
+  assert.doesNotThrow(() => Deno.listen({ hostname: "127.0.0.1", port }).close());
 });
 
 async function durableWebSocket(house: House, clientId: string) {
