@@ -24,6 +24,12 @@ function variantsOf({ transports, levels }: Client, { lowestQos = 0 }: Scenario)
   );
 }
 
+/** A channel meets each transport with one version, and with the next one in the next scenario. */
+function playsOnChannel({ transports, levels }: Client, scenario: Scenario, variant: Variant) {
+  const turn = transports.indexOf(variant.transport) + SCENARIOS.indexOf(scenario);
+  return CAMPAIGN > 1 || variant.level === levels[turn % levels.length];
+}
+
 function failsOnMosquitto(client: Client, scenario: Scenario, variant: Variant): boolean {
   // mosquitto 2.0.11 may not send a QoS 0 message that finds the socket full, as a Unix socket soon is.
   if (variant.transport === "unix" && variant.qos === 0 && scenario.sharesTopics) return true;
@@ -103,12 +109,13 @@ async function compareIn(
       ? undefined
       : add(mosquitto, "site", variant),
     ordinary: add(saguin, "site", variant),
-    channel: add(saguin, "events", variant),
+    channel: playsOnChannel(client, scenario, variant) ? add(saguin, "events", variant) : undefined,
   }));
   const errors = await play(scenario, runs, brokers);
   for (const { reference, ordinary, channel } of trials) {
     if (reference === undefined || errors.has(reference)) continue;
-    for (const run of [ordinary, channel].filter((run) => !errors.has(run))) {
+    for (const run of [ordinary, channel]) {
+      if (run === undefined || errors.has(run)) continue;
       try {
         assertSame(scenario, reference, run, run === channel);
       } catch (error) {
