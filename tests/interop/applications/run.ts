@@ -58,6 +58,8 @@ interface StartOptions {
   readonly instance?: number;
   readonly durable?: boolean;
   readonly will?: string;
+  /** `start` does not wait for the filters then, and no packet follows their retained messages. */
+  readonly filtersLast?: boolean;
   /** Of a relay. */
   readonly port?: number;
 }
@@ -106,10 +108,10 @@ export class Run {
       this.#note(application, event, fields);
       for (const check of this.#checks) check();
     });
+    const own = filters.map((filter) => this.#whole(filter));
     await application.driver.send([
       ...["start", id, transport, port, level, durable ? 1 : 0, qos, this.#whole(will)],
-      ...filters.map((filter) => this.#whole(filter)),
-      `control/${id}`,
+      ...options.filtersLast ? [`control/${id}`, ...own] : [...own, `control/${id}`],
     ]);
     await this.subscribed(application);
     return application;

@@ -47,7 +47,7 @@ export const SCENARIOS: readonly Scenario[] = [{
   async play(run) {
     const messages = numbered(500, "state/*");
     await run.publish(messages, { retain: true });
-    await run.expect(await run.start("reader", ["state/#"]), messages);
+    await run.expect(await run.start("reader", ["state/#"], { filtersLast: true }), messages);
   },
 }, {
   name: "a backlog that waits at a reconnect",
