@@ -33,7 +33,7 @@ fi
   if [ ! -d compiled ]; then
     echo "**The executables of this release are portable ones, because the compiled ones failed to build" \
       "or to pass their tests.** They hold the same program and have passed the release's tests." \
-      "At its first start, such a file unpacks about 100 MB into a cache directory." \
+      "At its first start, such a file unpacks about 120 MB into a cache directory." \
       "Set \`SAGUIN_CACHE\` to choose it."
     echo
   elif [ ! -d portable ]; then

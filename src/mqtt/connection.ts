@@ -18,6 +18,7 @@ import {
 } from "./handshake.ts";
 import { KeepAlive } from "./keep_alive.ts";
 import { type OutputOwner, OutputQueue } from "./output_queue.ts";
+import { WebSocketLink } from "./listeners/web_socket_link.ts";
 import {
   type ConnectPacket,
   type DisconnectPacket,
@@ -66,11 +67,8 @@ const LAST_WRITE_MS = 5_000;
  */
 const AMPLE_BYTES = 255 * 1024 * 1024;
 
-/**
- * How long the backlog of a WebSocket client waits for that client's first packet. Node-RED always
- * subscribes again, so the longer wait for the clients of `single_identifier_for` delays nothing.
- */
-const BACKLOG_WAIT_MS = { usual: 500, nodeRed: 10_000 };
+/** How long a backlog waits at most for a sign that its client has read the CONNACK. */
+const BACKLOG_WAIT_MS = 10_000;
 
 type MqttConnectionState = "opening" | "connected" | "closing" | "closed";
 
@@ -291,12 +289,15 @@ export class MqttConnection implements Requester, PacketHandler, OutputOwner, Wi
 
   /**
    * Over WebSocket, MQTT.js handles all frames of one read before it reports the connection. Node-RED
-   * only listens from then on, so it would acknowledge and lose what arrives with the CONNACK.
+   * only listens from then on, so it would acknowledge and lose what arrives with the CONNACK. A pong or
+   * a packet ends the wait. The key also finds Node-RED behind a proxy that changes its headers.
    */
   #separateBacklog(): void {
-    if (this.link.framing === undefined || this.dialect !== PLAIN_MQTT) return;
-    const isNodeRed = this.#broker.severalIdentifiers.names(this.name);
-    this.output.pause(isNodeRed ? BACKLOG_WAIT_MS.nodeRed : BACKLOG_WAIT_MS.usual);
+    const { link, output } = this;
+    if (!(link instanceof WebSocketLink) || this.dialect !== PLAIN_MQTT) return;
+    if (!link.fromNode && !this.#broker.severalIdentifiers.names(this.name)) return;
+    output.pause(BACKLOG_WAIT_MS);
+    if (link.fromNode) void link.ping(() => output.resume());
   }
 
   /**

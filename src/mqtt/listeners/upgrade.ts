@@ -33,7 +33,7 @@ const REASONS: ReadonlyMap<number, string> = new Map([
 
 export type Upgrade =
   /** `rest` holds the bytes received after the request headers. */
-  | { readonly response: Uint8Array; readonly rest: Uint8Array }
+  | { readonly response: Uint8Array; readonly rest: Uint8Array; readonly fromNode: boolean }
   | UpgradeRefusal;
 
 /**
@@ -125,7 +125,16 @@ function judge(
   const response = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\n" +
     `Connection: Upgrade\r\nSec-WebSocket-Accept: ${accept}\r\n` +
     `Sec-WebSocket-Protocol: ${chosen}\r\n\r\n`;
-  return { response: encode(response), rest };
+  return { response: encode(response), rest, fromNode: looksLikeNode(head) };
+}
+
+/**
+ * This is a guess. Node's WebSocket library offers compression as browsers do, but sends no origin. The
+ * small WebSocket code in MQTT libraries offers none.
+ */
+function looksLikeNode(head: RequestHead): boolean {
+  return !head.fields.has("origin") &&
+    listed(head, "sec-websocket-extensions").some((each) => each.startsWith("permessage-deflate"));
 }
 
 function hasNoBody(head: RequestHead): boolean {

@@ -37,7 +37,10 @@ export function webSocketLayer(rules: () => OriginRules): Layer {
       onRefused?.(Reason.ProtocolError, address, "the client broke the WebSocket protocol");
       log.warn("closed a WebSocket whose client broke its protocol", { listener, address });
     };
-    return { ...below, link: new WebSocketLink(link, upgrade.rest, broken) };
+    return {
+      ...below,
+      link: new WebSocketLink(link, upgrade.rest, broken, "server", upgrade.fromNode),
+    };
   };
 }
 

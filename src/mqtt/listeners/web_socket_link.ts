@@ -54,17 +54,20 @@ export class WebSocketLink implements ByteLink {
   #writing: Promise<void> | undefined;
   /** The answer to the latest ping waits here until a write ends between two frames. */
   #pong: Uint8Array | undefined;
+  #onPong: (() => void) | undefined;
   #closing = false;
 
   /**
    * @param rest the bytes that arrived after the HTTP headers
    * @param onRefused called once if the peer violates the WebSocket protocol
+   * @param fromNode whether the peer seems to be a program on Node.js
    */
   constructor(
     private readonly link: ByteLink,
     rest: Uint8Array,
     private readonly onRefused: () => void = () => {},
     private readonly side: "server" | "client" = "server",
+    readonly fromNode = false,
   ) {
     if (rest.length > 0) this.#rest = rest;
     if (side === "server") this.framing = new PacketFramer();
@@ -187,6 +190,14 @@ export class WebSocketLink implements ByteLink {
     if (control === undefined) return;
     if (this.#opcode === OPCODE_PING) this.#answerPing(control);
     else if (this.#opcode === OPCODE_CLOSE) this.#end(closeCode(control));
+    else this.#onPong?.();
+  }
+
+  /** Call it only between two packets. Not every MQTT library copes with a ping. */
+  async ping(onPong: () => void): Promise<void> {
+    this.#onPong = onPong;
+    // A write error can be ignored here, because the reader also sees that the peer is gone.
+    await this.write(frame("server", OPCODE_PING, new Uint8Array())).catch(() => {});
   }
 
   /**
