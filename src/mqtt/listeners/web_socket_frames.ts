@@ -52,6 +52,14 @@ export class PacketFramer implements PacketFraming {
         owed -= count;
         continue;
       }
+      // Most headers are short and whole, and need not be read byte by byte.
+      if (have === 0 && at + 4 <= piece.length && piece[at + 1] < 127) {
+        const size = piece[at + 1] < 126 ? 2 : 4;
+        owed = size === 2 ? piece[at + 1] : piece[at + 2] << 8 | piece[at + 3];
+        at += size;
+        headerBytes += size;
+        continue;
+      }
       const byte = piece[at++];
       headerBytes++;
       have++;
