@@ -9,7 +9,7 @@ struct runtime {
   char **environment;
 };
 
-/* Whether the machine has a glibc and a libgcc_s that are new enough. This takes about a millisecond. */
+/* Whether the machine has a glibc and a libgcc_s that are new enough. */
 bool runtime_fits_machine(const struct runtime *runtime);
 
 /* Becomes the runtime. It returns only an error. */
