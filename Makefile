@@ -68,7 +68,7 @@ STAND_IN := $(CURDIR)/.packaging/stand-in
 .PHONY: page reference run test test-long coverage check peers release-peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
 	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 test-portable smoke release-check release \
 	ci check-and-build test-release release-files built-and-benches stand-in test-kinds test-stand-in \
-	power-cuts tagged-release clean dependencies
+	power-cuts compat-distinct test-unreleased tagged-release clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
@@ -262,10 +262,14 @@ release-check: dependencies
 # The last release's tests run whole, so neither today's nor older ones repeat them.
 release: BUILD_FLAGS := --release
 release: bin/saguin release-peers deb npm
-	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
-	$(MAKE) power-cuts compat ARGS='--distinct tests/' $(EXECUTABLE)
-	$(MAKE) built-and-benches
+	@$(MAKE) --no-print-directory ci STAGES='built-and-benches power-cuts compat-distinct test-unreleased'
 	cd dist && sha256sum --check checksums.txt
+
+compat-distinct:
+	@$(MAKE) --no-print-directory compat ARGS='--distinct tests/' $(EXECUTABLE)
+
+test-unreleased: bin/saguin release-peers
+	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
 
 # What the workflow of a tag runs for each kind: make tagged-release TAG=v1.2.3 KIND=compiled
 tagged-release: release-check
