@@ -11,7 +11,14 @@ import type { WatchedDevice } from "./device.ts";
 import { afterReading, afterTime, type OrderStep, type ReadingOrder, UNHEARD } from "./order.ts";
 import { isTooFast } from "./pace.ts";
 import type { DeviceReading } from "./readings.ts";
-import { advanceClock, type DeviceClock, leastTime, wasResent } from "./reset_clock.ts";
+import {
+  advanceClock,
+  type DeviceClock,
+  expectsBacklog,
+  leastTime,
+  noteMet,
+  wasResent,
+} from "./reset_clock.ts";
 import type { RunningTime } from "./running_time.ts";
 import {
   advanceStanding,
@@ -66,7 +73,13 @@ export function replayed(
     const wasSetBack = !rule.byOrigin && row.receivedAt < standing.time;
     const holds = meets(rule, row.value);
     const isResent = wasResent(noted, row.time);
-    const least = wasSetBack || previous === undefined ? 0 : leastTime(standing, row, isResent);
+    // A gateway's times, which the rows may lack, can have shown that the clock did restart.
+    const isBacklog = row.time !== reset?.to && meets(rule, current.value) &&
+      expectsBacklog(standing, row.receivedAt);
+    const least = wasSetBack || previous === undefined
+      ? 0
+      : leastTime(standing, row, isResent || isBacklog);
+    if (holds) noteMet(standing, row, row.receivedAt);
     const last = { time: least, measuredAt: standing.measuredAt };
     follow(afterReading(order, last, { ...row, at, holds, mayBeResent: isResent }));
     previous = row;

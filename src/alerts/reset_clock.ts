@@ -17,6 +17,9 @@ const DAY_MS = 86_400_000;
 /** A device reports within this time after it has started. */
 const STARTING_MS = 3_600_000;
 
+/** A device that has set its clock and reported begins to upload its backlog within this time. */
+const BACKLOG_MS = 60_000;
+
 export interface DeviceClock {
   /** The time of the last counted reading. It is 0 after a Will. */
   time: number;
@@ -33,6 +36,8 @@ export interface DeviceClock {
   };
   /** The latest early time that was resent. At a start, its row would look like a restart of the clock. */
   resentUpTo?: number;
+  /** When the last reading that had a set clock and met the condition was first received. */
+  metAt?: number;
 }
 
 type ClockReading = Pick<DeviceReading, "time" | "isHistorical" | "role">;
@@ -55,18 +60,31 @@ function showsRestart(clock: DeviceClock, time: number): boolean {
   return time >= to - to % DAY_MS && time <= to + STARTING_MS;
 }
 
+/** Call it for each reading that meets the condition, whether it counts or not. */
+export function noteMet(clock: DeviceClock, { dated = 0 }: DeviceReading, heardAt: number): void {
+  if (dated >= FIRST_SET_TIME) clock.metAt = heardAt;
+}
+
+/**
+ * Returns true while an early time may come from before the clock was set. If the condition holds,
+ * such a reading is an older one like any other, so that it does not end a real alert.
+ */
+export function expectsBacklog({ metAt, reset }: DeviceClock, heardAt: number): boolean {
+  return metAt !== undefined && reset === undefined && Math.abs(heardAt - metAt) < BACKLOG_MS;
+}
+
 /**
  * Returns the time that a reading must have reached to be no older one.
- * @param isResent true if a bridge sends the reading again
+ * @param mayBeOld true if a bridge sends the reading again, or if a backlog is expected
  * @param overtakenAt when a gateway received the last counted reading, if that was after this one
  */
 export function leastTime(
   clock: DeviceClock,
   { time, isHistorical, role }: ClockReading,
-  isResent: boolean,
+  mayBeOld: boolean,
   overtakenAt = 0,
 ): number {
-  const isStored = isResent || isHistorical === true;
+  const isStored = mayBeOld || isHistorical === true;
   if (!isStored && showsRestart(clock, time)) return 0;
   const { reset, setTime = 0 } = clock;
   if (reset === undefined || role !== undefined) return clock.time;

@@ -17,7 +17,14 @@ import { FIRST_VALID_TIME } from "../storage/tables/times.ts";
 import { type DeviceName, type DeviceReading, type WatchedRow } from "./readings.ts";
 import { recallDevice } from "./recall.ts";
 import { showsLife } from "./resent.ts";
-import { advanceClock, FIRST_SET_TIME, leastTime, resentUpToAfter } from "./reset_clock.ts";
+import {
+  advanceClock,
+  expectsBacklog,
+  FIRST_SET_TIME,
+  leastTime,
+  noteMet,
+  resentUpToAfter,
+} from "./reset_clock.ts";
 import type { Provenance } from "./senders.ts";
 import { advanceStanding, isBeforeBirth, isSuperseded, outranks, yieldingTo } from "./standing.ts";
 import type { LastReadings } from "./stored_rows.ts";
@@ -132,7 +139,10 @@ export class TableRule {
     const isAhead = device.time > reading.time && device.time > time.wall();
     const holds = meets(this.rule, reading.value);
     const isResent = isResend(device, from);
-    const least = isAhead ? 0 : leastTime(device, reading, isResent, overtakenAt(device, from));
+    const heardAt = from.origin ?? time.wall();
+    const mayBeOld = isResent || device.holds && expectsBacklog(device, heardAt);
+    const least = isAhead ? 0 : leastTime(device, reading, mayBeOld, overtakenAt(device, from));
+    if (holds) noteMet(device, reading, heardAt);
     if (!isAhead && least < device.time) this.#logFall(device, reading);
     const step = afterReading(
       before,

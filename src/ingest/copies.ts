@@ -79,7 +79,7 @@ export class IngestedCopies implements Copies {
   ) {}
 
   /** Does nothing if an earlier route has already added rows for the table. */
-  enter(route: TableRoute): void {
+  enter(route: TableRoute, isLateWill?: boolean): void {
     const { table, decoder, originTime, waitMs } = route;
     if (this.rows.some((row) => row.kind === "ingest" && row.table === table)) return;
     // A row that is committed at once begins a wait too, which is that of the table's rollups.
@@ -87,7 +87,7 @@ export class IngestedCopies implements Copies {
     this.#routes = appended(this.#routes, route);
     const message = originTime ? atFirstReceipt(this.message) : this.message;
     const first = this.rows.length;
-    const decoded = decoder && decode(decoder, this.message);
+    const decoded = decoder && decode(decoder, this.message, isLateWill);
     if (decoded === undefined || decoded.isUnchanged) this.#add(table, message, false, true);
     else this.#addDecoded(table, message, decoded, decoder!.births);
     if (route.noteWill === undefined || decoded?.isOvertaken) return;
@@ -232,11 +232,11 @@ function afterWait(
   };
 }
 
-function decode(decoder: PayloadDecoder, message: BorrowedMessage): Decoded {
+function decode(decoder: PayloadDecoder, message: BorrowedMessage, isLateWill?: boolean): Decoded {
   const { payload, topic, messageId } = message;
   try {
     const receivedMs = Math.floor(toMilliseconds(atFirstReceipt(message).timestamp));
-    const decoded = decoder.decode(payload, topic, receivedMs);
+    const decoded = decoder.decode(payload, topic, receivedMs, isLateWill);
     // Every row repeats the message id, which the publisher may have chosen.
     if (decoded.docs.length * messageId.length > MOST_ROW_TEXT) throw new TooManyRows();
     return decoded;

@@ -285,7 +285,7 @@ export class Ingest implements Copying {
       this.tables,
       this.waiting,
     );
-    for (const route of routes) copies.enter(route);
+    for (const route of routes) copies.enter(route, request?.isLateWill);
     copies.onMissingBirth = this.onMissingBirth;
     if (this.watcher === undefined) return copies;
     if (request !== undefined) copies.onRefused = () => this.#refused.add(message, request);

@@ -241,3 +241,29 @@ Deno.test("K4 a bridge's one reading in 2000 ends a silence, unless it is resent
   await send(server, "bridge", [Y2K + 10 * MINUTE, 21], [Y2K + MINUTE, 22]);
   assert.equal(await told(server), "firing 20, resolved 21, firing 21, resolved 22");
 });
+
+for (const between of [undefined, "kill"] as const) {
+  Deno.test(`K22 a backlog from 2000 ends no alert for a minute${between ? ", across kills" : ""}`, async () => {
+    await using server = await serverWith();
+    const backlog = [92, 1, 2].map((temp, i): Reading => [Y2K + i * 10 * MINUTE, temp]);
+    for (const reading of [[server.now - HOUR, 20], [server.now, 91], ...backlog]) {
+      await send(server, "device", reading);
+      if (between) await restart(server, between);
+    }
+    await server.reload(withRules({ hot: { ...HOT, above: 81 } }));
+    await restart(server);
+    server.time.passAtOnce(MINUTE);
+    await send(server, "device", [Y2K + SECOND, 21]);
+    assert.equal(await told(server), "firing 91, resolved 21");
+  });
+}
+
+Deno.test("K22 that minute counts by a gateway's times, also after a start", async () => {
+  await using server = await serverWith();
+  const origin = server.now - HOUR;
+  await send(server, "bridge", [origin, 91, { origin }], [Y2K, 1, { origin: origin + SECOND }]);
+  await send(server, "bridge", [Y2K + SECOND, 21, { origin: origin + 10 * MINUTE }]);
+  server.configure(withRules({ hot: { ...HOT, above: 81 } }));
+  await restart(server);
+  assert.equal(await told(server), "firing 91, resolved 21");
+});

@@ -23,9 +23,10 @@ export interface PayloadDecoder {
   /**
    * @param receivedMs the time at which the message was received. For a bridged message, it is the
    *   time at the original broker.
+   * @param isLateWill true for the Will of a connection that a newer one has replaced
    * @throws Error if the payload is not in the expected format, or exceeds a limit
    */
-  decode(payload: Uint8Array, topic: string, receivedMs: number): Decoded;
+  decode(payload: Uint8Array, topic: string, receivedMs: number, isLateWill?: boolean): Decoded;
   /**
    * If `decode` fails, true stores the payload as JSON or text where possible, and false always
    * stores it as base64.
@@ -77,8 +78,8 @@ export class Decoders {
     if (each === undefined) return { ...decoder, decode: whole };
     const { splitEach } = await import("./each.ts");
     const paths = eachPathsOf(each)!;
-    const decode: Decode = (payload, topic, receivedMs) =>
-      splitEach(whole(payload, topic, receivedMs), paths, topic, keys);
+    const decode: Decode = (payload, topic, receivedMs, isLateWill) =>
+      splitEach(whole(payload, topic, receivedMs, isLateWill), paths, topic, keys);
     return { ...decoder, decode };
   }
 
@@ -121,7 +122,8 @@ export class Decoders {
         const decode = bounded(
           namingFormat(
             "Sparkplug B",
-            (payload, topic) => decodeSparkplug(payload, topic, births, onlyCommands),
+            (payload, topic, _, isLateWill) =>
+              decodeSparkplug(payload, topic, births, onlyCommands, isLateWill),
           ),
         );
         return { decode, births };
@@ -139,8 +141,8 @@ function uniqueKeysOf(table: IngestTable): string[] {
 
 /** Wraps a decoder so that it removes exact duplicates among the measurements of one message. */
 function withoutRepeats(decode: Decode): Decode {
-  return (payload, topic, receivedMs) => {
-    const decoded = decode(payload, topic, receivedMs);
+  return (payload, topic, receivedMs, isLateWill) => {
+    const decoded = decode(payload, topic, receivedMs, isLateWill);
     return decoded.docs.length < 2 ? decoded : { ...decoded, docs: [...new Set(decoded.docs)] };
   };
 }
@@ -156,8 +158,8 @@ function testedJson(test: ValidityTest): Decode {
 
 function tested(decode: Decode, test: ValidityTest): Decode {
   const stored = (doc: string) => test.invalidated(doc) ?? doc;
-  return (payload, topic, receivedMs) => {
-    const decoded = decode(payload, topic, receivedMs);
+  return (payload, topic, receivedMs, isLateWill) => {
+    const decoded = decode(payload, topic, receivedMs, isLateWill);
     const docs = withinLimits(decoded.docs.values().map(stored), topic);
     return { ...decoded, docs, others: decoded.others?.map(stored) };
   };
@@ -188,9 +190,9 @@ function single(convert: (payload: Uint8Array) => string): Decode {
 
 /** A library's error, such as "index out of range", does not say what was expected. */
 function namingFormat(format: string, decode: Decode): Decode {
-  return (payload, topic, receivedMs) => {
+  return (payload, topic, receivedMs, isLateWill) => {
     try {
-      return decode(payload, topic, receivedMs);
+      return decode(payload, topic, receivedMs, isLateWill);
     } catch (cause) {
       if (cause instanceof TooManyRows || cause instanceof PayloadTooLarge) throw cause;
       throw new Error(`the payload cannot be read as ${format}: ${errorText(cause)}`, { cause });
@@ -199,8 +201,8 @@ function namingFormat(format: string, decode: Decode): Decode {
 }
 
 function bounded(decode: Decode): Decode {
-  return (payload, topic, receivedMs) => {
+  return (payload, topic, receivedMs, isLateWill) => {
     if (payload.length > LONGEST_READ_BYTES) throw new PayloadTooLarge();
-    return decode(payload, topic, receivedMs);
+    return decode(payload, topic, receivedMs, isLateWill);
   };
 }

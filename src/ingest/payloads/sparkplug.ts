@@ -94,6 +94,7 @@ export function decodeSparkplug(
   topic: string,
   births: KnownBirths,
   onlyCommands = false,
+  isLateWill = false,
 ): Decoded {
   // The STATE message of a host application is already JSON.
   if (/(^|\/)spBv1\.0\/STATE\/[^/]+$/.test(topic)) {
@@ -118,7 +119,8 @@ export function decodeSparkplug(
   if (kind === "BIRTH") births.remember(topic, packDeclarations(metrics), bdSeq(), order);
   const reader = new MetricReader(() => births.of(node), kind !== "CMD");
   const birth = births.of(sender);
-  const isOutdated = isDeath && births.died?.(sender, bdSeq(birth), order) === false;
+  const isOutdated = isDeath &&
+    births.died?.(sender, bdSeq(birth), order, isLateWill && sender === node) === false;
   const isOvertaken = kind === "DATA" && sender !== node && births.isOvertaken?.(sender, order);
   const mark = isOutdated ? OUTDATED : isOvertaken ? OVERTAKEN : undefined;
   const details = serialised(metrics.map((metric) => reader.read(metric, birth, timestamp)));

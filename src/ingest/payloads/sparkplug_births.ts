@@ -179,12 +179,18 @@ export class Births {
   /**
    * Notes a death, which for a node is also that of its devices. A repeat gets the same answer.
    * @param order given only for a device, since a node writes its death when it connects
+   * @param isLate true for the Will of a connection whose node has been born on a newer one
    * @returns false if the death is outdated, and so changes nothing
    */
-  died(sender: string, bdSeq: string | undefined, order?: ArrivedMessage): boolean {
+  died(sender: string, bdSeq: string | undefined, order?: ArrivedMessage, isLate = false): boolean {
     const own = this.#births.get(sender);
+    if (own !== undefined && isOutdatedDeath(own.open, bdSeq)) return false;
+    if (isLate) {
+      // This node's Wills may not match its births, so no earlier birth may outdate its next death.
+      if (own !== undefined) Object.assign(own, { open: own.open.slice(-1), changed: true });
+      return false;
+    }
     if (own !== undefined) {
-      if (isOutdatedDeath(own.open, bdSeq)) return false;
       own.open = NO_BIRTHS;
       setDeath(own, order && deviceDeath(order, own.last));
       // It may belong to the lost birth or be outdated, so it counts but puts no alias in doubt.

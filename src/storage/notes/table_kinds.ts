@@ -193,6 +193,7 @@ export const ALERT_DEVICE = noteKind({
       isConfirmed: flag,
     }),
     resentUpTo: figure,
+    metAt: figure,
     isDead: flag,
     birthId: text,
     returnsTo: reading,

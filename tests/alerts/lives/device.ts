@@ -15,6 +15,8 @@ export interface Scene {
 
 export interface Moment {
   readonly order: number;
+  /** The true time. */
+  readonly at: number;
   readonly round: number;
   readonly trouble: Trouble;
   /** True if the device's clock had restarted and was not set since. */
@@ -87,6 +89,10 @@ export abstract class Device<L extends Life = Life> implements Disposable {
         this.#hang();
         this.#restartClock();
         return await this.#connect();
+      case "hangs while connecting":
+        this.#hang();
+        await this.#open();
+        return this.#hang();
       case "hangs":
         return this.#hang();
       case "dies":
@@ -134,7 +140,8 @@ export abstract class Device<L extends Life = Life> implements Disposable {
 
   moment(): Moment {
     const { round, trouble } = this.scene;
-    return { order: ++this.scene.moments, round, trouble, isClockUnset: this.#offset !== 0 };
+    const at = this.scene.site.time;
+    return { order: ++this.scene.moments, at, round, trouble, isClockUnset: this.#offset !== 0 };
   }
 
   /** Reads the device's own clock, which never shows a time twice. */
@@ -161,6 +168,11 @@ export abstract class Device<L extends Life = Life> implements Disposable {
   }
 
   async #connect(): Promise<void> {
+    await this.#open();
+    await this.announce();
+  }
+
+  async #open(): Promise<void> {
     const isFixed = this.life.clientIds === "fixed";
     const socket = await Deno.connect({ hostname: "127.0.0.1", port: this.scene.site.port });
     socket.setNoDelay(true);
@@ -176,7 +188,6 @@ export abstract class Device<L extends Life = Life> implements Disposable {
     const opened = this.moment();
     this.#link = { connection: { opened, heard: opened }, socket, client };
     this.connections.push(this.#link.connection);
-    await this.announce();
   }
 
   #takeLink(): Link | undefined {

@@ -5,7 +5,7 @@
 import type { Connection, Device, Moment } from "./device.ts";
 import { hasOutage, isFull } from "./history.ts";
 import { type MessageType, SparkplugNode } from "./node.ts";
-import type { Place } from "./site.ts";
+import { HOT, type Place } from "./site.ts";
 import { StatusDevice } from "./status_device.ts";
 import type { Truth } from "./truth.ts";
 
@@ -15,6 +15,9 @@ interface Exemption {
   readonly excuses: "missed" | "false" | "both";
   readonly applies: Applies;
 }
+
+/** A minute, and the time that a device may take to note a moment. */
+const BACKLOG_MS = 65_000;
 
 const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
   "a clean DISCONNECT": {
@@ -67,6 +70,14 @@ const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
       readings.at(-1)!.sent.isClockUnset &&
       readings.every(({ sent }) => sent.isClockUnset || isFull(sent.trouble)),
   },
+  "a clock that restarts within a minute after a bad reading": {
+    excuses: "false",
+    applies: ({ device: { life, readings, reading }, claim }) => {
+      const set = readings.findLast(({ sent }) => !sent.isClockUnset);
+      return claim === "hot" && life.clock === 2000 && set?.value === HOT &&
+        reading!.sent.at - set.sent.at < BACKLOG_MS;
+    },
+  },
   "a late Will after a new client id, without a time that shows it to be older": {
     excuses: "false",
     applies: ofStatus((device) => {
@@ -91,11 +102,14 @@ const EXEMPTIONS: Readonly<Record<string, Exemption>> = {
       return late.length > 0 || hasWaited;
     }),
   },
-  "a late NDEATH after a new client id, whose bdSeq does not name an earlier birth": {
+  "an NDEATH that is not known to be late, and whose bdSeq names no earlier birth": {
     excuses: "false",
     applies: ofNode((node, _, place) => {
       const born = node.sent.findLast(({ type }) => type === "NBIRTH")!;
-      return lateWills(node, born).some((late) => !namesEarlierBirth(node, late, place));
+      const late = lateWills(node, born);
+      const isKnown = place === "gateway" &&
+        late.filter(({ ended }) => ended!.by === "restart").length < 2;
+      return !isKnown && late.some((each) => !namesEarlierBirth(node, each, place));
     }),
   },
   "a sibling that first appears as another dies": {
@@ -177,12 +191,12 @@ function namesEarlierBirth(node: SparkplugNode, connection: Connection, place: P
 }
 
 /**
- * True if the birth of a connection was lost, or if another NDEATH may have been taken for the
- * node's death since that birth.
+ * True if the birth of a connection was lost or never sent, or if another NDEATH may have been taken
+ * for the node's death since that birth.
  */
 function isBirthForgotten(node: SparkplugNode, connection: Connection, place: Place): boolean {
-  const { opened, ended } = connection;
-  return mayBeLost(opened, node, place) ||
+  const { opened, heard, ended } = connection;
+  return heard === opened || mayBeLost(opened, node, place) ||
     node.connections.some((other) =>
       other !== connection && other.ended !== undefined &&
       other.ended.round >= opened.round && other.ended.round <= ended!.round &&

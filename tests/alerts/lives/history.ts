@@ -37,6 +37,10 @@ export type Move =
   | "reports heat"
   | "reports cold"
   | "sets its clock"
+  /** The device sends the cold readings that it took in the year 2000, before it set its clock. */
+  | "uploads its backlog"
+  /** The device connects, and its link stays half open before it has published anything. */
+  | "hangs while connecting"
   /** Another program publishes on the Will's topic. */
   | "is written about"
   /** The node sends its births again, on the same connection. */
@@ -242,6 +246,30 @@ function withoutSibling<L extends Life>(life: L): L {
   };
 }
 
+/** Returns the lives that chance would seldom draw. Each has its episode beside one trouble. */
+function rareLives(troubles: readonly Trouble[]): Life[] {
+  const rounds = (first: Move[], round: number, episode: Move[]) =>
+    troubles.map((_, i) => i === 0 ? first : i === round ? episode : [])
+      .map((moves) => moves.map((move) => ({ move, bySibling: false })));
+  return [...troubles.keys()].slice(1).flatMap((round): Life[] => [{
+    ...PLAIN,
+    kind: "status",
+    user: "fleet",
+    retains: false,
+    qos: 1,
+    rounds: rounds(["boots", "reports cold"], round, ["reports heat", "uploads its backlog"]),
+  }, {
+    kind: "node",
+    clientIds: "random",
+    clock: "keeps",
+    bdSeq: "counts",
+    datesWill: true,
+    buffer: "strict",
+    badQuality: 0,
+    rounds: rounds(["boots", "dies"], round, ["hangs while connecting", "boots", "is noticed"]),
+  }]);
+}
+
 /** Every history has each trouble. Both kinds of site play the same ones. */
 export async function histories(count: number): Promise<History[]> {
   const all = [...TROUBLES, "outage"] as const;
@@ -249,7 +277,7 @@ export async function histories(count: number): Promise<History[]> {
   const history = fc.shuffledSubarray([...all], { minLength: all.length }).chain((later) => {
     const troubles = ["none", ...later] as const;
     return fc.tuple(fc.array(statusLives(troubles), many), fc.array(nodeLives(troubles), many))
-      .map((lives): History => ({ troubles, lives: lives.flat() }));
+      .map((lives): History => ({ troubles, lives: [...lives.flat(), ...rareLives(troubles)] }));
   });
   const seed = seeded("the lives of devices").below(2 ** 31);
   return await fc.sample(history, { seed, numRuns: count, unbiased: true });

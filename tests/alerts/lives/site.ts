@@ -136,10 +136,14 @@ export class Site implements AsyncDisposable {
     return this.#brokers.gateway.port;
   }
 
+  get time(): number {
+    return this.#brokers.gateway.now();
+  }
+
   /** Returns the true time. It takes a millisecond to ask, so that a test's clock never stands. */
   now(): number {
     this.#advance(1);
-    return this.#brokers.gateway.now();
+    return this.time;
   }
 
   /** Lets a test's clock move by `ms`, and a real one by at least `realMs`. */

@@ -55,6 +55,12 @@ const SITUATIONS: Readonly<Record<string, (truth: Truth) => boolean>> = {
     device instanceof SparkplugNode && device.life.badQuality < 0 && claim === "hot" && holds &&
     device.sent.findLast(({ type }) => type === "DDATA" || type === "DBIRTH")!.order >
       device.reading!.sent.order,
+  "heat, and then a backlog from the year 2000": ({ device, claim, holds }) =>
+    device instanceof StatusDevice && claim === "hot" && holds && device.uploaded !== undefined,
+  "a live node with the late NDEATH of a connection without a birth": ofNode(
+    false,
+    ({ connections }) => connections.some(({ opened, heard, ended }) => ended && heard === opened),
+  ),
   "heat by a clock in 1970": byClock(1970),
   "heat by a clock in 2000": byClock(2000),
 };

@@ -3,7 +3,7 @@ import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
 import { WireClient } from "../../support/wire.ts";
 import { Device, type Moment, type Scene } from "./device.ts";
 import type { Move, StatusLife } from "./history.ts";
-import { PASSWORD } from "./site.ts";
+import { COLD, PASSWORD } from "./site.ts";
 
 export class StatusDevice extends Device<StatusLife> {
   sibling: StatusDevice | undefined;
@@ -13,6 +13,7 @@ export class StatusDevice extends Device<StatusLife> {
   readonly willsThatFitted: Moment[] = [];
   /** When another program last published on its topic. */
   writtenAbout: Moment | undefined;
+  uploaded: Moment | undefined;
   readonly table: "dated" | "undated";
   readonly topic: string;
   readonly readingsTopic: string;
@@ -53,6 +54,7 @@ export class StatusDevice extends Device<StatusLife> {
   }
 
   protected async makeOwn(move: Move): Promise<void> {
+    if (move === "uploads its backlog") return await this.#upload();
     if (move !== "is written about") throw new Error(`only a node ${move}`);
     const { site } = this.scene;
     using program = await WireClient.connected(site.port, this.#credentials());
@@ -61,6 +63,13 @@ export class StatusDevice extends Device<StatusLife> {
     await program.expect("puback");
     await program.disconnect();
     this.writtenAbout = this.moment();
+  }
+
+  async #upload(): Promise<void> {
+    for (const minute of this.isConnected ? [1, 11, 21] : []) {
+      const payload = JSON.stringify({ ts: Date.UTC(2000, 0, 1, 0, minute), temp: COLD });
+      this.uploaded = await this.publish({ topic: this.readingsTopic, payload, qos: 1 });
+    }
   }
 
   #credentials(): ConnectOptions {
