@@ -201,7 +201,8 @@ export class Alerts {
 
   /** Deletes a state that no rule in force has, and resolves it if it was announced. */
   #end(state: DeviceNote | AlertMessage, announced: AlertMessage | undefined, why: string): void {
-    const watch = new RuleWatch(state.rule, { subjects: [], sentence: () => "" }, this.#deps);
+    const terms = { subjects: [], title: announced?.title, sentence: () => "" };
+    const watch = new RuleWatch(state.rule, terms, this.#deps);
     watch.end(Object.assign(watch.add(state), { announced }), why);
   }
 

@@ -4,7 +4,7 @@ import { columnName } from "../config/ingest/names.ts";
 import type { AlertRule, RuleColumn } from "../config/resolve/alerts.ts";
 import { writeDuration } from "../config/values/units.ts";
 import { withFewDecimals } from "../platform/text/digits.ts";
-import { quoted } from "../platform/text/visible.ts";
+import { quoted, visible } from "../platform/text/visible.ts";
 import { numberOf } from "../storage/tables/column_values.ts";
 
 export type ReadingValue = string | number | boolean;
@@ -14,6 +14,7 @@ export function comparable(rule: AlertRule, cell: ReadingValue): ReadingValue | 
   if (typeof cell !== "string") return cell;
   switch (rule.condition.kind) {
     case "silence":
+    case "not_equals":
       return cell;
     case "range":
       return numberOf(cell);
@@ -34,14 +35,19 @@ export function meets(rule: AlertRule, value: ReadingValue | undefined): boolean
       const { above = Infinity, below = -Infinity } = condition;
       return Number(value) > above || Number(value) < below;
     }
-    case "equals": {
-      const text = String(value);
-      if (text === condition.text || rule.value!.type === "TEXT") return text === condition.text;
-      // Two integers that are too long for floating point could seem equal.
-      const number = numberMeant(text) ?? NaN;
-      return number === numberMeant(condition.text) && Math.abs(number) <= Number.MAX_SAFE_INTEGER;
-    }
+    case "equals":
+      return isEqual(rule, String(value), condition.text);
+    case "not_equals":
+      // An empty message clears a topic, as when its device is removed.
+      return value !== "" && !isEqual(rule, String(value), condition.text);
   }
+}
+
+function isEqual({ value }: AlertRule, text: string, wanted: string): boolean {
+  if (text === wanted || value!.type === "TEXT") return text === wanted;
+  // Two integers that are too long for floating point could seem equal.
+  const number = numberMeant(text) ?? NaN;
+  return number === numberMeant(wanted) && Math.abs(number) <= Number.MAX_SAFE_INTEGER;
 }
 
 function limitsOf({ condition }: AlertRule): number[] {
@@ -82,6 +88,10 @@ export function sentenceOf(
   switch (condition.kind) {
     case "equals":
       return lasting ? `${is}, and has been${lasting}` : is;
+    case "not_equals": {
+      const healthy = typeof value === "string" ? quoted(condition.text) : visible(condition.text);
+      return lasting ? `${is}, and has not been ${healthy}${lasting}` : `${is}, not ${healthy}`;
+    }
     case "range": {
       const { above = Infinity, below } = condition;
       return `${is}, ${Number(value) > above ? `above ${above}` : `below ${below}`}${lasting}`;
@@ -117,5 +127,7 @@ export function signatureOf(rule: AlertRule): string {
       return JSON.stringify([...common, condition.above, condition.below, null]);
     case "equals":
       return JSON.stringify([...common, null, null, condition.text]);
+    case "not_equals":
+      return JSON.stringify([...common, null, null, null, condition.text]);
   }
 }

@@ -11,6 +11,7 @@ import type { DeviceName } from "./readings.ts";
 export interface AlertMessage extends DeviceName {
   readonly state: "firing" | "resolved";
   readonly rule: string;
+  readonly title?: string;
   readonly value: ReadingValue | null;
   /** When the condition began to hold, or when the alert was resolved, in RFC 3339 form. */
   readonly since: string;
@@ -29,6 +30,13 @@ export function alertTopicOf(rule: string, { topic, by }: DeviceName): string {
   if (topic === "") return ALERTS + rule;
   const levels = utf8Length(topic) > LONGEST_TOPIC_BYTES ? topicLevelOf(topic) : topic;
   return `${ALERTS}${rule}/${levels}${by === undefined ? "" : `/${topicLevelOf(by, true)}`}`;
+}
+
+/** Returns what the `text` of a message begins with. That text is one line. */
+export function headingOf(rule: string, title: string | undefined, firing: boolean): string {
+  if (title === undefined) return `${firing ? "Alert" : "Resolved"} ${rule}`;
+  const line = title.replace(/[\p{Cc}\s]+/gu, " ").trim();
+  return firing ? line : `Resolved: ${line}`;
 }
 
 /** Chat services take text in angle brackets for links and mentions, so `text` has none. */

@@ -126,7 +126,7 @@ export class WatchedRow {
 
   /** An empty message ends a single value's text, also where others come as `{"value": …}`. */
   #emptyText({ isSingleValue, value, condition }: AlertRule): "" | null {
-    const isOnText = isSingleValue && value!.type === "TEXT" && condition.kind === "equals";
+    const isOnText = isSingleValue && value!.type === "TEXT" && "text" in condition;
     return isOnText && valueAt(this.#parsed, ["payload"]) === "" ? "" : null;
   }
 

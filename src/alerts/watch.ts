@@ -9,7 +9,13 @@ import {
   type WatchedDevice,
 } from "./device.ts";
 import type { AlertJournal } from "./journal.ts";
-import { type AlertMessage, alertTopicOf, deviceText, roughDuration } from "./messages.ts";
+import {
+  type AlertMessage,
+  alertTopicOf,
+  deviceText,
+  headingOf,
+  roughDuration,
+} from "./messages.ts";
 import { deviceKey, type DeviceName } from "./readings.ts";
 import type { RunningTime } from "./running_time.ts";
 import { SharedOutage } from "./shared_outage.ts";
@@ -43,6 +49,7 @@ export interface WatchDependencies {
 export interface WatchTerms {
   /** The names of what the rule watches. A rule that keeps none of them needs a new watch. */
   readonly subjects: readonly string[];
+  readonly title?: string;
   readonly repeatIntervalMs?: number;
   readonly forMs?: number;
   readonly keepFiringForMs?: number;
@@ -365,17 +372,18 @@ export class RuleWatch {
   }
 
   #publish(device: WatchedDevice, firing: boolean, value: ReadingValue | null, says: string): void {
-    const { name: rule, deps: { time, log, brokerId } } = this;
+    const { name: rule, terms: { title }, deps: { time, log, brokerId } } = this;
     const { topic, by } = device;
     const wall = time.wall();
     const message: AlertMessage = {
       state: firing ? "firing" : "resolved",
       rule,
+      ...title !== undefined && { title },
       topic,
       by,
       value,
       since: new Date(firing ? device.since : wall).toISOString(),
-      text: `${firing ? "Alert" : "Resolved"} ${rule}: ${says}.`,
+      text: `${headingOf(rule, title, firing)}: ${says}.`,
       broker: brokerId,
       time: new Date(wall).toISOString(),
     };

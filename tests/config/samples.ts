@@ -176,7 +176,9 @@ function completeRule(root: Tree, rule: Tree, tested: string): void {
   root.set("ingest", '{routes: [{filter: "sample/#", table: sample}]}');
   if (tested === "value") return void rule.set("silent_for", "1s");
   rule.set("value", "sample");
-  if (["above", "below", "equals", "silent_for"].some((name) => rule.has(name))) return;
+  if (["above", "below", "equals", "not_equals", "silent_for"].some((name) => rule.has(name))) {
+    return;
+  }
   rule.set(tested === "above" ? "below" : "above", "0");
 }
 

@@ -9,17 +9,21 @@ import type { Findings } from "../yaml/finding.ts";
 /** The name under which the broker's own problems are published. */
 export const BROKER_RULE = "broker";
 
+export const CONDITION_KEYS = ["silent_for", "equals", "not_equals", "above", "below"];
+
 /** An error in one key of a rule, or in the whole rule if the key is not written. */
 type RuleFault = readonly [key: string, says: string];
 
 export function checkAlerts(settings: Settings, findings: Findings): void {
   const tables = routedTables(settings);
-  for (const rule of rulesIn(settings)) {
-    const faults = [...nameFaults(rule.name), ...conditionFaults(rule)];
-    for (const [key, says] of [...faults, ...tableFaults(rule, tables)]) {
-      const setting = rule.settings.get(key);
-      findings.add(rule.placeOf(key), setting?.path ?? rule.path, says, setting?.text);
-    }
+  for (const rule of rulesIn(settings)) checkRule(rule, tables, findings);
+}
+
+export function checkRule(rule: Block, tables: RoutedTables, findings: Findings): void {
+  const faults = [...nameFaults(rule.name), ...conditionFaults(rule)];
+  for (const [key, says] of [...faults, ...tableFaults(rule, tables)]) {
+    const setting = rule.settings.get(key);
+    findings.add(rule.placeOf(key), setting?.path ?? rule.path, says, setting?.text);
   }
 }
 
@@ -31,7 +35,7 @@ function* nameFaults(name: string): Iterable<RuleFault> {
 
 function* conditionFaults(rule: Block): Iterable<RuleFault> {
   const has = (key: string) => rule.settings.has(key);
-  const [first, ...others] = ["silent_for", "equals", "above", "below"].filter(has);
+  const [first, ...others] = CONDITION_KEYS.filter(has);
   if (first === "above") {
     if (rule.number("below")! > rule.number("above")!) {
       yield ["below", "is more than above, so every value would fire; swap the two"];
@@ -43,8 +47,9 @@ function* conditionFaults(rule: Block): Iterable<RuleFault> {
     yield ["for", "does not go with silent_for; write a longer silent_for"];
   }
   if (rule.blamed || first === "silent_for") return;
-  if (first === undefined) yield ["", "has no condition; write above, below, equals or silent_for"];
-  else if (!has("value")) yield ["", `has no value; write the column that ${first} is about`];
+  if (first === undefined) {
+    yield ["", "has no condition; write above, below, equals, not_equals or silent_for"];
+  } else if (!has("value")) yield ["", `has no value; write the column that ${first} is about`];
 }
 
 /** Returns what is wrong with `rule`, given the configured tables. */
@@ -77,13 +82,16 @@ function* columnFaults(rule: Block, table: IngestTable): Iterable<RuleFault> {
     yield [key, `is no column of table ${table.name}; write ${remedy}`];
   }
   const { name, type } = ruleColumn(table, rule.text("value") ?? "") ?? {};
-  const equals = rule.text("equals");
   if (type === "TEXT") {
     for (const key of ["above", "below"].filter((each) => rule.settings.has(each))) {
       yield [key, `needs numbers, and column ${name} is TEXT; make it REAL, or write equals`];
     }
-  } else if (type !== undefined && equals !== undefined && numberMeant(equals) === undefined) {
-    yield ["equals", `is no value of the ${type} column ${name}; write a number, true or false`];
+  } else if (type !== undefined) {
+    for (const key of ["equals", "not_equals"]) {
+      const text = rule.text(key);
+      if (text === undefined || numberMeant(text) !== undefined) continue;
+      yield [key, `is no value of the ${type} column ${name}; write a number, true or false`];
+    }
   }
 }
 

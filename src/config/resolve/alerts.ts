@@ -23,11 +23,12 @@ export interface AlertsConfiguration extends Fields<"alerts"> {
 
 export type AlertCondition =
   | { readonly kind: "range"; readonly above?: number; readonly below?: number }
-  | { readonly kind: "equals"; readonly text: string }
+  | { readonly kind: "equals" | "not_equals"; readonly text: string }
   | { readonly kind: "silence"; readonly ms: number };
 
 export interface AlertRule
-  extends Omit<Fields<"alerts.rules.*">, "above" | "below" | "equals" | "silentForMs"> {
+  extends
+    Omit<Fields<"alerts.rules.*">, "above" | "below" | "equals" | "notEquals" | "silentForMs"> {
   readonly name: string;
   readonly condition: AlertCondition;
   readonly outageGraceMs: number | undefined;
@@ -100,7 +101,11 @@ export function resolveAlerts(settings: Settings): AlertsConfiguration | undefin
   return { ...fields, rules, ...isSaved(settings, block) && { isImplied: true } };
 }
 
-function resolveRule(rule: Block, tables: RoutedTables, common: Fields<"alerts">): AlertRule {
+export function resolveRule(
+  rule: Block,
+  tables: RoutedTables,
+  common: Partial<Fields<"alerts">> = {},
+): AlertRule {
   const { table, storesCleared, ...ofRoutes } = tables.get(rule.text("table")!)!;
   const fields = fieldsOf(rule, "alerts.rules.*");
   const written = { value: rule.text("value"), by: rule.text("by") };
@@ -124,7 +129,8 @@ function resolveRule(rule: Block, tables: RoutedTables, common: Fields<"alerts">
 }
 
 function conditionOf(fields: Fields<"alerts.rules.*">): AlertCondition {
-  const { above, below, equals, silentForMs } = fields;
+  const { above, below, equals, notEquals, silentForMs } = fields;
   if (silentForMs !== undefined) return { kind: "silence", ms: silentForMs };
+  if (notEquals !== undefined) return { kind: "not_equals", text: notEquals };
   return equals === undefined ? { kind: "range", above, below } : { kind: "equals", text: equals };
 }

@@ -2,6 +2,12 @@
 import type { Key } from "./key.ts";
 import { filter, flag, number, optionalBlock, seconds, text } from "./kinds.ts";
 
+const LONGEST_TITLE = 200;
+
+function titleFault({ length }: string): string | undefined {
+  if (length > LONGEST_TITLE) return `is too long; write at most ${LONGEST_TITLE} characters`;
+}
+
 export const ALERT_KEYS = [
   { path: "alerts", kind: optionalBlock, doc: "Enables [alerts](alerts.md)." },
   {
@@ -36,6 +42,12 @@ export const ALERT_KEYS = [
     doc: "The table of `ingest.routes` whose readings the rule watches.",
   },
   {
+    path: "alerts.rules.*.title",
+    kind: { ...text, fault: titleFault },
+    doc: "What the rule's [messages](alerts.md#messages) begin with instead of its name, such as " +
+      `\`Freezer too warm\`. It may have ${LONGEST_TITLE} characters.`,
+  },
+  {
     path: "alerts.rules.*.topic",
     kind: filter,
     doc: "Limits the rule to the table's rows whose topic matches this filter.",
@@ -51,7 +63,7 @@ export const ALERT_KEYS = [
     path: "alerts.rules.*.value",
     field: false,
     kind: text,
-    doc: "The column that the rule compares with `above`, `below` or `equals`. If the table has " +
+    doc: "The column that the rule's condition is about. If the table has " +
       "no `columns`, name a key of the payload.",
   },
   {
@@ -68,6 +80,13 @@ export const ALERT_KEYS = [
     path: "alerts.rules.*.equals",
     kind: text,
     doc: "The alert fires when the rule's `value` equals this, such as `offline` or `true`.",
+  },
+  {
+    path: "alerts.rules.*.not_equals",
+    kind: text,
+    doc:
+      "The alert fires when the rule's `value` is anything but this or empty. Name the healthy " +
+      "value of a [status topic](alerts.md#a-device-with-a-status-topic), such as `Online`.",
   },
   {
     path: "alerts.rules.*.silent_for",

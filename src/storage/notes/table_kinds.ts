@@ -156,7 +156,7 @@ export const ALERT_MESSAGE = fields({
   value: either(reading, oneOf(null)),
   since: text,
   text,
-}, { by: text, broker: text, time: text });
+}, { by: text, title: text, broker: text, time: text });
 
 export const ALERT_CHANGE = noteKind({
   store: ALERT_NOTES,
