@@ -26,8 +26,60 @@ export function isFraction(value: PayloadValue): boolean {
   return typeof value === "number" && !Number.isInteger(value);
 }
 
+export function areStates(values: readonly PayloadValue[]): boolean {
+  return values.every((value) => STATE.test(String(value)));
+}
+
+/** What some rows say of a field, so that a user can see whether it names devices. */
+export interface FieldFacts {
+  readonly name: string;
+  readonly examples: readonly string[];
+  readonly distinct: number;
+  /** The number of rows with the field, and of those without it. */
+  readonly present: number;
+  readonly missing: number;
+}
+
+const MOST_EXAMPLES = 4;
+const LONGEST_EXAMPLE = 40;
+
+/** @param cells the field's value in each row */
+export function factsOf(name: string, cells: readonly (PayloadValue | undefined)[]): FieldFacts {
+  const values = cells.flatMap((cell) => cell?.toString() ?? []);
+  const distinct = [...new Set(values)];
+  return {
+    name,
+    examples: distinct.slice(0, MOST_EXAMPLES).map((text) => text.slice(0, LONGEST_EXAMPLE)).sort(),
+    distinct: distinct.length,
+    present: values.length,
+    missing: cells.length - values.length,
+  };
+}
+
+/**
+ * Returns the tags of InfluxDB's data model whose values differ, those with the most values first. A
+ * rule ignores a row without its `by`, so a tag must be in every row.
+ */
+export function differingTags(fields: readonly FieldFacts[]): string[] {
+  return fields.filter(({ name, distinct, missing, examples }) =>
+    /^tags[._]\w+$/.test(name) && distinct > 1 && missing === 0 && !areStates(examples)
+  ).sort((a, b) => b.distinct - a.distinct).map(({ name }) => name);
+}
+
+/** So many messages show that a field is new in each. */
+export const SEVERAL_MESSAGES = 3;
+
+export function neverRepeats({ distinct, present }: FieldFacts): boolean {
+  return distinct === present && present >= SEVERAL_MESSAGES;
+}
+
+export function hasNewUuids(field: FieldFacts): boolean {
+  return neverRepeats(field) &&
+    field.examples.every((text) => /^[\da-f]{8}(-?[\da-f]{4}){4}[\da-f]{8}$/i.test(text));
+}
+
 /** Returns true if a value comes back after another one. A message that is sent twice does not. */
-function recurs(values: readonly PayloadValue[]): boolean {
+export function recurs(values: readonly PayloadValue[]): boolean {
   return values.filter((value, i) => value !== values[i - 1]).length > new Set(values).size;
 }
 
@@ -46,7 +98,7 @@ export function deviceFields(
   const namesDevice = (name: string) => {
     const values = valuesOf(name);
     if (distinct(name) === values.length && values.length >= MESSAGES_WITHOUT_REPEAT) return false;
-    if (values.every((value) => STATE.test(String(value)))) return false;
+    if (areStates(values)) return false;
     // Readings recur too, and a number called `sensor` may be one.
     const mayBeReading = /^(sensor|probe|room)$/i.test(name) &&
       values.some((value) => !isNaN(Number(value)));

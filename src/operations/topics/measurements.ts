@@ -73,6 +73,11 @@ export function soundsLikeState(name: string): boolean {
   return /state|status|mode$|action|contact|door|alarm|power\d*$|^(payload|value|v)$/i.test(name);
 }
 
+/** Returns true for the last level of a topic on which a device says whether it is there. */
+export function soundsLikePresence(level: string): boolean {
+  return /^(status|lwt|availability|online|\$state)$/i.test(level);
+}
+
 /** Returns true for the state of a device that has nothing to do or to tell. */
 export function soundsLikeRest(state: string): boolean {
   return /^(off|false|0|no|closed?|idle|stop(ped)?|ok|normal|online|clear|locked)$/i.test(state);

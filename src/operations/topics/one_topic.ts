@@ -432,7 +432,14 @@ export class TopicRequest {
     const traffic = covered.map((seen) => (
       { topic: seen.topic, bytes: seen.bytes, perSecond: seen.perSecond(now) }
     ));
-    return suggestRoute(siblings, [...own, ...samples], traffic, this.settings, stored, isRetained);
+    const { query } = this.request;
+    const by = query.has("by") ? query.getAll("by").filter((name) => name !== "") : undefined;
+    const all = [...own, ...samples];
+    const suggestion = suggestRoute(siblings, all, traffic, this.settings, stored, isRetained, by);
+    if (by?.some((path) => !suggestion.fields.some(({ name }) => name === path))) {
+      throw new HttpError(400, "by is not among the fields of this topic");
+    }
+    return suggestion;
   }
 
   /** Messages are read from storage only as fast as the client downloads them. */

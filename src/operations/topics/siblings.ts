@@ -1,7 +1,7 @@
 /** Finds the topics on which other devices send the same keys as one topic's device. */
 import { matches } from "../../topics/filter.ts";
 import { visitFields } from "./fields.ts";
-import { isLabel } from "./measurements.ts";
+import { isLabel, soundsLikePresence } from "./measurements.ts";
 import { singleValueOf } from "./message_form.ts";
 import { numberOf } from "./values.ts";
 
@@ -35,8 +35,8 @@ const KIND = new RegExp(
   "i",
 );
 
-/** Matches the topic on which a gateway says that it is online, beside those of its devices. */
-const PRESENCE = /^[^/]*\/(status|lwt|availability|online)$/i;
+/** Returns true for the topic on which a gateway says that it is online, beside those of its devices. */
+const isOfGateway = (topic: string) => soundsLikePresence(topic.split("/").slice(1).join("/"));
 
 /** The number of other topics whose payloads are compared. */
 const MOST_COMPARED = 200;
@@ -69,7 +69,7 @@ export function isOfShelly(topic: string): boolean {
 /** Returns true if most other topics of a filter carry single values, which have their own table. */
 function takesSingleValues(filter: string, own: string, neighbours: readonly TopicPayload[]) {
   const taken = neighbours.filter(({ topic }) =>
-    topic !== own && matches(filter, topic) && !PRESENCE.test(topic)
+    topic !== own && matches(filter, topic) && !isOfGateway(topic)
   ).slice(0, MOST_COMPARED);
   return 2 * taken.filter(singleValueOf).length > taken.length;
 }

@@ -3,7 +3,7 @@ import { pathOf } from "../../config/ingest/items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest/names.ts";
 import type { DocumentPath } from "../../config/ingest/table.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
-import { deviceFields, isFraction } from "./device_fields.ts";
+import { deviceFields, factsOf, type FieldFacts, isFraction } from "./device_fields.ts";
 import { MOST_FIELDS } from "./fields.ts";
 import {
   CLOCK_SLACK_MS,
@@ -13,6 +13,7 @@ import {
   measuredFirst,
 } from "./measurements.ts";
 import { layoutOf, type PayloadLayout, type ReceivedPayload } from "./payload_layout.ts";
+import { presetDevices } from "./preset_devices.ts";
 import { isAboutValue, isTagValue } from "./tag_lists.ts";
 import { DEEPEST, numberOf, type PayloadValue } from "./values.ts";
 
@@ -89,6 +90,16 @@ function fieldsOf(
   };
   for (const [document, atMs] of documents) walk(document, [], atMs);
   return [...fields.values()];
+}
+
+function valuesByPath(row: unknown): Map<string, PayloadValue> {
+  return new Map(fieldsOf([[row, 0]]).map(({ from, values }) => [from, values[0]]));
+}
+
+/** Returns true if a column's `from` can name the field. */
+function isReachable({ from, path }: SampledField): boolean {
+  return !from.includes("${") && from !== "payload_b64" &&
+    JSON.stringify(pathOf(from)) === JSON.stringify(path);
 }
 
 function isUnixTime({ from, values }: SampledField): boolean {
@@ -171,8 +182,10 @@ export interface SuggestedColumns {
   readonly items: readonly string[];
   /** The column of Kepware's `q`, which the route tests with `valid_if`. */
   readonly quality: string | undefined;
-  /** The column with the time that, with the topic and `items`, identifies a tag's reading. */
-  readonly tagTime: string | undefined;
+  /** The fields of the topic from which `items` can be chosen, beginning with those. */
+  readonly choosable: readonly (FieldFacts & { readonly chosen: boolean })[];
+  /** The columns that, with the topic, identify a reading of Kepware. Other formats have none. */
+  readonly unique: readonly string[];
   /** How many readings `items` have told apart on the first sample's topic. */
   readonly devices: number;
   /** The columns of numbers that are worth a rollup. */
@@ -184,11 +197,13 @@ export interface SuggestedColumns {
 /**
  * @param samples payloads of the topics that `filter` matches. The first one decides the format.
  * @param reserved names that no column may have
+ * @param chosen the paths that tell devices apart, if the user has chosen them
  */
 export function suggestColumns(
   filter: string,
   samples: readonly ReceivedPayload[],
   reserved: readonly string[],
+  chosen?: readonly string[],
 ): SuggestedColumns {
   const { keys, rowsOf, tagNames } = layoutOf(filter, samples);
   const documents = samples.flatMap((sample) =>
@@ -199,15 +214,21 @@ export function suggestColumns(
   const time = fields.find(({ timely }) => timely === documents.length);
   const hasItems = keys.each !== undefined || keys.payload === "senml" || keys.payload === "influx";
   const topic = samples[0]?.topic ?? "";
-  const own = samples.filter((sample) => sample.topic === topic && keys.payload === undefined)
-    .flatMap((sample) => rowsOf(sample).slice(0, MOST_ITEMS))
-    .map((row) => new Map(fieldsOf([[row, 0]]).map(({ from, values }) => [from, values[0]])));
+  // The sampled rows of these formats do not have the values of their messages.
+  const isSampled = keys.payload !== "senml" && keys.payload !== "sparkplug";
+  const messages = samples.filter((sample) => sample.topic === topic && isSampled)
+    .map((sample) => rowsOf(sample).slice(0, MOST_ITEMS).map(valuesByPath));
+  const own = messages.flat();
   // Beside tags with names of another kind, an `id` is that of the message.
   const listed = tagNames?.some((name) => !ITEM_NAME.test(name))
     ? tagNames
     : fields.map(({ from }) => from).filter((from) => hasItems && ITEM_NAME.test(from))
       .sort(measuredFirst);
-  const items = [...listed, ...deviceFields(topic, own)];
+  const byName = [...listed, ...keys.payload === undefined ? deviceFields(topic, own) : []];
+  const isOfPlc = fields.some((field) =>
+    isQuality(field) || /^q/i.test(field.from) && isAboutValue(field.from)
+  );
+  const items = chosen ?? presetDevices(byName, messages, listed.includes("id"), isOfPlc);
   const tagValue = tagNames && tagValueOf(fields);
   const isTags = tagValue !== undefined;
   if (isTags && !fields.includes(tagValue)) fields.push(tagValue);
@@ -218,22 +239,27 @@ export function suggestColumns(
       ? "REAL"
       : typeOf(field);
   const isItem = ({ from }: SampledField) => items.includes(from);
+  const quality = isTags ? fields.find(isQuality) : undefined;
+  const tagTime = quality && fields.find(isTagTime);
+  // With fewer unique columns the table would drop readings, so a choice can only add some.
+  const naming = [...items, ...tagTime ? byName : []];
+  const isName = ({ from }: SampledField) => naming.includes(from);
   const isMeasured = ({ from, values }: SampledField) =>
     isIdentifier(from) ? values.some(isFraction) : !isLabel(from);
   // The items of a list share a key, and one that is a clock must not take the rollup from the rest.
   const isClock = ({ from, clocked }: SampledField) =>
     clocked > 0 && !(items.length > 0 && isTagValue(from));
   const isValue = (field: SampledField) =>
-    typeIn(field) === "REAL" && isMeasured(field) && !isItem(field) && !isUnixTime(field) &&
+    typeIn(field) === "REAL" && isMeasured(field) && !isName(field) && !isUnixTime(field) &&
     !isClock(field) &&
     !(isTags && (isAboutValue(field.from) || isQuality(field)));
   // If there are too many fields, those at the end of this order are left out.
   const order = (field: SampledField) =>
     field === time
       ? -1
-      : isItem(field)
-      ? items.indexOf(field.from)
-      : items.length + Number(!isValue(field));
+      : isName(field)
+      ? naming.indexOf(field.from)
+      : naming.length + Number(!isValue(field));
   fields.sort((a, b) => order(a) - order(b) || measuredFirst(a.from, b.from));
   const columns = new Map<string, string | { type: string; from: string }>();
   const names = new Map<SampledField | undefined, string>();
@@ -241,17 +267,15 @@ export function suggestColumns(
   const isTaken = (name: string) => taken.has(columnName(name).toLowerCase());
   const leftOut: string[] = [];
   for (const field of fields) {
-    const { from, path } = field;
-    const isReachable = !from.includes("${") &&
-      JSON.stringify(pathOf(from)) === JSON.stringify(path);
-    if (!isReachable || from === "payload_b64" || columns.size === MOST_COLUMNS) {
+    const { from } = field;
+    if (!isReachable(field) || columns.size === MOST_COLUMNS) {
       leftOut.push(from);
       continue;
     }
     // By the name `_key`, the page draws a line for each tag even without a rollup.
     const isPlain = (PLAIN_PATH.test(from) || from === "_key" && isItem(field)) &&
       from.length <= LONGEST_COLUMN && !isTaken(from);
-    const type = field === time ? "TIMESTAMP" : isItem(field) ? "TEXT" : typeIn(field);
+    const type = field === time ? "TIMESTAMP" : isName(field) ? "TEXT" : typeIn(field);
     let name = isPlain ? from : freeName(field, isTaken);
     // The page would draw a line for each value of a text column `id`.
     if (name === "id" && type === "TEXT" && !isItem(field)) name = numbered("payload_id", isTaken);
@@ -264,13 +288,23 @@ export function suggestColumns(
     columns.set(name, { type: "TEXT", from: mixed.from });
   }
   const named = (some: readonly SampledField[]) => some.flatMap((field) => names.get(field) ?? []);
+  const unique = tagTime ? [...fields.filter(isName), tagTime, quality] : [];
+  const mayName = (field: SampledField) =>
+    ![time, mixed, quality, tagTime].includes(field) && isReachable(field) &&
+    !field.values.some(isFraction);
+  const open = isSampled ? fields.filter((field) => isItem(field) || mayName(field)) : [];
   return {
     keys,
     columns,
     time: names.get(time),
     items: named(fields.filter(isItem)),
-    quality: isTags ? names.get(fields.find(isQuality)) : undefined,
-    tagTime: names.get(fields.find(isTagTime)),
+    choosable: open.map(({ from }) => ({
+      ...factsOf(from, own.map((row) => row.get(from))),
+      chosen: items.includes(from),
+    }))
+      .filter(({ chosen, present }) => chosen || present > 0),
+    quality: names.get(quality),
+    unique: unique.every((field) => names.has(field)) ? named(unique) : [],
     devices: new Set(own.map((row) => items.map((from) => row.get(from)).join())).size,
     values: named(fields.filter(isValue)),
     leftOut,

@@ -111,6 +111,7 @@ function yamlOf(configuration: object): string {
  * @param samples payloads of the siblings, beginning with the newest of the topic itself
  * @param stored the names in the database, which keeps a table that has left the configuration
  * @param isRetained true if the topic has a retained QoS 0 message
+ * @param by the paths that tell devices apart, if the user has chosen them
  */
 export function suggestRoute(
   siblings: Siblings,
@@ -119,18 +120,17 @@ export function suggestRoute(
   settings: Settings,
   stored: readonly string[],
   isRetained = false,
+  by?: readonly string[],
 ) {
   const { filter } = siblings;
   const levels = filter.split("/");
   const isOneLevel = levels.filter((level) => level === "+" || level === "#").join() === "+";
-  const found = suggestColumns(filter, samples, isOneLevel ? [DEVICE] : []);
-  const { keys, columns, time, items, values, quality, tagTime } = found;
+  const found = suggestColumns(filter, samples, isOneLevel ? [DEVICE] : [], by);
+  const { keys, columns, time, items, values, quality } = found;
   const table = tableName(siblings.name?.split("/") ?? levels, stored);
   const index = ["_topic", ...items.slice(0, 1), time ?? "_received_at"].map(columnName);
   // `valid_if` spares these columns, so a reading of bad quality keeps the name of its tag.
-  const unique = quality === undefined || tagTime === undefined
-    ? []
-    : ["_topic", ...items, tagTime, quality].map(columnName);
+  const unique = found.unique.length === 0 ? [] : ["_topic", ...found.unique].map(columnName);
   const route = {
     filter,
     table,
@@ -160,6 +160,7 @@ export function suggestRoute(
     table_in: null,
     choices: [],
     by: items,
+    fields: found.choosable,
     left_out: found.leftOut,
     filter,
     topics: traffic.length,
