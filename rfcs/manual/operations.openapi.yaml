@@ -160,6 +160,7 @@ paths:
                         time: {type: string}
                         state: {type: string}
                         rule: {type: string}
+                        title: {type: string}
                         topic: {type: string}
                         by: {type: string}
                         value: {}
@@ -168,6 +169,26 @@ paths:
                         table: {type: string}
                         value_column: {type: string}
                         by_column: {type: string}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/alerts/status:
+    get:
+      tags: [monitoring]
+      summary: Say what each rule watches, and who receives alerts.
+      description: >-
+        It needs no scope of its own. An operator gets the rules of the tables that it may read. Receivers have names and reasons only
+        with the scope /v1/operations/bridges or, for subscribers, /v1/operations/sessions.
+      responses:
+        "200": {$ref: "#/components/responses/AlertsStatus"}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/alerts/test:
+    post:
+      tags: [monitoring]
+      summary: Publish a test on $SYS/alerts/_test.
+      description: It needs the same rights as deleting data. The status is 409 while alerts are off. Poll alerts/status for the outcome.
+      responses:
+        "200": {$ref: "#/components/responses/AlertsStatus"}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/groups:
@@ -604,6 +625,7 @@ paths:
       parameters:
         - {name: topic, in: query, required: true, schema: {type: string}}
         - {name: filter, in: query, description: "One of the choices. If the topic has none, its own name asks for a table without its siblings.", schema: {type: string}}
+        - {name: by, in: query, description: "One of the fields, to tell devices apart by. Repeat it for several, or leave it empty for none.", schema: {type: string}}
         - name: choices
           in: query
           description: Without this or filter, a single value below shellies/ gets a table for that quantity of all Shellies.
@@ -633,6 +655,7 @@ paths:
                         other_form_bytes: {type: number, description: The part of table_bytes for messages that fill no column.}
                         rollup_bytes: {type: number}
                   by: {type: array, items: {type: string}, description: The columns that tell the readings of one topic apart.}
+                  fields: {$ref: "#/components/schemas/DeviceFields"}
                   left_out: {type: array, items: {type: string}, description: The fields that get no column.}
                   filter: {type: string}
                   topics: {type: integer, description: The number of known topics that the filter matches.}
@@ -1251,6 +1274,42 @@ paths:
                   row_marks: {type: array, items: {}}
                   took_ms: {type: number}
                   notes: {type: array, items: {}}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  "/v1/operations/ingest/{table}/alert-preview":
+    get:
+      tags: [monitoring]
+      summary: Show the devices that an alert rule would watch, and which of them meet its condition.
+      description: The parameters are the keys of the rule, such as topic, by, value and above. The condition may be left out.
+      parameters: [{$ref: "#/components/parameters/path_table"}]
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [devices, total, meeting, has_rows, complete, values, fields]
+                properties:
+                  devices:
+                    type: array
+                    description: Up to 100, beginning with those that meet the condition.
+                    items:
+                      type: object
+                      properties:
+                        topic: {type: string}
+                        by: {type: string}
+                        value: {}
+                        received_at: {type: string}
+                        meets: {type: [boolean, "null"]}
+                        dismissed: {type: boolean}
+                  total: {type: integer}
+                  meeting: {type: integer}
+                  has_rows: {type: boolean, description: Whether the table has rows of the rule's topics.}
+                  complete: {type: boolean, description: It is false if the saved rule would read further rows.}
+                  values: {type: array, items: {type: string}, description: Up to 12 values of the newest readings.}
+                  fields: {$ref: "#/components/schemas/DeviceFields"}
+                  took_ms: {type: number}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   "/v1/operations/ingest/{table}/misfits":
@@ -2638,6 +2697,42 @@ components:
     List:
       description: One page of the list.
       content: {application/json: {schema: {$ref: "#/components/schemas/List"}}}
+    AlertsStatus:
+      description: The rules in force, and the receivers of alerts.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [enabled, broker, rules, receivers, receivers_total, tested_at]
+            properties:
+              enabled: {type: boolean}
+              broker: {type: boolean, description: The setting alerts.broker.}
+              rules:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    name: {type: string}
+                    devices: {type: [integer, "null"], description: It is null until the rule has read its table.}
+                    firing: {type: integer}
+                    last_reading: {type: [string, "null"]}
+                    is_received: {type: boolean}
+              receivers:
+                type: array
+                description: The first 50.
+                items:
+                  type: object
+                  properties:
+                    kind: {type: string, enum: [webhook, bridge, subscriber]}
+                    name: {type: [string, "null"]}
+                    connected: {type: boolean}
+                    test:
+                      type: object
+                      description: The outcome is sent at QoS 0, and unmatched if no filter of the receiver takes the test.
+                      properties: {outcome: {type: string, enum: [waiting, taken, sent, dropped, unmatched]}, reason: {type: string}}
+              receivers_total: {type: integer}
+              tested_at: {type: [string, "null"], description: The time of a test in the last ten minutes.}
+              took_ms: {type: number}
     Saved:
       description: What the page's file holds.
       content:
@@ -2688,6 +2783,19 @@ components:
                   page_count: {type: number}
     ApiDone: {description: The change is stored.}
   schemas:
+    DeviceFields:
+      type: array
+      description: The fields that could tell devices apart, as the newest rows show them.
+      items:
+        type: object
+        properties:
+          name: {type: string}
+          examples: {type: array, items: {type: string}}
+          distinct: {type: integer}
+          present: {type: integer, description: The number of rows with the field.}
+          missing: {type: integer}
+          chosen: {type: boolean, description: "In a suggestion, whether the table uses it."}
+          splits: {type: boolean, description: "In a preview, whether it suggests that several devices share one alert."}
     List:
       type: object
       required: [rows, total, matched, page, page_size, took_ms]

@@ -2,7 +2,8 @@ import type { Channel } from "../broker/channels/channel.ts";
 import type { Context } from "../broker/context.ts";
 import type { Sessions } from "../broker/lifecycle/sessions.ts";
 import { topicLevelOf } from "../broker/topic_level.ts";
-import type { Publisher } from "../broker/publishing/publish.ts";
+import type { Publisher, PublishRequest } from "../broker/publishing/publish.ts";
+import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Routes } from "../broker/routes.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
 import type { Configuration } from "../config/configuration.ts";
@@ -17,11 +18,12 @@ import { Hearing } from "./hearing.ts";
 import { AlertJournal, type StoredAlerts, TIME_NOTE } from "./journal.ts";
 import { LinkOutages } from "./link_outages.ts";
 import { type AlertMessage, alertTopicOf } from "./messages.ts";
-import { removeResolved, retainAgain, retainedFiring } from "./retained.ts";
+import { removeResolved, removeTest, retainAgain, retainedFiring } from "./retained.ts";
 import { CHECKPOINT_MS, RunningTime } from "./running_time.ts";
 import { Senders } from "./senders.ts";
 import { ALERTS_HOLDER } from "./table_rule.ts";
 import { TableRules } from "./table_rules.ts";
+import { TEST_LASTS_MS, testAlert } from "./test_alert.ts";
 import { RuleWatch, type WatchDependencies } from "./watch.ts";
 import { endsWithin } from "../platform/async/waiting.ts";
 
@@ -84,6 +86,8 @@ export class Alerts {
   #tick: Timer | undefined;
   #sweep: Timer | undefined;
   #stopped = false;
+  /** Set until the last test has gone out, or has expired. */
+  #isTestAwaited: (() => boolean) | undefined;
 
   private constructor(
     private readonly core: AlertsCore,
@@ -223,6 +227,10 @@ export class Alerts {
       }
       this.journal.flush();
       this.journal.retry();
+      if (this.#isTestAwaited?.() === false) {
+        this.#isTestAwaited = undefined;
+        this.#sweepIn(0);
+      }
     }, "roughly");
   }
 
@@ -300,6 +308,23 @@ export class Alerts {
     return { ...alert, value, text };
   }
 
+  /**
+   * Publishes a test. Like an alert, it goes out from memory if storage does not take it.
+   * @param follow gets the message first, and returns what tells whether a bridge has yet to send it
+   */
+  async sendTest(follow: (test: PublishRequest) => () => boolean): Promise<void> {
+    const test = testAlert(this.#deps.brokerId, this.time.wall());
+    const isAwaited = follow(test);
+    const endsAt = this.time.running() + TEST_LASTS_MS;
+    const publish = new UrgentPublish(this.core.publisher, test);
+    let isStored = false;
+    this.#isTestAwaited = () => this.time.running() < endsAt && (!isStored || isAwaited());
+    await this.#withTimeout(
+      publish.attempt(undefined).then((refusal) => void (isStored = !refusal)),
+    );
+    if (!isStored) void publish.passOn();
+  }
+
   #sweepIn(delayMs: number): void {
     this.#sweep?.cancel();
     if (this.#stopped) return;
@@ -319,6 +344,7 @@ export class Alerts {
       ) {
         await removeResolved(store, clock.wall());
       }
+      for (const { store } of this.#isTestAwaited ? [] : channels) await removeTest(store);
     } catch (error) {
       if (this.#stopped) return;
       log.error("cannot tidy the retained states of alerts", { error: errorText(error) });

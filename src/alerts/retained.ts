@@ -9,6 +9,7 @@ import { ALERT_MESSAGE } from "../storage/notes/table_kinds.ts";
 import type { Message } from "../storage/record.ts";
 import { ALERTS } from "../topics/filter.ts";
 import { type AlertMessage, alertPayloadOf } from "./messages.ts";
+import { TEST_TOPIC } from "./test_alert.ts";
 
 const RESOLVED_KEPT_MS = 86_400_000;
 
@@ -28,6 +29,15 @@ export async function removeResolved(store: LatestStore, now: Nanoseconds): Prom
     ).map(({ offset, message: { topic } }) => ({ topic, offset }));
     if (old.length > 0) await store.removeMany(old);
   }
+}
+
+/**
+ * Removes a test from a `latest` channel, which also keeps what is not retained.
+ * @throws StorageFailure
+ */
+export async function removeTest(store: LatestStore): Promise<void> {
+  const value = await store.get(TEST_TOPIC);
+  if (value !== undefined) await store.removeMany([{ topic: TEST_TOPIC, offset: value.offset }]);
 }
 
 /**

@@ -43,6 +43,8 @@ type FoundReading = StoredReading & { readonly id: number };
 /** The last reading of each device, by `deviceKey`. */
 export type LastReadings = Map<string, StoredReading>;
 
+export type RowReader = Pick<IngestStore, "tables" | "scan" | "query">;
+
 const encoder = new TextEncoder();
 
 /**
@@ -50,7 +52,7 @@ const encoder = new TextEncoder();
  * @throws StorageFailure
  */
 export async function storedDevices(
-  store: IngestStore,
+  store: RowReader,
   rule: AlertRule,
   choice: RowChoice = { ...EVERY_ROW, filter: rule.topic },
 ): Promise<LastReadings> {
@@ -73,25 +75,35 @@ export async function storedDevices(
   return found;
 }
 
+/** Returns the topics that have rows in the rule's table, whether the rule watches them or not. */
+export function storedTopics(
+  store: RowReader,
+  rule: AlertRule,
+  filter?: string,
+): Promise<LastReadings> {
+  return storedDevices(store, { ...rule, by: undefined, topic: filter, hasSparkplug: false });
+}
+
 /**
  * Returns the last readings for each of the rules of one table. Imported rows are left out.
  * @param wanted for each rule the topics of the alerts to search for, or undefined for all
  * @param wills with their ids, if the table notes any
  * @param goesOn returns false if the search is to be given up
+ * @param topics what `storedTopics` has returned, if the caller has asked
  * @throws StorageFailure
  */
 export async function lastReadings(
-  store: IngestStore,
+  store: RowReader,
   rules: readonly AlertRule[],
   wanted: readonly (ReadonlySet<string> | undefined)[],
   wills: TableWills | undefined,
   goesOn: () => boolean,
+  topics?: LastReadings,
 ): Promise<LastReadings[]> {
   const found = rules.map((): LastReadings => new Map());
   if (wanted.every((topics) => topics?.size === 0)) return found;
   const table = store.tables.findIndex(({ name }) => name === rules[0].table);
-  const ofEachTopic = { ...rules[0], by: undefined, topic: undefined, hasSparkplug: false };
-  const topics = await storedDevices(store, ofEachTopic);
+  topics ??= await storedTopics(store, rules[0]);
   const all = rules.map(() => new Map<string, FoundReading[]>());
   /** For each rule, by the topic of their alert, the last births whose values meet its condition. */
   const births = rules.map(() => new Map<string, FoundReading[]>());
@@ -182,7 +194,7 @@ function birthsFirst(topics: LastReadings, { hasSparkplug }: AlertRule): DeviceR
 
 /** @throws StorageFailure */
 export async function newestRow(
-  store: IngestStore,
+  store: RowReader,
   name: string,
   topic?: string,
 ): Promise<WatchedRow | undefined> {
@@ -198,7 +210,7 @@ function keepNewer(found: LastReadings, reading: DeviceReading | undefined): voi
   if (reading.receivedAt > (found.get(key)?.receivedAt ?? -Infinity)) found.set(key, reading);
 }
 
-function storedRow(
+export function storedRow(
   topic: string,
   time: number,
   id: string | null,

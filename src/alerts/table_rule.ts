@@ -54,6 +54,8 @@ export class TableRule {
   judging = false;
   /** True once the condition has had a reading, in this run or an earlier one. */
   matched = false;
+  /** Whether it has read the table in this run. Until then, it may lack devices that are well. */
+  rows: "unread" | "asked" | "read" = "unread";
   /** True once the table is known to have rows. */
   hasRows = false;
   /** The rule's topic, while that is known to exist but has no row yet, or says it has no value. */

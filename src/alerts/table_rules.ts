@@ -103,6 +103,16 @@ export class TableRules {
       if (isStart && each.isSilence) each.watch.paused = true;
       endStrays(each);
     }
+    await this.#readFor(rules);
+  }
+
+  /** Lets the rules that needed no rows at the start learn their devices, so that these can be counted. */
+  readUnread(): Promise<void> {
+    return this.#readFor([...this.all].filter(({ rows }) => rows === "unread"));
+  }
+
+  async #readFor(rules: readonly TableRule[]): Promise<void> {
+    for (const each of rules) each.rows = "asked";
     for (const [table, ofTable] of Map.groupBy(rules, ({ rule }) => rule.table)) {
       await this.#read(table, ofTable);
     }
@@ -144,8 +154,9 @@ export class TableRules {
       // A reload that has changed the condition in the meantime reads the rows once more.
       if (!inForce(watched) || signatureOf(watched.rule) !== signatureOf(rule)) continue;
       const isNew = watched.judging;
-      watched.recall(new Map([...others, ...found[i]]), (name) => this.#isDismissed(table, name));
+      watched.recall(new Map([...others, ...found[i]]), (name) => this.isDismissed(table, name));
       watched.judging = watched.watch.paused = false;
+      watched.rows = "read";
       this.#sign("rule", rule);
       // The check of the configuration cannot know the topics of devices or the keys of payloads.
       if (watched.matched) continue;
@@ -167,8 +178,8 @@ export class TableRules {
     }
   }
 
-  #isDismissed(table: string, name: DeviceName): boolean {
-    return this.#byTable.get(table)!.some(({ watch }) => watch.find(name)?.dismissed);
+  isDismissed(table: string, name: DeviceName): boolean {
+    return this.#byTable.get(table)?.some(({ watch }) => watch.find(name)?.dismissed) ?? false;
   }
 
   /** Takes the new rows of a message. It neither waits nor keeps a payload. */

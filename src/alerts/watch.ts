@@ -41,7 +41,7 @@ const FLAPPING = { times: 5, pauseMs: 3_600_000 };
 export interface WatchDependencies {
   readonly journal: Pick<AlertJournal, "note" | "hasRoom" | "waiting">;
   readonly time: RunningTime;
-  readonly log: Log;
+  readonly log: Pick<Log, "info" | "warn">;
   readonly brokerId: string;
 }
 

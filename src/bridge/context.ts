@@ -3,6 +3,7 @@ import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import type { LogFields } from "../platform/log/log.ts";
 import type { Message } from "../storage/record.ts";
 import { PeerAddresses } from "./addresses.ts";
+import type { MessageTrace } from "./trace.ts";
 
 type UnsentCause =
   | "peer_refused"
@@ -57,6 +58,8 @@ export class BridgeContext {
   checking = false;
   /** Returns true if an outbound message must be dropped, because it has lost a conflict. */
   hasLost: (message: Message) => boolean = () => false;
+  /** Follows the last test of alerts. */
+  trace: MessageTrace | undefined;
   sent = 0;
   received = 0;
   loopsSkipped = 0;

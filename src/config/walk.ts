@@ -65,6 +65,18 @@ export function walk(root: MapNode, findings: Findings, options: LoadOptions): S
   return settings;
 }
 
+/** Reads one block alone. Its keys must not have defaults that depend on other blocks. */
+export function walkBlock(block: Block, path: string, node: MapNode, findings: Findings): void {
+  const settings = new Settings("", node.place);
+  const schema = path.split(".").reduce((above, key) => above.children.get(key)!, SCHEMA_ROOT);
+  const secrets = new LoggedSecrets(node, settings.secrets);
+  new Walker(node, settings, findings, DEFAULT_LOAD_OPTIONS, secrets).fill(
+    block,
+    schema,
+    node.entries,
+  );
+}
+
 class Walker {
   readonly #derived: {
     readonly block: Block;

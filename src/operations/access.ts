@@ -78,7 +78,12 @@ const OPEN_TO_NAMED = "/metrics";
  * Every user in the password file may read these, whatever its scopes. `/` is the web page, which
  * contains no data itself, and the list of alerts keeps to the scopes of its caller.
  */
-const OPEN_TO_OPERATORS = ["/", "/v1/operations/me", "/v1/operations/alerts"];
+const OPEN_TO_OPERATORS = [
+  "/",
+  "/v1/operations/me",
+  "/v1/operations/alerts",
+  "/v1/operations/alerts/status",
+];
 
 /** Problems name topics and client ids to those who may read the refusals, which name them too. */
 export function seesClients(caller: Caller | undefined): boolean {

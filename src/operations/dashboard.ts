@@ -13,6 +13,7 @@ import { providerRow } from "./v1/overview.ts";
 import type { ProblemList } from "./problems.ts";
 import type { AmqpView, BridgeRow, SeekableBridge } from "./views.ts";
 import type { ParkedView } from "../bridge/outbound/parked_view.ts";
+import type { OutboundView } from "../bridge/outbound_view.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { MOST_BYTES_WITHOUT_ACTIONS } from "./topics/seen.ts";
 import { TopicsRoute } from "./topics/route.ts";
@@ -41,6 +42,7 @@ export interface DashboardDependencies {
   readonly seekable?: (bridge: string) => SeekableBridge | undefined;
   /** Returns undefined if there is no such bridge. */
   readonly parked?: (bridge: string) => ParkedView | undefined;
+  readonly outbound?: () => readonly OutboundView[];
   /** Returns undefined if no table is configured. */
   readonly ingest?: () => Ingest | undefined;
   /** Returns undefined if alerts have never been on. */

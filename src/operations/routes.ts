@@ -6,6 +6,7 @@ import type { Settings } from "../config/settings.ts";
 import type { Ingest } from "../ingest/ingest.ts";
 import { seesBridgeTopics } from "./access.ts";
 import { Actions } from "./actions.ts";
+import type { AlertRoutes } from "./alerts/routes.ts";
 import { type ApiRoute, apiRoute } from "./api.ts";
 import { health } from "./health.ts";
 import { type HttpResponse, jsonResponse, textResponse } from "../listeners/http/message.ts";
@@ -102,6 +103,9 @@ export function routesOf(
     methods: ["DELETE"],
     answer: async (call) => (await tableRoutes()).data(call),
   };
+  let ofAlerts: Promise<AlertRoutes> | undefined;
+  const alertRoutes = () =>
+    ofAlerts ??= import("./alerts/routes.ts").then(({ AlertRoutes }) => new AlertRoutes(deps));
   const unguarded = () =>
     credentials().acl === undefined &&
     configuration.amqp!.listeners.some((listener) =>
@@ -134,6 +138,12 @@ export function routesOf(
         return jsonResponse(200, { alerts });
       },
     ),
+    listing("alerts/status", async ({ caller }) => (await alertRoutes()).status(caller)),
+    ["/v1/operations/alerts/test", {
+      methods: ["POST"],
+      answer: ({ request, operator, caller }) =>
+        actions.run(request, operator, async () => (await alertRoutes()).test(caller)),
+    }],
     listing(
       "bridges",
       ({ request: { query } }) =>

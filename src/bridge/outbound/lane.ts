@@ -301,6 +301,7 @@ export class BridgeLane implements HoldOwner {
     if (parcel.finished) return;
     const line = this.#lines.get(orderKeyIn(parcel))!;
     parcel.finished = true;
+    if (parcel.accepted) this.deps.trace?.ended(parcel.message, "taken");
     // Otherwise the newest message of a long backlog would keep all earlier ones in memory.
     parcel.ahead = aheadOf(parcel);
     while (line.out.peek()?.finished) line.out.shift();
@@ -325,6 +326,7 @@ export class BridgeLane implements HoldOwner {
     if (parcel.finished) return;
     if (this.stored) return this.pause(parcel, refusal);
     this.deps.notSent("broadcast_refused", parcel.message.topic, refusal.reason);
+    this.deps.trace?.ended(parcel.message, "dropped", refusal.reason);
     this.finish(parcel);
   }
 

@@ -512,6 +512,7 @@ export class BridgeOutbox {
     this.left(message);
     if (qos > 0) return;
     this.deps.sent++;
+    this.deps.trace?.ended(parcel.message, "sent");
     lane.finish(parcel);
   }
 

@@ -118,6 +118,12 @@ export class TableRoutes {
       const rows = await source.query(readQuery(place, table, query, now));
       return rowsResponse(name, rows, this.#spool, notes, cutsLong);
     }
+    if (kind === "alert-preview") {
+      const { previewRule } = await import("../alerts/preview.ts");
+      const { clock } = this.broker.context;
+      const deps = { ingest, settings: this.settings(), alerts: this.alerts?.(), clock };
+      return jsonResponse(200, await previewRule(table, request.query, deps));
+    }
     if (kind === "misfits") {
       const counts = ingest.tables[place];
       return jsonResponse(200, {

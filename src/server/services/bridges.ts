@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { BridgeBase } from "../../bridge/base.ts";
 import { Bridge } from "../../bridge/bridge.ts";
 import { type ParkedView, parkedView } from "../../bridge/outbound/parked_view.ts";
+import { type OutboundView, outboundView } from "../../bridge/outbound_view.ts";
 import { type BridgeReport, mqttBridge, report, withoutNames } from "../../bridge/report.ts";
 import { ChannelSource } from "../../bridge/outbound/channel_source.ts";
 import type { Channel } from "../../broker/channels/channel.ts";
@@ -260,6 +261,10 @@ export class BridgeService {
   reports(namesClients = true): BridgeReport[] {
     const reports = this.#bridges.map(report);
     return namesClients ? reports : reports.map(withoutNames);
+  }
+
+  outbound(): OutboundView[] {
+    return this.#bridges.map(outboundView);
   }
 
   /** Returns undefined if there is no such bridge. */

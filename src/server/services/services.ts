@@ -238,6 +238,7 @@ export class Services {
       },
       problems: this.#problems,
       parked: (name: string) => features.bridges?.parked(name),
+      outbound: () => features.bridges?.outbound() ?? [],
       seekable: (name: string) => features.bridges?.seekable(name),
       bridges: (namesClients?: boolean) => features.bridges?.reports(namesClients),
       ingest: () => features.ingest?.tables,

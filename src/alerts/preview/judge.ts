@@ -1,0 +1,58 @@
+/** Applies a rule to the stored rows as saving it would, but stores and publishes nothing. */
+import type { AlertRule } from "../../config/resolve/alerts.ts";
+import type { TableWills } from "../../ingest/facts/known_wills.ts";
+import { filterOfSender } from "../../ingest/facts/sender_filter.ts";
+import type { DeviceName, DeviceReading } from "../readings.ts";
+import type { RunningTime } from "../running_time.ts";
+import { lastReadings, type RowReader, storedDevices, storedTopics } from "../stored_rows.ts";
+import { TableRule } from "../table_rule.ts";
+import { watchedTopic } from "../watched_topic.ts";
+import { BoundedReader } from "./bounded_reader.ts";
+
+const MOST_TOPICS = 200;
+
+const nothing = () => {};
+const WITHOUT_EFFECT = {
+  journal: { note: nothing, hasRoom: false, waiting: 0 },
+  log: { info: nothing, warn: nothing },
+  brokerId: "",
+};
+
+export interface PreviewSources {
+  readonly store: RowReader;
+  readonly wills: TableWills | undefined;
+  readonly time: RunningTime;
+  readonly isDismissed: (device: DeviceName) => boolean;
+}
+
+/** @throws StorageFailure */
+export async function judgeDraft(
+  rule: AlertRule,
+  { store, wills, time, isDismissed }: PreviewSources,
+) {
+  const reader = new BoundedReader(store);
+  // The number of all topics decides how far back a saved rule reads.
+  let topics = await storedTopics(reader, rule);
+  if (reader.isCut && rule.topic !== undefined) {
+    reader.isCut = false;
+    const filter = rule.hasSparkplug ? filterOfSender(rule.topic) : rule.topic;
+    topics = new Map([...topics, ...await storedTopics(reader, rule, filter)]);
+  }
+  const alertTopicOf = ({ topic }: DeviceReading) => watchedTopic(rule, topic)?.topic;
+  const watched = [...topics.values().filter(alertTopicOf)].sort((a, b) => b.time - a.time);
+  const wanted = new Set(watched.slice(0, MOST_TOPICS).map((each) => alertTopicOf(each)!));
+  reader.topics = wanted.size;
+  const others = rule.value ? [] : await storedDevices(reader, rule);
+  const [found] = await lastReadings(reader, [rule], [wanted], wills, () => true, topics);
+
+  const draft = new TableRule(rule, { ...WITHOUT_EFFECT, time });
+  draft.judging = true;
+  draft.recall(new Map([...others, ...found]), isDismissed);
+  draft.watch.tick();
+  return {
+    devices: [...draft.watch.devices.values()],
+    /** Those that the rule sees, beginning with the one that has the newest row. */
+    topics: watched.map(({ topic }) => topic),
+    isComplete: !reader.isCut && watched.length <= MOST_TOPICS && draft.crowdedAt === -Infinity,
+  };
+}

@@ -1,0 +1,65 @@
+/** The answers about alert rules and their receivers. The page uses this file too. */
+import type { FieldFacts } from "../topics/device_fields.ts";
+import type { PayloadValue } from "../topics/values.ts";
+
+export interface PreviewField extends FieldFacts {
+  /** True if its values suggest that several devices share one alert. */
+  readonly splits: boolean;
+}
+
+export interface PreviewDevice {
+  readonly topic: string;
+  readonly by?: string;
+  readonly value: PayloadValue | null;
+  readonly received_at: string;
+  /** Null if the rule has no condition yet. */
+  readonly meets: boolean | null;
+  readonly dismissed: boolean;
+}
+
+export interface RulePreview {
+  /** The first of `total`, beginning with those that meet the condition. */
+  readonly devices: readonly PreviewDevice[];
+  readonly total: number;
+  readonly meeting: number;
+  /** True if the table has rows of the rule's topics. */
+  readonly has_rows: boolean;
+  /** False if the saved rule would read more rows, and may find further devices. */
+  readonly complete: boolean;
+  readonly values: readonly string[];
+  readonly fields: readonly PreviewField[];
+  readonly took_ms: number;
+}
+
+export interface RuleStatus {
+  readonly name: string;
+  /** Null until the rule has read its table. */
+  readonly devices: number | null;
+  readonly firing: number;
+  readonly last_reading: string | null;
+  readonly is_received: boolean;
+}
+
+export interface AlertReceiver {
+  readonly kind: "webhook" | "bridge" | "subscriber";
+  /** Null for an operator who may not read the list of such receivers. */
+  readonly name: string | null;
+  readonly connected: boolean;
+  /** What has become of the last test. A subscriber has none. */
+  readonly test?: {
+    readonly outcome: "waiting" | "taken" | "sent" | "dropped" | "unmatched";
+    readonly reason?: string;
+  };
+}
+
+export interface AlertsStatus {
+  readonly enabled: boolean;
+  /** The setting `alerts.broker`. */
+  readonly broker: boolean;
+  readonly rules: readonly RuleStatus[];
+  /** The first of `receivers_total`. */
+  readonly receivers: readonly AlertReceiver[];
+  readonly receivers_total: number;
+  readonly tested_at: string | null;
+  readonly took_ms: number;
+}

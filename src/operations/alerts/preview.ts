@@ -1,0 +1,73 @@
+/** The route `ingest/<table>/alert-preview`, whose parameters are the keys of a rule. */
+import type { Alerts } from "../../alerts/alerts.ts";
+import { judgeDraft } from "../../alerts/preview/judge.ts";
+import { deviceKey } from "../../alerts/readings.ts";
+import { RunningTime } from "../../alerts/running_time.ts";
+import { CONDITION_KEYS } from "../../config/checks/alerts.ts";
+import { draftRule } from "../../config/edits/draft_rule.ts";
+import type { IngestTable } from "../../config/ingest/table.ts";
+import type { Settings } from "../../config/settings.ts";
+import type { Ingest } from "../../ingest/ingest.ts";
+import { HttpError } from "../../listeners/http/message.ts";
+import { Pace } from "../../platform/async/pace.ts";
+import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import type { Clock } from "../../platform/time/clock.ts";
+import { BadParameter } from "../tables/parameters.ts";
+import type { RulePreview } from "./answers.ts";
+import { sampleOf } from "./sample.ts";
+
+const MOST_LISTED = 100;
+const WORK_BYTES = 8 * 1024 * 1024;
+
+interface PreviewDependencies {
+  readonly ingest: Ingest;
+  readonly settings: Settings;
+  readonly alerts: Alerts | undefined;
+  readonly clock: Clock;
+}
+
+/** @throws BadParameter, StorageFailure */
+export async function previewRule(
+  table: IngestTable,
+  query: URLSearchParams,
+  { ingest, settings, alerts, clock }: PreviewDependencies,
+): Promise<RulePreview> {
+  const began = clock.monotonic();
+  const keys = new Map(query).set("table", table.name);
+  const isJudged = CONDITION_KEYS.some((key) => keys.has(key));
+  // Until the form has a condition, one that passes over no reading finds the devices.
+  if (!isJudged && keys.has("value")) keys.set("not_equals", "0");
+  else if (!isJudged) keys.set("silent_for", "1h");
+  const rule = draftRule(keys, settings);
+  if ("fault" in rule) throw new BadParameter(rule.fault);
+  const reservation = memory.reserve("topic_answers", WORK_BYTES, "broker", "page");
+  if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
+  try {
+    const { store } = ingest;
+    const { devices, topics, isComplete } = await judgeDraft(rule, {
+      store,
+      wills: await ingest.wills?.located(table),
+      time: alerts?.time ?? new RunningTime(clock),
+      isDismissed: (device) => alerts?.tables.isDismissed(table.name, device) ?? false,
+    });
+    const listed = devices.map(({ topic, by, value, receivedAt, holds, dismissed }) => ({
+      topic,
+      by,
+      value: value ?? null,
+      received_at: new Date(receivedAt!).toISOString(),
+      meets: isJudged ? holds : null,
+      dismissed,
+    })).sort((a, b) => Number(b.meets) - Number(a.meets) || (deviceKey(a) < deviceKey(b) ? -1 : 1));
+    return {
+      devices: listed.slice(0, MOST_LISTED),
+      total: listed.length,
+      meeting: listed.filter(({ meets }) => meets).length,
+      has_rows: topics.length > 0,
+      complete: isComplete,
+      ...await sampleOf(store, rule, topics, new Pace(clock)),
+      took_ms: Math.round(clock.monotonic() - began),
+    };
+  } finally {
+    reservation.release();
+  }
+}

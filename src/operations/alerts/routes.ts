@@ -1,0 +1,89 @@
+/** The routes that say what each alert rule watches and who receives it, and that send a test. */
+import type { TableRule } from "../../alerts/table_rule.ts";
+import { TEST_LASTS_MS } from "../../alerts/test_alert.ts";
+import { scopesAllow } from "../../auth/scopes.ts";
+import { BROKER_RULE } from "../../config/checks/alerts.ts";
+import type { Settings } from "../../config/settings.ts";
+import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
+import { ALERTS } from "../../topics/filter.ts";
+import type { Caller } from "../access.ts";
+import type { DashboardDependencies } from "../dashboard.ts";
+import type { AlertReceiver, AlertsStatus, RuleStatus } from "./answers.ts";
+import { receives, systemSubscribers, type TopicReader } from "./receivers.ts";
+
+const MOST_LISTED = 50;
+
+export class AlertRoutes {
+  #lastTest: { readonly at: string; readonly endsAt: number } | undefined;
+
+  constructor(private readonly deps: DashboardDependencies & { settings(): Settings }) {}
+
+  async status(caller: Caller | undefined): Promise<HttpResponse> {
+    const { broker, broker: { context: { clock } }, outbound, settings } = this.deps;
+    const began = clock.monotonic();
+    const tables = this.deps.alerts?.()?.tables;
+    const mayRead = (route: string) => scopesAllow(caller?.scopes, `/v1/operations/${route}`);
+    void tables?.readUnread();
+    const rules = [...tables?.all ?? []];
+    const filters = [`${ALERTS}#`, `${ALERTS}${BROKER_RULE}/#`, ...rules.map(alertFilterOf)];
+    const readers = [...outbound?.() ?? [], ...await systemSubscribers(broker)]
+      .filter((reader) => filters.some((filter) => receives(reader, filter)));
+    const test = began < (this.#lastTest?.endsAt ?? 0) ? this.#lastTest : undefined;
+    const shown = ({ kind, name, connected, traced }: TopicReader): AlertReceiver => {
+      const isNamed = mayRead(kind === "subscriber" ? "sessions" : "bridges");
+      const reason = isNamed ? traced?.reason : undefined;
+      return {
+        kind,
+        name: isNamed ? name : null,
+        connected,
+        test: test && traced && { ...traced, reason },
+      };
+    };
+    const block = settings().blocks.get("alerts");
+    const status: AlertsStatus = {
+      enabled: block !== undefined,
+      broker: block?.flag("broker") ?? false,
+      rules: rules.filter(({ rule }) => mayRead(`ingest/${rule.table}`)).map((each) =>
+        statusOf(each, readers)
+      ),
+      receivers: readers.slice(0, MOST_LISTED).map(shown),
+      receivers_total: readers.length,
+      tested_at: test?.at ?? null,
+      took_ms: Math.round(clock.monotonic() - began),
+    };
+    return jsonResponse(200, status);
+  }
+
+  async test(caller: Caller | undefined): Promise<HttpResponse> {
+    const { broker: { context: { clock } }, outbound = () => [], settings } = this.deps;
+    const alerts = this.deps.alerts?.();
+    if (alerts === undefined || !settings().blocks.has("alerts")) {
+      const reason = "alerts are off; add the key alerts to the configuration";
+      return jsonResponse(409, { error: "conflict", reason });
+    }
+    const at = new Date(alerts.time.wall()).toISOString();
+    this.#lastTest = { at, endsAt: clock.monotonic() + TEST_LASTS_MS };
+    await alerts.sendTest((message) => {
+      for (const { trace } of outbound()) trace(message);
+      return () => outbound().some(({ traced }) => traced?.outcome === "waiting");
+    });
+    return await this.status(caller);
+  }
+}
+
+function alertFilterOf({ rule: { name, topic = "#", by, hasSparkplug } }: TableRule): string {
+  if (hasSparkplug) return `${ALERTS}${name}/#`;
+  return `${ALERTS}${name}/${topic}${by && !topic.endsWith("#") ? "/+" : ""}`;
+}
+
+function statusOf(watched: TableRule, readers: readonly TopicReader[]): RuleStatus {
+  const { rows, watch: { name, devices, active } } = watched;
+  const last = devices.values().reduce((most, { receivedAt = 0 }) => Math.max(most, receivedAt), 0);
+  return {
+    name,
+    devices: rows === "read" ? devices.size : null,
+    firing: active,
+    last_reading: last > 0 ? new Date(last).toISOString() : null,
+    is_received: readers.some((reader) => receives(reader, alertFilterOf(watched))),
+  };
+}
