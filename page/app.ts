@@ -55,7 +55,7 @@ function tab(name: string, current: string, problems: readonly Problem[] = []): 
   const worst = problems.find((problem) => remedyOf(problem)[0] === name);
   return (name !== "bridges" || state.me?.bridges) && (name !== "exchanges" || state.me?.amqp) &&
     (name !== "users" || state.me?.users) && (name !== "gateways" || state.me?.gateways) &&
-    (name !== "saved" || state.me?.edits_file) &&
+    (name !== "saved" || state.me?.edits_file || state.me?.alert_rules) &&
     h(
       "a",
       { href: `#${name}`, "aria-current": name === current && "page" },

@@ -9,6 +9,7 @@ import { ago, badge } from "../table.ts";
 
 interface Alert {
   readonly rule: string;
+  readonly title?: string;
   /** Empty for the alert that counts those without a message of their own. */
   readonly topic: string;
   readonly by?: string;
@@ -97,7 +98,12 @@ function foldedLine({ rule, firing, first }: FiringRule): Content {
       "button.plain",
       { "aria-expanded": String(isOpen), onclick },
       badge("firing", "bad"),
-      h("span", null, `${some(firing, "alert")} of `, first.table ? `rule ${rule}` : "the broker"),
+      h(
+        "span",
+        null,
+        `${some(firing, "alert")} of `,
+        first.table ? first.title ?? `rule ${rule}` : "the broker",
+      ),
       first.topic === ""
         ? h("span.quiet", null, "one message has counted several of them")
         : h("span.quiet", null, "the newest began ", ago(first.since)),

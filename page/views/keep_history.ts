@@ -16,6 +16,7 @@ import { bytes, exact, some } from "../figures.ts";
 import { isSameField } from "../open_table.ts";
 import { feed, readAgain, state, withQuery } from "../state.ts";
 import { waiting } from "../table.ts";
+import { type ExampleField, tableDeviceMenu } from "./device_menu.ts";
 
 interface Suggestion extends FilterChoice {
   readonly choices: readonly FilterChoice[];
@@ -28,6 +29,8 @@ interface Suggestion extends FilterChoice {
   readonly table_in: "configuration" | "edits_file" | null;
   readonly yaml: string;
   readonly by: readonly string[];
+  /** A table of single values has none. */
+  readonly fields?: readonly (ExampleField & { readonly chosen: boolean })[];
   readonly left_out: readonly string[];
   readonly row_days: number;
   readonly wait_seconds: number;
@@ -44,6 +47,7 @@ interface Offer {
   kinds: number;
   saving: Saving;
   filter?: string;
+  by?: readonly string[];
   shown?: Suggestion;
 }
 
@@ -147,6 +151,21 @@ function choiceList(offer: Offer, { choices, filter: suggested }: Suggestion): C
     );
 }
 
+function chosenFields({ fields = [] }: Suggestion): string[] {
+  return fields.filter(({ chosen }) => chosen).map(({ name }) => name);
+}
+
+/** Returns true while the suggestion for another choice is on its way. */
+function isOutdated({ filter, by }: Offer, shown: Suggestion): boolean {
+  return (filter ?? shown.filter) !== shown.filter ||
+    by !== undefined && `${by.toSorted()}` !== `${chosenFields(shown).sort()}`;
+}
+
+function deviceMenu(offer: Offer, shown: Suggestion): Content {
+  const choose = (by: string[]) => Object.assign(offer, { by, saving: new Saving() });
+  return tableDeviceMenu(shown.fields ?? [], offer.by ?? chosenFields(shown), choose);
+}
+
 /** @param saves true if the promises are about Save, which sets no key outside the route */
 function promises(suggestion: Suggestion, saves: boolean): Content {
   const { filter, topics, row_days, rollup_days, route, table_in } = suggestion;
@@ -171,11 +190,8 @@ function promises(suggestion: Suggestion, saves: boolean): Content {
       ". Nothing changes for your devices.",
       suggestion.by.length > 0
         ? ` The readings of one topic are kept apart by ${suggestion.by.join(", ")}.`
-        : rollup_days > 0 && suggestion.choices.length === 0 && [
-          " If several share a topic, ",
-          saves ? "wait here until each has reported twice. Or copy the lines, and " : "",
-          ["add the column that names them to ", code("by"), "."],
-        ],
+        : rollup_days > 0 && !!suggestion.fields?.length &&
+          " If several share a topic, choose the field that names them above.",
     ),
     h(
       "p",
@@ -243,7 +259,8 @@ function toCopy(suggestion: Suggestion): Halves {
   ];
 }
 
-function toSave({ saving, filter: chosen }: Offer, suggestion: Suggestion): Halves {
+function toSave(offer: Offer, suggestion: Suggestion): Halves {
+  const { saving } = offer;
   const { route, filter, retained_key, wait_seconds } = suggestion;
   const lines = linesOf(suggestion);
   const edit = { change: "add-route", route } as const;
@@ -251,8 +268,7 @@ function toSave({ saving, filter: chosen }: Offer, suggestion: Suggestion): Halv
     notify(
       `The table ${route.table} stores ${filter} from the next message on. You can change it under Saved.`,
     );
-  // The suggestion for another choice is on its way.
-  const disabled = (chosen ?? filter) !== filter;
+  const disabled = isOutdated(offer, suggestion);
   // The lines of a further route need the table's first one.
   const hasLines = !isRemoved(route.table);
   return [
@@ -290,8 +306,9 @@ function toSave({ saving, filter: chosen }: Offer, suggestion: Suggestion): Halv
 }
 
 /** Returns true while the user is about to press Save, when a poll must not change what it stores. */
-function isHeld({ shown, filter, saving }: Offer): boolean {
-  return shown !== undefined && (filter ?? shown.filter) === shown.filter && !saving.wasRefused &&
+function isHeld(offer: Offer): boolean {
+  const { shown, saving } = offer;
+  return shown !== undefined && !isOutdated(offer, shown) && !saving.wasRefused &&
     document.querySelector("#save-history:is(:hover, :focus)") !== null;
 }
 
@@ -329,10 +346,12 @@ export function keepHistory({ topic, tables, kinds }: OfferedTopic, field?: stri
   }
   const offer = Object.assign(lastOffer, { kinds });
   const filter = offer.filter ?? (field && topic);
-  const asked = withQuery("messages/suggestion", { topic, choices: "true", filter });
+  const by = offer.by?.length === 0 ? "" : offer.by;
+  const asked = withQuery("messages/suggestion", { topic, choices: "true", filter, by });
   const answer = feed<Suggestion>(key, asked, { everyMs: 15_000 });
   // The choices go if the topic's messages take another form.
   if (!answer.body?.choices.some(({ filter }) => filter === offer.filter)) offer.filter = undefined;
+  if (!answer.body?.fields) offer.by = undefined;
   if (!isHeld(offer) || addsColumns(offer.shown, answer.body)) offer.shown = answer.body;
   const shown = offer.shown && forItsFile(offer.shown);
   if (field !== undefined && !(shown && hasColumn(shown, field))) return undefined;
@@ -355,7 +374,7 @@ export function keepHistory({ topic, tables, kinds }: OfferedTopic, field?: stri
           code(removed),
           " was removed. It stores messages only until a restart, and takes no alert.",
         ),
-      shown && choiceList(offer, shown),
+      shown && [choiceList(offer, shown), deviceMenu(offer, shown)],
       left,
     ),
     right,

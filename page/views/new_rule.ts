@@ -1,5 +1,11 @@
 // Offers an alert rule for a plot, to save or to copy into the configuration.
 import { filterOfSender } from "../../src/ingest/facts/sender_filter.ts";
+import {
+  differingTags,
+  type FieldFacts,
+  hasNewUuids,
+} from "../../src/operations/topics/device_fields.ts";
+import { soundsLikePresence, soundsLikeState } from "../../src/operations/topics/measurements.ts";
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import { code, howToReload, steps } from "../closed.ts";
 import { copyButton, showDetails, snippet } from "../dialogs.ts";
@@ -18,6 +24,7 @@ import {
 import type { OpenTable, SelectedTable } from "../open_table.ts";
 import { hasNoRow } from "../plot/before_rows.ts";
 import { state } from "../state.ts";
+import { alertReceivers } from "./alert_receivers.ts";
 import {
   alertTopic,
   columnFor,
@@ -26,11 +33,17 @@ import {
   draftOf,
   KEEP_FIRING,
   ON_NUMBERS,
+  ON_TEXTS,
   type RuleCondition,
   type RuleDraft,
+  type RuleScope,
+  scopeFields,
+  scopeKeys,
   subjectOf,
+  TITLE,
   unlessEmpty,
 } from "./rule_form.ts";
+import { fieldsFor, firstRowNote, previewFeed, previewSection } from "./rule_preview.ts";
 
 /** What a plot shows. `value` is its last reading. */
 interface Plotted {
@@ -76,19 +89,48 @@ function usualKeepFiring(draft: RuleDraft): string {
   return conditionKeys(draft).for?.match(/^\d+[smhd]$/)?.[0] ?? "10m";
 }
 
+/** Returns the first of the plot's `items`, unless the readings show that another tells more. */
+function usualBy({ items }: SelectedTable, fields: readonly FieldFacts[]): string {
+  const known = items.flatMap((item) =>
+    fields.filter(({ name, present }) => name === item && present > 0)
+  );
+  const [first] = known.filter((field) =>
+    field.name !== "id" || known.length === 1 || !hasNewUuids(field)
+  );
+  if (first === undefined) return items[0] ?? "";
+  return first.distinct === 1 && differingTags(known)[0] || first.name;
+}
+
+/** A device that reconnects is dead for a moment. */
+const RECONNECTING = "2m";
+
+/** Returns the conditions that suit a plot, and the one to begin with. */
+function conditionsFor(source: SelectedTable, { field, kind, value }: Plotted) {
+  const isText = typeof value === "string" ||
+    typeof value !== "number" &&
+      source.columns.some(({ name, type }) => name === field && type === "TEXT");
+  const isState = isText || kind === "state" || typeof value === "boolean";
+  const mayBeState = isState || value === 0 || value === 1;
+  const topics = source.selection.topic ? [source.selection.topic] : source.filters;
+  const isStatus = mayBeState && (source.single !== undefined || soundsLikeState(field)) &&
+    topics.every((topic) => soundsLikePresence(topic.split("/").at(-1)!));
+  const offered = new Set([...isText ? [] : ON_NUMBERS, ...mayBeState ? ON_TEXTS : []]);
+  if (whyNoSilence(source) === undefined) offered.add("silent_for");
+  const first: RuleCondition = isStatus ? "not_equals" : isState ? "equals" : "above";
+  return { offered: [...offered], first, isText };
+}
+
 function ruleOf(
   source: SelectedTable,
   field: string,
   draft: RuleDraft,
+  scope: RuleScope,
   keepFiring: string,
 ): RuleKeys {
-  const { table, items: [by], bySender, selection: { topic } } = source;
   const isSilence = draft.condition === "silent_for";
   return {
-    table,
-    // A rule on one kind of message would miss the values of the other.
-    topic: topic && bySender ? filterOfSender(topic) : topic,
-    by,
+    table: source.table,
+    ...scopeKeys(scope),
     value: isSilence ? timeColumn(source) : columnFor(draft, field, source),
     ...conditionKeys(draft),
     keep_firing_for: unlessEmpty(keepFiring),
@@ -112,17 +154,18 @@ function ruleLines({ name, rule }: SavedRule): string {
 }
 
 /** A rule selects by topic only, and groups by one column, so it may cover more than the plot. */
-function scopeNote({ items: [by, ...others], selection }: SelectedTable): Content {
+function scopeNote({ items, selection }: SelectedTable, { by, topic }: RuleKeys): Content {
   const chosen = selection[`${by}.eq`];
-  const isWider = chosen !== undefined || others.length > 0;
+  const others = items.filter((item) => item !== by);
+  const isWider = chosen !== undefined;
   return by !== undefined && h(
     "p",
     {
       key: "scope",
       id: "rule-scope",
-      class: isWider && "warn",
+      class: isWider ? "warn" : "about",
     },
-    ["The rule applies to every ", code(by), selection.topic ? " on the topic" : " in the table"],
+    ["The rule applies to every ", code(by), topic ? " on the topic" : " in the table"],
     chosen !== undefined && [", not only to ", code(String(chosen))],
     ". Each gets an alert of its own.",
     others.length > 0 &&
@@ -148,17 +191,6 @@ function ruleNote(source: SelectedTable, rule: RuleKeys): Content {
   );
 }
 
-function firstRowNote(source: OpenTable): Content {
-  return hasNoRow(source) && h(
-    "p",
-    { key: "first-row" },
-    `The table has no row ${source.selection.topic ? "of this topic " : ""}yet, `,
-    "so the rule begins with the next message. It does not judge a value that came before.",
-  );
-}
-
-const PHONE_STEP = ["To get a message on a phone, add a webhook for ", code("$SYS/alerts/#"), "."];
-
 function howToApply(): Content {
   const { files, alert_rules: rules } = state.me;
   const file = files ? code(files.configuration) : "the configuration file";
@@ -169,7 +201,7 @@ function howToApply(): Content {
       !files && ["If it has ", code("alerts"), ", add only the rule there."],
     ],
     howToReload(),
-    PHONE_STEP,
+    ["Open ", h("a", { href: "#saved" }, "Saved"), " to get its messages on a phone."],
   );
 }
 
@@ -190,33 +222,35 @@ function byHand(lines: string): Content {
   );
 }
 
-function showSaved(saved: SavedRule, source: OpenTable): void {
+function showSaved(saved: SavedRule, awaitsRow: boolean): void {
   showDetails(`The alert ${saved.name} is saved`, () => ({
     more: [
-      firstRowNote(source),
+      awaitsRow && firstRowNote(saved.rule),
       h("p", null, "When it fires or is resolved, a message arrives on:"),
       snippet(alertTopic(saved)),
-      h("p", null, "The overview shows it while it fires. ", PHONE_STEP),
-      h("p", null, "You can change or remove it under ", h("a", { href: "#saved" }, "Saved"), "."),
+      h(
+        "p",
+        null,
+        "The overview shows it while it fires. You can change or remove it under ",
+        h("a", { href: "#saved" }, "Saved"),
+        ".",
+      ),
+      alertReceivers(saved.name),
     ],
   }));
 }
 
-function addRule(source: OpenTable, { field, kind, value }: Plotted): void {
-  const isText = typeof value === "string" ||
-    typeof value !== "number" &&
-      source.columns.some(({ name, type }) => name === field && type === "TEXT");
-  const offered: RuleCondition[] = isText ? ["equals"] : [...ON_NUMBERS];
-  if (whyNoSilence(source) === undefined) offered.push("silent_for");
-  const firstDraft = (condition: RuleCondition) =>
-    condition === "silent_for"
-      ? draftOf(condition, "6h")
-      : condition === "equals"
-      ? draftOf(condition, String(value ?? (isText ? "" : 0)))
-      : draftOf(condition, String(withFewDecimals(Number(value ?? 0))), "10m");
-  let draft = firstDraft(
-    isText || kind === "state" || typeof value === "boolean" ? "equals" : "above",
-  );
+function addRule(source: OpenTable, plotted: Plotted): void {
+  const { field, value } = plotted;
+  const { offered, first, isText } = conditionsFor(source, plotted);
+  const firstDraft = (condition: RuleCondition) => {
+    if (condition === "silent_for") return draftOf(condition, "6h");
+    if (condition === "equals") return draftOf(condition, String(value ?? (isText ? "" : 0)));
+    // The last value may be that of a dead device, so the user picks the healthy one.
+    if (condition === "not_equals") return draftOf(condition, "", RECONNECTING);
+    return draftOf(condition, String(withFewDecimals(Number(value ?? 0))), "10m");
+  };
+  let draft = firstDraft(first);
   const choose = (condition: RuleCondition) => {
     const keepsLimit = [condition, draft.condition].every((each) =>
       ["above", "below"].includes(each)
@@ -225,17 +259,37 @@ function addRule(source: OpenTable, { field, kind, value }: Plotted): void {
   };
   let typedName: string | undefined;
   let typedKeepFiring: string | undefined;
+  let title = "";
+  const { topic = "" } = source.selection;
+  // A rule on one kind of message would miss the values of the other.
+  const usual = {
+    topic: topic && source.bySender ? filterOfSender(topic) : topic,
+    by: source.items[0] ?? "",
+  };
+  const chosen: Partial<RuleScope> = {};
   const form = () => {
     const keepFiring = typedKeepFiring ?? usualKeepFiring(draft);
-    const rule = ruleOf(source, field, draft, keepFiring);
+    const current = (): RuleKeys => ({
+      ...ruleOf(source, field, draft, { ...usual, ...chosen }, keepFiring),
+      title: unlessEmpty(title),
+    });
+    const naming = fieldsFor(current(), source, previewFeed(current()));
+    if (naming.length > 0) usual.by = usualBy(source, naming);
+    const rule = current();
+    const preview = previewFeed(rule);
     const subject = subjectOf(rule, source);
     const name = typedName?.trim() ?? unusedName(subject, draft.condition);
+    const seen = preview.body?.has_rows === false
+      ? [`${value ?? ""}`].filter(Boolean)
+      : preview.body?.values;
     const fields = [
-      conditionFields(subject, draft, offered, choose),
+      conditionFields(subject, draft, offered, choose, seen),
+      scopeFields({ ...usual, ...chosen }, naming, (change) => Object.assign(chosen, change)),
+      previewSection(rule, preview),
+      textField("title", TITLE, title, (text) => title = text),
       textField("keep_firing_for", KEEP_FIRING, keepFiring, (text) => typedKeepFiring = text),
       textField("name", "Name", typedName ?? name, (text) => typedName = text),
-      scopeNote(source),
-      firstRowNote(source),
+      scopeNote(source, rule),
       ruleNote(source, rule),
     ];
     return { name, rule, fields, lines: ruleLines({ name, rule }) };
@@ -252,7 +306,7 @@ function addRule(source: OpenTable, { field, kind, value }: Plotted): void {
     return {
       fields,
       edit: { change: "add-rule", name, rule },
-      done: () => showSaved({ name, rule }, source),
+      done: () => showSaved({ name, rule }, hasNoRow(source) && chosen.topic === undefined),
       ...wouldExpand(lines)
         ? { below: whyNoLines() }
         : { beside: copyButton(lines), below: byHand(lines) },

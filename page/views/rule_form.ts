@@ -1,31 +1,37 @@
-// The fields of an alert rule's condition, and the dialog that changes a saved rule.
+// The fields of an alert rule, and the dialog that changes a saved rule.
 import { notify } from "../dialogs.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
 import { type RuleKeys, type SavedRule, showEditForm, textField } from "../edits.ts";
 import { isNumeric, singleOf, type TableRow } from "../open_table.ts";
 import { state } from "../state.ts";
+import { type ExampleField, ruleDeviceMenu } from "./device_menu.ts";
+import { fieldsFor, previewFeed, previewSection } from "./rule_preview.ts";
 
 export const CONDITIONS = {
   above: "is above",
   below: "is below",
   equals: "equals",
+  not_equals: "is not",
   silent_for: "has been silent for",
 };
 
 export type RuleCondition = keyof typeof CONDITIONS;
 
 export const ON_NUMBERS: readonly RuleCondition[] = ["above", "below", "equals"];
+export const ON_TEXTS: readonly RuleCondition[] = ["equals", "not_equals"];
 
 export interface RuleDraft {
   condition: RuleCondition;
   limit: string;
   for: string;
-  /** True if the limit began with a line break in it, which an `input` would drop. */
-  readonly hasLines: boolean;
+  /** True if the limit has had a line break in it, which an `input` would drop. */
+  hasLines: boolean;
 }
 
+const hasLines = (text = "") => /[\r\n]/.test(text);
+
 export function draftOf(condition: RuleCondition, limit: string, lasting = ""): RuleDraft {
-  return { condition, limit, for: lasting, hasLines: /[\r\n]/.test(limit) };
+  return { condition, limit, for: lasting, hasLines: hasLines(limit) };
 }
 
 /** Returns the conditions of a rule. Only `above` and `below` can stand together. */
@@ -39,7 +45,7 @@ export const unlessEmpty = (text: string) => text.trim() || undefined;
 
 export function conditionKeys({ condition, limit, for: lasting }: RuleDraft): RuleKeys {
   return {
-    [condition]: condition === "equals" ? limit : limit.trim(),
+    [condition]: ON_TEXTS.includes(condition) ? limit : limit.trim(),
     for: condition === "silent_for" ? undefined : unlessEmpty(lasting),
   };
 }
@@ -53,7 +59,9 @@ export function columnFor(
   const single = table && singleOf(table);
   const isSingle = single && (column === single.number || column === single.text);
   if (!isSingle || condition === "silent_for") return column;
-  if (condition !== "equals") return single.number;
+  if (!ON_TEXTS.includes(condition)) return single.number;
+  // The column of numbers would miss a word such as "offline".
+  if (condition === "not_equals") return isNumeric(limit) ? column : single.text;
   return isNumeric(limit) || /^(true|false)$/i.test(limit) ? column : single.text;
 }
 
@@ -77,11 +85,53 @@ export function subjectOf({ topic = "", value, silent_for }: RuleKeys, table?: T
   return table && singleOf(table) ? lastLevels(topic) || "a value" : value;
 }
 
+/** Draws a button for each value that the rule's devices have sent. */
+function seenValues(draft: RuleDraft, values: readonly string[]): Content {
+  const button = (limit: string) => {
+    const onclick = () => {
+      Object.assign(draft, { limit, hasLines: hasLines(limit) });
+      state.draw();
+    };
+    const pressed = String(limit === draft.limit);
+    return h("button", { key: limit, type: "button", "aria-pressed": pressed, onclick }, limit);
+  };
+  return ON_TEXTS.includes(draft.condition) && values.length > 0 && h(
+    "div.field",
+    { key: "seen" },
+    h("span", null, "Values that were seen"),
+    h("div.ranges.fields", { id: "seen-values" }, values.map(button)),
+  );
+}
+
+/** The texts of the keys that say whom a rule watches. An empty one leaves its key out. */
+export interface RuleScope {
+  topic: string;
+  by: string;
+}
+
+export function scopeKeys({ topic, by }: RuleScope): RuleKeys {
+  return { topic: topic || undefined, by: by || undefined };
+}
+
+export function scopeFields(
+  { topic, by }: RuleScope,
+  fields: readonly ExampleField[],
+  set: (change: Partial<RuleScope>) => void,
+): Content {
+  return [
+    textField("topic", "On this topic; + stands for any level", topic, (topic) => set({ topic })),
+    ruleDeviceMenu(fields, by, (by) => set({ by })),
+  ];
+}
+
+export const TITLE = "Title of its messages, such as Freezer too warm";
+
 export function conditionFields(
   subject: string,
   draft: RuleDraft,
   offered: readonly RuleCondition[],
   choose: (condition: RuleCondition) => void,
+  seen: readonly string[] = [],
 ): Content {
   const onchange = ({ target }: FieldEvent) => {
     choose(target.value as RuleCondition);
@@ -101,11 +151,16 @@ export function conditionFields(
     ),
     textField(
       "limit",
-      isSilence ? "This long" : "This value",
+      isSilence
+        ? "This long"
+        : draft.condition === "not_equals"
+        ? "This healthy value"
+        : "This value",
       draft.limit,
       (text) => draft.limit = text,
       draft.hasLines ? "textarea" : "input",
     ),
+    seenValues(draft, seen),
     !isSilence && textField(
       "for",
       "For this long, such as 10m; empty for at once",
@@ -120,26 +175,52 @@ export function changeRule({ name, rule: was }: SavedRule, table: TableRow | und
   const subject = subjectOf(was, table);
   const [first, second] = conditionsOf(was);
   const draft = draftOf(first, was[first]!, was.for);
-  const offered = first !== "silent_for" && !second && isNumeric(draft.limit)
-    ? ON_NUMBERS
-    : [first];
+  const offered: readonly RuleCondition[] = first === "silent_for" || second
+    ? [first]
+    : isNumeric(draft.limit)
+    ? [...ON_NUMBERS, "not_equals"]
+    : ON_TEXTS;
+  const scope = { topic: was.topic ?? "", by: was.by ?? "" };
   const others = Object.entries({
     ...second && { below: "Also when below" },
+    title: TITLE,
     keep_firing_for: KEEP_FIRING,
     repeat_interval: "Remind every",
   }).map(([key, label]) => ({ key, label, text: was[key] ?? "" }));
   showEditForm(`Change the alert ${name}`, () => {
     const rule = {
       ...was,
+      ...scopeKeys(scope),
       value: columnFor(draft, was.value, table),
       [first]: undefined,
       ...conditionKeys(draft),
       ...Object.fromEntries(others.map(({ key, text }) => [key, unlessEmpty(text)])),
     };
+    const preview = previewFeed(rule);
     return {
       fields: [
-        conditionFields(subject, draft, offered, (condition) => draft.condition = condition),
-        others.map((each) => textField(each.key, each.label, each.text, (to) => each.text = to)),
+        conditionFields(
+          subject,
+          draft,
+          offered,
+          (condition) => draft.condition = condition,
+          preview.body?.values,
+        ),
+        scopeFields(
+          scope,
+          fieldsFor(rule, table, preview),
+          (change) => Object.assign(scope, change),
+        ),
+        previewSection(rule, preview),
+        others.map((each) =>
+          textField(
+            each.key,
+            each.label,
+            each.text,
+            (to) => each.text = to,
+            hasLines(was[each.key]) ? "textarea" : "input",
+          )
+        ),
       ],
       edit: { change: "replace-rule", name, rule, was },
       done: () => notify(`The alert ${name} is changed.`),

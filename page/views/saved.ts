@@ -12,11 +12,16 @@ import {
   showEditForm,
   textField,
 } from "../edits.ts";
+import { exact, some } from "../figures.ts";
 import { singleOf, type TableRow, tablesQuery } from "../open_table.ts";
 import { statusFeed } from "../plots.ts";
 import { feed, state, withQuery } from "../state.ts";
-import { badge, section, waiting } from "../table.ts";
+import { ago, badge, section, waiting } from "../table.ts";
+import { alertReceivers, alertsStatusFeed } from "./alert_receivers.ts";
 import { alertTopic, changeRule, CONDITIONS, conditionsOf, subjectOf } from "./rule_form.ts";
+
+/** Many sensors report only once a day. */
+const STALE_MS = 25 * 3_600_000;
 
 const UNTIL_RESTART = "goes on storing until the broker restarts";
 
@@ -126,6 +131,27 @@ function problemsOf(rule: string): Content {
     .map(({ text }) => h("p.warn", null, text));
 }
 
+function activityOf({ name, rule }: SavedRule): Content {
+  const status = alertsStatusFeed().body?.rules.find((each) => each.name === name);
+  if (!status || status.devices === null) return h("p.quiet", null, "Counting its devices…");
+  const { devices, firing, last_reading: last, is_received } = status;
+  // A state is often sent only when it changes.
+  const isStale = last !== null && (rule.equals ?? rule.not_equals) === undefined &&
+    state.me.now_ms - Date.parse(last) > STALE_MS;
+  return h(
+    "p.activity",
+    null,
+    badge(`watches ${some(devices, "device")}`, devices === 0 && "warn"),
+    badge(`${exact(firing)} firing`, firing > 0 && "bad"),
+    h(
+      "span.badge",
+      { class: (isStale || !last) && "warn" },
+      last ? ["last reading ", ago(last)] : "no reading yet",
+    ),
+    !is_received && badge("nobody receives it", "warn"),
+  );
+}
+
 function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
   const { name, rule } = saved;
   const subject = subjectOf(rule, table);
@@ -133,7 +159,8 @@ function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
   return h(
     "li",
     { key: name },
-    h("h3", null, name),
+    h("h3", null, rule.title ?? name),
+    activityOf(saved),
     problemsOf(name),
     line(
       "rule",
@@ -167,6 +194,11 @@ function itemList(id: string, title: string, items: Content[], empty: string): C
 }
 
 export function savedView(): Content {
+  const receivers = h("div.panel.receivers", null, alertReceivers());
+  return [savedLists(), section("receivers", "Receivers of alerts", undefined, receivers)];
+}
+
+function savedLists(): Content {
   if (!state.me.edits_file) return howToGetSave();
   if (!maySave()) return closedView("Saved tables and alerts", DELETING);
   const answer = savedFeed();

@@ -31,6 +31,15 @@ export const RELEASE_1C7A1F63: Release = {
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     withVersion("0.6.0"),
     STARTED_FROM_SOURCE,
+    {
+      file: "interop/page_saving_test.ts",
+      reason: "a test that forbids additions",
+      detail: "The form for a text also offers not_equals, and the values that were seen.",
+      replace: [[
+        ":is(option, button, pre)",
+        ":is(option:not([value=not_equals]), footer button, pre)",
+      ]],
+    },
     withHistory("bridge/gateway_releases_test.ts", "../compat/release.ts"),
     withHistory("crash/redelivered.ts", "../compat/release.ts"),
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),

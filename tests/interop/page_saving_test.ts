@@ -105,8 +105,9 @@ Deno.test("history and alerts are saved on the page of a broker from --init", as
       await browser.until("#plot:has(#add-alert)", "broker: ");
       await browser.click("#add-alert");
       await browser.fill("dialog [name=name]", "mode");
-      assert.deepEqual(await browser.texts("dialog :is(option, button, pre)"), [
+      assert.deepEqual(await browser.texts("dialog :is(option, footer button, pre)"), [
         "equals",
+        "is not",
         "Cancel",
         "Save",
       ]);
