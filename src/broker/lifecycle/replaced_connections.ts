@@ -110,6 +110,12 @@ export class ReplacedConnections {
     const connection = this.#byWill.get(will);
     if (connection === undefined) return;
     this.ended(will);
+    // A node that has left without an NDEATH has only those of its earlier connections.
+    if (will.topic.includes("/NDEATH/") && !isReplaced(connection)) {
+      for (const each of this.#olderThan(connection)) {
+        if (each.follower === connection.clientId) each.isFollowed = false;
+      }
+    }
     this.#byWill.delete(will);
     const others = this.#alike.get(connection.key)!.filter((each) => each !== connection);
     if (others.length === 0) this.#alike.delete(connection.key);
