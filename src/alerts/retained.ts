@@ -7,9 +7,8 @@ import { retainedText, storeRows } from "../storage/notes/rows.ts";
 import { jsonIn } from "../storage/notes/kind.ts";
 import { ALERT_MESSAGE } from "../storage/notes/table_kinds.ts";
 import type { Message } from "../storage/record.ts";
-import { ALERTS } from "../topics/filter.ts";
+import { ALERT_TEST, ALERTS } from "../topics/filter.ts";
 import { type AlertMessage, alertPayloadOf } from "./messages.ts";
-import { TEST_TOPIC } from "./test_alert.ts";
 
 const RESOLVED_KEPT_MS = 86_400_000;
 
@@ -36,8 +35,8 @@ export async function removeResolved(store: LatestStore, now: Nanoseconds): Prom
  * @throws StorageFailure
  */
 export async function removeTest(store: LatestStore): Promise<void> {
-  const value = await store.get(TEST_TOPIC);
-  if (value !== undefined) await store.removeMany([{ topic: TEST_TOPIC, offset: value.offset }]);
+  const value = await store.get(ALERT_TEST);
+  if (value !== undefined) await store.removeMany([{ topic: ALERT_TEST, offset: value.offset }]);
 }
 
 /**

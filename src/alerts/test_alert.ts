@@ -1,10 +1,6 @@
 /** The message with which an operator tries the way of alerts. */
 import type { PublishRequest } from "../broker/publishing/publish.ts";
-import { ALERTS } from "../topics/filter.ts";
-
-/** No rule's name begins with an underscore. */
-const TEST_RULE = "_test";
-export const TEST_TOPIC = ALERTS + TEST_RULE;
+import { ALERT_TEST, ALERTS } from "../topics/filter.ts";
 
 /** A test that a receiver refuses must not be retried for ever. */
 export const TEST_LASTS_MS = 600_000;
@@ -13,7 +9,7 @@ export function testAlert(brokerId: string, wallMs: number): PublishRequest {
   const time = new Date(wallMs).toISOString();
   const message = {
     state: "test",
-    rule: TEST_RULE,
+    rule: ALERT_TEST.slice(ALERTS.length),
     topic: "",
     value: null,
     since: time,
@@ -22,7 +18,7 @@ export function testAlert(brokerId: string, wallMs: number): PublishRequest {
     time,
   };
   return {
-    topic: TEST_TOPIC,
+    topic: ALERT_TEST,
     payload: new TextEncoder().encode(JSON.stringify(message)),
     qos: 1,
     retain: false,

@@ -269,6 +269,8 @@ export function isPresence(topicOrFilter: string): boolean {
 
 /** The beginning of the topics of alerts. */
 export const ALERTS = "$SYS/alerts/";
+/** No rule's name begins with an underscore. */
+export const ALERT_TEST = `${ALERTS}_test`;
 
 /** Returns true if a topic, or every topic of a filter, is that of an alert. */
 export function isAlert(topicOrFilter: string): boolean {

@@ -135,3 +135,17 @@ Deno.test("K24 like an alert, a test reaches a webhook while storage refuses it"
   await statusWhen(server, ({ receivers }) => receivers[0].test.outcome === "taken");
   assert.equal(receiver.accepted.length, 1);
 });
+
+Deno.test("K24 a refused test expires, also in a channel", async () => {
+  using receiver = Object.assign(new Receiver(), { answer: () => 400 });
+  await using server = await start({ phone: receiver.webhook(ALL) }, {
+    channels: `told: {type: append, filter: "${ALL}"}`,
+  });
+  await server.answer("alerts/test", "POST");
+  await statusWhen(server, ({ receivers }) => receivers[0].test.reason);
+  await until("its end", async () => {
+    await server.time.leap(HOUR);
+    const [{ unsent, parked_topics }] = (await server.answer("bridges")).bridges;
+    return unsent.expired === 1 && parked_topics === 0;
+  });
+});

@@ -1,6 +1,7 @@
 import { Fifo } from "../../platform/collections/fifo.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
 import { type Message, type QoS, recordSize } from "../../storage/record.ts";
+import { ALERT_TEST } from "../../topics/filter.ts";
 import { PRESENCE_EVENTS } from "../../topics/filter.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { BridgeContext } from "../context.ts";
@@ -23,7 +24,7 @@ export interface Parcel {
    * True if the bridge drops the message when it expires before being sent. False for messages that
    * are stored in a channel, which are forwarded even after their expiry.
    */
-  readonly perishable: boolean;
+  perishable: boolean;
   /** Called once, when the peer has accepted the message, or after its drop has been counted. */
   done(): void;
   /**
@@ -208,7 +209,9 @@ export class BridgeLane implements HoldOwner {
   }
 
   add(parcel: Parcel): void {
-    const { topic, messageId, timestamp } = parcel.message;
+    const { topic, localTopic = topic, messageId, timestamp } = parcel.message;
+    // Records of channels do not expire here, but a refused test must not stay parked for ever.
+    if (localTopic === ALERT_TEST) parcel.perishable = true;
     const ahead = this.#unstored.size === 0 ? undefined : this.#unstored.get(topic);
     if (ahead === undefined) return this.#enter(parcel);
     const newest = ahead.at(-1)!.message;
