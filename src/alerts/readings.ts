@@ -32,6 +32,8 @@ export interface DeviceReading extends DeviceName, MetricMarks {
   readonly diedAt?: number;
   /** True for Sparkplug data that was sent before a DDEATH, and has arrived after it. */
   readonly isOvertaken?: boolean;
+  /** True for a stored NDEATH after one that is marked as outdated, since it would have the mark too. */
+  hasCounted?: boolean;
   /** The bdSeq of a Sparkplug birth or death. */
   readonly bdSeq?: unknown;
   /** Equal for a birth and its repeats. Undefined if it has no valid time to tell it from the next. */

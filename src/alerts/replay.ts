@@ -59,10 +59,8 @@ export function replayed(
   let open: OpenBirths<unknown> = NO_BIRTHS;
   for (const row of rows.toReversed()) {
     if (isSuperseded(standing, row)) continue;
-    // Releases up to 0.4.0 did not mark an NDEATH as outdated, nor note the one that counted.
-    if (row.role === "will" && row.diedAt !== row.receivedAt && isOutdatedDeath(open, row.bdSeq)) {
-      continue;
-    }
+    // Releases up to 0.4.0 did not mark an NDEATH as outdated.
+    if (row.role === "will" && !row.hasCounted && isOutdatedDeath(open, row.bdSeq)) continue;
     if (row.role !== undefined) {
       open = row.role === "will" ? NO_BIRTHS : afterBirth(open, row.bdSeq);
     }

@@ -3,6 +3,7 @@ import type { AlertRule } from "../config/resolve/alerts.ts";
 import { sparkplugSender } from "../ingest/facts/sender.ts";
 import type { TableWills } from "../ingest/facts/known_wills.ts";
 import { EVERY_ROW } from "../ingest/maintenance/removal.ts";
+import { isOutdatedRow } from "../ingest/payloads/sparkplug_marks.ts";
 import {
   DOCUMENT,
   IMPORTED_ID,
@@ -132,6 +133,8 @@ export async function lastReadings(
         });
         const checksum = crc32c(encoder.encode(doc));
         for (const i of open) {
+          const next = watched[i]!.kind === "DEATH" ? seen[i].at(-1) : undefined;
+          if (next !== undefined && isOutdatedRow(doc)) next.hasCounted = true;
           const reading = row.readingFor(rules[i]);
           if (reading === undefined || isSilence(i) && reading.role === "will") continue;
           seen[i].push({ ...reading, id, checksum });
