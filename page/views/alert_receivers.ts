@@ -10,8 +10,7 @@ import { ago, badge, waiting } from "../table.ts";
 /** Whoever knows a topic of ntfy can read it, so the page makes one up. */
 const NTFY_TOPIC = `saguin-${crypto.getRandomValues(new BigUint64Array(1))[0].toString(36)}`;
 
-const PHONE = `  phone:
-    peer: "https://ntfy.sh/${NTFY_TOPIC}?tpl=1&m={{.text}}"
+const PHONE = `    peer: "https://ntfy.sh/${NTFY_TOPIC}?tpl=1&m={{.text}}"
     format: raw
     max_publish_rate: 1
     send_existing_values: true
@@ -70,11 +69,12 @@ function receiverLine({ kind, name, connected, test }: AlertReceiver): Content {
 }
 
 /** A file can have each key only once, so the lines for a key that it has go below that key. */
-function howToAdd(needsPhone: boolean, needsBroker: boolean): Content {
+function howToAdd(phone: string | undefined, needsBroker: boolean): Content {
+  const needsPhone = phone !== undefined;
   const { files, bridges, alert_rules, config_file } = state.me;
   const file = files ? code(files.configuration) : "the configuration file";
   const parts = [
-    ...needsPhone ? [{ key: "bridges", lines: PHONE, isThere: bridges }] : [],
+    ...needsPhone ? [{ key: "bridges", lines: `  ${phone}:\n${PHONE}`, isThere: bridges }] : [],
     ...needsBroker ? [{ key: "alerts", lines: "  broker: true\n", isThere: !!alert_rules }] : [],
   ];
   const atEnd = parts.map(({ key, lines, isThere }) => isThere ? "" : `${key}:\n${lines}`).join("");
@@ -103,7 +103,9 @@ export function alertReceivers(rule?: string): Content {
   const { enabled, broker, rules, receivers, receivers_total: total } = answer.body;
   const isReceived = rules.find(({ name }) => name === rule)?.is_received ?? total > 0;
   // A subscriber that is away may be a forgotten session.
-  const needsPhone = !receivers.some(({ kind, connected }) => connected || kind !== "subscriber");
+  const needsPhone = rules.some(({ is_received }) => !is_received) ||
+    !receivers.some(({ kind, connected }) => connected || kind !== "subscriber");
+  const phone = receivers.some(({ name }) => name === "phone") ? "all_alerts" : "phone";
   return h(
     "div",
     { key: "receivers", id: "alert-receivers" },
@@ -132,6 +134,6 @@ export function alertReceivers(rule?: string): Content {
         ", the broker's own problems raise no alert, so a full disk reaches no phone.",
       ),
     needsPhone && h("h3", null, "To get alerts on a phone"),
-    (needsPhone || !broker) && howToAdd(needsPhone, !broker),
+    (needsPhone || !broker) && howToAdd(needsPhone ? phone : undefined, !broker),
   );
 }

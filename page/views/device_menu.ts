@@ -1,20 +1,23 @@
 // The menus "Tell devices apart by", which show each field with the values that it has had.
 import type { FieldFacts } from "../../src/operations/topics/device_fields.ts";
 import { type Content, type FieldEvent, h } from "../dom.ts";
+import { isNumeric } from "../open_table.ts";
 import { state } from "../state.ts";
 
 const LABEL = "Tell devices apart by";
 const NO_FIELD = "their topics alone";
 
-export type ExampleField = Pick<FieldFacts, "name" | "examples" | "distinct">;
+export type ExampleField = Pick<FieldFacts, "name" | "examples" | "distinct" | "changes">;
 
 export function examplesOf({ examples, distinct }: ExampleField): string {
   return examples.join(", ") + (distinct > examples.length ? ", …" : "");
 }
 
-/** The order is by name, so that no entry moves while the user chooses. */
-function sorted<Field extends ExampleField>(fields: readonly Field[]): Field[] {
-  return fields.toSorted((a, b) => a.name.localeCompare(b.name));
+/** A name of a device comes back after another one, and is more often a text than a number. */
+export function likeliestFirst<Field extends ExampleField>(fields: readonly Field[]): Field[] {
+  const rank = ({ changes, distinct, examples }: Field) =>
+    2 * Number(changes < distinct) + Number(examples.every(isNumeric));
+  return fields.toSorted((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name));
 }
 
 /** Draws the menu of a rule, which takes one field. An empty name stands for none. */
@@ -24,7 +27,9 @@ export function ruleDeviceMenu(
   choose: (name: string) => void,
 ): Content {
   const isListed = by === "" || fields.some(({ name }) => name === by);
-  const all = sorted(isListed ? fields : [...fields, { name: by, examples: [], distinct: 0 }]);
+  const all = likeliestFirst(
+    isListed ? fields : [...fields, { name: by, examples: [], distinct: 0, changes: 0 }],
+  );
   const onchange = ({ target }: FieldEvent) => {
     choose(target.value);
     state.draw();
@@ -74,6 +79,6 @@ export function tableDeviceMenu(
     "details",
     { key: "by", id: "device-fields" },
     h("summary", null, `${LABEL} `, h("strong", null, by.join(", ") || NO_FIELD)),
-    h("div.choices", null, sorted(fields).map(line)),
+    h("div.choices", null, likeliestFirst(fields).map(line)),
   );
 }

@@ -45,11 +45,16 @@ interface Offer {
   readonly topic: string;
   readonly field?: string;
   kinds: number;
+  /** The counts of the topic's messages for which the suggestion was read again. */
+  readonly counts: Set<number>;
   saving: Saving;
   filter?: string;
   by?: readonly string[];
   shown?: Suggestion;
 }
+
+/** The first messages show which devices share a topic, so the suggestion follows them at once. */
+const FIRST_MESSAGES = 8;
 
 let lastOffer: Offer | undefined;
 
@@ -330,21 +335,29 @@ function hasColumn({ route }: Suggestion, field: string): boolean {
 export interface OfferedTopic {
   readonly topic: string;
   readonly tables: readonly string[];
+  readonly messages: number;
   /** The number of messages that have brought a new key while the topic was open. */
   readonly kinds: number;
 }
 
 /** @param field one that the topic's tables have no column for. The offer is then for this topic alone. */
-export function keepHistory({ topic, tables, kinds }: OfferedTopic, field?: string): Content {
+export function keepHistory(
+  { topic, tables, kinds, messages }: OfferedTopic,
+  field?: string,
+): Content {
   const key = `suggestion ${field === undefined ? "around" : "alone"} ${topic}`;
   if (lastOffer?.kinds !== kinds) readAgain(key);
   if (
     lastOffer?.topic !== topic || lastOffer.field !== field ||
     document.getElementById("keep-history") === null
   ) {
-    lastOffer = { topic, field, kinds, saving: new Saving() };
+    lastOffer = { topic, field, kinds, counts: new Set(), saving: new Saving() };
   }
   const offer = Object.assign(lastOffer, { kinds });
+  if (offer.counts.size < FIRST_MESSAGES && !offer.counts.has(messages)) {
+    offer.counts.add(messages);
+    readAgain(key);
+  }
   const filter = offer.filter ?? (field && topic);
   const by = offer.by?.length === 0 ? "" : offer.by;
   const asked = withQuery("messages/suggestion", { topic, choices: "true", filter, by });

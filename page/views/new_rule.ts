@@ -4,6 +4,7 @@ import {
   differingTags,
   type FieldFacts,
   hasNewUuids,
+  MESSAGES_WITHOUT_REPEAT,
 } from "../../src/operations/topics/device_fields.ts";
 import { soundsLikePresence, soundsLikeState } from "../../src/operations/topics/measurements.ts";
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
@@ -95,7 +96,10 @@ function usualBy({ items }: SelectedTable, fields: readonly FieldFacts[]): strin
     fields.filter(({ name, present }) => name === item && present > 0)
   );
   const [first] = known.filter((field) =>
-    field.name !== "id" || known.length === 1 || !hasNewUuids(field)
+    field.name !== "id" || !hasNewUuids(field) ||
+    known.every((other) =>
+      other === field || other.distinct === 1 && field.present < MESSAGES_WITHOUT_REPEAT
+    )
   );
   if (first === undefined) return items[0] ?? "";
   return first.distinct === 1 && differingTags(known)[0] || first.name;
@@ -157,21 +161,19 @@ function ruleLines({ name, rule }: SavedRule): string {
 function scopeNote({ items, selection }: SelectedTable, { by, topic }: RuleKeys): Content {
   const chosen = selection[`${by}.eq`];
   const others = items.filter((item) => item !== by);
-  const isWider = chosen !== undefined;
   return by !== undefined && h(
     "p",
     {
       key: "scope",
       id: "rule-scope",
-      class: isWider ? "warn" : "about",
+      class: chosen === undefined ? "about" : "warn",
     },
     ["The rule applies to every ", code(by), topic ? " on the topic" : " in the table"],
     chosen !== undefined && [", not only to ", code(String(chosen))],
     ". Each gets an alert of its own.",
     others.length > 0 &&
       [" Readings that differ only in ", code(others.join(" or ")), " share an alert."],
-    isWider &&
-      " To watch one alone, give it a table of its own, as the manual's page “A plant” shows.",
+    " To watch one alone, give it a table of its own, as the manual's page “A plant” shows.",
   );
 }
 
@@ -285,7 +287,7 @@ function addRule(source: OpenTable, plotted: Plotted): void {
     const fields = [
       conditionFields(subject, draft, offered, choose, seen),
       scopeFields({ ...usual, ...chosen }, naming, (change) => Object.assign(chosen, change)),
-      previewSection(rule, preview),
+      previewSection(rule, source, preview),
       textField("title", TITLE, title, (text) => title = text),
       textField("keep_firing_for", KEEP_FIRING, keepFiring, (text) => typedKeepFiring = text),
       textField("name", "Name", typedName ?? name, (text) => typedName = text),

@@ -211,7 +211,7 @@ export function changeRule({ name, rule: was }: SavedRule, table: TableRow | und
           fieldsFor(rule, table, preview),
           (change) => Object.assign(scope, change),
         ),
-        previewSection(rule, preview),
+        previewSection(rule, table, preview),
         others.map((each) =>
           textField(
             each.key,

@@ -1,6 +1,6 @@
 // Shows what an alert rule would watch, while the user fills in its form.
 import type { PreviewDevice, RulePreview } from "../../src/operations/alerts/answers.ts";
-import { type FieldFacts, neverRepeats } from "../../src/operations/topics/device_fields.ts";
+import type { FieldFacts } from "../../src/operations/topics/device_fields.ts";
 import { withFewDecimals } from "../../src/platform/text/digits.ts";
 import { code, errorText } from "../closed.ts";
 import { type Content, h } from "../dom.ts";
@@ -11,10 +11,9 @@ import { lastMessageRoute } from "../payload.ts";
 import { limitPlot } from "../plot/limits.ts";
 import { type Feed, feed, state, withQuery } from "../state.ts";
 import { ago, badge } from "../table.ts";
-import { examplesOf } from "./device_menu.ts";
+import { beyondTable, warningsOnMessages, warningsOnRows } from "./rule_warnings.ts";
 
 const LONGEST_PAYLOAD = 400;
-const MOST_NAMED_FIELDS = 3;
 
 export interface PreviewFeed extends Feed<RulePreview> {
   /** True while `body` is that of the rule as it was before the last change. */
@@ -22,7 +21,7 @@ export interface PreviewFeed extends Feed<RulePreview> {
 }
 
 /** A limit that is still being typed is left out, so that the devices stay in view. */
-export function previewFeed(rule: RuleKeys): PreviewFeed {
+export function previewFeed(rule: RuleKeys, key = "rule preview", everyMs = 5_000): PreviewFeed {
   const { table, topic, by, value } = rule;
   const [above, below] = [rule.above, rule.below].map((text = "") =>
     /\d/.test(text) ? text : undefined
@@ -31,7 +30,7 @@ export function previewFeed(rule: RuleKeys): PreviewFeed {
   const silent_for = /\D/.test(rule.silent_for ?? "") ? rule.silent_for : undefined;
   const keys = { topic, by, value, above, below, equals, not_equals, silent_for };
   const route = withQuery(`${routeOf(table!)}/alert-preview`, keys);
-  const answer = feed<RulePreview>("rule preview", route, { everyMs: 5_000 });
+  const answer = feed<RulePreview>(key, route, { everyMs });
   return { ...answer, isOutdated: answer.answered !== route };
 }
 
@@ -48,9 +47,9 @@ export function fieldsFor(
   preview: PreviewFeed,
 ): readonly FieldFacts[] {
   const topic = awaitedTopic(rule, preview);
-  if (topic === undefined) return preview.body?.fields ?? [];
+  if (topic === undefined) return preview.body?.fields.filter((field) => !field.lacks_column) ?? [];
   const route = withQuery("messages/suggestion", { topic, choices: "true" });
-  const { body } = feed<{ fields?: FieldFacts[] }>("rule fields", route, { everyMs: 15_000 });
+  const { body } = feed<{ fields?: FieldFacts[] }>("rule fields", route, { everyMs: 5_000 });
   return (body?.fields ?? []).flatMap((field) => {
     const { name } = table?.columns.find(({ path }) =>
       path && isSameField(path.join("."), field.name)
@@ -61,7 +60,7 @@ export function fieldsFor(
   });
 }
 
-function beforeRows(rule: RuleKeys, preview: PreviewFeed): Content {
+function beforeRows(rule: RuleKeys, table: TableRow | undefined, preview: PreviewFeed): Content {
   const topic = awaitedTopic(rule, preview);
   const message = topic &&
     feed<{ message: Payload | null }>("rule message", lastMessageRoute(topic)).body?.message;
@@ -75,6 +74,9 @@ function beforeRows(rule: RuleKeys, preview: PreviewFeed): Content {
       " ",
       code(payloadText(message).slice(0, LONGEST_PAYLOAD)),
     ),
+    message === null &&
+    h("p.warn", null, "The broker knows no message of this topic. Check its spelling."),
+    warningsOnMessages(rule, fieldsFor(rule, table, preview)),
   ];
 }
 
@@ -110,37 +112,6 @@ function deviceLine(rule: RuleKeys, device: PreviewDevice): Content {
   );
 }
 
-function warnings({ by, value }: RuleKeys, { fields, total }: RulePreview): Content[] {
-  const own = fields.find(({ name }) => name === by);
-  // A text says more to a person than a number does.
-  const isNumber = ({ examples }: FieldFacts) => Number(examples.every(isNumeric));
-  const splitting = fields.filter(({ splits }) => splits).sort((a, b) => isNumber(a) - isNumber(b));
-  return [
-    total === 0 && !own?.missing &&
-    [
-      "No recent row has a value of ",
-      code(value ?? ""),
-      " that this rule can judge, so it may never fire.",
-    ],
-    splitting.length > 0 && [
-      "Readings that differ in ",
-      splitting.slice(0, MOST_NAMED_FIELDS).map((
-        field,
-        i,
-      ) => [i > 0 && " or ", code(field.name), ` (${examplesOf(field)})`]),
-      " would share one alert. If these are several devices, a healthy one hides a bad one, so tell them apart.",
-    ],
-    !!own?.missing &&
-    [`The rule would ignore ${some(own.missing, "recent reading")} without `, code(own.name), "."],
-    own && neverRepeats(own) &&
-    [
-      "No value of ",
-      code(own.name),
-      " has come twice. If it is new in each reading, each raises an alert that never ends.",
-    ],
-  ].filter(Boolean);
-}
-
 function deviceList(rule: RuleKeys, body: RulePreview): Content {
   const { devices, total, meeting, complete } = body;
   const isJudged = devices.some(({ meets }) => meets !== null);
@@ -152,10 +123,16 @@ function deviceList(rule: RuleKeys, body: RulePreview): Content {
       `The rule would watch ${complete ? "" : "at least "}${some(total, "device")}`,
       isJudged && `, and ${some(meeting, "meets", "meet")} the condition now`,
     ),
-    warnings(rule, body).map((text) => h("p.warn", null, text)),
+    warningsOnRows(rule, body),
     h("ul", { key: "devices" }, devices.map((device) => deviceLine(rule, device))),
     total > devices.length &&
     h("p.about", null, `${exact(total - devices.length)} more are not listed.`),
+    rule.silent_for !== undefined &&
+    h(
+      "p.about",
+      null,
+      "A new rule counts no silence from before the broker's start or the last change of a table.",
+    ),
     !complete && h("p.about", null, "The preview reads only the newest rows."),
     hasPlot &&
     limitPlot(
@@ -165,7 +142,11 @@ function deviceList(rule: RuleKeys, body: RulePreview): Content {
   ];
 }
 
-export function previewSection(rule: RuleKeys, preview: PreviewFeed): Content {
+export function previewSection(
+  rule: RuleKeys,
+  table: TableRow | undefined,
+  preview: PreviewFeed,
+): Content {
   const { body, error, isOutdated } = preview;
   return h(
     "div",
@@ -176,6 +157,7 @@ export function previewSection(rule: RuleKeys, preview: PreviewFeed): Content {
       ? h("p.quiet", null, "Reading…")
       : body.has_rows || !body.complete
       ? deviceList(rule, body)
-      : beforeRows(rule, preview),
+      : beforeRows(rule, table, preview),
+    body && !isOutdated && beyondTable(rule, table),
   );
 }

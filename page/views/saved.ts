@@ -19,9 +19,12 @@ import { feed, state, withQuery } from "../state.ts";
 import { ago, badge, section, waiting } from "../table.ts";
 import { alertReceivers, alertsStatusFeed } from "./alert_receivers.ts";
 import { alertTopic, changeRule, CONDITIONS, conditionsOf, subjectOf } from "./rule_form.ts";
+import { previewFeed } from "./rule_preview.ts";
 
 /** Many sensors report only once a day. */
 const STALE_MS = 25 * 3_600_000;
+
+const MOST_PREVIEWED = 50;
 
 const UNTIL_RESTART = "goes on storing until the broker restarts";
 
@@ -152,7 +155,18 @@ function activityOf({ name, rule }: SavedRule): Content {
   );
 }
 
-function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
+/** A rule may have been saved before its table had rows. The previews are read once, one by one. */
+function sharingRules(rules: readonly SavedRule[]): Set<string> {
+  const names = new Set<string>();
+  for (const { name, rule } of rules.slice(-MOST_PREVIEWED)) {
+    const { body, error } = previewFeed(rule, `preview of ${name}`, Infinity);
+    if (!body && !error) break;
+    if (body?.fields.some(({ splits }) => splits)) names.add(name);
+  }
+  return names;
+}
+
+function ruleItem(saved: SavedRule, table: TableRow | undefined, mayShare: boolean): Content {
   const { name, rule } = saved;
   const subject = subjectOf(rule, table);
   const conditions = conditionsOf(rule).map((key) => `${CONDITIONS[key]} ${rule[key]}`);
@@ -161,6 +175,7 @@ function ruleItem(saved: SavedRule, table: TableRow | undefined): Content {
     { key: name },
     h("h3", null, rule.title ?? name),
     activityOf(saved),
+    mayShare && h("p.warn", null, "Several devices may share one alert. Press Change to see why."),
     problemsOf(name),
     line(
       "rule",
@@ -193,9 +208,22 @@ function itemList(id: string, title: string, items: Content[], empty: string): C
   return section(id, title, undefined, list);
 }
 
+function ownRules(): Content {
+  const names = state.me.alert_rules?.names ?? [];
+  const items = alertsStatusFeed().body?.rules.filter(({ name }) => names.includes(name))
+    .map(({ name }) =>
+      h("li", { key: name }, h("h3", null, name), activityOf({ name, rule: {} }), problemsOf(name))
+    );
+  return !!items?.length && itemList("own-rules", "Alerts of the configuration file", items, "");
+}
+
 export function savedView(): Content {
   const receivers = h("div.panel.receivers", null, alertReceivers());
-  return [savedLists(), section("receivers", "Receivers of alerts", undefined, receivers)];
+  return [
+    savedLists(),
+    ownRules(),
+    section("receivers", "Receivers of alerts", undefined, receivers),
+  ];
 }
 
 function savedLists(): Content {
@@ -205,6 +233,7 @@ function savedLists(): Content {
   const known = feed<{ rows: TableRow[] }>("saved tables", tablesQuery(), { everyMs: 15_000 });
   if (!answer.body || !known.body && !known.error) return waiting(answer);
   const { file, tables, rules, removed_at_restart } = answer.body;
+  const sharing = sharingRules(rules);
   const byName = new Map(known.body?.rows.map((row) => [row.table, row]));
   return [
     itemList(
@@ -219,7 +248,7 @@ function savedLists(): Content {
     itemList(
       "saved-rules",
       "Saved alerts",
-      rules.map((saved) => ruleItem(saved, byName.get(saved.rule.table!))),
+      rules.map((saved) => ruleItem(saved, byName.get(saved.rule.table!), sharing.has(saved.name))),
       "No alert is saved. Press Add an alert below the plot of a topic that has a table.",
     ),
     h(
@@ -227,7 +256,7 @@ function savedLists(): Content {
       null,
       "The page keeps these in ",
       code(file),
-      ". Those of the configuration file are not listed.",
+      ".",
     ),
   ];
 }

@@ -2794,6 +2794,8 @@ components:
           distinct: {type: integer}
           present: {type: integer, description: The number of rows with the field.}
           missing: {type: integer}
+          changes: {type: integer, description: How often its value differs from the one before.}
+          lacks_column: {type: boolean, description: "In a preview, whether it needs a column before a rule can use it."}
           chosen: {type: boolean, description: "In a suggestion, whether the table uses it."}
           splits: {type: boolean, description: "In a preview, whether it suggests that several devices share one alert."}
     List:

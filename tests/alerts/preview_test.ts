@@ -127,6 +127,7 @@ Deno.test("a preview names what would share an alert, but a plug that switches s
   };
   assert.deepEqual(await shown({ topic: "t/plug" }), [1]);
   assert.deepEqual(await shown({ topic: "t/disks" }), [1, "tags_path /,/data"]);
+  assert.deepEqual(await shown({ table: "dated", topic: "t/disks" }), [1, "tags.path /,/data"]);
   assert.deepEqual(await shown({ topic: "t/disks", by: "tags_path" }), [2]);
   assert.deepEqual((await server.answer(routeOf({ table: "dated", value: "state" }))).values, [
     "OFF",

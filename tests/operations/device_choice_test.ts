@@ -8,8 +8,8 @@ Deno.test("the devices of a suggested table", async (context) => {
   await using server = await Server.start({ editsFile: "edits.yaml" });
   const suggested = (topic: string, query = "") =>
     server.answer(`messages/suggestion?topic=${topic}${query}`);
-  const presetAfter = async (topic: string, message: (i: number) => unknown) => {
-    for (let i = 0; i < 6; i++) {
+  const presetAfter = async (topic: string, message: (i: number) => unknown, count = 6) => {
+    for (let i = 0; i < count; i++) {
       await server.publish([topic, message(i)]);
       await server.answer(`messages/last?topic=${topic}`);
     }
@@ -46,22 +46,52 @@ Deno.test("the devices of a suggested table", async (context) => {
     );
   });
 
+  await rule(
+    "nor does one that changes now and then, or tells less than the measurement",
+    async () => {
+      assert.equal(
+        (await presetAfter("link", (i) => `net,phase=${i === 3 ? "retrying" : "up"} code=1`))[0],
+        "measurement",
+      );
+      const lines = ["freezer,unit=C", "fridge,unit=C", "door,unit=n"];
+      assert.equal((await presetAfter("kitchen", (i) => `${lines[i % 3]} v=1`))[0], "measurement");
+    },
+  );
+
+  await rule("a tag has a column beside any number of values", async () => {
+    const fields = Object.fromEntries(Array.from({ length: 40 }, (_, i) => [`f${i}`, 0.5]));
+    await presetAfter("wide/disk", () => ({ fields, tags: { path: "/" } }), 1);
+    const { columns, rollups } = (await suggested("wide/disk")).route;
+    assert.deepEqual([columns["tags.path"], rollups[0].values.length], ["TEXT", 32]);
+  });
+
   await rule("an item's id that is new in each message is no device", async () => {
     assert.deepEqual(await presetOf(DOCUMENTED.EdgeX), ["deviceName"]);
     assert.deepEqual(
       await presetAfter(
         "counted",
         (i) => ({ readings: [{ id: i, name: `probe ${i % 2}`, value: 1 }] }),
+        20,
       ),
       ["name"],
     );
   });
 
-  await rule("it stays one if a gateway sends only the tags that have changed", async () => {
-    assert.deepEqual(await presetAfter("changes", (i) => ({ values: [{ id: `tag${i}`, v: 1 }] })), [
-      "id",
-    ]);
-  });
+  await rule(
+    "it stays one if a gateway sends only what has changed, or its devices in turn",
+    async () => {
+      assert.deepEqual(
+        await presetAfter("turns", () => ({ sensors: [{ id: crypto.randomUUID(), temp: 1 }] })),
+        ["id"],
+      );
+      assert.deepEqual(
+        await presetAfter("changes", (i) => ({ values: [{ id: `tag${i}`, v: 1 }] })),
+        [
+          "id",
+        ],
+      );
+    },
+  );
 
   await rule("a choice never narrows unique, and changes no saved rollup", async () => {
     await presetAfter(

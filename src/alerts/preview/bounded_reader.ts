@@ -14,6 +14,8 @@ export class BoundedReader implements RowReader {
   isCut = false;
   /** The number of topics that will be queried. */
   topics = 1;
+  /** The topics that have older rows than were asked for. */
+  readonly unfinished = new Set<string | undefined>();
   readonly #rowsOf = new Map<string | undefined, number>();
   #characters = 0;
 
@@ -43,6 +45,8 @@ export class BoundedReader implements RowReader {
     }
     const page = await this.store.query({ ...query, limit });
     this.#rowsOf.set(query.topic, asked + limit);
+    if (page.next === undefined) this.unfinished.delete(query.topic);
+    else this.unfinished.add(query.topic);
     for (const { doc } of page.rows) this.#characters += doc.length;
     return page;
   }

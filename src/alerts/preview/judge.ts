@@ -42,8 +42,11 @@ export async function judgeDraft(
   const watched = [...topics.values().filter(alertTopicOf)].sort((a, b) => b.time - a.time);
   const wanted = new Set(watched.slice(0, MOST_TOPICS).map((each) => alertTopicOf(each)!));
   reader.topics = wanted.size;
-  const others = rule.value ? [] : await storedDevices(reader, rule);
   const [found] = await lastReadings(reader, [rule], [wanted], wills, () => true, topics);
+  // A rule without a value also finds its devices by a scan. With `by`, that may read all their rows.
+  const isLarge = reader.unfinished.size > 0 || watched.length > MOST_TOPICS;
+  const lacksScan = !rule.value && rule.by !== undefined && isLarge;
+  const others = rule.value || lacksScan ? [] : await storedDevices(reader, rule);
 
   const draft = new TableRule(rule, { ...WITHOUT_EFFECT, time });
   draft.judging = true;
@@ -53,6 +56,7 @@ export async function judgeDraft(
     devices: [...draft.watch.devices.values()],
     /** Those that the rule sees, beginning with the one that has the newest row. */
     topics: watched.map(({ topic }) => topic),
-    isComplete: !reader.isCut && watched.length <= MOST_TOPICS && draft.crowdedAt === -Infinity,
+    isComplete: !reader.isCut && !lacksScan &&
+      watched.length <= MOST_TOPICS && draft.crowdedAt === -Infinity,
   };
 }

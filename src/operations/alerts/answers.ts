@@ -5,6 +5,8 @@ import type { PayloadValue } from "../topics/values.ts";
 export interface PreviewField extends FieldFacts {
   /** True if its values suggest that several devices share one alert. */
   readonly splits: boolean;
+  /** True for a key of the payloads that a rule cannot use. It is listed only if it splits. */
+  readonly lacks_column: boolean;
 }
 
 export interface PreviewDevice {

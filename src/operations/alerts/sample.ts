@@ -3,11 +3,12 @@ import type { ReadingValue } from "../../alerts/conditions.ts";
 import { deviceKey } from "../../alerts/readings.ts";
 import { type RowReader, storedRow } from "../../alerts/stored_rows.ts";
 import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
-import type { AlertRule, RuleColumn } from "../../config/resolve/alerts.ts";
+import { type AlertRule, type RuleColumn, ruleColumn } from "../../config/resolve/alerts.ts";
 import { hasNoPayloadColumns } from "../../ingest/queries/document_keys.ts";
 import type { Pace } from "../../platform/async/pace.ts";
 import { IMPORTED_ID, type IngestedRow } from "../../storage/contract/ingest.ts";
-import { areStates, factsOf, recurs } from "../topics/device_fields.ts";
+import { areStates, factsOf, hasNewUuids, recurs } from "../topics/device_fields.ts";
+import { MOST_FIELDS } from "../topics/fields.ts";
 import { soundsLikeState } from "../topics/measurements.ts";
 import { visitValues } from "../topics/values.ts";
 import type { PreviewField } from "./answers.ts";
@@ -42,6 +43,7 @@ export async function sampleOf(
     rulesBy.set(by.name, { ...withoutBy, value: undefined, by });
   };
   for (const column of [...rule.by ? [rule.by] : [], ...namingColumns(table, rule)]) offer(column);
+  const seenPaths = new Set<string>();
   const readings: SampledReading[] = [];
   for (const topic of topics) {
     for (const stored of (await store.query({ table: place, topic, conditions: [], limit })).rows) {
@@ -49,7 +51,7 @@ export async function sampleOf(
       const row = storedRow(topic, stored.receivedAt, stored.messageId, stored.doc);
       const reading = row.readingFor(withoutBy);
       if (reading === undefined || stored.messageId === IMPORTED_ID) continue;
-      if (hasNoPayloadColumns(table)) keysOf(stored).forEach(offer);
+      if (!rule.hasSparkplug) newKeys(stored, table, seenPaths).forEach(offer);
       const own = row.readingFor(rule);
       const cells = rulesBy.entries().map(([name, each]) =>
         [name, row.readingFor(each)?.by?.slice(0, LONGEST_CELL)] as const
@@ -72,11 +74,18 @@ function namingColumns(table: IngestTable, { value }: AlertRule): RuleColumn[] {
   );
 }
 
-/** Names the keys as the answer of a query does. */
-function keysOf({ doc, isJson }: IngestedRow): RuleColumn[] {
+/** Returns the keys without a column that are not in `seen`, and adds them there. */
+function newKeys(
+  { doc, isJson }: IngestedRow,
+  table: IngestTable,
+  seen: Set<string>,
+): RuleColumn[] {
   const keys: RuleColumn[] = [];
-  visitValues(isJson ? JSON.parse(doc) : null, (path) => {
-    if (!path.includes("[")) keys.push({ name: path.replaceAll(".", "_") });
+  visitValues(isJson ? JSON.parse(doc) : null, (path, value) => {
+    if (seen.has(path) || seen.size === MOST_FIELDS || /^_|\[/.test(path)) return;
+    seen.add(path);
+    if (hasNoPayloadColumns(table)) keys.push({ name: path.replaceAll(".", "_") });
+    else if (typeof value === "string" && !ruleColumn(table, path)) keys.push({ name: path });
   });
   return keys;
 }
@@ -95,12 +104,13 @@ function described(
   const named = readings.filter(({ alert, cells }) => alert && cells.get(name) !== undefined);
   const splits = Map.groupBy(named, ({ alert }) => alert).values().some((ofAlert) => {
     const names = ofAlert.map(({ cells }) => cells.get(name)!);
-    if (isDeclared && new Set(names).size === 2) return true;
-    if (!recurs(names) || areStates(names) || soundsLikeState(name)) return false;
+    if (areStates(names) || soundsLikeState(name)) return false;
+    if (!recurs(names)) return isDeclared && new Set(names).size > 1 && !hasNewUuids(facts);
     return isDeclared || names.some((text) => isNaN(Number(text))) ||
       explainsJumps(names, ofAlert.map(({ value }) => Number(value)));
   });
-  return { ...facts, splits };
+  const lacksColumn = ruleColumn(table, name) === undefined;
+  return lacksColumn && !splits ? undefined : { ...facts, splits, lacks_column: lacksColumn };
 }
 
 /**

@@ -1,4 +1,5 @@
 /** Guesses the fields that tell the devices on one topic apart. The page uses this file too. */
+import { soundsLikeState } from "./measurements.ts";
 import type { PayloadValue } from "./values.ts";
 
 /** Matches a field that names a device, whatever its value. */
@@ -14,10 +15,10 @@ const ADDRESS = /^([\da-f]{2}[:-]){5,7}[\da-f]{2}$|^28-[\da-f]{12}$/i;
 
 /** Matches what a sensor says about its state. */
 const STATE =
-  /^(on|off|open|closed?|ok|error|fault|failed|true|false|nan|(on|off)line|unknown|unavailable)$/i;
+  /^(on|off|open|closed?|ok|success|timeout|error|fault|failed|true|false|nan|(on|off)line|unknown|unavailable)$/i;
 
 /** A doubtful field that differs in so many messages, and never repeats, names the message. */
-const MESSAGES_WITHOUT_REPEAT = 20;
+export const MESSAGES_WITHOUT_REPEAT = 20;
 
 const plain = (text: PayloadValue) => String(text).replace(/[:-]/g, "").toLowerCase();
 
@@ -38,6 +39,8 @@ export interface FieldFacts {
   /** The number of rows with the field, and of those without it. */
   readonly present: number;
   readonly missing: number;
+  /** How often its value differs from the one before. */
+  readonly changes: number;
 }
 
 const MOST_EXAMPLES = 4;
@@ -53,16 +56,23 @@ export function factsOf(name: string, cells: readonly (PayloadValue | undefined)
     distinct: distinct.length,
     present: values.length,
     missing: cells.length - values.length,
+    changes: values.slice(1).filter((value, i) => value !== values[i]).length,
   };
 }
 
+export const isInfluxTag = (name: string) => /^tags[._]\w+$/.test(name);
+
 /**
- * Returns the tags of InfluxDB's data model whose values differ, those with the most values first. A
- * rule ignores a row without its `by`, so a tag must be in every row.
+ * Returns the tags whose values take turns, those with the most values first. A tag that changes now
+ * and then holds a state, whose alert would never end. A rule ignores a row without its `by`, so a tag
+ * must be in every row.
+ * @param usual the field that comes first unless a tag has more values
  */
-export function differingTags(fields: readonly FieldFacts[]): string[] {
-  return fields.filter(({ name, distinct, missing, examples }) =>
-    /^tags[._]\w+$/.test(name) && distinct > 1 && missing === 0 && !areStates(examples)
+export function differingTags(fields: readonly FieldFacts[], usual?: FieldFacts): string[] {
+  return fields.filter(({ name, distinct, present, missing, changes, examples }) =>
+    isInfluxTag(name) && distinct > (usual?.distinct ?? 1) && missing === 0 &&
+    2 * changes >= present &&
+    !soundsLikeState(name) && !examples.some((value) => STATE.test(value))
   ).sort((a, b) => b.distinct - a.distinct).map(({ name }) => name);
 }
 
@@ -74,7 +84,7 @@ export function neverRepeats({ distinct, present }: FieldFacts): boolean {
 }
 
 export function hasNewUuids(field: FieldFacts): boolean {
-  return neverRepeats(field) &&
+  return field.present > 0 && field.distinct === field.present &&
     field.examples.every((text) => /^[\da-f]{8}(-?[\da-f]{4}){4}[\da-f]{8}$/i.test(text));
 }
 

@@ -1,8 +1,11 @@
 /** Corrects, by the values that were seen, the fields that names suggest for telling devices apart. */
 import {
+  deviceFields,
   differingTags,
   factsOf,
+  type FieldFacts,
   hasNewUuids,
+  MESSAGES_WITHOUT_REPEAT,
   neverRepeats,
   recurs,
   SEVERAL_MESSAGES,
@@ -11,7 +14,7 @@ import { MOST_FIELDS } from "./fields.ts";
 import type { PayloadValue } from "./values.ts";
 
 /** The values of one row, by their paths. */
-type SampledRow = ReadonlyMap<string, PayloadValue>;
+type ValuesByPath = ReadonlyMap<string, PayloadValue>;
 
 /**
  * @param named the fields whose names suggest a device
@@ -20,7 +23,7 @@ type SampledRow = ReadonlyMap<string, PayloadValue>;
  */
 export function presetDevices(
   named: readonly string[],
-  messages: readonly (readonly SampledRow[])[],
+  messages: readonly (readonly ValuesByPath[])[],
   isList: boolean,
   isOfPlc: boolean,
 ): string[] {
@@ -29,13 +32,28 @@ export function presetDevices(
     .map((name) => factsOf(name, rows.map((row) => row.get(name))));
   // Telegraf's JSON has the same model as its lines.
   const hasModel = fields.some(({ name }) => name.startsWith("fields."));
-  const tags = differingTags(fields).filter((name) => hasModel || named.includes(name));
+  const tags = differingTags(fields, fields.find(({ name }) => name === named[0])).filter((name) =>
+    hasModel || named.includes(name)
+  );
   const preset = new Set([...tags, ...named]);
   const id = fields.find(({ name }) => name === "id");
-  if (isList && !isOfPlc && messages.length >= SEVERAL_MESSAGES && id && neverRepeats(id)) {
-    // A gateway that sends only what has changed has other ids in each message too.
-    const hasOtherName = named.some((name) => recurs(rows.flatMap((row) => row.get(name) ?? [])));
-    if (hasOtherName || hasNewUuids(id)) preset.delete("id");
-  }
+  if (isList && !isOfPlc && id && namesReading(id, named, messages)) preset.delete("id");
   return [...preset];
+}
+
+/**
+ * A gateway that reports its devices in turn, or only what has changed, has new ids in each message too.
+ * So a few messages are enough only for a UUID beside another name.
+ */
+function namesReading(
+  id: FieldFacts,
+  named: readonly string[],
+  messages: readonly (readonly ValuesByPath[])[],
+): boolean {
+  if (!neverRepeats(id) || messages.length < SEVERAL_MESSAGES) return false;
+  const rows = messages.flat();
+  const others = [...named, ...deviceFields("", rows)].filter((name) => name !== "id");
+  const areMany = messages.length >= MESSAGES_WITHOUT_REPEAT;
+  if (hasNewUuids(id)) return areMany || others.length > 0;
+  return areMany && others.some((name) => recurs(rows.flatMap((row) => row.get(name) ?? [])));
 }

@@ -3,7 +3,13 @@ import { pathOf } from "../../config/ingest/items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest/names.ts";
 import type { DocumentPath } from "../../config/ingest/table.ts";
 import { timeOfNumber, timeOfText } from "../../storage/tables/times.ts";
-import { deviceFields, factsOf, type FieldFacts, isFraction } from "./device_fields.ts";
+import {
+  deviceFields,
+  factsOf,
+  type FieldFacts,
+  isFraction,
+  isInfluxTag,
+} from "./device_fields.ts";
 import { MOST_FIELDS } from "./fields.ts";
 import {
   CLOCK_SLACK_MS,
@@ -266,9 +272,14 @@ export function suggestColumns(
   const taken = new Set([...FIXED_COLUMNS, ...reserved]);
   const isTaken = (name: string) => taken.has(columnName(name).toLowerCase());
   const leftOut: string[] = [];
+  // A rule may need a tag to tell devices apart, so the topic's own tags get columns beyond the limit.
+  const tags = fields.filter(({ from }) =>
+    isInfluxTag(from) && own[0]?.has(from) && !byName.includes(from)
+  ).slice(0, MOST_ITEMS);
+  let room = MOST_COLUMNS;
   for (const field of fields) {
     const { from } = field;
-    if (!isReachable(field) || columns.size === MOST_COLUMNS) {
+    if (!isReachable(field) || !tags.includes(field) && room-- <= 0) {
       leftOut.push(from);
       continue;
     }
