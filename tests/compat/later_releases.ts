@@ -47,6 +47,29 @@ export const STARTED_FROM_SOURCE: Exception = {
   replace: [["../../bin/saguin", import.meta.resolve("../../bin/saguin")]],
 };
 
+export const SLOW_START: Exception = {
+  file: "interop/postgresql/administration_test.ts",
+  reason: "a test that depends on the machine",
+  detail: "A slow start asks for TLS again, and may include the first retention.",
+  replace: [
+    [
+      "./support/trip_counter.ts",
+      import.meta.resolve("../interop/postgresql/support/trip_counter.ts"),
+    ],
+    ["attempt < 3 && trips", "attempt < 10 && trips"],
+  ],
+};
+
+export const KILLED_CONVERSION: Exception = {
+  file: "crash/killed_migration_test.ts",
+  reason: "a step that uses the release's own source",
+  detail: "The killed conversion is the release's own, and today's writes two further keys.",
+  replace: [[
+    '"new/saguin.yaml"), written)',
+    '"new/saguin.yaml").replace(/^ +(single_identifier_for|announce_stop):.*\\n/gm, ""), written)',
+  ]],
+};
+
 export const LATER_EXCEPTIONS: readonly Exception[] = [
   KILLED_MIGRATION,
   withHistory("interop/postgresql/hand_over_test.ts", "../../compat/release.ts"),

@@ -1,5 +1,10 @@
 /** What differs between the tests of release 0ae012c6 and today's executable. */
-import { LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX, withHistory } from "./later_releases.ts";
+import {
+  LATER_EXCEPTIONS,
+  LATER_NOT_BLACK_BOX,
+  SLOW_START,
+  withHistory,
+} from "./later_releases.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_0AE012C6: Release = {
@@ -12,6 +17,7 @@ export const RELEASE_0AE012C6: Release = {
   },
   exceptions: [
     ...LATER_EXCEPTIONS,
+    SLOW_START,
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
   ],

@@ -1,5 +1,10 @@
 /** What differs between the tests of release 169433f4 and today's executable. */
-import { LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX, withHistory } from "./later_releases.ts";
+import {
+  LATER_EXCEPTIONS,
+  LATER_NOT_BLACK_BOX,
+  SLOW_START,
+  withHistory,
+} from "./later_releases.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_169433F4: Release = {
@@ -12,6 +17,7 @@ export const RELEASE_169433F4: Release = {
   },
   exceptions: [
     ...LATER_EXCEPTIONS,
+    SLOW_START,
     {
       file: "operations/counters.ts",
       reason: "a corrected wrong result",

@@ -1,6 +1,7 @@
 /** What differs between the tests of release 1c7a1f63 and today's executable. */
 import { KILLED_MIGRATION } from "./first_two_releases.ts";
 import {
+  KILLED_CONVERSION,
   LATER_EXCEPTIONS,
   LATER_NOT_BLACK_BOX,
   STARTED_FROM_SOURCE,
@@ -30,6 +31,7 @@ export const RELEASE_1C7A1F63: Release = {
   exceptions: [
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     withVersion("0.6.0"),
+    KILLED_CONVERSION,
     STARTED_FROM_SOURCE,
     {
       file: "interop/page_saving_test.ts",

@@ -1,8 +1,10 @@
 /** What differs between the tests of release 391b364c and today's executable. */
 import { KILLED_MIGRATION } from "./first_two_releases.ts";
 import {
+  KILLED_CONVERSION,
   LATER_EXCEPTIONS,
   LATER_NOT_BLACK_BOX,
+  SLOW_START,
   STARTED_FROM_SOURCE,
   withHistory,
   withVersion,
@@ -67,18 +69,8 @@ export const RELEASE_391B364C: Release = {
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     ...UNKNOWN_BD_SEQ,
     withVersion("0.5.0"),
-    {
-      file: "interop/postgresql/administration_test.ts",
-      reason: "a test that depends on the machine",
-      detail: "A slow start asks for TLS again, and may include the first retention.",
-      replace: [
-        [
-          "./support/trip_counter.ts",
-          import.meta.resolve("../interop/postgresql/support/trip_counter.ts"),
-        ],
-        ["attempt < 3 && trips", "attempt < 10 && trips"],
-      ],
-    },
+    SLOW_START,
+    KILLED_CONVERSION,
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),
     withHistory("interop/postgresql/changes_test.ts", "../../compat/release.ts"),
     STARTED_FROM_SOURCE,

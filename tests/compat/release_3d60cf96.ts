@@ -1,5 +1,10 @@
 /** What differs between the tests of release 3d60cf96 and today's executable. */
-import { CONVERTED_QOS, LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX } from "./later_releases.ts";
+import {
+  CONVERTED_QOS,
+  LATER_EXCEPTIONS,
+  LATER_NOT_BLACK_BOX,
+  SLOW_START,
+} from "./later_releases.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_3D60CF96: Release = {
@@ -14,6 +19,7 @@ export const RELEASE_3D60CF96: Release = {
   },
   exceptions: [
     ...LATER_EXCEPTIONS,
+    SLOW_START,
     CONVERTED_QOS,
     {
       file: "bridge/owed_test.ts",

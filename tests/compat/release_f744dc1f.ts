@@ -3,7 +3,12 @@ import type { Exception } from "./exception.ts";
 import { PASSED_READER } from "./first_two_releases.ts";
 import { PAGE_BUTTONS, PAGE_SUGGESTION } from "./page_wording.ts";
 import type { Release } from "./release.ts";
-import { CONVERTED_QOS, LATER_EXCEPTIONS, LATER_NOT_BLACK_BOX } from "./later_releases.ts";
+import {
+  CONVERTED_QOS,
+  LATER_EXCEPTIONS,
+  LATER_NOT_BLACK_BOX,
+  SLOW_START,
+} from "./later_releases.ts";
 
 const CHANGES_OF_LOGINS: readonly Exception[] = [
   {
@@ -63,6 +68,7 @@ export const RELEASE_F744DC1F: Release = {
     ...CHANGES_OF_LOGINS,
     ...CHANGES_OF_THE_TESTS,
     ...LATER_EXCEPTIONS,
+    SLOW_START,
     CONVERTED_QOS,
   ],
 };
