@@ -4,6 +4,7 @@ import {
   differingTags,
   type FieldFacts,
   hasNewUuids,
+  isInfluxTag,
   MESSAGES_WITHOUT_REPEAT,
 } from "../../src/operations/topics/device_fields.ts";
 import { soundsLikePresence, soundsLikeState } from "../../src/operations/topics/measurements.ts";
@@ -101,7 +102,8 @@ function usualBy({ items }: SelectedTable, fields: readonly FieldFacts[]): strin
       other === field || other.distinct === 1 && field.present < MESSAGES_WITHOUT_REPEAT
     )
   );
-  if (first === undefined) return items[0] ?? "";
+  // A table's tags may be those of another topic, and a rule ignores readings without its `by`.
+  if (first === undefined) return items.find((item) => !isInfluxTag(item)) ?? "";
   return first.distinct === 1 && differingTags(known)[0] || first.name;
 }
 

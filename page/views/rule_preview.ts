@@ -21,7 +21,7 @@ export interface PreviewFeed extends Feed<RulePreview> {
 }
 
 /** A limit that is still being typed is left out, so that the devices stay in view. */
-export function previewFeed(rule: RuleKeys, key = "rule preview", everyMs = 5_000): PreviewFeed {
+export function previewRoute(rule: RuleKeys): string {
   const { table, topic, by, value } = rule;
   const [above, below] = [rule.above, rule.below].map((text = "") =>
     /\d/.test(text) ? text : undefined
@@ -29,8 +29,12 @@ export function previewFeed(rule: RuleKeys, key = "rule preview", everyMs = 5_00
   const [equals, not_equals] = [rule.equals, rule.not_equals].map((text) => text || undefined);
   const silent_for = /\D/.test(rule.silent_for ?? "") ? rule.silent_for : undefined;
   const keys = { topic, by, value, above, below, equals, not_equals, silent_for };
-  const route = withQuery(`${routeOf(table!)}/alert-preview`, keys);
-  const answer = feed<RulePreview>(key, route, { everyMs });
+  return withQuery(`${routeOf(table!)}/alert-preview`, keys);
+}
+
+export function previewFeed(rule: RuleKeys): PreviewFeed {
+  const route = previewRoute(rule);
+  const answer = feed<RulePreview>("rule preview", route, { everyMs: 5_000 });
   return { ...answer, isOutdated: answer.answered !== route };
 }
 

@@ -1,4 +1,5 @@
 // The view of the routes and alert rules that the page has saved.
+import type { RulePreview } from "../../src/operations/alerts/answers.ts";
 import { closedView, code, DELETING } from "../closed.ts";
 import { notify } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -15,11 +16,11 @@ import {
 import { exact, some } from "../figures.ts";
 import { singleOf, type TableRow, tablesQuery } from "../open_table.ts";
 import { statusFeed } from "../plots.ts";
-import { feed, state, withQuery } from "../state.ts";
+import { askInTime, computed, feed, state, withQuery } from "../state.ts";
 import { ago, badge, section, waiting } from "../table.ts";
 import { alertReceivers, alertsStatusFeed } from "./alert_receivers.ts";
 import { alertTopic, changeRule, CONDITIONS, conditionsOf, subjectOf } from "./rule_form.ts";
-import { previewFeed } from "./rule_preview.ts";
+import { previewRoute } from "./rule_preview.ts";
 
 /** Many sensors report only once a day. */
 const STALE_MS = 25 * 3_600_000;
@@ -156,17 +157,24 @@ function activityOf({ name, rule }: SavedRule): Content {
 }
 
 /** A rule may have been saved before its table had rows. The previews are read once, one by one. */
-function sharingRules(rules: readonly SavedRule[]): Set<string> {
-  const names = new Set<string>();
-  for (const { name, rule } of rules.slice(-MOST_PREVIEWED)) {
-    const { body, error } = previewFeed(rule, `preview of ${name}`, Infinity);
-    if (!body && !error) break;
-    if (body?.fields.some(({ splits }) => splits)) names.add(name);
-  }
-  return names;
+function previewWarnings(rules: readonly SavedRule[]): ReadonlyMap<string, string> | undefined {
+  const newest = rules.slice(-MOST_PREVIEWED);
+  return computed("previews", JSON.stringify(newest), async () => {
+    const warnings = new Map<string, string>();
+    for (const { name, rule } of newest) {
+      const warning = await askInTime<RulePreview>(previewRoute(rule)).then(
+        ({ fields }) =>
+          fields.some(({ splits }) => splits) &&
+          "Several devices may share one alert. Press Change to see why.",
+        ({ message }) => `Its devices could not be checked: ${message}`,
+      );
+      if (warning) warnings.set(name, warning);
+    }
+    return { warnings, restMs: Infinity };
+  }).body?.warnings;
 }
 
-function ruleItem(saved: SavedRule, table: TableRow | undefined, mayShare: boolean): Content {
+function ruleItem(saved: SavedRule, table: TableRow | undefined, warning?: string): Content {
   const { name, rule } = saved;
   const subject = subjectOf(rule, table);
   const conditions = conditionsOf(rule).map((key) => `${CONDITIONS[key]} ${rule[key]}`);
@@ -175,7 +183,7 @@ function ruleItem(saved: SavedRule, table: TableRow | undefined, mayShare: boole
     { key: name },
     h("h3", null, rule.title ?? name),
     activityOf(saved),
-    mayShare && h("p.warn", null, "Several devices may share one alert. Press Change to see why."),
+    warning && h("p.warn", null, warning),
     problemsOf(name),
     line(
       "rule",
@@ -233,7 +241,7 @@ function savedLists(): Content {
   const known = feed<{ rows: TableRow[] }>("saved tables", tablesQuery(), { everyMs: 15_000 });
   if (!answer.body || !known.body && !known.error) return waiting(answer);
   const { file, tables, rules, removed_at_restart } = answer.body;
-  const sharing = sharingRules(rules);
+  const warnings = previewWarnings(rules);
   const byName = new Map(known.body?.rows.map((row) => [row.table, row]));
   return [
     itemList(
@@ -248,7 +256,9 @@ function savedLists(): Content {
     itemList(
       "saved-rules",
       "Saved alerts",
-      rules.map((saved) => ruleItem(saved, byName.get(saved.rule.table!), sharing.has(saved.name))),
+      rules.map((saved) =>
+        ruleItem(saved, byName.get(saved.rule.table!), warnings?.get(saved.name))
+      ),
       "No alert is saved. Press Add an alert below the plot of a topic that has a table.",
     ),
     h(
