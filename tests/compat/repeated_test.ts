@@ -141,6 +141,7 @@ Deno.test("a file of today is left to the release only if that runs all of its t
     [PATH]: `${FILES[PATH]}Deno.test("new", () => ${body});\n`,
   });
   assert.deepEqual(leftOut(FILES, FILES), [PATH]);
+  assert.deepEqual(leftOut(FILES, changed("LIMIT = 100", "LIMIT = 99")), [PATH]);
   assert.deepEqual(leftOut(FILES, changed("ROUNDS = 3", "ROUNDS = 1")), []);
   assert.deepEqual(leftOut(withTest("begin()"), FILES), []);
   assert.deepEqual(leftOut(withTest("inProcess()"), withTest("inProcess()")), []);
