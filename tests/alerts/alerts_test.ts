@@ -30,7 +30,7 @@ function dismiss(site: AlertSite, device: object, user?: string) {
 }
 
 Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing write nothing more", async () => {
-  const [first, centre] = [...MANUAL.matchAll(/```yaml\n([^`]*)```/g)]
+  const [first, , centre] = [...MANUAL.matchAll(/```yaml\n([^`]*)```/g)]
     .map(([, block]) => YAML.parse(block.replace(/ for: \d+m/, " for: 1s")));
   const rules = { ...first.alerts.rules, ...centre.alerts.rules };
   await using site = await AlertSite.start({ ...first.alerts, rules }, {
@@ -56,7 +56,10 @@ Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing w
   assert.deepEqual([qos, body], [1, { ...example, since, broker, time }]);
   assert.ok(Date.parse(time) - Date.parse(since) >= 990);
   await site.broker.line(new RegExp(`broker=${broker} msg="an alert is firing" rule=freezer`));
-  assert.ok(MANUAL.replaceAll("\n", " ").includes(told.find(({ rule }) => rule === "leak")!.text));
+  assert.equal(
+    told.find(({ rule }) => rule === "leak")!.text,
+    "Alert leak: water_leak of zigbee2mqtt/test is true.",
+  );
   const metrics = (await site.request("/metrics")).body;
   assert.match(metrics, /^saguin_alerts_firing\{rule="leak"\} 1$/m);
   for (const [name, type] of ALERT_CATALOGUE) assert.ok(metrics.includes(`TYPE ${name} ${type}`));

@@ -1,6 +1,7 @@
 /** The condition `not_equals`, and the title of a rule. */
 import assert from "node:assert/strict";
-import { SECOND, Server } from "../support/server.ts";
+import { example } from "../manual/pages.ts";
+import { MINUTE, SECOND, Server } from "../support/server.ts";
 import { CLEARED, SINGLE_TABLES, valuesOn } from "../support/single_values.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -84,5 +85,18 @@ Deno.test("a title stays text in the file, the messages and the answers", async 
   assert.deepEqual(told(server).map((alert) => [alert.title, alert.text]), [
     [title, `${line}: bare/a is "Offline", not "Online".`],
     [title, `Resolved: ${line}: bare/a is "Online".`],
+  ]);
+});
+
+Deno.test("the manual's rule finds a dead Tasmota, and ends when its topic is cleared", async () => {
+  const more = example("rfcs/manual/alerts.md", "A device with a status topic", "yaml");
+  await using server = await Server.start({ channels, more });
+  await server.publish(["tele/dryer/LWT", "Online"], ["tele/washer/LWT", "Offline"]);
+  await server.time.leap(3 * MINUTE);
+  await server.publish(["tele/washer/LWT", "", { retain: true }]);
+  await server.stop();
+  assert.deepEqual(told(server).map(({ text }) => text), [
+    'A plug is gone: payload of tele/washer/LWT is "Offline", and has not been "Online" for 2m.',
+    'Resolved: A plug is gone: payload of tele/washer/LWT is "".',
   ]);
 });
