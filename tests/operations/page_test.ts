@@ -15,7 +15,9 @@ Deno.test("the page is one answer: style and script stand in it, and it names no
   assert.equal(PAGE.status, 200);
   assert.ok(inside("style").length > 1_000 && inside("script").length > 1_000);
   assert.doesNotMatch(inside("script"), /^(?:import|export) /m);
-  const others = TEXT.match(/(?:https?:)?\/\/[a-z][\w.-]+/g) ?? [];
+  // The lines for a phone are text to copy.
+  const others =
+    TEXT.replace('peer: "https://ntfy.sh/', "").match(/(?:https?:)?\/\/[a-z][\w.-]+/g) ?? [];
   assert.deepEqual(others.filter((each) => each !== "http://www.w3.org"), []);
   assert.equal(new TextDecoder().decode(gunzipSync(PAGE.gzipped!)), TEXT);
 });
@@ -32,13 +34,14 @@ Deno.test("the page lets nothing run but its own script, and asks nobody but its
   assert.match(policy, /frame-ancestors 'none'/);
 });
 
-Deno.test("the page writes text and never markup, and changes only by actions, users, saving and deleting", () => {
+Deno.test("the page writes text and never markup, and changes only by actions, users, saving, deleting and tests of alerts", () => {
   assert.doesNotMatch(
     inside("script"),
     /innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(|new Function/,
   );
   assert.doesNotMatch(inside("script"), /XMLHttpRequest|sendBeacon|WebSocket/);
-  assert.equal(inside("script").match(/method:/g)?.length, 4);
+  assert.equal(inside("script").match(/method:/g)?.length, 5);
+  assert.match(inside("script"), /\("alerts\/test",\{method:"POST"/);
   assert.match(inside("script"), /\("edits",\{method:"POST"/);
   assert.match(inside("script"), /\{method:"DELETE"\}/);
   assert.match(inside("script"), /\(`\/v1\/users\/\$\{[\w$]+\.verb\}`,\{method:"POST"/);
