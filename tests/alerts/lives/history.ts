@@ -251,12 +251,13 @@ function rareLives(troubles: readonly Trouble[]): Life[] {
   const rounds = (first: Move[], round: number, episode: Move[]) =>
     troubles.map((_, i) => i === 0 ? first : i === round ? episode : [])
       .map((moves) => moves.map((move) => ({ move, bySibling: false })));
+  const sensor = { ...PLAIN, kind: "status", user: "fleet", retains: false, qos: 1 } as const;
   return [...troubles.keys()].slice(1).flatMap((round): Life[] => [{
-    ...PLAIN,
-    kind: "status",
-    user: "fleet",
-    retains: false,
-    qos: 1,
+    ...sensor,
+    clock: 2000,
+    rounds: rounds(["boots"], round, ["reports heat", "boots", "reports cold"]),
+  }, {
+    ...sensor,
     rounds: rounds(["boots", "reports cold"], round, ["reports heat", "uploads its backlog"]),
   }, {
     kind: "node",
