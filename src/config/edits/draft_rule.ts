@@ -1,10 +1,11 @@
 /** Reads an alert rule that is not saved yet, with the checks of a configuration. */
+import { quoted, visible } from "../../platform/text/visible.ts";
 import { checkRule } from "../checks/alerts.ts";
 import { type AlertRule, resolveRule, routedTables } from "../resolve/alerts.ts";
 import { Block, type Settings } from "../settings.ts";
 import { walkBlock } from "../walk.ts";
 import type { MapEntry } from "../yaml/document.ts";
-import { Findings, findingsIn } from "../yaml/finding.ts";
+import { Findings } from "../yaml/finding.ts";
 
 export function draftRule(
   keys: ReadonlyMap<string, string>,
@@ -20,6 +21,8 @@ export function draftRule(
   walkBlock(rule, "alerts.rules.*", { form: "map", place, entries }, findings);
   checkRule(rule, tables, findings);
   if (findings.empty) return resolveRule(rule, tables);
-  const [{ finding }] = findingsIn(settings.secrets.hide(findings.report(place.file)));
-  return { fault: finding.replace(/^rule\./, "") };
+  const [{ key = "", value, message }] = findings.all;
+  // Hiding secrets in the caller's own text would confirm a guess of one.
+  const own = [key.replace(/^rule\./, ""), ...value === undefined ? [] : [quoted(value)]];
+  return { fault: visible([...own, settings.secrets.hide(message)].join(" ")) };
 }
