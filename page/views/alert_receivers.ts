@@ -1,5 +1,6 @@
 // Says who receives alerts, sends them a test, and shows the lines that bring alerts to a phone.
 import type { AlertReceiver, AlertsStatus } from "../../src/operations/alerts/answers.ts";
+import { ALERT_TEST } from "../../src/topics/filter.ts";
 import { closedButton, code, DELETING, howToReload, startWithFile, steps } from "../closed.ts";
 import { snippet } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -52,7 +53,7 @@ function testLine({ tested_at }: AlertsStatus): Content {
     testing.error
       ? h("span.warn", { role: "alert" }, ` The test failed: ${testing.error.message}`)
       : tested_at &&
-        h("span.quiet", null, " Sent ", ago(tested_at), " on ", code("$SYS/alerts/_test")),
+        h("span.quiet", null, " Sent ", ago(tested_at), " on ", code(ALERT_TEST)),
   );
 }
 
