@@ -40,7 +40,7 @@ export function appendColumns(database: DatabaseSync, additions: readonly NewCol
 
 /**
  * Overwrites the CREATE TABLE statements in `sqlite_schema`. A new statement may differ from the
- * old one only in its virtual columns, or in added last columns, which old rows read as NULL.
+ * old one only in its virtual columns, or in added last columns, which old rows read as their default.
  */
 export function rewriteTables(
   database: DatabaseSync,

@@ -49,6 +49,14 @@ export function editSchema(database: DatabaseSync, edit: () => void): void {
   }
 }
 
+/** Returns the stored CREATE statement of a table that exists. */
+export function tableSql(database: DatabaseSync, name: string): string {
+  return cached(
+    database,
+    "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE",
+  ).get(name)!.sql as string;
+}
+
 export function isInSchema(database: DatabaseSync, name: string): boolean {
   return cached(database, "SELECT 1 FROM sqlite_schema WHERE name = ? COLLATE NOCASE")
     .get(name) !== undefined;

@@ -19,8 +19,9 @@ import {
   redefine,
   stateOf,
 } from "../../tables/rollup_definition.ts";
+import { appendColumns, canAppend } from "./appended_columns.ts";
 import { storedType } from "./column_sql.ts";
-import { indexOn, isInSchema, Mismatch } from "./index_list.ts";
+import { indexOn, isInSchema, Mismatch, tableSql } from "./index_list.ts";
 import { cached } from "../workers/connection/statements.ts";
 
 /** Throws if the rollup exists, and differs in more than its values. */
@@ -80,11 +81,24 @@ function changeValues(database: DatabaseSync, table: IngestTable, rollup: Rollup
   const taken = database.prepare("SELECT name FROM saguin_rollups").all();
   const next = redefine(stored, table, rollup, taken.map(({ name }) => name as string));
   if (typeof next === "string") throw new Mismatch(next, true);
-  for (const column of columnsOfValues(next.added)) {
-    const counts = column.endsWith('_count" INTEGER') ? " DEFAULT 0" : "";
-    database.prepare(`ALTER TABLE ${quoted(name)} ADD COLUMN ${column}${counts}`).run();
-  }
+  if (next.added.length > 0) addValues(database, name, next.added);
   database.prepare("UPDATE saguin_rollups SET definition = ? WHERE name = ?").run(next.text, name);
+}
+
+function addValues(database: DatabaseSync, table: string, values: readonly string[]): void {
+  const definitions = columnsOfValues(values)
+    .map((column) => column.endsWith('_count" INTEGER') ? `${column} DEFAULT 0` : column);
+  const sql = tableSql(database, table);
+  const there = database.prepare("SELECT name FROM pragma_table_xinfo(?)").all(table);
+  // Only ALTER TABLE gives a clear error for a name that is taken.
+  const names = there.map(({ name }) => `${quoted(`${name}`).toLowerCase()} `);
+  const isTaken = (column: string) => names.some((name) => column.toLowerCase().startsWith(name));
+  if (canAppend(sql, there.length + definitions.length) && !definitions.some(isTaken)) {
+    return appendColumns(database, [{ table, sql, definitions }]);
+  }
+  for (const column of definitions) {
+    database.prepare(`ALTER TABLE ${quoted(table)} ADD COLUMN ${column}`).run();
+  }
 }
 
 function storedDefinition(database: DatabaseSync, name: string): string | undefined {

@@ -11,7 +11,7 @@ import { appendColumns, canAppend, type NewColumns } from "./appended_columns.ts
 import { definitionOf, indexedColumns, isMadeHere } from "./column_sql.ts";
 import { upgradeColumns } from "./column_upgrade.ts";
 import { dropScaffolds } from "./index_building.ts";
-import { indexOn, isInSchema, Mismatch, storedIndexes } from "./index_list.ts";
+import { indexOn, isInSchema, Mismatch, storedIndexes, tableSql } from "./index_list.ts";
 import { releasedDefinition } from "./released_columns.ts";
 import { createRollup } from "./rollup_rows.ts";
 
@@ -253,9 +253,7 @@ class TableMaker {
   }
 
   #tableSql(): string {
-    return (this.database.prepare(
-      "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE",
-    ).get(this.#name) as { sql: string }).sql;
+    return tableSql(this.database, this.#name);
   }
 
   #run(statement: string): void {
