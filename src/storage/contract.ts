@@ -116,6 +116,13 @@ export interface Provider {
    * @throws StorageFailure if a table cannot be created. In that case none is appended.
    */
   addTables?(tables: readonly IngestTable[]): Promise<void>;
+  /** Returns true if a table is among `ingest().tables`, where it stays until the broker stops. */
+  hasOpenTable?(name: string): boolean;
+  /**
+   * Takes one short step of dropping a table that is not open. Returns true after the last.
+   * @throws StorageFailure
+   */
+  dropTable?(table: string, rollups: readonly string[]): Promise<boolean>;
   /**
    * Returns the names of the database's tables, views and indexes, whoever made them.
    * @throws StorageFailure

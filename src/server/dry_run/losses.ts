@@ -7,15 +7,14 @@ import {
   type IngestTable,
   type Rollup,
   timeColumnOf,
-  type TimeOptions,
 } from "../../config/ingest/table.ts";
 import { writeDuration } from "../../config/values/units.ts";
 import { Buckets, Zone } from "../../platform/time/buckets.ts";
 import type { StoredData } from "../../storage/contract/stored_data.ts";
-import { numberOf, RowValues } from "../../storage/tables/column_values.ts";
+import { lacksTime, RowValues } from "../../storage/tables/column_values.ts";
 import { BUCKET } from "../../storage/tables/figures.ts";
-import { readDefinition, type RollupDefinition } from "../../storage/tables/rollup_definition.ts";
-import { isEarlyTime } from "../../storage/tables/times.ts";
+import type { RollupDefinition } from "../../storage/tables/rollup_definition.ts";
+import { storedTables } from "../../storage/tables/stored_tables.ts";
 
 /** So many rows are read at each end of a table, and as many again spread over it. */
 const SAMPLED = 200;
@@ -37,25 +36,18 @@ export interface Loss {
 /**
  * @param ranUntil the last time at which a broker ran. Rows that have expired since then are not
  *   lost through a change.
+ * @param withRemoved false to pass over the tables without a route, which may be closed to the broker
  */
 export async function lossesOf(
   data: StoredData,
   tables: readonly IngestTableConfiguration[],
   ranUntil: () => number,
+  withRemoved = true,
 ): Promise<Loss[]> {
-  const hasRollups = (await data.columns("saguin_rollups")).length > 0;
-  const rollups = hasRollups
-    ? await data.select("SELECT name, definition FROM saguin_rollups")
-    : [];
-  const found = await Promise.all((await data.ingestTables()).map(async (name) => {
+  const found = await Promise.all((await storedTables(data)).map(async ({ name, rollups }) => {
     const table = tables.find((each) => data.isSameName(each.name, name));
-    const own = rollups.flatMap(([rollup, text]) => {
-      const definition = readDefinition(String(text));
-      return definition && data.isSameName(definition.of, name)
-        ? [[`${rollup}`, definition] as const]
-        : [];
-    });
-    const search = new LossSearch(data, name, new Map(own));
+    if (table === undefined && !withRemoved) return [];
+    const search = new LossSearch(data, name, rollups);
     await (table === undefined ? search.ofRemoval() : search.ofChange(table, ranUntil()));
     return search.losses;
   }));
@@ -193,7 +185,6 @@ class LossSearch {
   }
 
   async #has(table: string, condition = "true"): Promise<boolean> {
-    if ((await this.data.columns(table)).length === 0) return false;
     const rows = await this.data.select(
       `SELECT 1 FROM ${quoted(table)} WHERE ${condition} LIMIT 1`,
     );
@@ -210,12 +201,6 @@ function newTimeColumn(table: IngestTable, stored: readonly string[]): Column | 
   const times = columnsOf(table).filter(({ type }) => type === "TIMESTAMP");
   const first = stored.find((name) => times.some((column) => column.name === name));
   return first === timeColumnOf(table) ? undefined : times[0];
-}
-
-function lacksTime(row: RowValues, column: Column): boolean {
-  if (row.cell(column) !== null) return false;
-  const text = row.text(column.source);
-  return text === null || !isEarlyTime(text, numberOf(text), column.source as TimeOptions);
 }
 
 /** A document that another program has written may be no JSON, and then has no values. */

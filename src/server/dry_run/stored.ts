@@ -9,11 +9,12 @@ import { openInPlace } from "../../storage/sqlite/workers/connection/connection.
 export async function lossesIn(
   provider: ProviderConfiguration,
   { ingest }: Configuration,
+  withRemoved = true,
 ): Promise<Loss[]> {
   if (provider.type === "memory") return [];
   await using data = await openStored(provider);
   const tables = ingest?.storage === provider.name ? ingest.tables : [];
-  return await lossesOf(data, tables, () => data.ranUntil);
+  return await lossesOf(data, tables, () => data.ranUntil, withRemoved);
 }
 
 export function logLosses(losses: readonly Loss[], log: Log): void {

@@ -1,3 +1,4 @@
+import type { Column } from "../../config/ingest/table.ts";
 import type { StoreSpec } from "./record_store.ts";
 import type { IngestTable } from "./ingest.ts";
 
@@ -23,6 +24,12 @@ export interface StoredData extends AsyncDisposable {
   /** Returns an empty list if there is no such table. */
   columns(table: string): Promise<string[]>;
   ingestTables(): Promise<string[]>;
+  /** Returns false for an ingest table that a user has created, copied or renamed. */
+  isMadeByBroker(table: string): Promise<boolean>;
+  /** Returns the users' views and other objects that need an ingest table, its view or its rollups. */
+  dependents(table: string, rollups: readonly string[]): Promise<string[]>;
+  /** Returns the broker's columns of an ingest table, with undefined for one that cannot be told. */
+  definedColumns(table: string): Promise<(Column | undefined)[]>;
   /** Returns the stored columns that a start would drop or compute anew. */
   outdatedColumns(table: IngestTable): Promise<string[]>;
   /** Returns true if the database takes two names for the same table. */

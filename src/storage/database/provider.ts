@@ -204,6 +204,16 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     open.restamping.ingestTables = open.ingest.tables.length;
   }
 
+  hasOpenTable(table: string): boolean {
+    return !!this.opened().ingest?.tables.some(({ name }) =>
+      name.toLowerCase() === table.toLowerCase()
+    );
+  }
+
+  dropTable(table: string, rollups: readonly string[]): Promise<boolean> {
+    return this.opened().writes.write("maintenance", { op: "dropTable", table, rollups });
+  }
+
   /** Only the first of consecutive failures is logged. */
   protected notWritten(text: string): void {
     this.failures++;

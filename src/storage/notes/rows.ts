@@ -38,6 +38,9 @@ export const UNDATED_ROW_NOTES = "$saguin/undated-rows";
 /** The last Will of each device in each table. */
 export const TABLE_WILL_NOTES = "$saguin/table-wills";
 
+/** The copy of the page's file, and the routes that each saved table has last had. */
+export const EDITS_NOTES = "$saguin/edits";
+
 export type MessageRecordRow = Exclude<RecordRow, { kind: "hold" }>;
 
 export function retainedText(topic: string, text: string, timestamp: Nanoseconds = 0n): Message {

@@ -1,6 +1,6 @@
 /** The notes about tables, their imports and their alerts. */
 import { inflateRawSync } from "node:zlib";
-import { ALERT_NOTES, TABLE_WILL_NOTES, UNDATED_ROW_NOTES } from "./rows.ts";
+import { ALERT_NOTES, EDITS_NOTES, TABLE_WILL_NOTES, UNDATED_ROW_NOTES } from "./rows.ts";
 import { noteKind } from "./kind.ts";
 import {
   count,
@@ -45,6 +45,22 @@ export const TABLE_WILL = noteKind({
   topics: /^/,
   shape: fields({ kind: oneOf("will", "death", "outdated"), cells: mapOf(text) }, { quiet: flag }),
   effect: "the last values of a device may be those from before its Will",
+});
+
+/** The page's file as it was last applied, with the names of its tables and rules. */
+export const EDITS_COPY = noteKind({
+  store: EDITS_NOTES,
+  topics: /^file$/,
+  shape: fields({ text, tables: listOf(text), rules: listOf(text) }),
+  effect: "a missing file of the page cannot be put back",
+});
+
+/** The keys of a saved table, and those of each of its routes. They outlast its removal. */
+export const SAVED_TABLE = noteKind({
+  store: EDITS_NOTES,
+  topics: /^table\//,
+  shape: fields({ shared: fields({ table: text }), routes: listOf(fields({ filter: text })) }),
+  effect: "a removed table may come back with another filter and retention",
 });
 
 export const OLDEST_IMPORTED = noteKind({

@@ -3,7 +3,9 @@
  * changes of the tables. They would lock out a running broker, so they are checked and not run.
  */
 import type { PostgresqlProviderConfiguration } from "../../config/configuration.ts";
-import type { IngestTable } from "../../config/ingest/table.ts";
+import { documentView, topicIndex } from "../../config/ingest/names.ts";
+import { columnIn } from "../sqlite/tables/stored_columns.ts";
+import type { Column, IngestTable } from "../../config/ingest/table.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { type OpeningRequest, type StoredData, Unreadable } from "../contract/stored_data.ts";
 import {
@@ -28,6 +30,8 @@ import {
   createRollup,
   createUnlessThere,
   ingestTablesIn,
+  STORED_COLUMNS,
+  storedIndexes,
 } from "./tables/schema.ts";
 import { NAMES_STANDBY, NO_STANDBY } from "./client/transactions.ts";
 import { REFUSE_UNFINISHED } from "./schema/unfinished.ts";
@@ -98,7 +102,8 @@ export class PostgresqlStoredData implements StoredData, Runner {
     return this.#connection!.run(statements);
   }
 
-  select(sql: string, ...values: (string | number | bigint)[]): Promise<unknown[][]> {
+  async select(sql: string, ...values: (string | number | bigint)[]): Promise<unknown[][]> {
+    if (this.#connection === undefined) await this.#open();
     return rowsOf(this.#reads, sql, ...values);
   }
 
@@ -118,6 +123,29 @@ export class PostgresqlStoredData implements StoredData, Runner {
 
   async ingestTables(): Promise<string[]> {
     return await this.#open() ? await ingestTablesIn(this.#reads) : [];
+  }
+
+  /** The broker adds its built-in indexes only to a table that it creates. */
+  async isMadeByBroker(table: string): Promise<boolean> {
+    return (await storedIndexes(this.#reads, table)).some(({ name }) => name === topicIndex(table));
+  }
+
+  async dependents(table: string, rollups: readonly string[]): Promise<string[]> {
+    const view = documentView(table);
+    const found = await Promise.all(
+      [table, view, ...rollups].map((name) => rowsOf(this.#reads, DEPENDENTS, name, undefined)),
+    );
+    // The server words these in its own language, but each ends with the name.
+    return found.flat(2).filter((object) => /(\w+)\W*$/.exec(object)?.[1] !== view);
+  }
+
+  async definedColumns(table: string): Promise<(Column | undefined)[]> {
+    const stored = new Map(await this.select(STORED_COLUMNS, table) as [string, string][]);
+    return (await this.columns(table)).filter((name) => stored.has(name)).map((name) => {
+      const definition = stored.get(name)!;
+      // After a migration from SQLite, it is a CREATE TABLE statement.
+      return definition.startsWith("{") ? JSON.parse(definition) : columnIn(definition, name);
+    });
   }
 
   outdatedColumns(table: IngestTable): Promise<string[]> {

@@ -4,8 +4,8 @@
  */
 import { DatabaseSync } from "node:sqlite";
 import type { SqliteProviderConfiguration } from "../../config/configuration.ts";
-import { quoted } from "../../config/ingest/names.ts";
-import { columnsOf, type IngestTable } from "../../config/ingest/table.ts";
+import { documentView, quoted, topicIndex } from "../../config/ingest/names.ts";
+import { type Column, columnsOf, type IngestTable } from "../../config/ingest/table.ts";
 import { behindLinks } from "../../platform/files.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { columnsOf as storedColumns, isIngestTable } from "../damage/check/ingest_tables.ts";
@@ -13,7 +13,9 @@ import { errorOf } from "../database/writes/outcomes.ts";
 import { isReadOnly, sqliteCode } from "./errors/result_codes.ts";
 import { copyRows, SESSION_TABLES } from "../migrate/sides/upgraded_tables.ts";
 import { type OpeningRequest, type StoredData, Unreadable } from "../contract/stored_data.ts";
-import { definitionOf, storedDefinition } from "./tables/column_sql.ts";
+import { definitionOf, isMadeHere, storedDefinition } from "./tables/column_sql.ts";
+import { storedIndexes, tableSql } from "./tables/index_list.ts";
+import { columnIn } from "./tables/stored_columns.ts";
 import { IngestRows } from "./tables/rows.ts";
 import { createIngestTables } from "./tables/schema.ts";
 import { AMQP_TABLES } from "./workers/schema/amqp_schema.ts";
@@ -83,14 +85,40 @@ export class SqliteStoredData implements StoredData {
     return names.map(String).filter((name) => isIngestTable(this.#database, name));
   }
 
+  isMadeByBroker(table: string): Promise<boolean> {
+    const start = "(_id INTEGER PRIMARY KEY AUTOINCREMENT, _topic TEXT NOT NULL, ";
+    return Promise.resolve(
+      tableSql(this.#database, table).startsWith(`CREATE TABLE ${quoted(table)}${start}`) &&
+        storedIndexes(this.#database, table).some(({ name }) => name === topicIndex(table)),
+    );
+  }
+
+  /** SQLite records no dependencies, so this looks for the names where a table can stand. */
+  async dependents(table: string, rollups: readonly string[]): Promise<string[]> {
+    const own = [table, documentView(table), ...rollups];
+    const named = String.raw`\b(${own.join("|")})\b`;
+    const inQuery = new RegExp(String.raw`\b(FROM|INTO|UPDATE|ON)\b[^]*${named}`, "i");
+    const inTable = new RegExp(String.raw`\bREFERENCES\W*${named}`, "i");
+    const objects = await this.select(
+      "SELECT type, name, sql FROM sqlite_schema WHERE type <> 'index' AND name NOT GLOB 'saguin_*'",
+    );
+    return objects.filter(([type, name, sql]) =>
+      !own.includes(`${name}`) && (type === "table" ? inTable : inQuery).test(`${sql}`)
+    ).map(([type, name]) => `${type} ${name}`);
+  }
+
+  async definedColumns(table: string): Promise<(Column | undefined)[]> {
+    const sql = tableSql(this.#database, table);
+    return (await this.columns(table)).filter((name) => isMadeHere(name, sql))
+      .map((name) => columnIn(sql, name));
+  }
+
   async outdatedColumns(table: IngestTable): Promise<string[]> {
-    const { sql } = this.#database
-      .prepare("SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE")
-      .get(table.name)!;
+    const sql = tableSql(this.#database, table.name);
     const current = columnsOf(table)
       .flatMap((each) => [definitionOf(each), definitionOf(each, true)]);
     return (await this.columns(table.name)).filter((name) => {
-      const stored = storedDefinition(name, sql as string);
+      const stored = storedDefinition(name, sql);
       return stored !== undefined && !current.includes(stored);
     });
   }

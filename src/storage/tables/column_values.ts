@@ -2,11 +2,11 @@
  * Computes the value of an SQL table column from a message's topic and JSON payload. SQLite
  * computes the same values with SQL expressions, and a test checks that both agree.
  */
-import type { Column, ColumnSource, DocumentPath } from "../../config/ingest/table.ts";
+import type { Column, ColumnSource, DocumentPath, TimeOptions } from "../../config/ingest/table.ts";
 import { topicLevel } from "../../topics/level.ts";
 import { REPAIRED_PAYLOAD } from "./document.ts";
 import { Spellings } from "./spellings.ts";
-import { timeOfNumber, timeOfText } from "./times.ts";
+import { isEarlyTime, timeOfNumber, timeOfText } from "./times.ts";
 
 /** Anything after a NUL character is ignored, as SQLite ignores it. */
 const NUMBER = /^[ \t-\r]*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?[ \t-\r]*(\0|$)/i;
@@ -87,4 +87,11 @@ export function numberOf(found: unknown): number | null {
   const numeric = typeof found === "string" ? NUMBER.test(found) : typeof found !== "object";
   const number = typeof found === "string" ? parseFloat(found) : Number(numeric && found);
   return numeric && Number.isFinite(number) ? number : null;
+}
+
+/** Returns true if queries by this time column leave the row out. */
+export function lacksTime(row: RowValues, column: Column): boolean {
+  if (row.cell(column) !== null) return false;
+  const text = row.text(column.source);
+  return text === null || !isEarlyTime(text, numberOf(text), column.source as TimeOptions);
 }

@@ -166,6 +166,8 @@ export const SAMPLES: readonly Sample[] = [
     agesMs: [60_000, 0],
     series: { a: [null, 1.5] },
   }),
+  samples(table.EDITS_COPY, "file", { text: "ingest: {routes: [a:b]}", tables: ["b"], rules: [] }),
+  samples(table.SAVED_TABLE, "table/b", { shared: { table: "b" }, routes: [{ filter: "a" }] }),
   samples(table.ROLLUP_PLACED, "daily", true),
   samples(table.UNDATED_SPANS, "climate", [["home/hall", 1, MS, MS]]),
   samples(table.TABLE_WILL, "links/7/tug7", { kind: "will", cells: { state: "lost" } }, {

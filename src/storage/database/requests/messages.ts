@@ -178,6 +178,8 @@ export type Write =
   }
   | { readonly op: "dropHolds"; readonly rows: readonly StoredHold[] }
   | { readonly op: "dropStores"; readonly channels: readonly string[] }
+  /** Its value is false if it has done only a part, and must be repeated. */
+  | { readonly op: "dropTable"; readonly table: string; readonly rollups: readonly string[] }
   | { readonly op: "amqp"; readonly write: AmqpWrite }
   | Restamp
   | TableWrite

@@ -34,6 +34,7 @@ export function mayUseReserve(write: Write): boolean {
     case "dropPositions":
     case "dropHolds":
     case "dropStores":
+    case "dropTable":
     case "trimIngested":
     case "hasIngestedBefore":
     case "removeIngested":

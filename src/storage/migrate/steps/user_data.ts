@@ -7,6 +7,7 @@ import { quoted } from "../../../config/ingest/names.ts";
 import { BROADCAST_LOG, type ChannelImage, RETAINED, type StorageImage } from "../../contract.ts";
 import {
   ALERT_NOTES,
+  EDITS_NOTES,
   IMPORTED_LINE_NOTES,
   OPERATIONS_NOTES,
   TABLE_WILL_NOTES,
@@ -20,6 +21,7 @@ import { DELETED_TIMES } from "../../notes/deleted_times.ts";
 const OWN_STORES = [
   OPERATIONS_NOTES,
   ALERT_NOTES,
+  EDITS_NOTES,
   TOKEN_KEY_NOTES,
   "$saguin/bridges",
   "$saguin/rollups",

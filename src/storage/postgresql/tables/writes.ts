@@ -14,6 +14,7 @@ import { type Runner, type Statement, transposed, unnest } from "../client/state
 import type { PostgresqlTransactions } from "../client/transactions.ts";
 import { counting, type Plan, plan } from "../writes/plan.ts";
 import { cellMaker, SQL_TYPES, storableGroup } from "./cells.ts";
+import { dropTable } from "./drop.ts";
 import type { TableMaintenance } from "./maintenance.ts";
 import { changesOf } from "./schema.ts";
 import { PostgresqlWhere } from "./where.ts";
@@ -90,6 +91,8 @@ export class TableWrites {
       }
       case "removeIngested":
         return counting(`DELETE FROM ${quoted(write.table)} WHERE _id = ANY($1)`, write.ids);
+      case "dropTable":
+        return dropTable(this.runner, write.table, write.rollups);
       case "changeRollup":
         return this.#changeRollup(write.change);
       case "buildIndexes":

@@ -1,4 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
+import { dropTable } from "../../tables/drop.ts";
 import { ERASED_SIZE, ERASED_TOPIC } from "../../../logs/erased.ts";
 import { ownGapsOf } from "../../../logs/gaps.ts";
 import { BrokenInvariant, reportDamage } from "../../errors/damage.ts";
@@ -141,6 +142,8 @@ export class Writes {
         return this.#dropPositions(write.rows);
       case "dropHolds":
         return this.#dropHolds(write.rows);
+      case "dropTable":
+        return dropTable(this.database, write.table, write.rollups);
       case "dropStores":
         return this.#dropStores(write.channels);
       default:
