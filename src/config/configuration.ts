@@ -165,6 +165,8 @@ export interface AmqpConfiguration extends Fields<"broker.amqp"> {
 export interface IngestConfiguration extends Fields<"ingest"> {
   /** There is at least one, and they are in the order of the file. */
   readonly routes: readonly IngestRoute[];
+  /** The tables that have a route in the edits file. */
+  readonly savedTables?: readonly string[];
   /** In the order in which the configuration first names them. */
   readonly tables: readonly IngestTableConfiguration[];
 }

@@ -10,6 +10,7 @@ export const CRITICAL_KINDS = [
   "tokens",
   "alerts",
   "reload",
+  "edits_file",
 ] as const;
 
 export type CriticalKind = typeof CRITICAL_KINDS[number];

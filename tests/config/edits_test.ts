@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
+import { parse } from "yaml";
 import { rewritten } from "../../src/config/edits/rewrite.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { writeOut } from "../../src/config/output.ts";
@@ -91,4 +92,99 @@ Deno.test("the main file can name the storage of tables that only the page will 
   const main = `${MAIN}${storage}ingest: {storage: big}\n`;
   assert.ok(providersInUse(load("", main).configuration).has("big"));
   assert.equal(load(ROUTE, main).configuration.ingest.storage, "big");
+});
+
+const WRITTEN = `ingest:
+  routes:
+    - a/#:a
+    - filter: b/#
+      table: b
+      retention_period: 9d
+      columns: {t: REAL}
+      rollups:
+        - {table: b_hourly, values: [t]}
+    - {filter: c/#, table: b}
+alerts:
+  rules:
+    one: {table: b, silent_for: 1h}
+    two:
+      table: b
+      silent_for: 2h`;
+
+const CHANGES = [
+  { change: "remove-rule", name: "one" },
+  { change: "add-rule", name: "three", rule: { table: "b", silent_for: "3h" } },
+  {
+    change: "replace-rule",
+    name: "two",
+    was: { table: "b", silent_for: "2h" },
+    rule: { table: "b", silent_for: "4h" },
+  },
+  { change: "remove-route", table: "a", filter: "a/#" },
+  { change: "remove-route", table: "b", filter: "b/#" },
+  { change: "set-retention", table: "b", retention_period: "none" },
+  {
+    change: "add-route",
+    route: {
+      filter: "c/#",
+      table: "b",
+      columns: { p: "REAL" },
+      rollups: [{ table: "b_hourly", values: ["p"] }],
+    },
+  },
+];
+
+const changed = (text, change) => rewritten(text, load(text).settings, change);
+
+Deno.test("a save keeps every comment once, wherever it stands and however lines end", () => {
+  const lines = WRITTEN.split("\n");
+  const places = fc.array(fc.constantFrom("", " ", "\n", "\n    ", "\n\n        "), {
+    minLength: lines.length,
+    maxLength: lines.length,
+  });
+  const comments = (text) => text.match(/# note \d+/g).sort();
+  fc.assert(
+    fc.property(
+      places,
+      fc.shuffledSubarray(CHANGES, { minLength: 1, maxLength: 3 }),
+      fc.constantFrom("\n", "\r\n", "\r"),
+      (places, changes, end) => {
+        const text = [
+          "# note 99",
+          ...lines.map((line, i) => places[i] ? `${line}${places[i]}# note ${i}` : line),
+        ]
+          .join("\n").replaceAll("\n", end);
+        const saved = changes.reduce(changed, text);
+        assert.deepEqual(comments(saved), comments(text));
+        assert.deepEqual(parse(saved), parse(changes.reduce(changed, WRITTEN)));
+        assert.equal(load(saved).findings, undefined);
+      },
+    ),
+    { seed: 104, numRuns: 50 },
+  );
+});
+
+Deno.test("a paused rule can be resumed after saves, by deleting its #", () => {
+  const rule = "paused: {table: all, silent_for: 1h}";
+  const add = { change: "add-rule", name: "new", rule: { table: "all", silent_for: "2h" } };
+  const remove = (name) => ({ change: "remove-rule", name });
+  const old = "    old: {table: all, silent_for: 3h}\n";
+  for (const paused of [`#    ${rule}\n`, `    #${rule}\n`]) {
+    for (
+      const [rules, changes, expected] of [
+        [paused, [add], ["new", "paused"]],
+        [paused, [add, remove("new"), CHANGES.at(-1)], ["paused"]],
+        [paused + old, [remove("old"), add], ["new", "paused"]],
+        [old + paused, [add, remove("new"), remove("old")], ["paused"]],
+      ]
+    ) {
+      const text = changes.reduce(changed, `${ROUTE}alerts:\n  rules:\n${rules}`);
+      const { settings } = load(text.replace(/#(?= *paused)/, ""));
+      assert.deepEqual(
+        settings?.block("alerts").list("rules").map(({ name }) => name).sort(),
+        expected,
+        text,
+      );
+    }
+  }
 });

@@ -158,6 +158,23 @@ cause(
   },
 );
 
+cause("a missing file of the page", ["edits_file/process"], async (phone, arrive) => {
+  let file = "";
+  const write = () => Deno.writeTextFileSync(file, "ingest: {routes: [cellar:cellar]}");
+  await using _site = await start(phone, ({ broker }, directory) => {
+    file = `${directory}/edits.yaml`;
+    broker.operations = {
+      edits_file: file,
+      listen: { tcp: { address: `127.0.0.1:${freePort()}` } },
+    };
+    write();
+  });
+  Deno.removeSync(file);
+  await arrive("firing");
+  write();
+  await arrive("resolved");
+});
+
 const PEERS = ["mute", "parked", "dropped", "hanging"].map((name) => `bridge/${name}`);
 
 cause("peers that are connected and take nothing", PEERS, async (phone, arrive) => {

@@ -152,6 +152,7 @@ export class Server implements AsyncDisposable {
       stop: async () => {
         // A bridge waits for its last answers in steps of the clock.
         const creeping = services.features.bridges && setInterval(() => time.passAtOnce(1), 5);
+        await reloads.stop();
         await services.stop(async (_name, step) => await step());
         clearInterval(creeping);
         await this.broker.close();

@@ -14,7 +14,7 @@ const LONGEST_KEYS = {
 };
 
 /** PostgreSQL allows 63 bytes, and the broker reserves 9 of them for its suffixes. */
-const LONGEST_NAME = 54;
+export const LONGEST_NAME = 54;
 const MOST_COLUMNS = 1600;
 const MOST_INDEX_COLUMNS = 32;
 const MOST_ROW_BYTES = 8_160;
@@ -22,7 +22,8 @@ const MOST_ROW_BYTES = 8_160;
 const FIXED_ROW_BYTES = 128;
 /** The most that one value takes in a row. */
 const CELL_BYTES = { TEXT: 24, INTEGER: 16, REAL: 8, TIMESTAMP: 8 };
-const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;
+export const SYSTEM_COLUMN = /^(tableoid|[xc]min|[xc]max|ctid)$/;
+export const SYSTEM_TABLE = /^pg_/;
 
 export function checkPostgresql(
   providers: readonly Block[],
@@ -88,7 +89,7 @@ export function checkPostgresqlNames(
     `is too long a name for PostgreSQL; write at most ${LONGEST_NAME} characters`,
   );
   refuse([
-    ...tables.filter((name) => name.startsWith("pg_")),
+    ...tables.filter((name) => SYSTEM_TABLE.test(name)),
     ...columns.filter((name) => SYSTEM_COLUMN.test(name)),
   ], "is a name of PostgreSQL's own; choose another");
   const rollups = ingest.tables.flatMap(({ rollups = [] }) => rollups);

@@ -1,11 +1,12 @@
 /** The changes that the page can ask for, and the list of what is saved. */
-import { type Block, routesByTable, routesIn, rulesIn, type Settings } from "../settings.ts";
-import { editsFileOf, isSaved } from "./saved.ts";
+import { type Block, routesIn, type Settings } from "../settings.ts";
+import { reason } from "../walk.ts";
+import { editsFileOf, savedRules, savedTables } from "./saved.ts";
 
 /** A route or a rule, with the keys that it has in a configuration. */
 export type SavedKeys = Readonly<Record<string, unknown>>;
 
-export type EditsChange =
+export type FileChange =
   | { readonly change: "add-route"; readonly route: SavedKeys }
   | { readonly change: "remove-route"; readonly table: string; readonly filter: string }
   /** `table` may also name a rollup. */
@@ -20,6 +21,13 @@ export type EditsChange =
   }
   | { readonly change: "remove-rule"; readonly name: string };
 
+export type EditsChange =
+  | FileChange
+  /** These two end the wait of the database's copy of a missing file. */
+  | { readonly change: "put-back" }
+  | { readonly change: "discard-copy" }
+  | { readonly change: "delete-table"; readonly table: string };
+
 export class ChangeRefused extends Error {
   constructor(
     readonly kind: "invalid" | "not_found" | "conflict" | "deletes_rows" | "not_stored",
@@ -29,9 +37,24 @@ export class ChangeRefused extends Error {
   }
 }
 
+export const NO_COPY = "no copy waits, because the page's file is there";
+
+/** Returns a handler that turns an error into a refusal. */
+export function failure(what: string): (error: unknown) => never {
+  return (error) => {
+    if (error instanceof ChangeRefused) throw error;
+    throw new ChangeRefused("not_stored", `${what}: ${reason(error)}`);
+  };
+}
+
 export interface EditsStore {
   /** Returns undefined if no edits file is configured. */
   list(): object | undefined;
+  /**
+   * Lists the stored tables that have no route.
+   * @throws ChangeRefused
+   */
+  removedTables(): Promise<readonly object[]>;
   /** @throws ChangeRefused */
   save(change: EditsChange, mayDeleteRows: boolean): Promise<void>;
 }
@@ -44,8 +67,6 @@ export function writtenKeys({ settings }: Block): Record<string, string> {
 
 /** @param written the settings as the files have them, with those that wait for a restart */
 export function listOfSaved(written: Settings, inForce: Settings) {
-  const tablesOf = (settings: Settings) =>
-    routesByTable(routesIn(settings).filter((route) => isSaved(settings, route)));
   const retention = (block: Block) => ({
     table: block.text("table"),
     retention_period: block.settings.get("retention_period")!.text,
@@ -53,13 +74,13 @@ export function listOfSaved(written: Settings, inForce: Settings) {
   const kept = new Set(routesIn(written).map((route) => route.text("table")));
   return {
     file: editsFileOf(written),
-    tables: [...tablesOf(written).values()].map((routes) => ({
+    tables: [...savedTables(written).values()].map((routes) => ({
       ...retention(routes[0]),
       filters: routes.map((route) => route.text("filter")),
       rollups: routes.flatMap((route) => route.list("rollups")).map(retention),
     })),
-    rules: rulesIn(written).filter((rule) => isSaved(written, rule))
+    rules: savedRules(written)
       .map((rule) => ({ name: rule.name, rule: writtenKeys(rule) })),
-    removed_at_restart: [...tablesOf(inForce).keys()].filter((table) => !kept.has(table)),
+    removed_at_restart: [...savedTables(inForce).keys()].filter((table) => !kept.has(table)),
   };
 }

@@ -13,6 +13,8 @@ import { EDITS_KEY } from "./saved.ts";
 /** This holds more than a thousand rules or routes. */
 export const LARGEST_EDITS_BYTES = 256 * 1024;
 
+const [LF, CR] = [0x0a, 0x0d];
+
 const ONLY = "this file holds only ingest.routes and alerts.rules";
 
 /** A missing file is empty. */
@@ -63,7 +65,11 @@ function editsDocument(
   } catch (error) {
     return void findings.add(place, undefined, unreadable(error));
   }
-  if (bytes.length <= LARGEST_EDITS_BYTES) return readDocument(bytes, place.file, findings);
+  if (bytes.length <= LARGEST_EDITS_BYTES) {
+    // The parser ends no line at a lone CR, so the first comment would hide the whole file.
+    const lines = bytes.map((byte, i) => byte === CR && bytes[i + 1] !== LF ? LF : byte);
+    return readDocument(lines, place.file, findings);
+  }
   const says = `is larger than ${LARGEST_EDITS_BYTES / 1024}KiB; ` +
     "remove routes or rules, or move some to the main file";
   findings.add(place, undefined, says);

@@ -1,5 +1,5 @@
 /** Tells the routes and rules of `broker.operations.edits_file` from those of the main file. */
-import type { Block, Settings } from "../settings.ts";
+import { type Block, routesByTable, routesIn, rulesIn, type Settings } from "../settings.ts";
 
 export const EDITS_KEY = "broker.operations.edits_file";
 
@@ -10,4 +10,21 @@ export function editsFileOf(settings: Settings): string | undefined {
 /** Returns true if a route, a rule or a whole section comes from the edits file. */
 export function isSaved(settings: Settings, { place }: Pick<Block, "place">): boolean {
   return place.file === editsFileOf(settings);
+}
+
+/** Returns the routes of the edits file, by their tables. */
+export function savedTables(settings: Settings): Map<string, Block[]> {
+  return routesByTable(routesIn(settings).filter((route) => isSaved(settings, route)));
+}
+
+/** Like `savedTables`, but without the tables to which the main file has a route too. */
+export function ownTables(settings: Settings): Map<string, Block[]> {
+  return new Map(
+    routesByTable(routesIn(settings)).entries()
+      .filter(([, routes]) => routes.every((route) => isSaved(settings, route))),
+  );
+}
+
+export function savedRules(settings: Settings): Block[] {
+  return rulesIn(settings).filter((rule) => isSaved(settings, rule));
 }

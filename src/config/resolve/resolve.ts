@@ -5,7 +5,7 @@ import { DEAD_LETTER_SUFFIX, deadLetterFilter } from "../../topics/dead_letter.t
 import { isFault } from "../../topics/filter.ts";
 import { type Address, parseAddress } from "../values/address.ts";
 import { pairsIn } from "../values/pairs.ts";
-import { editsFileOf } from "../edits/saved.ts";
+import { editsFileOf, savedTables } from "../edits/saved.ts";
 import { pathOf } from "../ingest/items.ts";
 import { resolveAlerts } from "./alerts.ts";
 import { configuredSources, resolveAuth, sourcesAt } from "./auth.ts";
@@ -66,7 +66,7 @@ export function resolve(settings: Settings, file: string): Configuration {
     amqp: resolveAmqp(broker),
     ...routesIn(settings).length === 0
       ? { ingest: undefined, ...storageForTables(settings) }
-      : { ingest: resolveIngest(settings.block("ingest")) },
+      : { ingest: resolveIngest(settings) },
     ...settings.blocks.has("alerts") && { alerts: resolveAlerts(settings) },
     bridges: settings.list("bridges").map(resolveBridge),
     channels: resolveChannels(settings.list("channels")),
@@ -172,7 +172,9 @@ function storageForTables(settings: Settings): Pick<Configuration, "storageForTa
 }
 
 /** The settings of routes that write to the same table are merged. */
-function resolveIngest(ingest: Block): IngestConfiguration {
+function resolveIngest(settings: Settings): IngestConfiguration {
+  const ingest = settings.block("ingest");
+  const saved = [...savedTables(settings).keys()];
   const blocks = ingest.list("routes");
   const routes = blocks.map((block): IngestRoute => ({
     filter: text(block, "filter"),
@@ -192,6 +194,7 @@ function resolveIngest(ingest: Block): IngestConfiguration {
   const names = new Set(routes.map(({ table }) => table));
   return {
     ...fieldsOf(ingest, "ingest"),
+    ...saved.length > 0 && { savedTables: saved },
     routes,
     tables: [...names].map((name) => {
       const of = blocks.filter((block) => block.text("table") === name);

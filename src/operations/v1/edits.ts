@@ -15,6 +15,9 @@ const KEYS: Readonly<Record<EditsChange["change"], readonly string[]>> = {
   "add-rule": ["name", "rule"],
   "replace-rule": ["name", "rule", "was"],
   "remove-rule": ["name"],
+  "put-back": [],
+  "discard-copy": [],
+  "delete-table": ["table"],
 };
 
 /** The other keys of a change hold texts. */
@@ -23,27 +26,36 @@ const OBJECTS = ["route", "rule", "was"];
 const STATUS = { invalid: 400, not_found: 404, conflict: 409, deletes_rows: 409, not_stored: 503 };
 
 export function editsRoute(edits: EditsStore | undefined, gate: Actions): HttpRoute {
-  const list = () => {
+  const list = (more = {}) => {
     const saved = edits?.list();
     if (saved === undefined) throw new HttpError(404, `saving needs ${EDITS_KEY}`);
-    return jsonResponse(200, saved);
+    return jsonResponse(200, { ...saved, ...more });
+  };
+  const read = async (query: URLSearchParams) => {
+    if (!query.has("removed", "true")) return list();
+    const removed = await edits?.removedTables().catch(({ message }) => {
+      throw new HttpError(503, message);
+    });
+    return list({ removed });
   };
   return {
     methods: ["GET", "POST"],
     answer: ({ request, operator }) =>
-      request.method === "GET" ? list() : gate.run(request, operator, async (logged) => {
-        try {
-          const { delete_rows, ...body } = await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
-          const change = changeIn(body);
-          describe(change, logged);
-          await edits?.save(change, delete_rows === true);
-          return list();
-        } catch (error) {
-          if (!(error instanceof ChangeRefused)) return failureResponse(error);
-          logged.reason = error.message;
-          return jsonResponse(STATUS[error.kind], { error: error.kind, reason: error.message });
-        }
-      }),
+      request.method === "GET"
+        ? read(request.query)
+        : gate.run(request, operator, async (logged) => {
+          try {
+            const { delete_rows, ...body } = await jsonBodyOf(request, LARGEST_CHANGE_BYTES) ?? {};
+            const change = changeIn(body);
+            describe(change, logged);
+            await edits?.save(change, delete_rows === true);
+            return list();
+          } catch (error) {
+            if (!(error instanceof ChangeRefused)) return failureResponse(error);
+            logged.reason = error.message;
+            return jsonResponse(STATUS[error.kind], { error: error.kind, reason: error.message });
+          }
+        }),
   };
 }
 
@@ -57,7 +69,10 @@ function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
     OBJECTS.includes(key) ? isObject(body[key]) : typeof body[key] === "string";
   if (!keys.every(fits) || Object.keys(body).length > keys.length + 1) {
     const wanted = keys.map((key) => `${key} as ${OBJECTS.includes(key) ? "an object" : "a text"}`);
-    throw new ChangeRefused("invalid", `${body.change} takes ${wanted.join(", ")}`);
+    throw new ChangeRefused(
+      "invalid",
+      `${body.change} takes ${wanted.join(", ") || "no other key"}`,
+    );
   }
   const change = body as EditsChange;
   if ("route" in change) {

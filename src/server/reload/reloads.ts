@@ -2,20 +2,35 @@ import {
   ChangeRefused,
   type EditsChange,
   type EditsStore,
+  failure,
   listOfSaved,
+  NO_COPY,
 } from "../../config/edits/change.ts";
-import { editsFileOf } from "../../config/edits/saved.ts";
+import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
 import type { ConfigurationPair, ReloadRoom } from "../../config/in_force.ts";
 import type { Settings } from "../../config/settings.ts";
 import { Slots } from "../../platform/async/slots.ts";
+import { endsWithin } from "../../platform/async/waiting.ts";
 import type { Log } from "../../platform/log/log.ts";
+import { type Doubt, doubt, type Problem } from "../../platform/problem.ts";
+import type { Timer, Timers } from "../../platform/time/timers.ts";
+import type { Provider } from "../../storage/contract.ts";
+import type { EditsCopy } from "./edits_copy.ts";
 import { type Prepare, reload, type RunningSettings } from "./reload.ts";
+
+/** How often the broker looks whether the page's file is there, and whether its copy is behind. */
+const LOOK_EVERY_MS = 30_000;
+
+/** A database that does not answer must not hold up reloads. */
+const COPY_WAIT_MS = 2_000;
 
 export interface ReloadParts {
   /** In the order in which they are applied. */
   readonly all: readonly Prepare[];
   /** The parts for tables and alerts. */
   readonly ofEdits: readonly Prepare[];
+  readonly provider: (name: string) => Provider | undefined;
+  readonly timers: Timers;
 }
 
 /** Holds the settings of a running broker. Reloads and the page's saves change them, one at a time. */
@@ -24,6 +39,9 @@ export class Reloads implements RunningSettings, EditsStore {
   readonly #turn = new Slots(1);
   #lastSave: Promise<unknown> | undefined;
   #stopped = false;
+  /** Undefined without an edits file, or without a database for tables. */
+  #copy: EditsCopy | undefined;
+  #timer: Timer | undefined;
 
   constructor(
     public inForce: ConfigurationPair,
@@ -34,27 +52,102 @@ export class Reloads implements RunningSettings, EditsStore {
     this.written = inForce.settings;
   }
 
+  /** Call it once the broker is active. */
+  start(): void {
+    this.#lastSave = this.#turn.run(() => this.#updateCopy());
+  }
+
   /** Returns false if nothing was reloaded. */
   reload(...first: readonly Prepare[]): Promise<boolean> {
-    return this.#turn.run(() => reload(this, this.room, [...first, ...this.parts.all], this.log));
+    return this.#turn.run(async () => {
+      const isReloaded = await reload(this, this.room, [...first, ...this.parts.all], this.log);
+      if (isReloaded) await this.#updateCopy();
+      return isReloaded;
+    });
+  }
+
+  get #provider(): Provider | undefined {
+    const { configuration: { ingest, storageForTables } } = this.inForce;
+    const name = editsFileOf(this.written) && (ingest?.storage ?? storageForTables);
+    return name ? this.parts.provider(name) : undefined;
+  }
+
+  async #updateCopy(): Promise<void> {
+    const provider = this.#provider;
+    if (provider !== this.#copy?.provider) {
+      this.#copy = provider &&
+        new (await import("./edits_copy.ts")).EditsCopy(provider, this, this.log);
+    }
+    const updated = this.#copy?.update().then(() => this.#lookLater());
+    if (updated) await endsWithin(updated, COPY_WAIT_MS, this.parts.timers);
+  }
+
+  #lookLater(): void {
+    this.#timer?.cancel();
+    if (this.#stopped || this.#copy === undefined) return;
+    this.#timer = this.parts.timers.after(LOOK_EVERY_MS, () => {
+      this.#copy?.look();
+      if (this.#copy?.isBehind) this.start();
+      else this.#lookLater();
+    });
+  }
+
+  problems(): (Problem | Doubt)[] {
+    if (this.#provider === undefined) return [];
+    return this.#copy?.isRead ? this.#copy.problems() : [doubt("edits_file", "")];
   }
 
   list(): object | undefined {
     const { settings } = this.inForce;
-    return editsFileOf(settings) === undefined ? undefined : listOfSaved(this.written, settings);
+    if (editsFileOf(settings) === undefined) return undefined;
+    const copy = this.#copy?.waiting;
+    return {
+      ...listOfSaved(this.written, settings),
+      ...copy && { waiting_copy: { tables: copy.tables, rules: copy.rules } },
+    };
+  }
+
+  async #removed() {
+    const { RemovedTables } = await import("./removed_tables.ts");
+    return this.#copy && new RemovedTables(this.#copy.provider, this, this.#copy);
+  }
+
+  async removedTables(): Promise<readonly object[]> {
+    const removed = await this.#removed();
+    return await removed?.list().catch(failure("the stored tables cannot be read")) ?? [];
   }
 
   save(change: EditsChange, mayDeleteRows: boolean): Promise<void> {
     return this.#lastSave = this.#turn.run(async () => {
       if (this.#stopped) throw new ChangeRefused("not_stored", "the broker is stopping");
+      if (change.change === "delete-table") return this.#deleteTable(change.table, mayDeleteRows);
+      if (change.change === "discard-copy") return this.#discardCopy();
       const { save } = await import("./save.ts");
-      await save(change, mayDeleteRows, this, this.room, this.parts.ofEdits, this.log);
+      const { room, parts: { ofEdits: parts }, log, written } = this;
+      try {
+        await save(change, mayDeleteRows, this, { room, parts, log, copy: this.#copy });
+      } finally {
+        if (this.written !== written) await this.#updateCopy();
+      }
     });
+  }
+
+  async #deleteTable(table: string, isConfirmed: boolean): Promise<void> {
+    const removed = await this.#removed();
+    if (!removed) throw new ChangeRefused("not_found", `this needs ${EDITS_KEY} and a database`);
+    await removed.delete(table, isConfirmed, () => this.#stopped)
+      .catch(failure(`table ${table} is not wholly deleted`));
+  }
+
+  async #discardCopy(): Promise<void> {
+    if (!this.#copy?.waiting) throw new ChangeRefused("not_found", NO_COPY);
+    await this.#copy.discard().catch(failure("the copy cannot be discarded"));
   }
 
   /** Refuses further saves, and waits for the one that has begun. Its caller gets its failure. */
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#timer?.cancel();
     await Promise.allSettled([this.#lastSave]);
   }
 }

@@ -3,9 +3,9 @@
  * was last loaded, and no password file, certificate or bridge is touched.
  */
 import { isDeepStrictEqual } from "node:util";
-import { ChangeRefused, type EditsChange } from "../../config/edits/change.ts";
+import { ChangeRefused, failure, type FileChange, NO_COPY } from "../../config/edits/change.ts";
 import { LARGEST_EDITS_BYTES, readEdits } from "../../config/edits/join.ts";
-import { checkNameIsFree, rewritten } from "../../config/edits/rewrite.ts";
+import { checkNameIsFree, rewritten, withCopy } from "../../config/edits/rewrite.ts";
 import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
 import { type ConfigurationPair, editsInForce, type ReloadRoom } from "../../config/in_force.ts";
 import { loadConfiguration, type Loading } from "../../config/load.ts";
@@ -15,7 +15,6 @@ import { resolve } from "../../config/resolve/resolve.ts";
 import { retentionsOf } from "../../config/retention.ts";
 import { routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import { writeDuration } from "../../config/values/units.ts";
-import { reason } from "../../config/walk.ts";
 import { findingsIn } from "../../config/yaml/finding.ts";
 import { withFiles } from "../../platform/file_timeouts.ts";
 import type { Log } from "../../platform/log/log.ts";
@@ -24,6 +23,7 @@ import { StagedFile } from "../../platform/staged_file.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/file/page_size.ts";
 import { lossesIn } from "../dry_run/stored.ts";
 import { tablesToHold } from "./dry_run.ts";
+import { type EditsCopy, withoutMark } from "./edits_copy.ts";
 import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";
 
 /** The YAML library needs up to this many bytes for each byte of a file that it edits. */
@@ -32,28 +32,35 @@ const MEMORY_FACTOR = 150;
 /** The line and column of an error, which say nothing about a file that was never written. */
 const POSITION = /^\d+:\d+ /;
 
+type SavedChange = FileChange | { readonly change: "put-back" };
+
+interface SaveDeps {
+  readonly room: ReloadRoom;
+  readonly parts: readonly Prepare[];
+  readonly log: Log;
+  readonly copy: EditsCopy | undefined;
+}
+
 /**
  * Updates `running`.
  * @throws ChangeRefused
  */
 export async function save(
-  change: EditsChange,
+  change: SavedChange,
   mayDeleteRows: boolean,
   running: RunningSettings,
-  room: ReloadRoom,
-  parts: readonly Prepare[],
-  log: Log,
+  { room, parts, log, copy }: SaveDeps,
 ): Promise<void> {
   const { inForce } = running;
   const file = editsFileOf(inForce.settings);
   if (file === undefined) throw new ChangeRefused("not_found", `saving needs ${EDITS_KEY}`);
-  const { bytes, now } = await changedFile(file, change, running);
+  const { bytes, now, changes } = await changedFile(file, change, running, copy);
   if (!mayDeleteRows) await checkRowsStay(inForce, now, room);
   const heldTables = isDeepStrictEqual(inForce.configuration.ingest, now.configuration.ingest)
     ? undefined
     : await tablesToHold(inForce.configuration, now.configuration, log);
   const settings = editsInForce(inForce, now, { ...room, heldTables });
-  checkIsInForce(change, now.settings, settings);
+  for (const each of changes) checkIsInForce(each, now.settings, settings);
   const next = resolve(settings, now.configuration.file);
 
   // The file is written first and renamed last, so that a full disk makes no table, and a table that
@@ -74,14 +81,13 @@ export async function save(
   await staged.syncRename().catch(failure("the change is in force, but a power cut may undo it"));
 }
 
-function failure(what: string): (error: unknown) => never {
-  return (error) => {
-    throw new ChangeRefused("not_stored", `${what}: ${reason(error)}`);
-  };
-}
-
 /** Returns the new content of the edits file, and the valid configuration that it gives. */
-async function changedFile(file: string, change: EditsChange, running: RunningSettings) {
+async function changedFile(
+  file: string,
+  change: SavedChange,
+  running: RunningSettings,
+  copy?: EditsCopy,
+) {
   const { overrides, sources } = running.written;
   const main = running.inForce.configuration.file;
   const load = (edits: Uint8Array, readOther: ReadFile = (path) => sources.get(path)!) =>
@@ -97,23 +103,36 @@ async function changedFile(file: string, change: EditsChange, running: RunningSe
     ? running.written
     : valid(load(old), "conflict", ([fault]) =>
       `${file} was changed by hand, and is invalid: ${fault}`).settings;
-  checkNameIsFree(before, change);
-  if (!memory.hasRoom(MEMORY_FACTOR * old.length)) {
+  const text = new TextDecoder().decode(old);
+  const lost = change.change === "put-back" ? copy?.waitingBeside(text)?.text : "";
+  if (lost === undefined) throw new ChangeRefused("not_found", `${NO_COPY}; a reload applies it`);
+  if (!memory.hasRoom(MEMORY_FACTOR * (old.length + lost.length))) {
     throw new ChangeRefused("not_stored", "the broker is short of memory; try again later");
   }
-  const bytes = new TextEncoder().encode(rewritten(new TextDecoder().decode(old), before, change));
+  const encode = (text: string) => new TextEncoder().encode(text);
+  const changes = change.change === "put-back" ? additionsOf(copy!.waitingBeside(text)!) : [change];
+  for (const each of changes) checkNameIsFree(before, each);
+  let bytes: Uint8Array;
+  if (change.change === "put-back") {
+    const ofCopy = valid(load(encode(lost)), "invalid", ([fault]) =>
+      `the copy does not fit the configuration: ${fault.replace(POSITION, "")}`).settings;
+    bytes = encode(withCopy(withoutMark(text), before, withoutMark(lost), ofCopy));
+  } else {
+    const changed = rewritten(text, before, change);
+    bytes = encode(copy?.marked(text, changed) ?? changed);
+  }
   const now = valid(load(bytes), "invalid", (faults) => {
     if (bytes.length > LARGEST_EDITS_BYTES) return `with this change, ${file} ${faults[0]}`;
     return inTermsOfForm(change, faults.map((fault) => fault.replace(POSITION, "")));
   }, file);
 
   // The next start reads the main file as it is on disk, and this change must not make it fail.
-  if (await isEdited(sources, file)) {
+  if (await isEdited(running.written, file).catch(() => false)) {
     const onDisk = (edits: Uint8Array) =>
       withFiles((read) => load(edits, read)).catch(failure(`${main} cannot be read`));
     const edited = await onDisk(old);
     if ("settings" in edited) {
-      checkNameIsFree(edited.settings, change);
+      for (const each of changes) checkNameIsFree(edited.settings, each);
       valid(
         await onDisk(bytes),
         "conflict",
@@ -122,16 +141,30 @@ async function changedFile(file: string, change: EditsChange, running: RunningSe
       );
     }
   }
-  return { bytes, now };
+  return { bytes, now, changes };
 }
 
-/** Returns true if the main file or an included one is readable, and differs from its last load. */
-function isEdited(sources: Settings["sources"], editsFile: string): Promise<boolean> {
+/** Returns what a copy adds, with the names alone, for the checks that a save of each would get. */
+function additionsOf({ tables, rules }: Record<"tables" | "rules", string[]>): FileChange[] {
+  return [
+    ...tables.map((table) => ({ change: "add-route", route: { table } } as const)),
+    ...rules.map((name) => ({ change: "add-rule", name, rule: {} } as const)),
+  ];
+}
+
+/**
+ * Returns true if a file of the configuration differs from its last load.
+ * @throws Error if one cannot be read
+ */
+export function isEdited(settings: Settings, except?: string): Promise<boolean> {
+  const edits = editsFileOf(settings)!;
+  const sources = new Map([[edits, new Uint8Array()], ...settings.sources]);
   return withFiles((read) =>
     sources.entries().some(([path, bytes]) =>
-      path !== editsFile && !isDeepStrictEqual(read(path), bytes)
+      path !== except &&
+      !isDeepStrictEqual(path === edits ? readEdits(path, read) : read(path), bytes)
     )
-  ).catch(() => false);
+  );
 }
 
 /** @param strictFile the file that may not even have errors that a start would tolerate */
@@ -149,7 +182,7 @@ function valid(
 }
 
 /** Words the errors of a configuration for somebody who has filled in a form and sees no YAML. */
-function inTermsOfForm(change: EditsChange, faults: readonly string[]): string {
+function inTermsOfForm(change: SavedChange, faults: readonly string[]): string {
   const rules = new Set(
     faults.flatMap((fault) => /^alerts\.rules\.(\S+)\.\w+ /.exec(fault)?.[1] ?? []),
   );
@@ -181,7 +214,7 @@ async function checkRowsStay(
   const added = new Set(after.keys()).difference(before);
   if (added.size > 0) {
     const { storage, ingest } = now.configuration;
-    const stored = await lossesIn(storage.providers.get(ingest!.storage)!, now.configuration)
+    const stored = await lossesIn(storage.providers.get(ingest!.storage)!, now.configuration, false)
       .catch(failure("the stored tables cannot be read"));
     for (const { table, says, deletes } of stored) {
       if (deletes && added.has(table)) losses.push(says);
@@ -196,7 +229,7 @@ function periodText(ms: number): string {
 }
 
 /** Only the removal of a table may wait for a restart. Whatever else is saved works at once. */
-function checkIsInForce(change: EditsChange, written: Settings, inForce: Settings): void {
+function checkIsInForce(change: FileChange, written: Settings, inForce: Settings): void {
   const table = "route" in change ? change.route.table : "table" in change && change.table;
   const changed = "name" in change
     ? rulesIn(written).filter(({ name }) => name === change.name)

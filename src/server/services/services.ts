@@ -10,7 +10,7 @@ import type { Admission } from "../../listeners/admission.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { MqttListener } from "../../mqtt/listeners/listener.ts";
 import { ProblemList } from "../../operations/problems.ts";
-import { critical, type Doubt, type Problem } from "../../platform/problem.ts";
+import { critical, type Doubt, doubt, type Problem } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
 import { KNOWN_GATEWAY } from "../../storage/notes/bridge_kinds.ts";
 import { VERSION } from "../../version.ts";
@@ -64,6 +64,7 @@ export class Services {
   /** `join` sets these two. A reload runs only after the broker is open. */
   #broker!: Broker;
   #problems!: ProblemList;
+  #reloads: Reloads | undefined;
   #warnings: readonly SettingWarning[] = [];
 
   private constructor(
@@ -126,7 +127,12 @@ export class Services {
       () => ({ apply() {}, report: () => this.#certificates.warn() }),
       reloadLogLevel(this.context.lines, this.configuration),
     ];
-    return { all, ofEdits: [tables, this.#alerts.reload] };
+    return {
+      all,
+      ofEdits: [tables, this.#alerts.reload],
+      provider: (name) => this.#broker.providers.get(name),
+      timers: this.context.timers,
+    };
   }
 
   /** A standby needs this too, or it would take over with the certificates of its start. */
@@ -156,6 +162,7 @@ export class Services {
     yield* this.#sparkplug.problems();
     for (const recovery of this.recoveries.values()) yield* recovery.problems();
     if (this.reloadFailed) yield critical("reload", "", RELOAD_FAILED);
+    yield* this.#reloads?.problems() ?? [doubt("edits_file", "")];
     yield* problemsOf(this.#warnings);
     yield* this.#broker?.peers.gateways.problems() ?? [];
     yield* this.#broker?.former.problems() ?? [];
@@ -192,6 +199,8 @@ export class Services {
   /** Accepts clients and operators, and starts the work in the background. */
   serve(admission: Admission, reloads: Reloads, startedAt: number): void {
     const { amqp, http, bridges, backups } = this.features;
+    this.#reloads = reloads;
+    reloads.start();
     this.#serveMqtt(admission);
     amqp?.serve(this.context, admission);
     http?.serve(this.#broker, admission);

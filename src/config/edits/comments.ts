@@ -1,0 +1,78 @@
+/**
+ * The YAML library ties each comment to a node. It drops the comment with that node, and indents it
+ * like the node. A rule that was paused with `#` must survive both.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { CST, Lexer, parseDocument } from "yaml";
+
+interface YamlLine {
+  /** The line without its comment. It is empty if the line has nothing else. */
+  readonly code: string;
+  readonly comment: string | undefined;
+  readonly indent: string;
+  /** The number of earlier lines that have code. */
+  readonly place: number;
+  text: string | undefined;
+}
+
+function linesOf(yaml: string): YamlLine[] {
+  const comments = new Map<number, string>();
+  let line = 0;
+  let before = "";
+  for (const token of new Lexer().lex(yaml)) {
+    if (token.startsWith("#") && before !== CST.SCALAR) comments.set(line, token);
+    line += token.split("\n").length - 1;
+    before = token;
+  }
+  let place = 0;
+  return yaml.split("\n").map((text, i) => {
+    const comment = comments.get(i);
+    const code = text.slice(0, text.length - (comment?.length ?? 0)).trimEnd();
+    const indent = /^ */.exec(text)![0];
+    return { code, comment: comment?.trimEnd(), indent, place: code ? place++ : place, text };
+  });
+}
+
+function meaningOf(yaml: string): unknown {
+  const document = parseDocument(yaml, { schema: "failsafe" });
+  return document.errors.length === 0 ? document.toJSON() : undefined;
+}
+
+/**
+ * Returns `changed` with every comment of `written`. A dropped one stands where the change begins.
+ * @param unchanged the file as the library prints it without the change
+ */
+export function withComments(written: string, unchanged: string, changed: string): string {
+  const [original, printed, lines] = [written, unchanged, changed].map(linesOf);
+  const [own, old, next] = [original, printed, lines].map((all) => all.filter(({ code }) => code));
+  let start = 0;
+  while (start < next.length && next[start].code === old[start]?.code) start++;
+  // The library lays out a file anew if it has another indentation or wrapped lines.
+  const keepsLayout = own.length === old.length &&
+    own.every((line, i) => line.indent === old[i].indent);
+  const kept = Map.groupBy(lines, ({ comment }) => comment);
+  const moved: { place: number; text: string }[] = [];
+  let dropped = "";
+  for (const { code, comment, indent, place } of original.filter(({ comment }) => comment)) {
+    const now = kept.get(comment)?.shift();
+    if (now === undefined) dropped += `${comment}\n`;
+    else if (code || !keepsLayout && indent && !now.code) continue;
+    const printedAt = now ? now.place + Number(now.code !== "") : start;
+    const wanted = {
+      place: keepsLayout && place <= start ? place : printedAt,
+      text: indent + comment,
+    };
+    if (now?.code === "" && now.place === wanted.place) now.text = wanted.text;
+    else {
+      if (now) now.text = now.code || undefined;
+      moved.push(wanted);
+    }
+  }
+  const before = Map.groupBy(moved, ({ place }) => next[place] ?? lines.at(-1));
+  const inPlace = lines.flatMap((line) => [...before.get(line) ?? [], line])
+    .flatMap(({ text }) => text ?? []).join("\n");
+  // Inside a text of several lines, a comment would become part of the value.
+  return inPlace === changed || isDeepStrictEqual(meaningOf(inPlace), meaningOf(changed))
+    ? inPlace
+    : changed + dropped;
+}

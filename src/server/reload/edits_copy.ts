@@ -1,0 +1,171 @@
+/**
+ * Keeps a copy of the page's file in the database of the tables, and notes each saved table's routes.
+ * While the file is missing, the copy waits for an operator. It is never applied here.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { tableWithRoutes } from "../../config/edits/route_keys.ts";
+import { editsFileOf, ownTables, savedRules, savedTables } from "../../config/edits/saved.ts";
+import type { Settings } from "../../config/settings.ts";
+import { Serial } from "../../platform/async/serial.ts";
+import { errorText, type Log } from "../../platform/log/log.ts";
+import { critical, type Problem } from "../../platform/problem.ts";
+import { some } from "../../platform/text/some.ts";
+import type { Provider } from "../../storage/contract.ts";
+import { flushProviders } from "../../storage/contract/flushes.ts";
+import type { NoteOf } from "../../storage/notes/kind.ts";
+import { storeRows } from "../../storage/notes/rows.ts";
+import { NoteStore } from "../../storage/notes/store.ts";
+import { EDITS_COPY, SAVED_TABLE } from "../../storage/notes/table_kinds.ts";
+import type { RunningSettings } from "./reload.ts";
+
+const TOPIC = "file";
+
+/**
+ * A save during the wait begins a new file, which must not pass for the old one. The mark is in the
+ * file, so that it needs no write to the database. Its id tells it from the mark of an earlier loss.
+ */
+const MARK = "# This file was begun while an earlier one was missing. Keep this line: ";
+const MARK_LINE = new RegExp(String.raw`^${MARK}(\w+)\r?\n?`, "m");
+
+type FileCopy = NoteOf<typeof EDITS_COPY>;
+
+export class EditsCopy {
+  readonly #writes = new Serial();
+  #copy: FileCopy | undefined;
+  #isRead = false;
+  #hasStore = false;
+  /** The settings whose file has gone since they were applied. */
+  #goneFrom: Settings | undefined;
+  #looking: Promise<unknown> | undefined;
+  /** True after a failure, until an update succeeds. */
+  isBehind = false;
+
+  constructor(
+    readonly provider: Provider,
+    private readonly running: RunningSettings,
+    private readonly log: Log,
+  ) {}
+
+  get #file(): string {
+    return editsFileOf(this.running.written)!;
+  }
+
+  get #hasVanished(): boolean {
+    return this.#goneFrom === this.running.written;
+  }
+
+  get #applied(): string {
+    return new TextDecoder().decode(this.running.written.sources.get(this.#file));
+  }
+
+  /** Returns the copy if it waits beside a file with this text. A missing file has none. */
+  waitingBeside(text: string): FileCopy | undefined {
+    const copy = this.#copy;
+    if (copy === undefined || copy.tables.length + copy.rules.length === 0) return undefined;
+    const id = MARK_LINE.exec(text)?.[1];
+    return text === "" || id !== undefined && !copy.text.includes(id) ? copy : undefined;
+  }
+
+  get waiting(): FileCopy | undefined {
+    return this.waitingBeside(this.#hasVanished ? "" : this.#applied);
+  }
+
+  get isRead(): boolean {
+    return this.#isRead;
+  }
+
+  /** Gives the new text of the file a mark while the copy may wait, and takes it away afterwards. */
+  marked(old: string, text: string): string {
+    if (this.#isRead && this.waitingBeside(old) === undefined) return withoutMark(text);
+    return old === "" ? `${MARK}${crypto.randomUUID().slice(0, 8)}\n${text}` : text;
+  }
+
+  /** Call it after the file was applied. It never rejects. */
+  async update(): Promise<void> {
+    try {
+      await this.#writes.run(() => this.#store());
+      this.isBehind = false;
+    } catch (error) {
+      if (this.isBehind) return;
+      this.isBehind = true;
+      this.log.warn("the database's copy of the page's file is not up to date", {
+        file: this.#file,
+        error: errorText(error),
+      });
+    }
+  }
+
+  async #store(): Promise<void> {
+    const { provider, running: { written } } = this;
+    const text = this.#applied;
+    this.#hasStore ||= provider.unopened?.includes(EDITS_COPY.store) === true;
+    this.#isRead ||= !this.#hasStore;
+    if (!this.#hasStore && text === "") return;
+    const copies = await NoteStore.open(provider, EDITS_COPY);
+    this.#hasStore = true;
+    this.#copy = await copies.read(TOPIC);
+    this.#isRead = true;
+    const rows = await this.#changedTables();
+    const isReplaced = text !== "" && text !== this.#copy?.text && !this.waitingBeside(text);
+    const rules = savedRules(written).map(({ name }) => name);
+    const copy = { text, tables: [...savedTables(written).keys()], rules };
+    if (isReplaced) rows.push(copies.row(TOPIC, copy));
+    if (rows.length > 0) await storeRows(provider, rows);
+    if (isReplaced) this.#copy = copy;
+  }
+
+  async #changedTables() {
+    const { settings, configuration } = this.running.inForce;
+    const notes = new NoteStore(this.provider, SAVED_TABLE);
+    const found = await Array.fromAsync(notes.sound("table/+"));
+    const stored = new Map(found.map(({ topic, note }) => [topic, note]));
+    const own = ownTables(settings);
+    return (configuration.ingest?.tables ?? []).flatMap(({ name }) => {
+      const topic = `table/${name}`;
+      // A table that has moved to the main file may change there, so it loses its note.
+      const note = own.has(name) ? tableWithRoutes(own.get(name)!) : undefined;
+      if (isDeepStrictEqual(note, stored.get(topic))) return [];
+      return note === undefined ? notes.deletion(topic) : notes.row(topic, note);
+    });
+  }
+
+  /** @throws StorageFailure */
+  async discard(): Promise<void> {
+    const copies = new NoteStore(this.provider, EDITS_COPY);
+    await this.#writes.run(async () => {
+      const found = await copies.find(TOPIC);
+      if (found !== undefined) await copies.remove([found]);
+      await flushProviders([this.provider]);
+      this.#copy = undefined;
+    });
+    if (!this.#hasVanished) await this.update();
+  }
+
+  /** Finds out whether the file is still there. A hanging disk gets only one such request. */
+  look(): void {
+    const { written } = this.running;
+    this.#looking ??= Deno.stat(this.#file)
+      .then(() => false, (error) => error instanceof Deno.errors.NotFound)
+      .then((isGone) => {
+        this.#goneFrom = isGone ? written : undefined;
+        this.#looking = undefined;
+      });
+  }
+
+  problems(): Problem[] {
+    if (this.waiting === undefined) return [];
+    const { tables, rules } = this.waiting;
+    const effect = this.waitingBeside(this.#applied)
+      ? "do not run"
+      : "will stop at the next restart";
+    const text = `The page's file is missing, so ${some(tables.length, "saved table")} and ` +
+      `${
+        some(rules.length, "alert")
+      } ${effect}. Under Saved, put back the database's copy or discard it`;
+    return [critical("edits_file", "", text)];
+  }
+}
+
+export function withoutMark(text: string): string {
+  return text.replace(MARK_LINE, "");
+}
