@@ -624,11 +624,14 @@ paths:
       summary: Suggest a table for a topic and its siblings.
       parameters:
         - {name: topic, in: query, required: true, schema: {type: string}}
-        - {name: filter, in: query, description: "One of the choices. If the topic has none, its own name asks for a table without its siblings.", schema: {type: string}}
+        - {name: filter, in: query, description: "One of the choices. If the topic has none, its own name asks for columns for this topic's fields.", schema: {type: string}}
+        - {name: field, in: query, description: The one field that gets a column beyond the limit of 32., schema: {type: string}}
         - {name: by, in: query, description: "One of the fields, to tell devices apart by. Repeat it for several, or leave it empty for none.", schema: {type: string}}
         - name: choices
           in: query
-          description: Without this or filter, a single value below shellies/ gets a table for that quantity of all Shellies.
+          description: >-
+            With this, a topic with several keys gets its saved or removed table, and otherwise always a new one. Without this or
+            filter, a single value below shellies/ gets a table for that quantity of all Shellies.
           schema: {type: string, enum: ["true"]}
       responses:
         "200":
@@ -639,9 +642,11 @@ paths:
                 type: object
                 required: [yaml, left_out]
                 properties:
-                  yaml: {type: string, description: "The configuration. If the table exists, it has only the keys of a further route."}
+                  yaml: {type: string, description: "The configuration. If a table of single values exists, it has only the keys of a further route."}
                   route: {type: object, description: "The whole route, with its table's columns, retention and rollup."}
                   table_in: {type: [string, "null"], description: "configuration or edits_file if the table exists, and else null."}
+                  comes_back: {type: boolean, description: Set if the table was removed and is still stored.}
+                  added: {type: array, items: {type: string}, description: The columns that a saved or removed table gains.}
                   choices:
                     type: array
                     description: For a single value, the filters from this topic alone to everything below its first level.
@@ -679,6 +684,35 @@ paths:
                     properties:
                       name: {type: string}
                       is_new: {type: boolean}
+        "4XX": {$ref: "#/components/responses/Refused"}
+        "5XX": {$ref: "#/components/responses/Refused"}
+  /v1/operations/messages/stored:
+    get:
+      tags: [monitoring]
+      summary: List the tables and channels from which deleting a topic's data would remove something.
+      description: Times are Unix milliseconds.
+      parameters:
+        - {name: topic, in: query, required: true, schema: {type: string}}
+      responses:
+        "200":
+          description: The answer.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [tables, channels, unsearched]
+                properties:
+                  tables:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        table: {type: string}
+                        is_saved: {type: boolean}
+                        rows_since: {type: [number, "null"], description: The time of the topic's oldest row.}
+                        since: {type: [number, "null"], description: "The same, or the end of an older bucket in a rollup."}
+                  channels: {type: array, items: {type: object, properties: {channel: {type: string}, since: {type: number}}}}
+                  unsearched: {type: array, items: {type: string}, description: The former or very large channels that may have the topic.}
         "4XX": {$ref: "#/components/responses/Refused"}
         "5XX": {$ref: "#/components/responses/Refused"}
   /v1/operations/messages/csv:
@@ -1354,6 +1388,8 @@ paths:
       tags: [monitoring]
       summary: List the tables and rules that the page has saved.
       description: The status is 404 without broker.operations.edits_file.
+      parameters:
+        - {name: removed, in: query, description: Also lists the stored tables that have no route., schema: {type: string, enum: ["true"]}}
       responses:
         "200": {$ref: "#/components/responses/Saved"}
         "4XX": {$ref: "#/components/responses/Refused"}
@@ -1372,19 +1408,20 @@ paths:
               type: object
               required: [change]
               properties:
-                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule]}
+                change: {type: string, enum: [add-route, remove-route, set-retention, add-rule, replace-rule, remove-rule, put-back, discard-copy, delete-table]}
                 route:
                   type: object
                   description: >-
                     For add-route, with the keys of a route in a configuration. A table that is saved already keeps its indexes,
-                    rollups and retention, and a route that is saved already stays as it is.
-                table: {type: string, description: "For remove-route, and for set-retention, where it may name a rollup."}
+                    rollups and retention, and a route that is saved already stays as it is. The table gains further columns
+                    other than a TIMESTAMP, and its rollups gain those that the route lists as their values.
+                table: {type: string, description: "For remove-route and delete-table, and for set-retention, where it may name a rollup."}
                 filter: {type: string, description: For remove-route.}
                 retention_period: {type: string, description: For set-retention.}
                 name: {type: string, description: The name of the rule.}
                 rule: {type: object, description: "For add-rule and replace-rule, with the keys of a rule in a configuration."}
                 was: {type: object, description: "For replace-rule, the rule as it was listed. If it has changed since, the status is 409."}
-                delete_rows: {type: boolean, description: "Allows a shorter retention, which is otherwise refused with deletes_rows."}
+                delete_rows: {type: boolean, description: "Allows delete-table or a shorter retention, which are otherwise refused with deletes_rows."}
       responses:
         "200": {$ref: "#/components/responses/Saved"}
         "4XX": {$ref: "#/components/responses/Refused"}
@@ -2758,6 +2795,20 @@ components:
                 type: array
                 items: {type: string}
                 description: The tables whose last route was removed, and which store messages until a restart.
+              waiting_copy:
+                type: object
+                description: What the database's copy of a missing file has. put-back applies it, and discard-copy deletes it.
+                properties: {tables: {type: array, items: {type: string}}, rules: {type: array, items: {type: string}}}
+              removed:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    table: {type: string}
+                    rollups: {type: array, items: {type: string}}
+                    rows: {type: integer, description: "It is an estimate above 10,000."}
+                    bytes: {type: integer, description: "An estimate, with the rollups."}
+                    kept_because: {type: [string, "null"], description: Why delete-table would be refused.}
     Done:
       description: "How many things were changed. With 202, the action goes on."
       content:

@@ -194,10 +194,16 @@ export class Ingest implements Copying {
     this.#use(await this.#routesOf(this.configuration), this.configuration);
   }
 
-  #use(tree: SubscriptionTree<OrderedRoute, number>, { routes }: IngestConfiguration): void {
+  #use(
+    tree: SubscriptionTree<OrderedRoute, number>,
+    { routes, savedTables }: IngestConfiguration,
+  ): void {
     this.#routes = tree;
     const byTable = Map.groupBy(routes, ({ table }) => table);
-    for (const counts of this.tables) counts.routes = byTable.get(counts.name) ?? [];
+    for (const counts of this.tables) {
+      counts.routes = byTable.get(counts.name) ?? [];
+      counts.isSaved = savedTables?.includes(counts.name) ?? false;
+    }
   }
 
   start(): void {

@@ -115,6 +115,8 @@ export class TableCounts {
   readonly #causes = new Map<string, Omit<Misfit, "last_at"> & { at: number }>();
   /** The routes that write to the table. */
   routes: readonly IngestRoute[] = [];
+  /** A table of the page takes a family of devices, of which some have only other fields. */
+  isSaved = false;
   /** By column, like `misfits`. */
   readonly #recent = new Map<string, RecentValues>();
   #table!: IngestTable;
@@ -210,6 +212,7 @@ export class TableCounts {
       empty &&
       (wrapped && value.payload === null || this.#paths.some((path) => isNull(value, path)))
     ) return;
+    if (empty && this.isSaved && parsed !== undefined && !wrapped) return;
     let advice: Advice | undefined;
     if (empty) {
       advice = parsed === undefined

@@ -6,6 +6,7 @@ import { numbersIn } from "../../src/operations/topics/fields.ts";
 import { measuredFirst } from "../../src/operations/topics/measurements.ts";
 import { isNeighbour, siblingsOf } from "../../src/operations/topics/siblings.ts";
 import { suggestRoute } from "../../src/operations/topics/suggestion.ts";
+import { tableName } from "../../src/operations/topics/table_name.ts";
 import { accepted, load } from "../config/support.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -320,4 +321,14 @@ Deno.test("the configuration accepts the suggested route for any JSON payload an
     fc.property(topic, payload, (topic, value) => void suggested(topic, JSON.stringify(value))),
     { seed: 30, numRuns: 40 },
   );
+});
+
+Deno.test("PostgreSQL takes every suggested name", () => {
+  const main = "broker: {storage: {providers: {main: {url: 'postgresql://ada@localhost/site'}}}}\n";
+  const accepts = (route) =>
+    accepted(load(`${main}ingest: ${JSON.stringify({ routes: [route] })}`));
+  for (const level of ["pg", "PG-stat", "1".repeat(36)]) {
+    accepts(routeFor(`${level}/a`, '{"xmin": 1, "ctid": "a", "box": {"in": {"xmax": 2}}}'));
+    accepts({ filter: "a", table: `${tableName([level], [], "_values")}_hourly` });
+  }
 });

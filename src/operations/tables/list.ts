@@ -47,13 +47,19 @@ export function tableRows(ingest: Ingest | undefined, settings: Settings): objec
   const retention = retentionFields(settings);
   return ingest?.store.tables.map((table, i) => {
     const filters = routes.get(table.name)?.map(({ filter }) => filter) ?? [];
+    const filling = ingest.store.unreadable?.(table.name) ?? [];
     return {
       table: table.name,
       filters,
       sparkplug: routes.get(table.name)?.some(isSparkplug) || undefined,
       store_cleared: routes.get(table.name)?.some((route) => route.storesCleared) || undefined,
       columns: columnsOf(table).map(({ name, type, source }) => (
-        { name, type, ..."level" in source ? { level: source.level } : { path: source.path } }
+        {
+          name,
+          type,
+          ..."level" in source ? { level: source.level } : { path: source.path },
+          filling: filling.includes(name) || undefined,
+        }
       )),
       rows: ingest.tables[i]?.rows ?? 0,
       misfits: ingest.tables[i]?.report().reduce((sum, { count }) => sum + count, 0) ?? 0,

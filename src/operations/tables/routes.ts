@@ -141,10 +141,11 @@ export class TableRoutes {
       ? ["last", parametersOfLast(ofSenders ?? query)] as const
       : [kind, ofSenders ?? query] as const;
     const keyed = await tableWithKeys(store, place, asked, parameters);
-    const written = {
-      ...readTableQuery(asked, place, keyed.table, parameters, now),
-      keys: keyed.keys,
-    };
+    const read = readTableQuery(asked, place, keyed.table, parameters, now);
+    // The list of devices cannot name its values, and must not fail while a new column is filled.
+    const unreadable = kind === "devices" ? store.unreadable?.(name) ?? [] : [];
+    const values = read.values.filter((value) => !unreadable.includes(value));
+    const written = { ...read, values, keys: keyed.keys };
     const tableQuery = ofSenders ? groupedBySender(written) : written;
     const csv = readCsvFormat(query);
     const devices = kind === "devices"

@@ -41,6 +41,20 @@ async function isAsSuggested(data: StoredData, name: string, key: ValueKey): Pro
     own[0][1] === definitionOf(name, rollup) && (await data.outdatedColumns(table)).length === 0;
 }
 
+/** Returns undefined for a provider without tables. */
+export async function readStored<T>(
+  provider: ProviderConfiguration | undefined,
+  read: (data: StoredData) => Promise<T>,
+): Promise<T | undefined> {
+  if (provider === undefined || provider.type === "memory") return undefined;
+  try {
+    await using data = await openStored(provider);
+    return await read(data);
+  } catch (error) {
+    throw new HttpError(503, `the stored tables cannot be read: ${errorText(error)}`);
+  }
+}
+
 /**
  * @param unrouted the names in the database that no route has
  * @param nowMs the Unix time
@@ -53,9 +67,7 @@ export async function formerTable(
 ): Promise<FormerTable | undefined> {
   const names = [...unrouted].filter((name) => unrouted.has(`${name}_hourly`)).sort();
   if (names.length === 0) return undefined;
-  if (provider === undefined || provider.type === "memory") return undefined;
-  try {
-    await using data = await openStored(provider);
+  return await readStored(provider, async (data) => {
     if ((await data.columns("saguin_rollups")).length === 0) return undefined;
     const oldest = async (table: string, time: string) =>
       (await data.select(`SELECT _topic, ${time} FROM ${quoted(table)} ORDER BY 2 LIMIT 1`)).at(0);
@@ -68,7 +80,5 @@ export async function formerTable(
       if ((row ?? bucket)?.[0]?.toString().split("/")[0] !== firstLevel) continue;
       return { name, rowsMs: ageOf(row), rollupMs: ageOf(bucket) };
     }
-  } catch (error) {
-    throw new HttpError(503, `the stored tables cannot be read: ${errorText(error)}`);
-  }
+  });
 }

@@ -1,28 +1,26 @@
 /** The routes below `messages/`, which show the last message and the stored records of one topic. */
 import { Buffer } from "node:buffer";
 import type { Configuration } from "../../config/configuration.ts";
-import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
+import type { Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
 import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
 import type { IngestStore } from "../../storage/contract/ingest.ts";
 import type { StoredRecord } from "../../storage/record.ts";
-import { matches, topicFault } from "../../topics/filter.ts";
+import { topicFault } from "../../topics/filter.ts";
 import {
   HttpError,
   type HttpRequest,
   type HttpResponse,
   jsonResponse,
 } from "../../listeners/http/message.ts";
-import { visitAll, wholeNumber } from "../v1/listing.ts";
+import { wholeNumber } from "../v1/listing.ts";
 import { payloadFields, PREVIEW_BYTES } from "../v1/payload.ts";
 import { pictureType } from "../v1/pictures.ts";
 import { CSV_FORMATS, type CsvFormat, csvHeader, csvLine, csvTime } from "../tables/csv.ts";
 import { BadParameter, boundOf, readZone } from "../tables/parameters.ts";
 import { currentValue } from "./current_value.ts";
 import { deviceFields, lineName, MOST_DEVICES, POINTS_PER_DEVICE } from "./device_fields.ts";
-import type { EarlierMessage } from "./earlier_messages.ts";
-import type { ReceivedPayload } from "./payload_layout.ts";
 import { FieldSeries } from "./field_series.ts";
 import {
   firstToPlot,
@@ -38,15 +36,12 @@ import {
   type TimeRange,
   TopicRecords,
 } from "../../broker/channels/append/topic_records.ts";
-import { formerTable } from "./former_table.ts";
 import { isLabel } from "./measurements.ts";
-import type { SeenTopic, SeenTopics } from "./seen.ts";
+import type { SeenTopics } from "./seen.ts";
 import type { MessageRoute } from "./route.ts";
-import { formOf, type MessageForm, NearestForm, type PayloadStart } from "./message_form.ts";
-import { filterLevels, isNeighbour, isOfShelly, siblingsOf } from "./siblings.ts";
-import { SingleValueTable } from "./single_value_table.ts";
+import { storedPlaces } from "./stored_places.ts";
+import { SuggestionRequest } from "./suggestion_request.ts";
 import { suitingTables } from "./suiting_tables.ts";
-import { suggestRoute, tableProviderOf } from "./suggestion.ts";
 import { newestRow, type TableMessage } from "./table_messages.ts";
 import { numberOf, type PayloadValue } from "./values.ts";
 import type { OperationsCore } from "../core.ts";
@@ -64,11 +59,6 @@ const PLOT_MS = 20_000;
  */
 const SAMPLE_RECORDS = 20;
 const SAMPLE_BYTES = 64 * 1024;
-
-/** The number of topics among which a topic's siblings are sought, and of those that are sampled. */
-const MOST_NEIGHBOURS = 2_000;
-const SAMPLE_TOPICS = 100;
-const SIBLING_BYTES = 16 * 1024;
 
 /** Reserved for one request. It covers a batch of messages, the chart points and the response. */
 const WORK_BYTES = 4 * 1024 * 1024;
@@ -144,7 +134,12 @@ export class TopicRequest {
       if (route === "last") return await this.#message();
       if (route === "records") return await this.#records();
       if (route === "series") return jsonResponse(200, await this.#series());
-      return jsonResponse(200, await this.#suggestion());
+      const { broker, seen, settings, storage, reads, request: { query } } = this;
+      if (route === "stored") {
+        return jsonResponse(200, await storedPlaces(broker, settings, storage, this.#topic));
+      }
+      const request = new SuggestionRequest(broker, seen, query, settings, storage, reads);
+      return jsonResponse(200, await request.answer(await this.#sample()));
     } finally {
       reservation.release();
     }
@@ -346,100 +341,6 @@ export class TopicRequest {
       const { payload, ...rest } = shown(record);
       return { ...rest, payload: payload.slice(0, payload.length > SAMPLE_BYTES ? 0 : undefined) };
     });
-  }
-
-  /** Visits the topics of the tree that `wanted` picks and that the caller may see. */
-  #visit(wanted: (topic: string) => boolean, visit: (seen: SeenTopic) => void): Promise<void> {
-    return visitAll(this.seen.topics.values(), this.broker.context.clock, (seen) => {
-      if (wanted(seen.topic) && this.reads(seen.topic)) visit(seen);
-    });
-  }
-
-  async #others(wanted: (topic: string) => boolean, most = Infinity): Promise<SeenTopic[]> {
-    const found: SeenTopic[] = [];
-    await this.#visit((topic) => found.length < most && wanted(topic), (seen) => found.push(seen));
-    return found;
-  }
-
-  async #form(messages: readonly PayloadStart[]): Promise<MessageForm> {
-    const topic = this.#topic;
-    const { query } = this.request;
-    // A program that knows no choices gets one table for a quantity of all Shellies.
-    if (isOfShelly(topic) && !query.has("choices") && !query.has("filter")) return "other";
-    // A payload that was cut is no sample, but still tells the form.
-    const seen = this.seen.topics.get(topic);
-    const form = formOf(topic, seen ? [...messages, seen] : messages);
-    if (form !== undefined) return form;
-    const nearest = new NearestForm(topic);
-    const [first] = topic.split("/");
-    await this.#visit((other) => other.startsWith(first), (other) => nearest.add(other));
-    return nearest.form ?? (seen ? "payload" : "other");
-  }
-
-  async #suggestion(): Promise<object> {
-    const topic = this.#topic;
-    const { now } = this.seen;
-    const provider = this.broker.providers.get(tableProviderOf(this.settings));
-    const stored = await provider?.tableNames?.() ?? [];
-    const isRetained = (await this.broker.retained.get(topic))?.message.qos === 0;
-    const newest = await this.#sample();
-    // A channel has the recent messages itself, and a repeated one would look like a device's id.
-    const earlier = this.seen.earlier(topic).filter(({ payload, isNewKind }) =>
-      this.#channel?.kind !== "append" ||
-      isNewKind && newest.every((each) => Buffer.compare(each.payload, payload) !== 0)
-    );
-    const own = [
-      ...newest.map((message) => ({ ...message, topic })),
-      ...earlier.map((message) => this.#received(message)),
-    ];
-    const form = await this.#form(own);
-    if (form === "other") {
-      const filled = own.filter(({ payload }) => payload.length > 0);
-      return await this.#forSeveralKeys(filled, stored, isRetained);
-    }
-    const table = new SingleValueTable(topic, form);
-    const filter = this.request.query.get("filter") || undefined;
-    if (filter !== undefined && !table.filters.includes(filter)) {
-      throw new HttpError(400, "filter is not among the choices for this topic");
-    }
-    const widest = table.filters.at(-1)!;
-    await this.#visit((other) => matches(widest, other), (seen) => table.add(seen, now));
-    const database = this.storage.providers.get(tableProviderOf(this.settings));
-    const unrouted = new Set(stored).difference(routesByTable(routesIn(this.settings)));
-    const former = await formerTable(database, unrouted, table, this.#now);
-    return table.suggest(filter, this.settings, stored, isRetained, former);
-  }
-
-  #received({ topic, payload, at }: EarlierMessage): ReceivedPayload {
-    return { topic, payload, atMs: this.#now - 1_000 * (this.seen.now - at) };
-  }
-
-  async #forSeveralKeys(own: ReceivedPayload[], stored: string[], isRetained: boolean) {
-    const topic = this.#topic;
-    const levels = topic.split("/");
-    const { now } = this.seen;
-    const isWhole = ({ payload, bytes }: SeenTopic) =>
-      bytes > 0 && bytes <= SIBLING_BYTES && payload.length === bytes;
-    const neighbours = await this.#others((other) => isNeighbour(levels, other), MOST_NEIGHBOURS);
-    const isAlone = this.request.query.get("filter") === topic;
-    const siblings = isAlone ? { filter: filterLevels(topic).join("/") } : siblingsOf(
-      own[0] ?? { topic, payload: new Uint8Array() },
-      neighbours.filter(isWhole),
-    );
-    const covered = await this.#others((other) => matches(siblings.filter, other));
-    const others = covered.values().filter((seen) => seen.topic !== topic && isWhole(seen));
-    const samples = others.take(SAMPLE_TOPICS).map((seen) => this.#received(seen));
-    const traffic = covered.map((seen) => (
-      { topic: seen.topic, bytes: seen.bytes, perSecond: seen.perSecond(now) }
-    ));
-    const { query } = this.request;
-    const by = query.has("by") ? query.getAll("by").filter((name) => name !== "") : undefined;
-    const all = [...own, ...samples];
-    const suggestion = suggestRoute(siblings, all, traffic, this.settings, stored, isRetained, by);
-    if (by?.some((path) => !suggestion.fields.some(({ name }) => name === path))) {
-      throw new HttpError(400, "by is not among the fields of this topic");
-    }
-    return suggestion;
   }
 
   /** Messages are read from storage only as fast as the client downloads them. */

@@ -18,7 +18,7 @@ import type { Ingest } from "../../ingest/ingest.ts";
 import type { OperationsCore } from "../core.ts";
 import { endsWithin } from "../../platform/async/waiting.ts";
 
-export const MESSAGE_ROUTES = ["last", "records", "series", "csv", "suggestion"] as const;
+export const MESSAGE_ROUTES = ["last", "records", "series", "csv", "suggestion", "stored"] as const;
 
 export type MessageRoute = typeof MESSAGE_ROUTES[number];
 

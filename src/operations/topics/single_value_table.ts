@@ -17,7 +17,9 @@ import type { SeenTopic } from "./seen.ts";
 import { filterLevels } from "./siblings.ts";
 import {
   BUCKET_BYTES,
+  DAY_MS,
   linesToPaste,
+  periodCovering,
   ROLLUP_DAYS,
   ROW_BYTES,
   ROW_DAYS,
@@ -33,8 +35,6 @@ const MOST_LEVELS = 12;
 
 /** So many payloads are parsed of the topics that each choice adds. They stand for the rest. */
 const MOST_PARSED = 2_000;
-
-const DAY_MS = 86_400_000;
 
 /** Yields the tables that already take single values of this form from below the first level. */
 function* existingTables(settings: Settings, firstLevel: string, key: ValueKey) {
@@ -118,8 +118,7 @@ export class SingleValueTable {
     const ending = this.key === "value" ? "_values" : this.#sharesName ? "_plain" : "";
     const name = former?.name ?? tableName([this.firstLevel], stored, ending);
     // Its former retention is not known, and lines that are pasted delete rows without a question.
-    const period = (days: number, ageMs = 0) =>
-      DAY_MS * Math.max(days, Math.ceil(ageMs / DAY_MS) + 1);
+    const period = (days: number, ageMs?: number) => periodCovering(days * DAY_MS, ageMs);
     return {
       name,
       columns: { number: "number", text: "text" },
@@ -183,6 +182,7 @@ export class SingleValueTable {
       ...linesToPaste(existing ? further : route, settings, isRetained),
       route,
       table_in: existing === undefined ? null : existing.isInEdits ? "edits_file" : "configuration",
+      ...!existing && former && { comes_back: true },
       choices,
       ...choices[this.filters.indexOf(filter)],
       by: [],

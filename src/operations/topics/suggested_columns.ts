@@ -1,4 +1,5 @@
 /** Finds the columns of a table that would store some payloads. */
+import { SYSTEM_COLUMN } from "../../config/checks/postgresql.ts";
 import { pathOf } from "../../config/ingest/items.ts";
 import { columnName, FIXED_COLUMNS } from "../../config/ingest/names.ts";
 import type { DocumentPath } from "../../config/ingest/table.ts";
@@ -21,9 +22,9 @@ import {
 import { layoutOf, type PayloadLayout, type ReceivedPayload } from "./payload_layout.ts";
 import { presetDevices } from "./preset_devices.ts";
 import { isAboutValue, isTagValue } from "./tag_lists.ts";
-import { DEEPEST, numberOf, type PayloadValue } from "./values.ts";
+import { DEEPEST, isSameField, numberOf, type PayloadValue } from "./values.ts";
 
-const MOST_COLUMNS = 32;
+export const MOST_COLUMNS = 32;
 const LONGEST_COLUMN = 30;
 
 /** The number of items of a JSON array that are examined. */
@@ -47,7 +48,7 @@ const FRACTION = /\.\d/;
 const FAILED_READING = /^[+-]?(nan(\(ind\))?|inf(inity)?|ovf)$/i;
 
 /** Formats a path, such as `a.b[0]`, in the syntax of a column's `from` setting. */
-function pathText(path: DocumentPath): string {
+export function pathText(path: DocumentPath): string {
   return path.map((step) =>
     typeof step === "number" ? `[${step}]` : /^\w+$/.test(step) ? `.${step}` : `["${step}"]`
   ).join("").replace(/^\./, "");
@@ -204,12 +205,14 @@ export interface SuggestedColumns {
  * @param samples payloads of the topics that `filter` matches. The first one decides the format.
  * @param reserved names that no column may have
  * @param chosen the paths that tell devices apart, if the user has chosen them
+ * @param wanted a field that gets a column however many there are
  */
 export function suggestColumns(
   filter: string,
   samples: readonly ReceivedPayload[],
   reserved: readonly string[],
   chosen?: readonly string[],
+  wanted?: string,
 ): SuggestedColumns {
   const { keys, rowsOf, tagNames } = layoutOf(filter, samples);
   const documents = samples.flatMap((sample) =>
@@ -270,7 +273,8 @@ export function suggestColumns(
   const columns = new Map<string, string | { type: string; from: string }>();
   const names = new Map<SampledField | undefined, string>();
   const taken = new Set([...FIXED_COLUMNS, ...reserved]);
-  const isTaken = (name: string) => taken.has(columnName(name).toLowerCase());
+  const isTaken = (name: string) =>
+    taken.has(columnName(name).toLowerCase()) || SYSTEM_COLUMN.test(name);
   const leftOut: string[] = [];
   // A rule may need a tag to tell devices apart, so the topic's own tags get columns beyond the limit.
   const tags = fields.filter(({ from }) =>
@@ -279,7 +283,8 @@ export function suggestColumns(
   let room = MOST_COLUMNS;
   for (const field of fields) {
     const { from } = field;
-    if (!isReachable(field) || !tags.includes(field) && room-- <= 0) {
+    const isWanted = wanted !== undefined && isSameField(from, wanted);
+    if (!isReachable(field) || !tags.includes(field) && room-- <= 0 && !isWanted) {
       leftOut.push(from);
       continue;
     }

@@ -12,9 +12,10 @@ import { tableName } from "./table_name.ts";
 export const ROW_DAYS = 30;
 export const ROLLUP_DAYS = 400;
 export const WAIT_SECONDS = 30;
+export const DAY_MS = 86_400_000;
 
 /** The column for the topic level that names the device. */
-const DEVICE = "device";
+export const DEVICE = "device";
 
 /** The bytes of a row and its index entries in SQLite, besides its payload and topic. */
 export const ROW_BYTES = 90;
@@ -25,15 +26,20 @@ const ABSENT_VALUE_BYTES = 9;
 /** Pages of a database are not full. */
 export const SLACK = 1.2;
 
-interface TopicTraffic {
+export interface TopicTraffic {
   readonly topic: string;
   /** The size of the last payload. */
   readonly bytes: number;
   readonly perSecond: number;
 }
 
+/** Returns a retention of at least `periodMs` that deletes no row of this age. */
+export function periodCovering(periodMs: number, ageMs = 0): number {
+  return ageMs + DAY_MS <= periodMs ? periodMs : DAY_MS * (Math.ceil(ageMs / DAY_MS) + 1);
+}
+
 /** Estimates the size of the table and of its rollup when both have reached their retention. */
-function diskUse(
+export function diskUse(
   { rowsOf, items, devices, values, time }: SuggestedColumns,
   samples: readonly ReceivedPayload[],
   traffic: readonly TopicTraffic[],
@@ -112,6 +118,7 @@ function yamlOf(configuration: object): string {
  * @param stored the names in the database, which keeps a table that has left the configuration
  * @param isRetained true if the topic has a retained QoS 0 message
  * @param by the paths that tell devices apart, if the user has chosen them
+ * @param field one that gets a column however many there are
  */
 export function suggestRoute(
   siblings: Siblings,
@@ -121,11 +128,12 @@ export function suggestRoute(
   stored: readonly string[],
   isRetained = false,
   by?: readonly string[],
+  field?: string,
 ) {
   const { filter } = siblings;
   const levels = filter.split("/");
   const isOneLevel = levels.filter((level) => level === "+" || level === "#").join() === "+";
-  const found = suggestColumns(filter, samples, isOneLevel ? [DEVICE] : [], by);
+  const found = suggestColumns(filter, samples, isOneLevel ? [DEVICE] : [], by, field);
   const { keys, columns, time, items, values, quality } = found;
   const table = tableName(siblings.name?.split("/") ?? levels, stored);
   const index = ["_topic", ...items.slice(0, 1), time ?? "_received_at"].map(columnName);

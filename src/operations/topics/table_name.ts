@@ -1,5 +1,6 @@
 /** Names a suggested table after the levels of its topics. */
 import { tableFault } from "../../config/checks/ingest.ts";
+import { LONGEST_NAME, SYSTEM_TABLE } from "../../config/checks/postgresql.ts";
 import { identifierOf, numbered } from "./suggested_columns.ts";
 
 /** A further level is added only while the name stays this short. */
@@ -20,9 +21,10 @@ export function tableName(levels: readonly string[], stored: readonly string[], 
   }
   name += ending;
   const taken = new Set(stored.map((each) => each.toLowerCase()));
-  const isAllowed = tableFault(name) === undefined && tableFault(`${name}_hourly`) === undefined;
+  const isAllowed = [name, `${name}_hourly`]
+    .every((each) => tableFault(each) === undefined && !SYSTEM_TABLE.test(each));
   return numbered(
-    isAllowed ? name : `history_${name}`,
+    isAllowed ? name : `history_${name}`.slice(0, LONGEST_NAME - "999_hourly".length),
     (table) => ["", "_hourly", "_doc"].some((end) => taken.has(table + end)),
   );
 }

@@ -50,3 +50,10 @@ export function numberOf(value: PayloadValue): number | undefined {
   }
   return Number.isFinite(Number(value)) ? Number(value) : undefined;
 }
+
+/** Compares two names of a field, each of which may be a path or the name of a column. */
+export function isSameField(one: string, other: string): boolean {
+  const plain = (name: string) =>
+    name.replace(/^\["/, "").replace(/[.[\]"_]+/g, "_").replace(/_$/, "");
+  return plain(one) === plain(other);
+}

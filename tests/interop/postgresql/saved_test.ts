@@ -1,0 +1,41 @@
+import assert from "node:assert/strict";
+import { hasHistory } from "../../compat/release.ts";
+import { playLife } from "../../operations/saved/life.ts";
+import { SavingSite } from "../../operations/saved/site.ts";
+import { continueReleasedSite } from "../../operations/saved/upgrade.ts";
+import { serverOfFile } from "./support/server.ts";
+
+const server = await serverOfFile();
+
+Deno.test("through a site's life on PostgreSQL, each reading stays in its plot", () =>
+  playLife(105, server));
+
+Deno.test(
+  "what the page of 0.6.0 has saved on PostgreSQL goes on",
+  { ignore: !hasHistory() },
+  () => continueReleasedSite(server),
+);
+
+Deno.test("a further column rewrites no table, and the devices are listed while it is filled", async () => {
+  await using site = await SavingSite.start({ server });
+  await site.publish("pg/a", { t: 1, ctid: 2 });
+  const { table } = await site.save("pg/a");
+  await site.publish("pg/b", { power: 2 });
+  // With such a span of ids the column is filled in the background, where this trigger stops it.
+  await site.sql(
+    `INSERT INTO ${table} (_id, _topic, _received_at, doc) VALUES (99999, 'pg/c', ${Date.now()}, '{}')`,
+  );
+  await site.sql(
+    "CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE lock_not_available; END'",
+  );
+  await site.sql(`CREATE TRIGGER slow BEFORE UPDATE ON ${table} EXECUTE FUNCTION refuse()`);
+  const files = () =>
+    site.sql(`SELECT pg_relation_filenode(unnest('{${table},${table}_hourly}'::regclass[]))::text`);
+  const before = await files();
+  await site.saveField("pg/b", "power");
+  assert.deepEqual(await files(), before);
+  const { rows: [{ columns }] } = await site.get("ingest");
+  assert.deepEqual(columns.filter(({ filling }) => filling).map(({ name }) => name), ["power"]);
+  assert.equal((await site.get(`ingest/${table}/devices`)).rows.length, 2);
+  assert.equal((await site.get("messages/stored", { topic: "pg/b" })).tables[0].table, table);
+});
