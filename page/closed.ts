@@ -108,14 +108,21 @@ function whatOpens(need: Need): string {
   const setting = keys.actions && "broker.operations.actions: true";
   const file = keys.edits_file && "broker.operations.edits_file";
   const scope = `the scope ${need.scope}`;
+  const operator = `an operator with ${scope}${
+    need.scope === DELETING.scope ? " or without scopes" : ""
+  }`;
   if (name === null) {
-    const login = [`an operator with ${scope}`, setting].filter(Boolean).join(" and ");
+    const login = [operator, setting].filter(Boolean).join(" and ");
     const rights = link
       ? `To use this, open the link with the token that the broker printed at its start. Or it needs ${login}.`
       : `This needs ${login}.`;
     return file ? `${rights} In any case it needs ${file}.` : rights;
   }
-  const lacking = [lacksScope(need) && scope, setting, file].filter(Boolean);
+  const lacking = [
+    lacksScope(need) && (need.scope === DELETING.scope ? operator : scope),
+    setting,
+    file,
+  ].filter(Boolean);
   return `This needs ${lacking.join(" and ")}.`;
 }
 

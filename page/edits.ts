@@ -27,6 +27,8 @@ interface Saved {
   readonly rules: readonly SavedRule[];
   /** The tables that have lost their last route, and go on storing until a restart. */
   readonly removed_at_restart: readonly string[];
+  /** What the database's copy has, while the file is missing. */
+  readonly waiting_copy?: Readonly<Record<"tables" | "rules", readonly string[]>>;
 }
 
 type Edit =
@@ -35,7 +37,17 @@ type Edit =
   | { change: "set-retention"; table: string; retention_period: string }
   | { change: "add-rule"; name: string; rule: RuleKeys }
   | { change: "replace-rule"; name: string; rule: RuleKeys; was: RuleKeys }
-  | { change: "remove-rule"; name: string };
+  | { change: "remove-rule"; name: string }
+  | { change: "put-back" | "discard-copy" }
+  | { change: "delete-table"; table: string; delete_rows: true };
+
+/** The buttons of the changes that take something away. */
+const REMOVALS: Partial<Record<Edit["change"], string>> = {
+  "remove-route": "Remove",
+  "remove-rule": "Remove",
+  "discard-copy": "Discard",
+  "delete-table": "Delete for good",
+};
 
 /** A change as a form shows it, and what follows once the broker has made it. */
 interface Submission {
@@ -183,7 +195,8 @@ export function showEditForm(title: string, form: () => EditForm): void {
   const saving = new Saving();
   const dialog = (): Content => {
     const { edit, done, fields, beside, below } = form();
-    const removes = edit.change.startsWith("remove-");
+    const removal = REMOVALS[edit.change];
+    const label = removal ?? (edit.change === "put-back" ? "Put back" : "Save");
     const onsubmit = async (event: Event) => {
       event.preventDefault();
       await saving.send({
@@ -208,7 +221,7 @@ export function showEditForm(title: string, form: () => EditForm): void {
           { key: "buttons" },
           h("button", { type: "button", onclick: closeDialog }, "Cancel"),
           beside,
-          saving.button(removes ? "Remove" : "Save", { id: "confirm", class: removes && "danger" }),
+          saving.button(label, { id: "confirm", class: removal && "danger" }),
         ),
       ),
       below,

@@ -21,6 +21,8 @@ export interface TableColumn {
   /** The level of the topic that the column holds, or else its path in the payload. */
   readonly level?: number;
   readonly path?: readonly (string | number)[];
+  /** Set while PostgreSQL computes a new column for the stored rows, when queries cannot read it. */
+  readonly filling?: true;
 }
 
 export interface Rollup {
@@ -173,13 +175,6 @@ export function tableFeed(name: string): Feed<unknown> & { readonly table?: Tabl
   return { ...answer, table: answer.body?.rows.find((row) => row.table === name) };
 }
 
-/** Compares two names of a field, each of which may be a path or the name of a column. */
-export function isSameField(one: string, other: string): boolean {
-  const plain = (name: string) =>
-    name.replace(/^\["/, "").replace(/[.[\]"_]+/g, "_").replace(/_$/, "");
-  return plain(one) === plain(other);
-}
-
 /** Commands have no sender of their own, and a table of one kind of message has nothing to join. */
 function joinsSenders({ sparkplug, filters }: TableRow, topic = ""): boolean {
   const [first, ...rest] = filters.map((filter) => sparkplugSender(filter)?.kind);
@@ -237,7 +232,9 @@ export function openTable(row: TableRow, source: PlotSource, sort?: string): Ope
   const isDeclared = table.columns.some(({ level }) => !level);
   return {
     ...table,
-    columns: isDeclared ? table.columns : keysIn(last.body?.rows ?? [], table.columns),
+    columns: isDeclared
+      ? table.columns.filter(({ filling }) => !filling)
+      : keysIn(last.body?.rows ?? [], table.columns),
     last,
   };
 }

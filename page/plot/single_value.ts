@@ -10,6 +10,8 @@ import { plotSectionOf } from "./section.ts";
 interface SingleValueView {
   /** The value of the topic's last message, and where to plot it from while the table has none. */
   readonly current?: { readonly value: string | number; readonly source: "channel" | "live" };
+  /** A source with older readings, which is plotted in place of the table. */
+  readonly first?: PlotSource;
   readonly choice?: Content;
   readonly footer?: Content;
 }
@@ -17,7 +19,7 @@ interface SingleValueView {
 export function singleValuePlot(
   open: OpenTable,
   chosen: PlotSource,
-  { current, choice, footer }: SingleValueView = {},
+  { current, first, choice, footer }: SingleValueView = {},
 ): Content {
   const { table, last } = open;
   const single = open.single!;
@@ -36,6 +38,7 @@ export function singleValuePlot(
     ? String(text ?? "")
     : Number(row?.[single.number] ?? current?.value) || 0;
   const options = { table: open, stored, lastValue, footer };
+  if (first) return plotSectionOf(first, () => choice, options);
   if (row || hasOlder || !current) return plotSectionOf(stored, () => choice, options);
   const meanwhile: PlotSource = {
     ...{ topic: chosen.topic, field: single.key, source: current.source, figure: chosen.figure },

@@ -25,7 +25,7 @@ import { MOST_CHANGES } from "./series_plan.ts";
 import { type AbsentDevice, knownKind, type SourceData, type StateChange } from "./traces.ts";
 
 /** The most rows that a table's route returns at once. */
-const MOST_ROWS = 1_000;
+export const MOST_ROWS = 1_000;
 
 /** The page keeps this many messages of a topic without history. */
 const MOST_LIVE_POINTS = 3_600;

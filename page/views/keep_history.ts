@@ -1,5 +1,6 @@
 // Offers the table that keeps the history of a topic, to save or to copy into the configuration.
 import { type FilterChoice, isMostlyOtherForm } from "../../src/operations/topics/choice.ts";
+import { isSameField } from "../../src/operations/topics/values.ts";
 import { code, howToReload, startWithFile, steps } from "../closed.ts";
 import { copyButton, notify, snippet } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
@@ -13,7 +14,6 @@ import {
   wouldExpand,
 } from "../edits.ts";
 import { bytes, exact, some } from "../figures.ts";
-import { isSameField } from "../open_table.ts";
 import { feed, readAgain, state, withQuery } from "../state.ts";
 import { waiting } from "../table.ts";
 import { type ExampleField, tableDeviceMenu } from "./device_menu.ts";
@@ -27,6 +27,10 @@ interface Suggestion extends FilterChoice {
   };
   /** The file that has the table already. */
   readonly table_in: "configuration" | "edits_file" | null;
+  /** Set for a removed table that is still in the database. */
+  readonly comes_back?: true;
+  /** The further columns, if the table has several keys and exists. */
+  readonly added?: readonly string[];
   readonly yaml: string;
   readonly by: readonly string[];
   /** A table of single values has none. */
@@ -171,24 +175,38 @@ function deviceMenu(offer: Offer, shown: Suggestion): Content {
   return tableDeviceMenu(shown.fields ?? [], offer.by ?? chosenFields(shown), choose);
 }
 
+/** Returns true if Save only adds columns to a table that stores the topic already. */
+function onlyAdds({ added, table_in, route }: Suggestion): boolean {
+  return !!added?.length && table_in !== null && !isRemoved(route.table);
+}
+
+function sentence(suggestion: Suggestion): Content {
+  const { filter, topics, route, table_in, added = [], comes_back } = suggestion;
+  const isBack = comes_back || isRemoved(route.table);
+  const what = onlyAdds(suggestion)
+    ? ` will get the ${added.length > 1 ? "columns" : "column"} ${
+      added.join(", ")
+    }, filled from its stored rows`
+    : [
+      isBack ? " was removed, and comes back with its rows. It" : "",
+      table_in && !isBack ? " will also store " : " will store ",
+      code(filter),
+      topics > 1 && `, which is ${some(topics, "topic")} so far`,
+    ];
+  const hasSize = suggestion.table_bytes + suggestion.rollup_bytes > 0;
+  const size = hasSize && [", in ", h("strong", null, sizeOf(suggestion))];
+  return h("p", { id: "offer" }, "The table ", code(route.table), what, size, ".");
+}
+
 /** @param saves true if the promises are about Save, which sets no key outside the route */
 function promises(suggestion: Suggestion, saves: boolean): Content {
-  const { filter, topics, row_days, rollup_days, route, table_in } = suggestion;
+  const { topics, row_days, rollup_days, route, table_in } = suggestion;
   return [
     h(
       "p",
       null,
-      [
-        [
-          "The table ",
-          code(route.table),
-          table_in && !isRemoved(route.table) ? " will also store " : " will store ",
-        ],
-        code(filter),
-        topics > 1 && `, which is ${some(topics, "topic")} so far`,
-      ],
-      table_in ? ". Its columns and retention stay as they are" : [
-        `. It keeps each message for ${row_days} days`,
+      table_in || route.retention_period === "none" ? "Its retention stays as it is" : [
+        `It keeps each message for ${row_days} days`,
         rollup_days > 0 &&
         `, and the mean, lowest and highest value of each hour for ${rollup_days} days`,
       ],
@@ -248,64 +266,79 @@ function whyOnlyCopy({ table_in, database }: Suggestion): string | undefined {
   if (database) return "The page can save tables once the configuration names a database for them.";
 }
 
-type Halves = readonly [left: Content, right?: Content];
-
-function toCopy(suggestion: Suggestion): Halves {
-  const lines = linesOf(suggestion);
-  const reason = whyOnlyCopy(suggestion);
-  return [
-    [
-      promises(suggestion, false),
-      wouldExpand(lines) ? whyNoLines() : howToApply(suggestion),
-      columnNotes(suggestion),
-      reason ? state.me.edits_file && h("p.about", null, reason) : howToGetSave(),
-    ],
-    !wouldExpand(lines) && snippet(lines),
-  ];
+function folded(open: boolean, left: Content, right: Content): Content {
+  return h(
+    "details",
+    { key: "more", id: "offer-details", open },
+    h("summary", null, "Details and YAML"),
+    h("div.advice.beside.even", null, h("div.advice", null, left), right),
+  );
 }
 
-function toSave(offer: Offer, suggestion: Suggestion): Halves {
+/** Without Save, the lines are the offer, so they begin unfolded. */
+function toCopy(suggestion: Suggestion): Content {
+  const lines = linesOf(suggestion);
+  const reason = whyOnlyCopy(suggestion);
+  return folded(true, [
+    promises(suggestion, false),
+    wouldExpand(lines) ? whyNoLines() : howToApply(suggestion),
+    columnNotes(suggestion),
+    reason ? state.me.edits_file && h("p.about", null, reason) : howToGetSave(),
+  ], !wouldExpand(lines) && snippet(lines));
+}
+
+function byHand(suggestion: Suggestion, lines: string): Content {
+  const { retained_key, wait_seconds } = suggestion;
+  return h(
+    "div.by-hand",
+    { key: "by-hand" },
+    h("h3", null, "Or copy it into the configuration"),
+    h("div.snippet", null, h("pre", null, lines)),
+    howToApply(suggestion),
+    retained_key &&
+      h(
+        "p",
+        null,
+        "With the key ",
+        code("retained"),
+        `, a crash loses up to ${wait_seconds} seconds of all retained QoS 0 messages.`,
+      ),
+  );
+}
+
+function toSave(offer: Offer, suggestion: Suggestion): Content {
   const { saving } = offer;
-  const { route, filter, retained_key, wait_seconds } = suggestion;
+  const { route, filter, added } = suggestion;
   const lines = linesOf(suggestion);
   const edit = { change: "add-route", route } as const;
-  const done = () =>
-    notify(
-      `The table ${route.table} stores ${filter} from the next message on. You can change it under Saved.`,
-    );
+  const outcome = onlyAdds(suggestion)
+    ? `The table ${route.table} now keeps ${added!.join(", ")}.`
+    : `The table ${route.table} stores ${filter} from the next message on. You can change it under Saved.`;
   const disabled = isOutdated(offer, suggestion);
-  // The lines of a further route need the table's first one.
-  const hasLines = !isRemoved(route.table);
+  // The lines of a further route need the table's first one, and those of a grown table replace it.
+  const mayCopy = !isRemoved(route.table) && !onlyAdds(suggestion);
+  const unfold = () => document.querySelector<HTMLDetailsElement>("#offer-details")!.open = true;
   return [
-    [
-      promises(suggestion, true),
-      columnNotes(suggestion),
-      h(
-        "div.buttons",
-        { key: "buttons" },
-        saving.button("Save", {
-          id: "save-history",
-          disabled,
-          onclick: () => saving.send({ edit, done }),
-        }),
-        !disabled && hasLines && !wouldExpand(lines) && copyButton(lines),
-      ),
-      saving.refusal(edit),
-    ],
-    wouldExpand(lines) ? whyNoLines() : hasLines && h(
-      "div.by-hand",
-      { key: "by-hand" },
-      h("h3", null, "Or copy it into the configuration"),
-      h("div.snippet", null, h("pre", null, lines)),
-      howToApply(suggestion),
-      retained_key &&
-        h(
-          "p",
-          null,
-          "With the key ",
-          code("retained"),
-          `, a crash loses up to ${wait_seconds} seconds of all retained QoS 0 messages.`,
-        ),
+    h(
+      "div.buttons",
+      { key: "buttons" },
+      saving.button("Save", {
+        id: "save-history",
+        disabled,
+        onclick: () => saving.send({ edit, done: () => notify(outcome) }),
+      }),
+      !disabled && mayCopy && !wouldExpand(lines) &&
+        h("span", { onclick: unfold }, copyButton(lines)),
+    ),
+    saving.refusal(edit),
+    folded(
+      false,
+      [promises(suggestion, true), columnNotes(suggestion)],
+      !mayCopy
+        ? h("pre", null, lines)
+        : wouldExpand(lines)
+        ? whyNoLines()
+        : byHand(suggestion, lines),
     ),
   ];
 }
@@ -340,7 +373,7 @@ export interface OfferedTopic {
   readonly kinds: number;
 }
 
-/** @param field one that the topic's tables have no column for. The offer is then for this topic alone. */
+/** @param field one that the topic's tables have no column for. */
 export function keepHistory(
   { topic, tables, kinds, messages }: OfferedTopic,
   field?: string,
@@ -358,38 +391,41 @@ export function keepHistory(
     offer.counts.add(messages);
     readAgain(key);
   }
-  const filter = offer.filter ?? (field && topic);
-  const by = offer.by?.length === 0 ? "" : offer.by;
-  const asked = withQuery("messages/suggestion", { topic, choices: "true", filter, by });
-  const answer = feed<Suggestion>(key, asked, { everyMs: 15_000 });
-  // The choices go if the topic's messages take another form.
-  if (!answer.body?.choices.some(({ filter }) => filter === offer.filter)) offer.filter = undefined;
-  if (!answer.body?.fields) offer.by = undefined;
-  if (!isHeld(offer) || addsColumns(offer.shown, answer.body)) offer.shown = answer.body;
+  const ask = () => {
+    const filter = offer.filter ?? (field && topic);
+    const by = offer.by?.length === 0 ? "" : offer.by;
+    const asked = withQuery("messages/suggestion", { topic, choices: "true", filter, field, by });
+    return feed<Suggestion>(key, asked, { everyMs: 15_000 });
+  };
+  const { choices = [], fields } = ask().body ?? {};
+  // The first choice is this topic alone. The choices go if its messages take another form.
+  if (!choices.some(({ filter }) => filter === offer.filter)) offer.filter = choices.at(0)?.filter;
+  if (!fields) offer.by = undefined;
+  const answer = ask();
+  const isPreliminary = !offer.shown && answer.body && isOutdated(offer, answer.body);
+  if (!isPreliminary && (!isHeld(offer) || addsColumns(offer.shown, answer.body))) {
+    offer.shown = answer.body;
+  }
   const shown = offer.shown && forItsFile(offer.shown);
   if (field !== undefined && !(shown && hasColumn(shown, field))) return undefined;
-  const removed = tables.find(isRemoved);
-  const saves = shown && maySave() && !whyOnlyCopy(shown);
-  const [left, right] = saves ? toSave(offer, shown) : shown ? toCopy(shown) : [waiting(answer)];
+  const removed = tables.find((table) => isRemoved(table) && table !== shown?.route.table);
   return h(
-    "section.panel.advice.beside",
-    { key: "advice", id: "keep-history", class: saves && "even" },
-    h(
-      "div.advice",
-      null,
-      h("h2", null, `Keep the history of ${field ?? "this topic"}`),
-      field && h("p", null, "No table has a column for it, which an alert and a rollup need."),
-      removed &&
-        h(
-          "p",
-          null,
-          "The table ",
-          code(removed),
-          " was removed. It stores messages only until a restart, and takes no alert.",
-        ),
-      shown && [choiceList(offer, shown), deviceMenu(offer, shown)],
-      left,
-    ),
-    right,
+    "section.panel.advice",
+    { key: "advice", id: "keep-history" },
+    h("h2", null, `Keep the history of ${field ?? "this topic"}`),
+    shown && removed &&
+      h(
+        "p",
+        null,
+        "The table ",
+        code(removed),
+        " was removed. It stores messages only until a restart, and takes no alert.",
+      ),
+    !shown ? waiting({ error: answer.error }) : [
+      sentence(shown),
+      choiceList(offer, shown),
+      deviceMenu(offer, shown),
+      maySave() && !whyOnlyCopy(shown) ? toSave(offer, shown) : toCopy(shown),
+    ],
   );
 }

@@ -8,6 +8,7 @@ import { type Query, state, withQuery } from "../state.ts";
 import { badge, figure, type List, listSection, words } from "../table.ts";
 import { firingAlerts } from "./alerts.ts";
 import { memorySections } from "./memory.ts";
+import { copyButtons } from "./missing_file.ts";
 import { recentTopics } from "./topics.ts";
 
 /**
@@ -39,6 +40,7 @@ export function remedyOf({ kind, subject }: Problem): readonly [view: string, qu
     presence: ["clients"],
     client_id: ["clients", { "clients.filter": name }],
     duplicate_gateway: ["gateways"],
+    edits_file: ["saved"],
     reload: ["overview"],
     rule_unmatched: [isSavedRule ? "saved" : "tables"],
     rule_flapping: [isSavedRule ? "saved" : "tables"],
@@ -71,6 +73,7 @@ function problemLines(): Content {
         badge(severity, severity === "critical" ? "bad" : "warn"),
         h("span", null, text),
       ),
+      kind === "edits_file" && copyButtons(),
     );
   });
 }

@@ -13,12 +13,13 @@ import {
   showEditForm,
   textField,
 } from "../edits.ts";
-import { exact, some } from "../figures.ts";
-import { singleOf, type TableRow, tablesQuery } from "../open_table.ts";
+import { bytes, exact, some } from "../figures.ts";
+import { type TableRow, tablesQuery } from "../open_table.ts";
 import { statusFeed } from "../plots.ts";
 import { askInTime, computed, feed, state, withQuery } from "../state.ts";
 import { ago, badge, section, waiting } from "../table.ts";
 import { alertReceivers, alertsStatusFeed } from "./alert_receivers.ts";
+import { missingFile } from "./missing_file.ts";
 import { alertTopic, changeRule, CONDITIONS, conditionsOf, subjectOf } from "./rule_form.ts";
 import { previewRoute } from "./rule_preview.ts";
 
@@ -41,22 +42,19 @@ function changeRetention({ table, retention_period }: SavedRetention): void {
   }));
 }
 
-function afterLastRoute(table: string, known: TableRow | undefined): string[] {
+function afterLastRoute(table: string): string[] {
   return [
     `This is the last route of the table ${table}, which ${UNTIL_RESTART}.`,
-    "After the restart its rows stay in the database, but the page no longer shows them, and no " +
-    "retention deletes them. If you do not need them, first press Delete history at its topics.",
-    known && singleOf(known)
-      ? "To get them back, open one of its topics. The page suggests this table with its rows again."
-      : `To get them back, add a route for the table ${table} to the configuration file. ` +
-        "That route's retention then applies to them.",
+    "Then its rows stay in the database, and no retention deletes them. Saved lists the table " +
+    "with its size, and can delete it for good.",
+    "To get it back, open one of its topics. The page suggests this table with its rows again.",
   ];
 }
 
-function removeRoute({ table, filters }: SavedTable, filter: string, known?: TableRow): void {
+function removeRoute({ table, filters }: SavedTable, filter: string): void {
   const consequences = filters.length > 1
     ? [`The table ${table} keeps its rows, columns, rollups, retention and other routes.`]
-    : afterLastRoute(table, known);
+    : afterLastRoute(table);
   showEditForm(`Remove the route for ${filter}?`, () => ({
     fields: consequences.map((text) => h("p", null, text)),
     edit: { change: "remove-route", table, filter },
@@ -75,9 +73,9 @@ function removeRule(name: string): void {
   }));
 }
 
-function button(label: "Change" | "Remove", what: string, onclick: () => void): Content {
+function button(label: "Change" | "Remove" | "Delete", what: string, onclick: () => void): Content {
   return h("button", {
-    class: label === "Remove" && "danger",
+    class: label !== "Change" && "danger",
     "aria-label": `${label} ${what}`,
     onclick,
   }, label);
@@ -101,7 +99,7 @@ function tableLink(table: string): Content {
   return h("a", { href: withQuery("#tables", { table }) }, table);
 }
 
-function tableItem(saved: SavedTable, known: TableRow | undefined): Content {
+function tableItem(saved: SavedTable): Content {
   const { table, filters, rollups } = saved;
   return h(
     "li",
@@ -111,7 +109,7 @@ function tableItem(saved: SavedTable, known: TableRow | undefined): Content {
       line(
         `route ${filter}`,
         ["Stores ", code(filter)],
-        button("Remove", `the route for ${filter}`, () => removeRoute(saved, filter, known)),
+        button("Remove", `the route for ${filter}`, () => removeRoute(saved, filter)),
       )
     ),
     retentionLine("Keeps", saved),
@@ -216,6 +214,45 @@ function itemList(id: string, title: string, items: Content[], empty: string): C
   return section(id, title, undefined, list);
 }
 
+interface RemovedTable {
+  readonly table: string;
+  readonly rollups: readonly string[];
+  readonly rows: number;
+  readonly bytes: number;
+  readonly kept_because: string | null;
+}
+
+function deleteTable({ table, rollups, rows }: RemovedTable): void {
+  const figures = rollups.length > 0 ? `, and the figures in ${rollups.join(" and ")}` : "";
+  showEditForm(`Delete the table ${table} for good?`, () => ({
+    fields: h(
+      "p",
+      null,
+      `This deletes about ${
+        some(rows, "row")
+      }${figures}. Other tables and channels stay as they are.`,
+    ),
+    edit: { change: "delete-table", table, delete_rows: true },
+    done: () => notify(`The table ${table} is deleted.`),
+  }));
+}
+
+function removedTables(): Content {
+  const asked = "edits?removed=true";
+  const answer = feed<{ removed: RemovedTable[] }>(asked, asked, { everyMs: 60_000 });
+  const items = answer.body?.removed.map((removed) => {
+    const { table, rows, kept_because: reason } = removed;
+    const text = `About ${some(rows, "row")} in ${bytes(removed.bytes)}. ` +
+      (reason
+        ? `It cannot be deleted, because ${reason}.`
+        : "Save one of its topics to get it back.");
+    const deletion = !reason && button("Delete", `the table ${table}`, () => deleteTable(removed));
+    return h("li", { key: table }, h("h3", null, table), line("size", text, deletion));
+  });
+  if (answer.error) return section("removed-tables", "Removed tables", undefined, waiting(answer));
+  return !!items?.length && itemList("removed-tables", "Removed tables", items, "");
+}
+
 function ownRules(): Content {
   const names = state.me.alert_rules?.names ?? [];
   const items = alertsStatusFeed().body?.rules.filter(({ name }) => names.includes(name))
@@ -244,11 +281,12 @@ function savedLists(): Content {
   const warnings = previewWarnings(rules);
   const byName = new Map(known.body?.rows.map((row) => [row.table, row]));
   return [
+    missingFile(),
     itemList(
       "saved-tables",
       "Saved tables",
       [
-        ...tables.map((saved) => tableItem(saved, byName.get(saved.table))),
+        ...tables.map(tableItem),
         ...removed_at_restart.map(removedItem),
       ],
       "No table is saved. Open a topic, and press Save to keep its history.",
@@ -261,6 +299,7 @@ function savedLists(): Content {
       ),
       "No alert is saved. Press Add an alert below the plot of a topic that has a table.",
     ),
+    removedTables(),
     h(
       "p.about",
       null,

@@ -6,6 +6,7 @@ import {
   measuredFirst,
   soundsLikeState,
 } from "../../src/operations/topics/measurements.ts";
+import { isSameField } from "../../src/operations/topics/values.ts";
 import { errorText } from "../closed.ts";
 import {
   actionButton,
@@ -20,7 +21,6 @@ import { isRemoved, maySave } from "../edits.ts";
 import { bytes, exact, fullTime, localZone, type Payload, payloadText } from "../figures.ts";
 import {
   isNumber,
-  isSameField,
   type OpenTable,
   openTable,
   plottable,
@@ -36,6 +36,7 @@ import { singleValuePlot } from "../plot/single_value.ts";
 import type { TopicFields } from "../plot/topic_source.ts";
 import { storedRows } from "../rows.ts";
 import { feed, phone, place, setQuery, withQuery } from "../state.ts";
+import { olderSource, placesToEmpty } from "../stored_places.ts";
 import { ago, badge, cursorPager, plainTable, section, trail, waiting } from "../table.ts";
 import { keepHistory, type OfferedTopic } from "./keep_history.ts";
 
@@ -149,6 +150,12 @@ function ownPlot(topic: Topic, chosen: PlotSource, footer?: Content, buttons?: C
   );
 }
 
+interface OlderPlot {
+  /** Undefined if the user has chosen the table all the same. */
+  readonly first?: PlotSource;
+  readonly footer: Content;
+}
+
 let opened: { topic: string; field?: string } | undefined;
 
 /** Returns the column that stores a field of the last message. */
@@ -158,6 +165,38 @@ function columnOf({ columns }: OpenTable, { states }: Topic, field: string): str
     !column.level && (isNumber(column) || isState && column.type === "TEXT") &&
     isSameField(column.path?.join(".") ?? column.name, field)
   )?.name;
+}
+
+/** Returns the field of the last message that a column stores, with its value. */
+function fieldBehind(topic: Topic, open: OpenTable, column: string) {
+  return [...topic.states, ...topic.numbers].find(([name]) =>
+    columnOf(open, topic, name) === column
+  );
+}
+
+function sourceLink(label: string, source?: string, before?: string): Content {
+  const button = h("button.plain.link", { onclick: () => setQuery({ source }) }, label);
+  return h("p.about", null, before, button);
+}
+
+/** Chooses the source that was plotted before `table` was saved, while only that has older readings. */
+function olderPlot(
+  topic: Topic,
+  table: string,
+  field: string,
+  chosen: PlotSource,
+): OlderPlot | undefined {
+  const channel = topic.channel_type === "append" ? topic.channel! : undefined;
+  const older = olderSource({ ...topic, channel }, table);
+  if (older === undefined) return undefined;
+  const name = older.table === undefined ? `channel ${channel}` : `table ${older.table}`;
+  const note = `The ${name} has older messages than the table ${table}. `;
+  return place().query.get("source") === "table"
+    ? { footer: sourceLink(`Plot the ${name}`, undefined, note) }
+    : {
+      first: { ...chosen, ...older, field },
+      footer: sourceLink(`Plot the table ${table}`, "table", note),
+    };
 }
 
 /** Plots the topic's single value, or a key beside it that the table has no column for. */
@@ -174,7 +213,8 @@ function valuePlot(topic: Topic, open: OpenTable, chosen: PlotSource, footer: Co
   }
   const value = [...topic.states, ...topic.numbers].find(([name]) => name === key)?.[1];
   const current = value === undefined ? undefined : { value, source } as const;
-  return singleValuePlot(open, chosen, { current, choice, footer });
+  const older = olderPlot(topic, open.table, key, chosen);
+  return singleValuePlot(open, chosen, { current, choice, footer, ...older });
 }
 
 function isQuotedNumber({ quoted, states }: Topic, field: string): boolean {
@@ -204,8 +244,7 @@ function columnsFor({ tables }: Topic, field: string) {
  * Returns undefined if the last message lacks the field, or if a rollup has its history.
  */
 function plotBeforeRows(topic: Topic, open: OpenTable, stored: PlotSource): Content {
-  const [field, lastValue] = [...topic.states, ...topic.numbers]
-    .find(([name]) => columnOf(open, topic, name) === stored.field) ?? [];
+  const [field, lastValue] = fieldBehind(topic, open, stored.field) ?? [];
   if (field === undefined) return undefined;
   const hasOlder = open.rollups.some(({ values }) => values.includes(stored.field)) &&
     hasStoredNumbers(open, stored.field);
@@ -229,12 +268,11 @@ function plotBeforeRows(topic: Topic, open: OpenTable, stored: PlotSource): Cont
 /** Plots a field from the topic's table if that has it, or else from its channel or live. */
 function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHistory {
   const isStored = topic.channel_type === "append";
-  const link = (label: string, source?: string) =>
-    h("p.about", null, h("button.plain.link", { onclick: () => setQuery({ source }) }, label));
   if (isStored && chosen.source === "channel") {
-    return { plot: ownPlot(topic, chosen, link(`Plot the table ${open.table}`)) };
+    return { plot: ownPlot(topic, chosen, sourceLink(`Plot the table ${open.table}`, "table")) };
   }
-  const footer = isStored && link(`Plot the records of the channel ${topic.channel}`, "channel");
+  const footer = isStored &&
+    sourceLink(`Plot the records of the channel ${topic.channel}`, "channel");
   if (open.single) return { plot: valuePlot(topic, open, chosen, footer) };
   const found = plottable(open);
   if (!found) return { plot: h("div.panel.large.unknown", null, waiting({})) };
@@ -264,7 +302,7 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHist
   const readers = column === undefined && wanted !== "" ? columnsFor(topic, wanted) : undefined;
   const lacking = readers?.length === 0 ? wanted : undefined;
   const further = readers?.find(({ table, column }) =>
-    table.table !== open.table &&
+    table.table !== open.table && !column.filling &&
     (isNumber(column) || column.type === "TEXT" && !isQuotedNumber(topic, wanted))
   );
   const table = further ? openTable(further.table, chosen) : open;
@@ -275,10 +313,18 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHist
   }
   const source = field ? undefined : "rows";
   const stored: PlotSource = { ...chosen, table: table.table, field: field ?? wanted, source };
+  const [ownField, lastValue] = fieldBehind(topic, table, stored.field) ?? [];
+  const older = ownField === undefined
+    ? undefined
+    : olderPlot(topic, table.table, ownField, chosen);
+  if (older?.first) {
+    const options = { table, stored, lastValue, footer: older.footer };
+    return { plot: plotSectionOf(older.first, () => choice, options) };
+  }
   const plot = hasNoRow(table) && plotBeforeRows(topic, table, stored) || plotSectionOf(
     stored,
     () => [choice, field && h("div.ranges", null, timeChoice(table))],
-    { table, footer },
+    { table, footer: older?.footer ?? footer },
   );
   return { plot, lacking };
 }
@@ -388,8 +434,9 @@ function buttons(
       danger: true,
       body: {},
       question: `Delete everything that is stored of ${topic}?`,
-      consequence: "Its rows, its figures in rollups, its records and its retained value are " +
-        "deleted for good. Other topics stay, and subscribers receive nothing.",
+      consequence: "Other topics stay, and subscribers receive nothing. Its retained value is " +
+        "deleted for good, and so is all that these have of it:",
+      form: () => placesToEmpty(topic),
       done: () => `The history of ${topic} was deleted.`,
     }),
   ];
@@ -418,9 +465,9 @@ export function topicView(topic: string): Content {
       body?.has_retained && badge("retained", "good"),
     ], body && buttons(body)),
     !body && waiting(answer),
+    body && lastMessage(body),
     plot,
     !stored && offer,
-    body && lastMessage(body),
     rows,
     stored && [storedRecords(body), offer],
   ];

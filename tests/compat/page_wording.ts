@@ -27,3 +27,14 @@ export const PAGE_SUGGESTION: Exception = {
     [`"dialog", "from: `, `"#keep-history", "from: `],
   ],
 };
+
+export const FOLDED_YAML: Exception = {
+  file: "interop/first_hour_test.ts",
+  reason: "the page's wording or layout",
+  detail: "Beside Save, the YAML of a suggestion and its steps unfold on request.",
+  replace: [[
+    `const offered = await browser.text("#keep-history pre");`,
+    `await browser.click("#offer-details summary");
+    const offered = await browser.text("#keep-history pre");`,
+  ]],
+};

@@ -5,6 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
+import { FOLDED_YAML } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_0AE012C6: Release = {
@@ -16,6 +17,7 @@ export const RELEASE_0AE012C6: Release = {
     "ingest/plant.ts": "It has a further operator.",
   },
   exceptions: [
+    FOLDED_YAML,
     ...LATER_EXCEPTIONS,
     SLOW_START,
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),

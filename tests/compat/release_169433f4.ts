@@ -5,6 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
+import { FOLDED_YAML } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_169433F4: Release = {
@@ -16,6 +17,7 @@ export const RELEASE_169433F4: Release = {
     "../src/platform/log/log.ts": "It describes an error that has no message.",
   },
   exceptions: [
+    FOLDED_YAML,
     ...LATER_EXCEPTIONS,
     SLOW_START,
     {

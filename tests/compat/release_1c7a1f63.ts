@@ -8,6 +8,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
+import { FOLDED_YAML } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_1C7A1F63: Release = {
@@ -29,6 +30,7 @@ export const RELEASE_1C7A1F63: Release = {
     "upgrade/contents.ts": "It lists a further release.",
   },
   exceptions: [
+    FOLDED_YAML,
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     withVersion("0.6.0"),
     KILLED_CONVERSION,

@@ -5,6 +5,7 @@ import {
   LATER_NOT_BLACK_BOX,
   SLOW_START,
 } from "./later_releases.ts";
+import { FOLDED_YAML } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_3D60CF96: Release = {
@@ -18,6 +19,7 @@ export const RELEASE_3D60CF96: Release = {
     "ingest/plant.ts": "It can start another command.",
   },
   exceptions: [
+    FOLDED_YAML,
     ...LATER_EXCEPTIONS,
     SLOW_START,
     CONVERTED_QOS,

@@ -76,6 +76,7 @@ Deno.test("05 17.24 the first hour ends with a line for each room, and the devic
       await browser.until("#keep-history", "6 topics[^]*30 days[^]*400 days[^]*about [\\d.]+ .iB");
       await browser.screenshot(`${SHOTS}first-hour-suggestion-${width}.png`);
     }
+    await browser.click("#offer-details summary");
     const offered = await browser.text("#keep-history pre");
     assert.match(
       await browser.text("#keep-history"),
@@ -94,6 +95,7 @@ Deno.test("05 17.24 the first hour ends with a line for each room, and the devic
     await browser.go(`${url}#topics?topic=tele/plug/SENSOR&field=ENERGY.Total`);
     await browser.until("#plot .reading", "^12,345.678");
     await browser.until("#keep-history", "to the list routes");
+    await browser.click("#offer-details summary");
     const offered = await browser.text("#keep-history pre");
     hour.edit((text) => text + offered);
     assert.match(await hour.reload(), /table=tasmota /);
