@@ -68,7 +68,7 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
   const given = new Map<string, { readonly flag: Flag; readonly value: string | undefined }>();
   const operands: string[] = [];
   const repeated: string[] = [];
-  const timeColumns: string[] = [];
+  const timeColumns: (string | undefined)[] = [];
   for (const token of tokens) {
     if (token.kind === "positional") operands.push(token.value);
     if (token.kind !== "option") continue;
@@ -76,7 +76,7 @@ export function readArguments(argv: readonly string[]): Command | { readonly ref
     if (flag === undefined) return { refusal: unknownFlag(argv[token.index].split("=", 1)[0]) };
     const says = `--${flag.name}`;
     if (flag.name === "column" || flag.name === "filter") repeated.push(token.value ?? "");
-    else if (flag.name === "time-column") timeColumns.push(token.value ?? "");
+    else if (flag.name === "time-column") timeColumns.push(token.value);
     else if (given.has(flag.name)) return { refusal: `${says} is given twice; give it once` };
     // With --from-mosquitto, --output takes a directory, which may be written as
     // --output=DIRECTORY.
@@ -97,7 +97,7 @@ function command(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
   repeated: readonly string[],
-  timeColumns: readonly string[],
+  timeColumns: readonly (string | undefined)[],
 ): Command | { readonly refusal: string } {
   // After --health or --import, --config only names the file.
   const commands = [...given.values()].filter(({ flag }) =>

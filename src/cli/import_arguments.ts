@@ -1,5 +1,5 @@
 /** Checks the flags of `--import`. */
-import type { ImportFlags } from "../import/reading.ts";
+import type { ImportFlags, NO_HEADING as HEADING_IN_IMPORT } from "../import/reading.ts";
 import { visible } from "../platform/text/visible.ts";
 import { zoneFault, zoneOfOffset } from "../platform/time/buckets.ts";
 import type { ConfigurationChoice } from "./arguments.ts";
@@ -20,16 +20,19 @@ export interface ChannelImportCommand extends ConfigurationChoice {
   readonly isDryRun: boolean;
 }
 
+/** It is repeated here, so that a broker does not load the code of imports. */
+const NO_HEADING: typeof HEADING_IN_IMPORT = "empty heading";
+
 const CHANNEL_FLAGS = ["import", "channel", "config", "data", "dry-run"];
 
 export function readImport(
   given: ReadonlyMap<string, { readonly flag: Flag; readonly value: string | undefined }>,
   operands: readonly string[],
   mappings: readonly string[],
-  timeColumns: readonly string[],
+  timeColumns: readonly (string | undefined)[],
 ): ImportCommand | ChannelImportCommand | { readonly refusal: string } {
   for (const { flag: { name, operands }, value } of given.values()) {
-    if (operands === "") continue;
+    if (operands === "" || name === "time-column") continue;
     const isChoice = !operands.includes("|") || operands.split("|").includes(value!);
     if (!value || value.startsWith("--") || !isChoice) {
       return { refusal: `--${name} needs a value; write --${name} ${operands}` };
@@ -62,20 +65,22 @@ export function readImport(
   if (fault) return { refusal: `--time-zone ${visible(timeZone)} ${fault}` };
   const columns = new Map<string, string>();
   for (const mapping of mappings) {
-    const [, name, heading] = /^([^=]+?) *= *(.+)$/.exec(mapping.trim()) ?? [];
-    if (heading === undefined || columns.has(heading)) {
+    const [, name, written] = /^([^=]+?) *= *(.*)$/.exec(mapping.trim()) ?? [];
+    const heading = written || NO_HEADING;
+    if (written === undefined || columns.has(heading)) {
       return {
         refusal: `--column ${visible(mapping)} must be NAME=HEADING, with each heading once`,
       };
     }
     columns.set(heading, name.toLowerCase());
   }
-  if (timeColumns.some((it) => !it || it.startsWith("--"))) {
+  if (timeColumns.some((it) => it === undefined || it.startsWith("--"))) {
     return { refusal: "--time-column needs a value; write --time-column NAME" };
   }
+  const headings = timeColumns.map((it) => it || NO_HEADING);
   // The pair that a refusal suggests may be added to a command that already names the date.
-  const [timeColumn, clockColumn] = timeColumns.slice(-2);
-  if (timeColumns.slice(0, -2).some((it) => it !== timeColumn)) {
+  const [timeColumn, clockColumn] = headings.slice(-2);
+  if (headings.slice(0, -2).some((it) => it !== timeColumn)) {
     return {
       refusal: "--time-column is given too often; give it for the date and the time of day",
     };

@@ -1,6 +1,13 @@
 /** Says which cells of a CSV file's header give the time, the tags and the fields. */
 import { bracketsOf, type Documents, keyOf } from "./documents.ts";
-import { cited, type FileHeading, type ImportFlags, ImportStopped, MIDNIGHT } from "./reading.ts";
+import {
+  cited,
+  type FileHeading,
+  type ImportFlags,
+  ImportStopped,
+  MIDNIGHT,
+  NO_HEADING,
+} from "./reading.ts";
 import { tagName } from "./topics.ts";
 
 /** The usual names of the column with the time. The earliest one that a header has counts. */
@@ -27,6 +34,7 @@ export class HeaderReader {
   /** The two `--time-column` flags name the time of day first. */
   #isClockFirst = false;
   readonly #timeNames: readonly string[];
+  #firstNames: readonly string[] | undefined;
 
   constructor(
     private readonly flags: ImportFlags,
@@ -39,13 +47,16 @@ export class HeaderReader {
   }
 
   /** Returns undefined if the cells are no header. */
-  read(cells: readonly string[]): CsvHeader | undefined {
+  read(written: readonly string[]): CsvHeader | undefined {
+    const cells = this.#withEmptyNamed(written);
     const names = numbered(cells.slice(0, cells.findLastIndex(Boolean) + 1));
     const short = names.map((it) =>
       this.topicNames.includes(it.toLowerCase()) ? it.toLowerCase() : keyOf(it)
     );
     const time = this.#timeOf(names, short);
     if (time === undefined || names.filter(Boolean).length < 2) return undefined;
+    this.#firstNames ??= names;
+    if (names[time[0]] === NO_HEADING && !this.#isLikeHeader(names)) return undefined;
     const keys = names.map((name, i) =>
       !time.includes(i) && this.#needsBrackets(name, short[i], name === cells[i] ? short : [])
         ? name.toLowerCase()
@@ -106,6 +117,25 @@ export class HeaderReader {
     const clock = own.find((i) => i > date) ?? own[0] ??
       partnerOf(date, alike, names) ?? alike.find((i) => i === date + 1) ?? alike[0] ?? ofNext;
     this.#clock = clock === undefined ? undefined : names[clock];
+  }
+
+  /** Names the first empty heading if a flag asks for it, or two for the date and the time of day. */
+  #withEmptyNamed(cells: readonly string[]): readonly string[] {
+    const { timeColumn, clockColumn, columns = [] } = this.flags;
+    let left = [timeColumn, clockColumn].filter((it) => it === NO_HEADING).length ||
+      columns.filter(([heading]) => heading === NO_HEADING).length;
+    if (left === 0 || cells.includes(NO_HEADING)) return cells;
+    return cells.map((cell) => cell === "" && left-- > 0 ? NO_HEADING : cell);
+  }
+
+  /** An empty cell does not show a header, since a row that lacks its time has one too. */
+  #isLikeHeader(names: readonly string[]): boolean {
+    const first = this.#firstNames!;
+    return `${names}` === `${first}` ||
+      names.some((it) =>
+        /\p{L}/u.test(it) && keyOf(it) !== NO_HEADING &&
+        (first.includes(it) || this.documents.columnOf(it))
+      );
   }
 
   /** @param rivals the keys of the header, with this one */

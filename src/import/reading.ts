@@ -6,6 +6,9 @@ export type DateOrder = typeof DATE_ORDERS[number];
 /** Counts something that the summary must tell. The first example of each kind is shown. */
 export type ImportRemark = (what: string, example: string) => void;
 
+/** What an empty heading is called once a flag has named it. pandas writes one above its index. */
+export const NO_HEADING = "empty heading";
+
 /** As the second `--time-column`, this says that no column has the time of day. */
 export const MIDNIGHT = "midnight";
 

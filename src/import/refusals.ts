@@ -1,5 +1,5 @@
 /** Says what to change in a file whose times or header cannot be read. */
-import { cited, type ImportFlags, MIDNIGHT } from "./reading.ts";
+import { cited, type ImportFlags, MIDNIGHT, NO_HEADING } from "./reading.ts";
 import { isLikeTimeOfDay } from "./time_of_day.ts";
 
 export const ONLY_A_HEADER =
@@ -67,9 +67,15 @@ export function headerFault(
   const clockName = clockColumn === MIDNIGHT ? undefined : clockColumn;
   const time = cells.findIndex((_, i) => rows.every((row) => TIME.test(row[i] ?? "")));
   if (time < 0 || cells.length < 2) {
+    if (timeColumn === NO_HEADING && !cells.includes("")) {
+      return "it has no empty heading, so --time-column needs a value; write --time-column NAME";
+    }
     const fault = `it is neither line protocol nor CSV with a column ${
       cited(timeColumn ?? "time")
     }`;
+    if (timeColumn !== NO_HEADING && TIME.test(rows[1]?.[cells.indexOf("")] ?? "")) {
+      return `${fault}; if the times are under its empty heading, write --time-column ''`;
+    }
     const advice = clockName
       ? ` and a column ${cited(clockName)}; give --time-column each name as the header has it`
       : "; if its header has another name for the time, add --time-column NAME";

@@ -159,3 +159,32 @@ Deno.test("a lone time of a date's name may be a duration, and is not its time o
     assert.deepEqual(times, [Date.parse(`2025-07-01T${time}Z`)], header);
   }
 });
+
+Deno.test("a flag can name an empty heading, as pandas writes it above its index", async () => {
+  const EMPTY = ["--time-column", ""];
+  await assert.rejects(read([",temp", `${NOON},3`]), /write --time-column ''/);
+  await assert.rejects(read(["at,temp", `${NOON},3`], [...HALL, ...EMPTY]), /no empty heading/);
+  await assert.rejects(read([], [...HALL, "--time-column"]), /needs a value/);
+  for (
+    const [header, line, ...flags] of [
+      [",temp", `${NOON},3`, ...EMPTY],
+      ["\ttemp", `${NOON}\t3`, "--time-column="],
+      ['"","temp"', `${NOON},3`, "--column=time="],
+      ["temp,", `3,${NOON}`, ...EMPTY],
+      [",0", `${NOON},3`, ...EMPTY, "--column=temp=0"],
+      [",,temp", "2025-07-01,12:00,3", ...EMPTY, ...EMPTY],
+      ["time,", `${NOON},3`, "--column=temp="],
+    ]
+  ) {
+    const { times, docs } = await read([header, line], [...HALL, ...flags]);
+    assert.deepEqual([times, docs], [[AT], [{ temp: 3 }]], header);
+  }
+  const { rows } = await read([",time,temp", `attic,${NOON},3`], ["--column=room="]);
+  assert.equal(rows[0].topic, "home/attic");
+});
+
+Deno.test("a row without a time is no further header with an empty heading", async () => {
+  const lines = [",temp,mode", ",2,on", `${NOON},3,on`, ",mode,temp", "2025-07-02T12:00Z,on,4"];
+  const { docs } = await read(lines, [...HALL, "--time-column="]);
+  assert.deepEqual(docs.map(({ temp }) => temp), [3, 4]);
+});
