@@ -137,6 +137,22 @@ Deno.test("the manual's routes store the numbers of these trees, and of WeeWX", 
   }
 });
 
+Deno.test("the manual's ESPHome routes store every state, and no command or log", async () => {
+  await using site = new Site();
+  await site.start();
+  const { text } = examples("rfcs/manual/devices.md").find((it) => /living-room/.test(it.text))!;
+  await site.add(parse(text).ingest.routes);
+  const states = [
+    "climate/heating/target_temperature",
+    "cover/blind/position",
+    "fan/vent/speed_level",
+    "switch/relay",
+  ].map((entity) => `living-room/${entity}/state`);
+  const others = [...states.map((it) => it.replace(/state$/, "command")), "living-room/debug"];
+  await site.publish(...[...states, ...others].map((topic) => [topic, "1"] as const));
+  assert.deepEqual(site.sql("SELECT _topic FROM living_room WHERE number = 1 ORDER BY 1"), states);
+});
+
 Deno.test("the rules of suggested tables", async (t) => {
   await using site = new Site({ channels: "now: {type: latest}\nlog: {type: append}" });
   await site.start();
