@@ -2,15 +2,26 @@ import { type Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
 import type { Cell, ScannedRow } from "../../storage/contract/ingest.ts";
 import { readFigures } from "../../storage/tables/figures.ts";
 import type { Aggregates } from "./collectors.ts";
-import type { Increases, SpanReader } from "./increases.ts";
+import type { CoarserReadings, Increases, SpanReader } from "./increases.ts";
+import type { RollupDays } from "./rollup_days.ts";
 
 /** Returns the cells of a scanned row's first `length` columns, which are those to group by. */
 export function groupOf(row: ScannedRow, length: number): Cell[] {
   return length === 1 ? [row[2]] : row.slice(2, 2 + length);
 }
 
+/** What a sink fills besides the aggregates. */
+interface SinkOutputs {
+  /** Gets the time of each value's oldest figure. */
+  readonly oldest?: number[];
+  /** Gets the readings too. The rows then begin with its columns. */
+  readonly increases?: Increases;
+  readonly days?: RollupDays;
+}
+
 /** Adds what one table or rollup has of a query's values to the query's aggregates. */
 export class FigureSink {
+  readonly increases: Increases | undefined;
   readonly #wantsAll: boolean;
   /** The index of the first value in a scanned row. */
   readonly #start: number;
@@ -18,30 +29,28 @@ export class FigureSink {
   /**
    * @param grouped the number of columns to group by
    * @param wanted says for each value of the query whether this sink takes it
-   * @param oldest gets the time of each value's oldest figure
-   * @param increases gets the readings too. The rows then begin with its columns.
    */
   constructor(
     private readonly aggregates: Aggregates,
     private readonly buckets: Buckets,
     private readonly grouped: number,
     readonly wanted: readonly boolean[],
-    private readonly oldest?: number[],
-    readonly increases?: Increases,
+    private readonly outputs: SinkOutputs,
   ) {
-    this.#start = 2 + (increases?.columns.length ?? grouped);
+    this.increases = outputs.increases;
+    this.#start = 2 + (this.increases?.columns.length ?? grouped);
     this.#wantsAll = !wanted.includes(false);
   }
 
   only(takes: (value: number) => boolean): FigureSink {
     const wanted = this.wanted.map((is, i) => is && takes(i));
-    const { aggregates, buckets, grouped, oldest, increases } = this;
-    return new FigureSink(aggregates, buckets, grouped, wanted, oldest, increases);
+    const { aggregates, buckets, grouped, outputs } = this;
+    return new FigureSink(aggregates, buckets, grouped, wanted, outputs);
   }
 
   /** Takes a row of the table, which has all values of the query. */
   readonly addRow = (row: ScannedRow): void => {
-    const { grouped, oldest, wanted } = this;
+    const { grouped, wanted, outputs: { oldest, days } } = this;
     const at = row[1];
     const start = this.#start;
     if (at < EARLIEST || at >= LATEST) return;
@@ -52,6 +61,9 @@ export class FigureSink {
     for (let i = 0; oldest !== undefined && i < oldest.length; i++) {
       if (at < oldest[i] && cells[start + i] !== null) oldest[i] = at;
     }
+    for (let i = 0; days !== undefined && i < wanted.length; i++) {
+      if (Number.isFinite(Number(cells[start + i] ?? NaN))) days.add(i, at, 1, 0);
+    }
   };
 
   /**
@@ -59,11 +71,12 @@ export class FigureSink {
    * lasts until `end`, does not lie within one bucket of the query.
    */
   addFigures(row: ScannedRow, end: number): boolean {
-    const { buckets, grouped, oldest } = this;
+    const { buckets, grouped, outputs: { oldest, days } } = this;
     const bucket = buckets.start(row[1]);
     if (bucket !== buckets.start(end - 1)) return false;
     const figures = this.#figuresOf(row);
     this.increases?.addFigures(row, figures);
+    if (days) figures.forEach((each, i) => each && days.add(i, row[1], each.count, 1));
     oldest?.forEach((at, i) => oldest[i] = Math.min(at, figures[i]?.first_at ?? at));
     this.aggregates.tally.addFigures({ group: groupOf(row, grouped), bucket, figures });
     return true;
@@ -77,12 +90,21 @@ export class FigureSink {
     this.increases?.addFigures(row, this.#figuresOf(row));
 
   /** Counts the increases. Call it after all rows of the range. */
-  async finish(read: SpanReader, makeRoom: () => Promise<unknown>): Promise<void> {
+  async finish(
+    read: SpanReader,
+    makeRoom: () => Promise<unknown>,
+    coarser?: CoarserReadings,
+  ): Promise<void> {
     const { aggregates, buckets, grouped, wanted } = this;
-    await this.increases?.finish(read, (device, value, figure, at, use) => {
-      const group = device.slice(0, grouped);
-      aggregates.tally.addIncrease(group, buckets.start(at), value, wanted.length, figure, use);
-    }, makeRoom);
+    await this.increases?.finish(
+      read,
+      (device, value, figure, at, use) => {
+        const group = device.slice(0, grouped);
+        aggregates.tally.addIncrease(group, buckets.start(at), value, wanted.length, figure, use);
+      },
+      makeRoom,
+      coarser,
+    );
   }
 
   #figuresOf(row: ScannedRow) {

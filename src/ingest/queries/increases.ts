@@ -3,7 +3,7 @@
  * are collected and sorted first.
  */
 import { columnsOf, type IngestTable, type Rollup } from "../../config/ingest/table.ts";
-import { EARLIEST, LATEST } from "../../platform/time/buckets.ts";
+import { type Buckets, EARLIEST, LATEST } from "../../platform/time/buckets.ts";
 import type { Cell, IngestScan, RowChoice, ScannedRow } from "../../storage/contract/ingest.ts";
 import type { Figures } from "../../storage/tables/figures.ts";
 import type { EveryRow } from "./collectors.ts";
@@ -68,12 +68,35 @@ interface SearchedSide {
   edge: number;
   found: number;
   zeros: number;
+  /** The times of the latest reading that was found, and of the latest one above zero. */
+  latest: number;
+  latestPositive: number;
 }
 
-const unsearched = (edge: number): SearchedSide => ({ edge, found: 0, zeros: 0 });
+const unsearched = (edge: number): SearchedSide => ({
+  edge,
+  found: 0,
+  zeros: 0,
+  latest: -Infinity,
+  latestPositive: -Infinity,
+});
+
+function showsLostReading({ first_at, last_at, max }: Figures, side: SearchedSide): boolean {
+  return last_at > side.latest ||
+    max > 0 && first_at >= side.edge && first_at > side.latestPositive;
+}
 
 /** Passes the readings of a span of time to `Increases`, at least those of the listed devices. */
 export type SpanReader = (from: number, to: number, among: RowChoice["among"]) => Promise<void>;
+
+/** A rollup that may still have the readings before the range when their source has lost them. */
+export interface CoarserReadings {
+  readonly buckets: Buckets;
+  read(
+    span: Parameters<SpanReader>,
+    take: (device: readonly Cell[], figures: readonly (Figures | undefined)[]) => void,
+  ): Promise<void>;
+}
 
 export function narrowed(
   scan: IngestScan,
@@ -129,6 +152,7 @@ type UseCounter = (
 export class Increases {
   readonly guesses = new Set<CounterGuess>();
   #count = 0;
+  readonly #leftOut: { values: ReadonlySet<number>; from: number; to: number }[] = [];
   #memory: ReadingMemory;
   /** The counters for which a search is reading, or undefined while the range is read. */
   #sought: ReadonlySet<Counter> | undefined;
@@ -159,6 +183,11 @@ export class Increases {
     this.#memory = newMemory();
   }
 
+  /** Counts no use of these values in a span, because another source does. Its readings still help to judge. */
+  leaveOut(values: ReadonlySet<number>, from: number, to: number): void {
+    this.#leftOut.push({ values, from, to });
+  }
+
   /** Takes a row that has the cells of `columns`, and then the values. */
   addRow(row: ScannedRow, wanted: readonly boolean[]): void {
     const valuesAt = 2 + this.columns.length;
@@ -172,19 +201,19 @@ export class Increases {
   /** Takes the readings that a rollup's row has kept. */
   addFigures(row: ScannedRow, figures: readonly (Figures | undefined)[]): void {
     const device = row.slice(2, 2 + this.columns.length);
-    figures.forEach((each, i) => {
-      if (each === undefined) return;
-      const { first, last, min, max, last_at } = each;
-      const key = [...device, i];
-      this.#add(key, each.first_at, FIRST_ID, first);
-      // The maximum shows how far the counter had come before it restarted or dropped out.
-      if (max > first && hasFallen(max, last)) {
-        const isNearFirst = last === 0 && !hasFallen(max, first);
-        this.#add(key, last_at, isNearFirst ? NEAR_MAX_ID : MAX_ID, max);
-      }
-      if (min === 0 && first > 0 && last > 0) this.#add(key, last_at, MIN_ID, min);
-      if (each.count > 1) this.#add(key, last_at, LAST_ID, last);
-    });
+    figures.forEach((each, i) => each && this.#addBucket([...device, i], each));
+  }
+
+  #addBucket(key: readonly Cell[], each: Figures): void {
+    const { first, last, min, max, last_at } = each;
+    this.#add(key, each.first_at, FIRST_ID, first);
+    // The maximum shows how far the counter had come before it restarted or dropped out.
+    if (max > first && hasFallen(max, last)) {
+      const isNearFirst = last === 0 && !hasFallen(max, first);
+      this.#add(key, last_at, isNearFirst ? NEAR_MAX_ID : MAX_ID, max);
+    }
+    if (min === 0 && first > 0 && last > 0) this.#add(key, last_at, MIN_ID, min);
+    if (each.count > 1) this.#add(key, last_at, LAST_ID, last);
   }
 
   #add(key: readonly Cell[], at: number, id: number, value: number): void {
@@ -195,6 +224,8 @@ export class Increases {
       const side = at < from ? counter.before : counter.after;
       side.found++;
       if (value === 0) side.zeros++;
+      side.latest = Math.max(side.latest, at);
+      if (value > 0) side.latestPositive = Math.max(side.latestPositive, at);
     }
     counter.isInRange ||= at > from && at <= to;
     counter.min = Math.min(counter.min, value);
@@ -207,11 +238,13 @@ export class Increases {
     read: SpanReader,
     count: UseCounter,
     makeRoom: () => Promise<unknown>,
+    coarser?: CoarserReadings,
   ): Promise<void> {
     const { to } = this.range;
     if (to < LATEST) await read(to, to + 1, new Map());
     const all = this.#counters.sorted().map(([, each]) => each).filter((each) => each.isInRange);
     await this.#findNeighbours(all, "before", read);
+    if (coarser !== undefined) await this.#findLostNeighbours(all, coarser);
     await this.#findNeighbours(all.filter(({ min, max }) => min < max), "after", read);
     for (let span = FIRST_EVIDENCE_MS;; span *= EVIDENCE_GROWTH) {
       const open = await this.#countSettled(span, count, makeRoom);
@@ -226,6 +259,34 @@ export class Increases {
       await this.#widen(counters, side, span, read);
       counters = counters.filter((each) =>
         this.#lacksNeighbours(each, side) && !this.#isExhausted(each, side)
+      );
+    }
+  }
+
+  /**
+   * Adds the buckets that show later readings before the range than were found. The first rise
+   * would otherwise be missed, or be counted from a reading that is too old.
+   */
+  async #findLostNeighbours(counters: Counter[], { buckets, read }: CoarserReadings) {
+    const { from } = this.range;
+    if (from <= EARLIEST || buckets.start(from) !== from) return;
+    let near = from;
+    for (let span = FEW_READINGS * buckets.widthMs; counters.length > 0; span *= GROWTH) {
+      const far = span > LAST_SPAN_MS ? EARLIEST : buckets.start(from - span);
+      const found = new Map(counters.map((each) => [each, { ...each.before }]));
+      this.#sought = new Set(counters);
+      await read(
+        [far, near, this.#devicesOf(counters)],
+        (device, figures) =>
+          figures.forEach((each, i) => {
+            const counter = this.#counters.find([...device, i]);
+            const side = counter && found.get(counter);
+            if (each && side && showsLostReading(each, side)) this.#addBucket(counter.key, each);
+          }),
+      );
+      near = far;
+      counters = counters.filter(({ before }) =>
+        Math.max(before.edge, before.latestPositive) < far
       );
     }
   }
@@ -285,9 +346,12 @@ export class Increases {
   }
 
   #risesOf(key: readonly Cell[], count: UseCounter): Rises {
+    const value = Number(key.at(-1));
+    const spans = this.#leftOut.filter(({ values }) => values.has(value));
+    const isOwn = (at: number) => !spans.some(({ from, to }) => at >= from && at < to);
     const listener: UseListener = {
-      count: (figure, at, use) => count(key, Number(key.at(-1)), figure, at, use),
-      guess: (what) => this.guesses.add(what),
+      count: (figure, at, use) => isOwn(at) && count(key, value, figure, at, use),
+      guess: (what, at) => isOwn(at) && this.guesses.add(what),
     };
     return new Rises(this.figures, listener, this.range.from, this.range.to);
   }

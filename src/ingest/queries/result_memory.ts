@@ -34,6 +34,10 @@ export interface HeldPoints {
   points: number;
 }
 
+export function isCrowded({ points }: HeldPoints): boolean {
+  return points > MOST_POINTS_OF_ALL;
+}
+
 /** Holds the result of one query while its rows are collected and sent to the client. */
 export class ResultMemory<T, C extends Collector<T>> implements Disposable {
   readonly collector: C;
@@ -70,7 +74,7 @@ export class ResultMemory<T, C extends Collector<T>> implements Disposable {
    * @throws QueryLimitExceeded, TemporaryFileFailure
    */
   async makeRoom(): Promise<boolean> {
-    const crowded = this.held.points > MOST_POINTS_OF_ALL;
+    const crowded = isCrowded(this.held);
     const grown = (this.#points - this.#admitted) * BYTES_OF_A_POINT;
     this.#admitted = this.#points;
     const most = !memory.admits("answers", grown, "table", this.table) || memory.short

@@ -35,7 +35,7 @@ const MARGIN = 5_000;
 export interface UseListener {
   /** Gets each use at the millisecond before its reading, so one on a boundary closes the bucket before it. */
   count(figure: IncreaseFigure, at: number, use: number): void;
-  guess(what: CounterGuess): void;
+  guess(what: CounterGuess, at: number): void;
 }
 
 /** Takes the readings of one counter in the order of their times. */
@@ -137,12 +137,14 @@ export class Rises {
     const { listener } = this;
     const isDue = (reading: CounterReading) =>
       reading.place >= this.#uncounted && reading.place < end && this.#isInRange(reading);
-    if (figure === "increase" && hiddenDropouts(this.#readings).some(isDue)) {
-      listener.guess("dropout");
+    if (figure === "increase") {
+      for (const { at } of hiddenDropouts(this.#readings).filter(isDue)) {
+        listener.guess("dropout", at - 1);
+      }
     }
     for (const { reading, use, guess } of stepsOf(this.#checkedFor(figure), figure)) {
       if (!isDue(reading)) continue;
-      if (guess !== undefined) listener.guess(guess);
+      if (guess !== undefined) listener.guess(guess, reading.at - 1);
       if (use > 0) listener.count(figure, reading.at - 1, use);
     }
   }

@@ -106,6 +106,11 @@ export class KeptRollup {
     }
   }
 
+  /** Returns the time before which retention has deleted the buckets. */
+  since(): Promise<number> {
+    return this.reading(({ since = EARLIEST }) => Promise.resolve(since));
+  }
+
   /**
    * Converts a filter for the source table into the same filter for its rollup. The rollup can be
    * filtered only by its GROUP BY columns. Returns undefined if the filter needs another column.

@@ -1,19 +1,73 @@
 /** Reads a query's figures into a sink, from the table or from one rollup. */
 import { EARLIEST, LATEST } from "../../../platform/time/buckets.ts";
-import type { IngestScan, RollupState, ScannedRow } from "../../../storage/contract/ingest.ts";
-import { BUCKET, figureColumns } from "../../../storage/tables/figures.ts";
+import { toMilliseconds } from "../../../platform/time/clock.ts";
+import type {
+  Cell,
+  IngestScan,
+  RollupState,
+  ScannedRow,
+} from "../../../storage/contract/ingest.ts";
+import { BUCKET, figureColumns, readFigures } from "../../../storage/tables/figures.ts";
 import type { KeptRollup } from "../../rollups/rollup.ts";
+import { type Aggregates, EveryRow } from "../collectors.ts";
+import { isIncrease } from "../counters/kinds.ts";
 import { withPlace } from "../early_times.ts";
 import type { FigureSink } from "../figure_sink.ts";
-import { mixesTopics, narrowed, type SpanReader } from "../increases.ts";
+import {
+  type CoarserReadings,
+  Increases,
+  mixesTopics,
+  narrowed,
+  type SpanReader,
+} from "../increases.ts";
+import type { ResultMemory } from "../result_memory.ts";
+import type { Kept } from "../tally.ts";
 import type { Inquiry } from "./inquiry.ts";
 
-export async function addFromTable(inquiry: Inquiry, sink: FigureSink): Promise<void> {
+export type AggregateMemory = ResultMemory<(Kept | undefined)[], Aggregates>;
+
+/** The sources that help with an increase. */
+interface OtherSources {
+  /** Gives the readings just before the range, if the source has lost them. */
+  readonly coarser?: KeptRollup;
+  /** Takes over parts of the range, once the source is known to fit. */
+  readonly finer?: { addIncreases(): Promise<void> };
+}
+
+/** @param device the columns that tell devices apart */
+export function increasesFor(inquiry: Inquiry, device: readonly string[]): Increases {
+  const { figures, from = EARLIEST, to = LATEST } = inquiry.query;
+  return new Increases(
+    device,
+    figures.filter(isIncrease),
+    { from, to, now: toMilliseconds(inquiry.clock.wall()) },
+    () => inquiry.collect<Cell[], EveryRow>(EveryRow),
+  );
+}
+
+/** Reads a rollup, or else the table. Returns false if the rollup cannot be used. */
+export async function addFromSource(
+  inquiry: Inquiry,
+  sink: FigureSink,
+  kept: KeptRollup | undefined,
+  others: OtherSources = {},
+): Promise<boolean> {
+  if (kept) return await kept.reading((state) => addFromRollup(inquiry, sink, kept, state, others));
+  await addFromTable(inquiry, sink, others);
+  return true;
+}
+
+async function addFromTable(
+  inquiry: Inquiry,
+  sink: FigureSink,
+  others: OtherSources,
+): Promise<void> {
   const rows = rowsFor(inquiry, sink);
   await fromRows(inquiry, rows, sink.addRow);
   await finishIncreases(
     inquiry,
     sink,
+    others,
     (...span) => inquiry.read(narrowed(rows, ...span), sink.addNeighbour),
   );
 }
@@ -24,11 +78,12 @@ export async function addFromTable(inquiry: Inquiry, sink: FigureSink): Promise<
  * intervals at both ends of the time range, the rows inserted since the rollup's last update, and
  * the values that are still being filled.
  */
-export async function addFromRollup(
+async function addFromRollup(
   inquiry: Inquiry,
   sink: FigureSink,
   kept: KeptRollup,
   { upTo, since = EARLIEST, unfilled = [] }: RollupState,
+  others: OtherSources,
 ): Promise<boolean> {
   const { time, by, values, from: first = EARLIEST, to: end = LATEST } = inquiry.query;
   const { rollup, buckets: stored } = kept;
@@ -74,7 +129,7 @@ export async function addFromRollup(
     if (at >= from && at < to) sink.addRow([id, at, ...cells]);
     else if (at < lowest || at >= highest) sink.addNeighbour([id, at, ...cells]);
   });
-  await finishIncreases(inquiry, sink, async (near, far, among) => {
+  await finishIncreases(inquiry, sink, others, async (near, far, among) => {
     const parts = [
       [own, Math.max(near, lowest), Math.min(far, highest), sink.addNeighbour],
       [scan, near, Math.min(far, lowest), sink.addNeighbourFigures],
@@ -95,12 +150,37 @@ function rowsFor(inquiry: Inquiry, { increases }: FigureSink): IngestScan {
 async function finishIncreases(
   inquiry: Inquiry,
   sink: FigureSink,
+  { coarser, finer }: OtherSources,
   read: SpanReader,
 ): Promise<void> {
   if (sink.increases === undefined) return;
-  await sink.finish(read, () => inquiry.makeRoomForAnswer());
+  await finer?.addIncreases();
+  const earlier = coarser && coarserReadings(inquiry, sink.increases.columns, coarser);
+  await sink.finish(read, () => inquiry.makeRoomForAnswer(), earlier);
   for (const guess of sink.increases.guesses) inquiry.guesses.add(guess);
   inquiry.discardScratch();
+}
+
+/** It does not block the rollup's updates, since two queries could then wait for each other. */
+function coarserReadings(
+  inquiry: Inquiry,
+  device: readonly string[],
+  kept: KeptRollup,
+): CoarserReadings | undefined {
+  const { values } = inquiry.query;
+  const choice = kept.translate(inquiry.query.choice);
+  if (choice === undefined) return undefined;
+  const own = values.filter((value) => kept.rollup.values.includes(value));
+  const columns = [...device, ...figureColumns(own).map(({ name }) => name)];
+  const scan = { ...choice, table: kept.rollup.name, time: BUCKET, columns };
+  return {
+    buckets: kept.buckets,
+    read: (span, take) =>
+      inquiry.read(narrowed(scan, ...span), ([, , ...cells]) => {
+        const figures = readFigures(cells.splice(device.length));
+        take(cells, values.map((value) => figures[own.indexOf(value)]));
+      }),
+  };
 }
 
 function fromRows(

@@ -1,24 +1,21 @@
 /** The answer with figures for each bucket. It chooses the table or a rollup for each value. */
 import { type Buckets, EARLIEST, LATEST } from "../../../platform/time/buckets.ts";
-import { toMilliseconds } from "../../../platform/time/clock.ts";
-import type { Cell } from "../../../storage/contract/ingest.ts";
 import { BUCKET } from "../../../storage/tables/figures.ts";
 import type { KeptRollup } from "../../rollups/rollup.ts";
-import { Aggregates, EveryRow } from "../collectors.ts";
+import { Aggregates } from "../collectors.ts";
 import { isIncrease } from "../counters/kinds.ts";
 import { FigureSink } from "../figure_sink.ts";
-import { deviceColumns, Increases, noteOnIncrease } from "../increases.ts";
+import { deviceColumns, noteOnIncrease } from "../increases.ts";
 import type { Figure, QueryResult, TableQuery } from "../query.ts";
-import type { ResultMemory } from "../result_memory.ts";
 import type { Kept } from "../tally.ts";
-import { addFromRollup, addFromTable } from "./figure_sources.ts";
+import { addFromSource, type AggregateMemory, increasesFor } from "./figure_sources.ts";
+import { FinerSources, finerThan } from "./finer_sources.ts";
 import { type Inquiry, resultOf } from "./inquiry.ts";
-
-type AggregateMemory = ResultMemory<(Kept | undefined)[], Aggregates>;
 
 /**
  * The first fitting rollup answers, or else the table. A value is taken from another
- * rollup if that one has older figures of it.
+ * rollup if that one has older figures of it. Its increase still comes from finer sources, for
+ * the time that they cover.
  */
 export async function answerFigures(
   inquiry: Inquiry,
@@ -29,16 +26,19 @@ export async function answerFigures(
   const fitting = await fittingRollups(inquiry, buckets, rollups);
   const first = fitting.find(({ rollup }) => values.every((v) => rollup.values.includes(v)));
   const others = fitting.filter((kept) => kept !== first);
-  const oldest = others.length === 0 ? undefined : values.map(() => Infinity);
-  let sources = values.map(() => first);
-  let answer = await fromSources(inquiry, buckets, sources, oldest);
+  const lasting = first && wantsIncrease(inquiry.query)
+    ? await outlasting(inquiry, first, others)
+    : undefined;
+  const oldest = lasting || others.length === 0 ? undefined : values.map(() => Infinity);
+  let sources = lasting ?? values.map(() => first);
+  let answer = await fromSources(inquiry, buckets, fitting, sources, oldest);
   if ("memory" in answer && oldest !== undefined) {
     for (const kept of others) {
       const older = await findOlder(inquiry, kept, (first ?? kept).buckets, oldest);
       sources = sources.map((source, i) => older.has(i) ? kept : source);
     }
     if (sources.some((kept) => kept !== first)) {
-      answer = await fromSources(inquiry, buckets, sources);
+      answer = await fromSources(inquiry, buckets, fitting, sources);
     }
   }
   if ("unfit" in answer) {
@@ -46,9 +46,7 @@ export async function answerFigures(
     return await answerFigures(inquiry, buckets, fitting.filter((kept) => kept !== unfit));
   }
   const name = sources.find(Boolean)?.rollup.name ?? inquiry.scan.table;
-  const used = wantsIncrease(inquiry.query) ? [...new Set(sources)] : [];
-  const notes = used.flatMap((kept) => kept ? noteOnIncrease(kept.rollup) : []);
-  return { ...await answerOf(inquiry, name, answer.memory), notes };
+  return { ...await answerOf(inquiry, name, answer.memory), notes: answer.notes };
 }
 
 function wantsIncrease({ figures }: TableQuery): boolean {
@@ -77,6 +75,30 @@ async function fittingRollups(
 }
 
 /**
+ * Returns a rollup for each value, if all have figures that `first` and the rows have lost to
+ * retention. That saves computing a long answer from `first`, only to find that it begins too late.
+ */
+async function outlasting(
+  inquiry: Inquiry,
+  first: KeptRollup,
+  others: readonly KeptRollup[],
+): Promise<KeptRollup[] | undefined> {
+  const { values, from = EARLIEST, to = LATEST } = inquiry.query;
+  const since = await first.since();
+  if (since <= from || since >= to) return undefined;
+  const oldest = values.map(() => since);
+  const sources = values.map(() => first);
+  for (const kept of others) {
+    for (const i of await findOlder(inquiry, kept, first.buckets, oldest)) sources[i] = kept;
+  }
+  if (sources.includes(first)) return undefined;
+  for await (const rows of inquiry.pieces({ ...inquiry.scan, to: Math.max(...oldest) + 1 })) {
+    if (rows.length > 0) return undefined;
+  }
+  return sources;
+}
+
+/**
  * Returns the indexes of the values for which a rollup has figures before `oldest`, and lowers
  * those times. It looks only at whole `buckets` of the query's range.
  */
@@ -89,12 +111,15 @@ async function findOlder(
   const { values, from: first = EARLIEST, to: end = LATEST } = inquiry.query;
   const own = [...values.keys()].filter((i) => kept.rollup.values.includes(values[i]));
   const known = own.map((i) => oldest[i]).filter(Number.isFinite);
+  // Longer buckets are few, so all of them are searched for a value that has no figures yet.
+  const readsAll = known.length === 0 ||
+    known.length < own.length && kept.buckets.widthMs > buckets.widthMs;
   const scan = {
     ...kept.translate(inquiry.query.choice)!,
     table: kept.rollup.name,
     time: BUCKET,
     from: first <= EARLIEST ? first : buckets.end(first - 1),
-    to: known.length > 0 ? Math.max(...known) : end >= LATEST ? end : buckets.start(end),
+    to: !readsAll ? Math.max(...known) : end >= LATEST ? end : buckets.start(end),
     columns: own.map((i) => `${values[i]}_first_at`),
   };
   const older = new Set<number>();
@@ -115,36 +140,39 @@ async function findOlder(
 async function fromSources(
   inquiry: Inquiry,
   buckets: Buckets,
+  fitting: readonly KeptRollup[],
   sources: readonly (KeptRollup | undefined)[],
   oldest?: number[],
-): Promise<{ memory: AggregateMemory } | { unfit: KeptRollup }> {
-  const { by, figures, from = EARLIEST, to = LATEST } = inquiry.query;
+): Promise<{ memory: AggregateMemory; notes: string[] } | { unfit: KeptRollup }> {
+  const { by } = inquiry.query;
   inquiry.discard();
   const memory: AggregateMemory = inquiry.collect(Aggregates);
   inquiry.rowsFrom = Infinity;
   inquiry.guesses.clear();
-  const now = toMilliseconds(inquiry.clock.wall());
+  const notes: string[] = [];
   for (const kept of new Set(sources)) {
     const wanted = sources.map((source) => source === kept);
     const device = kept
       ? [...new Set([...by, ...kept.rollup.by])]
       : deviceColumns(inquiry.table, inquiry.query);
-    const increases = wantsIncrease(inquiry.query)
-      ? new Increases(
-        device,
-        figures.filter(isIncrease),
-        { from, to, now },
-        () => inquiry.collect<Cell[], EveryRow>(EveryRow),
-      )
+    const increases = wantsIncrease(inquiry.query) ? increasesFor(inquiry, device) : undefined;
+    const better = kept ? finerThan(kept, fitting) : [];
+    const finer = kept && increases && better.length > 0
+      ? new FinerSources(inquiry, buckets, memory.collector, increases, kept, better)
       : undefined;
-    const sink = new FigureSink(memory.collector, buckets, by.length, wanted, oldest, increases);
-    if (kept === undefined) {
-      await addFromTable(inquiry, sink);
-    } else if (!await kept.reading((state) => addFromRollup(inquiry, sink, kept, state))) {
-      return { unfit: kept };
-    }
+    const coarser = kept && fitting.find((other) => isCoarserCopy(other, kept));
+    const outputs = { oldest, increases, days: finer?.days };
+    const sink = new FigureSink(memory.collector, buckets, by.length, wanted, outputs);
+    if (!await addFromSource(inquiry, sink, kept, { coarser, finer })) return { unfit: kept! };
+    if (kept && increases) notes.push(...finer?.notes() ?? [noteOnIncrease(kept.rollup)]);
   }
-  return { memory };
+  return { memory, notes: [...new Set(notes)] };
+}
+
+/** Returns true if `other` has the same devices as `kept`, in longer buckets. */
+function isCoarserCopy(other: KeptRollup, kept: KeptRollup): boolean {
+  return other.buckets.widthMs > kept.buckets.widthMs &&
+    `${other.rollup.by.toSorted()}` === `${kept.rollup.by.toSorted()}`;
 }
 
 function answerOf(inquiry: Inquiry, source: string, memory: AggregateMemory): Promise<QueryResult> {

@@ -2,8 +2,10 @@
  * The reads, the memory and the time limit of one running query. Rows are read in batches, so that
  * a query neither occupies a database connection for long nor blocks the event loop.
  */
+import { TemporaryFileFailure } from "../../../platform/temporary_file.ts";
 import { EARLIEST } from "../../../platform/time/buckets.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
+import { StorageFailure } from "../../../storage/contract.ts";
 import type {
   Cell,
   IngestScan,
@@ -20,14 +22,14 @@ import { KeyReader } from "../document_keys.ts";
 import { scanPlaced } from "../early_times.ts";
 import { groupOf } from "../figure_sink.ts";
 import { type AnswerRow, QueryLimitExceeded, type QueryResult, type TableQuery } from "../query.ts";
-import { type HeldPoints, ResultMemory } from "../result_memory.ts";
+import { type HeldPoints, isCrowded, ResultMemory } from "../result_memory.ts";
 import type { Entry } from "../sorted_runs.ts";
 import { rangeLacksUndatedRows } from "../unset_clocks.ts";
 
 /** This limit restarts whenever a large query writes rows to its temporary file. */
 const LONGEST_MS = 20_000;
 
-export class Inquiry {
+export class Inquiry implements Disposable {
   /** The earliest time for which the query reads original rows instead of a rollup. */
   rowsFrom: number;
   /** What the use of the answer's counters rests on. */
@@ -36,11 +38,13 @@ export class Inquiry {
   readonly scan: IngestScan;
   readonly #source: Pick<IngestStore, "scan">;
   #deadline: number;
+  /** Only an optional part has this time limit, which never restarts. */
+  #givesUpAt: number | undefined;
   readonly #memories: (Disposable & { makeRoom(): Promise<boolean> })[] = [];
 
   constructor(
     readonly query: TableQuery,
-    store: IngestStore,
+    private readonly store: IngestStore,
     private readonly mayHaveEarlyTimes: boolean,
     /** Retention deletes the rows from before this time. */
     readonly cutoff: number,
@@ -67,6 +71,51 @@ export class Inquiry {
     this.#deadline = clock.monotonic() + LONGEST_MS;
   }
 
+  /**
+   * Returns a further query, without which this one can still answer. It gives up at the monotonic
+   * time `deadline`, or when other queries need its memory. Its time does not count for this one.
+   */
+  optionalPart(change: Partial<TableQuery>, deadline: number): Inquiry {
+    const part = new Inquiry(
+      { ...this.query, ...change },
+      this.store,
+      this.mayHaveEarlyTimes,
+      this.cutoff,
+      this.clock,
+      this.held,
+      this.folder,
+      () => this.#prolong(),
+    );
+    part.#givesUpAt = deadline;
+    return part;
+  }
+
+  /** Runs the work of an optional part. Returns undefined if it gives up or cannot read. */
+  async attempt<T>(work: () => Promise<T>): Promise<T | undefined> {
+    this.progress();
+    try {
+      this.#giveUpIfDue();
+      return await work();
+    } catch (error) {
+      const expected = [QueryLimitExceeded, StorageFailure, TemporaryFileFailure];
+      if (expected.some((kind) => error instanceof kind)) return undefined;
+      throw error;
+    } finally {
+      this.progress();
+    }
+  }
+
+  #giveUpIfDue(): void {
+    if (this.#givesUpAt === undefined) return;
+    if (isCrowded(this.held)) throw new QueryLimitExceeded("room", "other queries need the memory");
+    if (this.clock.monotonic() <= this.#givesUpAt) return;
+    throw new QueryLimitExceeded("time", "an optional part of the query took too long");
+  }
+
+  [Symbol.dispose](): void {
+    this.discard();
+  }
+
   lacksUndatedRows(witnesses: readonly number[]): Promise<boolean> {
     return rangeLacksUndatedRows(this.query, this.scan, witnesses, (scan) => this.pieces(scan));
   }
@@ -82,6 +131,7 @@ export class Inquiry {
 
   /** For long work that reads no rows. It also restarts the time limit. */
   makeRoomForAnswer(): Promise<boolean> {
+    this.#giveUpIfDue();
     this.#prolong();
     return this.#memories[0].makeRoom();
   }
@@ -135,6 +185,7 @@ export class Inquiry {
       }
       yield bySender ? asSenders(scan, rows) : rows;
       for (const memory of this.#memories) if (await memory.makeRoom()) this.#prolong();
+      this.#giveUpIfDue();
     }
   }
 
