@@ -188,3 +188,24 @@ Deno.test("a paused rule can be resumed after saves, by deleting its #", () => {
     }
   }
 });
+
+Deno.test("a paused route takes no key of its neighbour, also in a file with another indentation", () => {
+  const plain = "ingest:\n  routes:\n    - filter: a\n      table: a\n";
+  const wide = "ingest:\n    routes:\n        - filter: a\n          table: a\n";
+  const longer = { change: "set-retention", table: "a", retention_period: "900d" };
+  const removal = { change: "remove-route", table: "a", filter: "a" };
+  const a = { filter: "a", table: "a", retention_period: "900d" };
+  const z = { filter: "z", table: "z" };
+  for (
+    const text of [
+      `${plain}    # - filter: z\n    #   table: z\n`,
+      `${plain}#     - filter: z\n#       table: z\n`,
+      `${wide}        # - filter: z\n        #   table: z\n`,
+    ]
+  ) {
+    const resumed = (...changes) =>
+      new Set(parse(changes.reduce(changed, text).replaceAll("# ", "")).ingest.routes);
+    assert.deepEqual(resumed(longer), new Set([a, z]));
+    assert.deepEqual(resumed(removal, { change: "add-route", route: a }), new Set([a, z]));
+  }
+});

@@ -48,19 +48,30 @@ export function withComments(written: string, unchanged: string, changed: string
   let start = 0;
   while (start < next.length && next[start].code === old[start]?.code) start++;
   // The library lays out a file anew if it has another indentation or wrapped lines.
-  const keepsLayout = own.length === old.length &&
-    own.every((line, i) => line.indent === old[i].indent);
+  const keepsLines = own.length === old.length;
+  const indents = new Map(keepsLines ? own.map((line, i) => [line.indent, old[i].indent]) : []);
+  const isIndentedAnew = indents.entries().some(([from, to]) => from !== to);
+  const indentOf = ({ indent, place }: YamlLine) =>
+    indents.get(indent) ??
+      (isIndentedAnew && indent > own[place - 1]?.indent ? `${old[place - 1].indent}  ` : indent);
+  // New keys of the item above go before a paused item, which would take them when it is resumed.
+  const depth = original.filter(({ code, comment, place }) => !code && comment && place === start)
+    .map((line) => indentOf(line).length || /^# */.exec(line.comment!)![0].length - 1)
+    .reduce((least, each) => Math.min(least, each), Infinity);
+  let end = start;
+  while (end - start < next.length - old.length && next[end]?.indent.length > depth) end++;
   const kept = Map.groupBy(lines, ({ comment }) => comment);
   const moved: { place: number; text: string }[] = [];
   let dropped = "";
-  for (const { code, comment, indent, place } of original.filter(({ comment }) => comment)) {
+  for (const line of original.filter(({ comment }) => comment)) {
+    const { code, comment, indent, place } = line;
     const now = kept.get(comment)?.shift();
     if (now === undefined) dropped += `${comment}\n`;
-    else if (code || !keepsLayout && indent && !now.code) continue;
+    else if (code || !keepsLines && indent && !now.code) continue;
     const printedAt = now ? now.place + Number(now.code !== "") : start;
     const wanted = {
-      place: keepsLayout && place <= start ? place : printedAt,
-      text: indent + comment,
+      place: !keepsLines || place > start ? printedAt : place === start ? end : place,
+      text: indentOf(line) + comment,
     };
     if (now?.code === "" && now.place === wanted.place) now.text = wanted.text;
     else {
