@@ -69,6 +69,10 @@ export function isRemoved(table: string): boolean {
   return savedFeed().body?.removed_at_restart.includes(table) ?? false;
 }
 
+export function isSavedTable(name: string): boolean {
+  return !!savedFeed().body?.tables.some(({ table }) => table === name);
+}
+
 /** Says what turns Save on, unless it is on. */
 export function howToGetSave(): Content {
   return !maySave() && h(

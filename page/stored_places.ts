@@ -18,14 +18,14 @@ interface StoredPlaces {
   readonly unsearched: readonly string[];
 }
 
-function placesFeed(topic: string, purpose: string): Feed<StoredPlaces> {
-  const asked = withQuery("messages/stored", { topic });
-  return feed(`${purpose} ${asked}`, asked, { everyMs: 60_000 });
+function placesFeed(topic: string, field?: string): Feed<StoredPlaces> {
+  const asked = withQuery("messages/stored", { topic, field });
+  return feed(asked, asked, { everyMs: 60_000 });
 }
 
 /** Names what Delete history will empty. The deletion waits for the answer. */
 export function placesToEmpty(topic: string): { content: Content; ready: boolean } {
-  const answer = placesFeed(topic, "deletion");
+  const answer = placesFeed(topic);
   if (!answer.body) return { content: waiting(answer), ready: answer.error !== undefined };
   const { tables, channels, unsearched } = answer.body;
   const lines = [
@@ -46,9 +46,10 @@ export function placesToEmpty(topic: string): { content: Content; ready: boolean
 export function olderSource(
   { topic, tables, channel }: { topic: string; tables: readonly string[]; channel?: string },
   table: string,
+  field: string,
 ): Pick<PlotSource, "table" | "source"> | undefined {
   if (channel === undefined && tables.length < 2) return undefined;
-  const { body } = placesFeed(topic, "plot");
+  const { body } = placesFeed(topic, field);
   const own = body?.tables.find((each) => each.table === table);
   const since = own?.since ?? Infinity;
   if (!body || !own?.is_saved || since <= timesOf(rangeIn(place().query))[0]) return undefined;
@@ -63,4 +64,16 @@ export function olderSource(
   const asked = withQuery(routeOf(table), { topic, limit: MOST_ROWS, _long_docs: "start" });
   const rows = feed<StoredRows>(asked, asked, { everyMs: Infinity }).body;
   return rows?.next === null ? { table: other.table, source: "rows" } : undefined;
+}
+
+/** A column that was added to a saved table has no figures from before its rows, but another table may. */
+export function reachesFurther(
+  topic: string,
+  field: string,
+  other: string,
+  table: string,
+): boolean {
+  const [theirs, own] = [other, table]
+    .map((name) => placesFeed(topic, field).body?.tables.find((each) => each.table === name));
+  return !!own?.is_saved && (theirs?.since ?? Infinity) < (own.since ?? Infinity);
 }

@@ -183,12 +183,17 @@ function onlyAdds({ added, table_in, route }: Suggestion): boolean {
 function sentence(suggestion: Suggestion): Content {
   const { filter, topics, route, table_in, added = [], comes_back } = suggestion;
   const isBack = comes_back || isRemoved(route.table);
+  const isLost = savedFeed().body?.waiting_copy?.tables.includes(route.table);
   const what = onlyAdds(suggestion)
     ? ` will get the ${added.length > 1 ? "columns" : "column"} ${
       added.join(", ")
     }, filled from its stored rows`
     : [
-      isBack ? " was removed, and comes back with its rows. It" : "",
+      isBack &&
+      [
+        isLost ? " lost its route with the page's file" : " was removed",
+        ", and comes back with its rows. It",
+      ],
       table_in && !isBack ? " will also store " : " will store ",
       code(filter),
       topics > 1 && `, which is ${some(topics, "topic")} so far`,

@@ -5,6 +5,7 @@ import { notify } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
 import {
   howToGetSave,
+  isSavedTable,
   maySave,
   savedFeed,
   type SavedRetention,
@@ -308,10 +309,6 @@ function savedLists(): Content {
       ".",
     ),
   ];
-}
-
-function isSavedTable(name: string): boolean {
-  return !!savedFeed().body?.tables.some(({ table }) => table === name);
 }
 
 /** Continues a sentence on a table's retention, if the page has saved or removed the table. */

@@ -6,7 +6,7 @@ import {
   measuredFirst,
   soundsLikeState,
 } from "../../src/operations/topics/measurements.ts";
-import { isSameField } from "../../src/operations/topics/values.ts";
+import { isSameField, visitValues } from "../../src/operations/topics/values.ts";
 import { errorText } from "../closed.ts";
 import {
   actionButton,
@@ -17,13 +17,14 @@ import {
   SPREADSHEET,
 } from "../dialogs.ts";
 import { type Content, h } from "../dom.ts";
-import { isRemoved, maySave } from "../edits.ts";
+import { isRemoved, isSavedTable, maySave } from "../edits.ts";
 import { bytes, exact, fullTime, localZone, type Payload, payloadText } from "../figures.ts";
 import {
   isNumber,
   type OpenTable,
   openTable,
   plottable,
+  type StoredRows,
   tableFeed,
   timeChoice,
 } from "../open_table.ts";
@@ -36,7 +37,7 @@ import { singleValuePlot } from "../plot/single_value.ts";
 import type { TopicFields } from "../plot/topic_source.ts";
 import { storedRows } from "../rows.ts";
 import { feed, phone, place, setQuery, withQuery } from "../state.ts";
-import { olderSource, placesToEmpty } from "../stored_places.ts";
+import { olderSource, placesToEmpty, reachesFurther } from "../stored_places.ts";
 import { ago, badge, cursorPager, plainTable, section, trail, waiting } from "../table.ts";
 import { keepHistory, type OfferedTopic } from "./keep_history.ts";
 
@@ -187,7 +188,7 @@ function olderPlot(
   chosen: PlotSource,
 ): OlderPlot | undefined {
   const channel = topic.channel_type === "append" ? topic.channel! : undefined;
-  const older = olderSource({ ...topic, channel }, table);
+  const older = olderSource({ ...topic, channel }, table, field);
   if (older === undefined) return undefined;
   const name = older.table === undefined ? `channel ${channel}` : `table ${older.table}`;
   const note = `The ${name} has older messages than the table ${table}. `;
@@ -265,6 +266,26 @@ function plotBeforeRows(topic: Topic, open: OpenTable, stored: PlotSource): Cont
   );
 }
 
+/** Returns the fields of numbers in the newest rows that a saved table has decoded or split. */
+function numbersOfRows({ topic }: Topic, { table, route, columns }: OpenTable): string[] {
+  if (!isSavedTable(table)) return [];
+  const asked = withQuery(route, { topic, limit: 20, _long_docs: "start" });
+  const names = new Set<string>();
+  for (
+    const { doc, received_at } of feed<StoredRows>(asked, asked, { everyMs: 15_000 }).body?.rows ??
+      []
+  ) {
+    visitValues(doc, (name, value) => {
+      if (typeof value === "number" && !isTimeOfReceipt(value, Date.parse(received_at))) {
+        names.add(name);
+      }
+    });
+  }
+  return [...names].filter((name) =>
+    !name.startsWith("_") && !columns.some(({ path }) => path && isSameField(path.join("."), name))
+  ).sort(measuredFirst);
+}
+
 /** Plots a field from the topic's table if that has it, or else from its channel or live. */
 function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHistory {
   const isStored = topic.channel_type === "append";
@@ -279,8 +300,11 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHist
   // A table with a row for each item of a message names its numbers in another way.
   const hasRowPerMessage = open.items.length === 0 ||
     fieldsOf(topic).flat().some((field) => open.items.includes(field));
-  const [own, ownTexts] = fieldsOf(topic).map((fields) =>
-    fields.filter((field) => hasRowPerMessage && !isLabel(field) && !columnOf(open, topic, field))
+  const offered = hasRowPerMessage && !(open.sparkplug && isSavedTable(open.table))
+    ? fieldsOf(topic)
+    : [numbersOfRows(topic, open), []];
+  const [own, ownTexts] = offered.map((fields) =>
+    fields.filter((field) => !isLabel(field) && !columnOf(open, topic, field))
   );
   // A topic without rows is new in the table, or so long silent that only a rollup has it.
   const hasRows = open.last.body!.rows.length > 0;
@@ -299,11 +323,16 @@ function tablePlot(topic: Topic, open: OpenTable, chosen: PlotSource): TopicHist
     ...others,
     ...ownTexts,
   ]);
-  const readers = column === undefined && wanted !== "" ? columnsFor(topic, wanted) : undefined;
-  const lacking = readers?.length === 0 ? wanted : undefined;
+  const path = column === undefined
+    ? wanted
+    : open.columns.find(({ name }) => name === column)?.path?.join(".");
+  const readers = path ? columnsFor(topic, path) : undefined;
+  const isInFirst = column !== undefined;
+  const lacking = !isInFirst && readers?.length === 0 ? wanted : undefined;
   const further = readers?.find(({ table, column }) =>
     table.table !== open.table && !column.filling &&
-    (isNumber(column) || column.type === "TEXT" && !isQuotedNumber(topic, wanted))
+    (isNumber(column) || column.type === "TEXT" && !isQuotedNumber(topic, wanted)) &&
+    (!isInFirst || reachesFurther(topic.topic, path!, table.table, open.table))
   );
   const table = further ? openTable(further.table, chosen) : open;
   const field = further?.column.name ?? column;
@@ -434,8 +463,8 @@ function buttons(
       danger: true,
       body: {},
       question: `Delete everything that is stored of ${topic}?`,
-      consequence: "Other topics stay, and subscribers receive nothing. Its retained value is " +
-        "deleted for good, and so is all that these have of it:",
+      consequence: "Other topics stay, and subscribers receive nothing. " +
+        `This deletes ${hasRetained ? "its retained value and " : ""}its history for good, from:`,
       form: () => placesToEmpty(topic),
       done: () => `The history of ${topic} was deleted.`,
     }),

@@ -692,6 +692,7 @@ paths:
       summary: List the tables and channels from which deleting a topic's data would remove something.
       description: Times are Unix milliseconds.
       parameters:
+        - {name: field, in: query, description: Counts only the figures of this field in a rollup., schema: {type: string}}
         - {name: topic, in: query, required: true, schema: {type: string}}
       responses:
         "200":

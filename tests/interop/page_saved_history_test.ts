@@ -74,11 +74,37 @@ Deno.test("history is saved, grows and comes back in a browser 390 pixels wide",
     await browser.press("Escape");
   });
 
+  await t.step(
+    "a further table is plotted while it has older figures than the grown one",
+    async () => {
+      const rollups = [{ table: "plug_hourly", by: ["_topic"], values: ["power"] }];
+      const route = { filter: "home/plug", table: "plug", columns: { power: "REAL" }, rollups };
+      await site.change("add-route", { route });
+      await site.sql(
+        `INSERT INTO plug (_topic, _received_at, doc) VALUES ('home/plug', ${
+          Date.now() - 86_400_000
+        }, '{"power": 7}')`,
+      );
+      await open("home/plug");
+      await browser.until("#plot .figures", "min 7");
+    },
+  );
+
+  await t.step("a further field in line protocol can be plotted and saved", async () => {
+    await site.publish("telegraf/mem", "mem,host=pi used=9i");
+    await site.save("telegraf/mem");
+    await site.publish("telegraf/disk", "disk,host=pi used=8i,free=3i");
+    await open("telegraf/disk");
+    await browser.click("#plot button:text-is('fields.free')");
+    await save("telegraf will get the column fields.free");
+    await browser.until("#plot:has(#add-alert) .figures", "^3");
+  });
+
   await t.step("a lost file is put back, and a removed table is deleted", async () => {
     await site.remove({ table: "own_plug", filter: "own/plug" });
     await site.restart(() => Deno.removeSync(site.file));
     await browser.go(`${site.url}#overview`);
-    await browser.until("#problems", "critical.*file is missing, so 3 saved tables");
+    await browser.until("#problems", "critical.*file is missing, so 5 saved tables");
     await shot("missing");
     await browser.click("#problems button:text-is('Put back')");
     await browser.until("dialog", "porch, home, log");

@@ -23,6 +23,8 @@ export interface TableWish {
   readonly samples: readonly ReceivedPayload[];
   /** True if the user wants a column, and not just the table back. */
   readonly needsColumn: boolean;
+  /** True if a removed table has no row of the topic, so that it must suit it as a new one would. */
+  readonly isNewTopic?: boolean;
   readonly field?: string;
   /** The paths that tell devices apart, if the user has chosen them. */
   readonly by?: readonly string[];
@@ -103,7 +105,7 @@ export function grownTable(
   );
   const paths = items.map(({ from }) => from);
   if (by !== undefined && `${by.toSorted()}` !== `${paths.toSorted()}`) return undefined;
-  const mixesDevices = found.devices > 1 && !ownItems.some((from) => paths.includes(from));
+  const mixesDevices = suggestColumns(route.filter, samples, [], paths).devices < found.devices;
   const mayGrow = hasTimeOf(route, found, wish) && !mixesDevices;
 
   const isChosen = ({ from }: { from: string }) =>
@@ -129,7 +131,7 @@ export function grownTable(
     .filter(({ values }) => values.length > 0);
   const isFull = addedValues.length > 0 &&
     rollups.some(({ values }) => values.length > MOST_VALUES);
-  if (isFull || needsColumn && !mayGrow) return undefined;
+  if (isFull || (needsColumn || wish.isNewTopic) && !mayGrow) return undefined;
   return {
     route: { ...route, columns, ...rollups.length > 0 && { rollups } },
     found,

@@ -136,7 +136,8 @@ export class TopicRequest {
       if (route === "series") return jsonResponse(200, await this.#series());
       const { broker, seen, settings, storage, reads, request: { query } } = this;
       if (route === "stored") {
-        return jsonResponse(200, await storedPlaces(broker, settings, storage, this.#topic));
+        const field = query.get("field") ?? undefined;
+        return jsonResponse(200, await storedPlaces(broker, settings, storage, this.#topic, field));
       }
       const request = new SuggestionRequest(broker, seen, query, settings, storage, reads);
       return jsonResponse(200, await request.answer(await this.#sample()));

@@ -77,13 +77,22 @@ async function guessedFilter(
   const ends = ["min", "max"].map((end) => `(SELECT ${end}(_topic) FROM ${quoted(table)})`);
   const [topics] = await data.select(`SELECT ${ends}`);
   const wild = Object.values(levels);
+  const isWild = (level: string, i: number) =>
+    wild.includes(i + 1) &&
+    (suggested.filter.split("/")[i] === "+" ||
+      topics.some((each) => `${each}`.split("/")[i] !== level));
   // A suggested table with one wildcard has a column for it, so one without was for a single topic.
   const filter = wild.length === 0 && suggested.levels === undefined
     ? suggested.filter
-    : filterLevels(topic).map((level, i) => wild.includes(i + 1) ? "+" : level).join("/");
-  if (topics.every((each) => each !== null && matches(filter, `${each}`))) return filter;
-  const hasRows = await oldestIn(data, table, "_received_at", { _topic: topic }) !== undefined;
-  return hasRows && wild.every((level) => level <= topic.split("/").length) ? filter : undefined;
+    : filterLevels(topic).map((level, i) => isWild(level, i) ? "+" : level).join("/");
+  const isOfFamily = filter === suggested.filter &&
+    topics.every((each) => each !== null && matches(filter, `${each}`));
+  const hasLevels = wild.every((level) => level <= topic.split("/").length);
+  return hasLevels && (isOfFamily || await hasRows(data, table, topic)) ? filter : undefined;
+}
+
+async function hasRows(data: StoredData, table: string, _topic: string): Promise<boolean> {
+  return await oldestIn(data, table, "_received_at", { _topic }) !== undefined;
 }
 
 async function routeBack(
@@ -120,7 +129,8 @@ export function periodMsOf({ retention_period = "" }: Pick<TableKeys, "retention
 }
 
 /**
- * Returns the routes with a retention that deletes nothing, the table with the oldest row first.
+ * Returns the routes with a retention that deletes nothing. Tables with rows of the topic come first,
+ * and among them the oldest.
  * @param routed the tables that have a route
  * @param suggested the route of a new table for the topic
  */
@@ -130,8 +140,8 @@ export async function removedRoutes(
   topic: string,
   suggested: RouteKeys,
   nowMs: number,
-): Promise<RouteKeys[]> {
-  const found: { route: RouteKeys; oldest: number }[] = [];
+) {
+  const found: { route: RouteKeys; isNewTopic: boolean; oldest: number }[] = [];
   const retention = (keys: Pick<TableKeys, "retention_period">, days: number, oldest = nowMs) => ({
     retention_period: keys.retention_period === "none"
       ? "none"
@@ -149,8 +159,9 @@ export async function removedRoutes(
     }));
     found.push({
       route: { ...route, ...retention(route, ROW_DAYS, oldest), ...rollups && { rollups } },
+      isNewTopic: !await hasRows(data, table.name, topic),
       oldest,
     });
   }
-  return found.sort((a, b) => a.oldest - b.oldest).map(({ route }) => route);
+  return found.sort((a, b) => Number(a.isNewTopic) - Number(b.isNewTopic) || a.oldest - b.oldest);
 }

@@ -4,6 +4,7 @@ import type { Channel } from "../../broker/channels/channel.ts";
 import { holdsEntries } from "../../broker/channels/former/description.ts";
 import type { Configuration } from "../../config/configuration.ts";
 import { isSaved } from "../../config/edits/saved.ts";
+import { quoted } from "../../config/ingest/names.ts";
 import { columnsOf, type IngestTable, type Rollup } from "../../config/ingest/table.ts";
 import { resolveTable } from "../../config/resolve/table.ts";
 import { routesByTable, routesIn, type Settings } from "../../config/settings.ts";
@@ -17,6 +18,7 @@ import { matches } from "../../topics/filter.ts";
 import type { OperationsCore } from "../core.ts";
 import { readStored } from "./former_table.ts";
 import { tableProviderOf } from "./suggestion.ts";
+import { isSameField } from "./values.ts";
 
 /** A channel whose search takes more reads is listed as unsearched. */
 const MOST_READS = 20;
@@ -25,19 +27,26 @@ const MOST_READS = 20;
 async function oldestFigures(
   data: StoredData,
   table: IngestTable,
-  { name, by, every, timeZone }: Rollup,
+  { name, by, values, every, timeZone }: Rollup,
   topic: string,
+  field: string | undefined,
 ): Promise<number | undefined> {
+  const column = columnsOf(table).find(({ name, source }) =>
+    field !== undefined && values.includes(name) && "path" in source &&
+    isSameField(source.path.join("."), field)
+  );
+  if (field !== undefined && column === undefined) return undefined;
+  const hasValue = column && `${quoted(`${column.name}_count`)} > 0`;
   const levels = columnsOf(table).flatMap(({ name, source }) =>
     "level" in source ? [[name, topic.split("/")[source.level - 1] ?? ""]] : []
   );
   const cells = [["_topic", topic], ...levels].filter(([column]) => by.includes(column));
-  const start = await oldestIn(data, name, BUCKET, Object.fromEntries(cells));
+  const start = await oldestIn(data, name, BUCKET, Object.fromEntries(cells), hasValue);
   return start === undefined ? undefined : new Buckets(every, new Zone(timeZone)).end(start);
 }
 
 /** A table keeps the rows of a route that is gone, so every table is searched. */
-async function tablesWith(data: StoredData, settings: Settings, topic: string) {
+async function tablesWith(data: StoredData, settings: Settings, topic: string, field?: string) {
   const found = [];
   for (const [name, routes] of routesByTable(routesIn(settings))) {
     const table = resolveTable(name, routes);
@@ -46,7 +55,7 @@ async function tablesWith(data: StoredData, settings: Settings, topic: string) {
     let since = rows ?? Infinity;
     for (const rollup of table.rollups ?? []) {
       if (route === undefined && !rollup.by.includes("_topic")) continue;
-      since = Math.min(since, await oldestFigures(data, table, rollup, topic) ?? Infinity);
+      since = Math.min(since, await oldestFigures(data, table, rollup, topic, field) ?? Infinity);
     }
     if (route === undefined && since === Infinity) continue;
     found.push({
@@ -79,11 +88,13 @@ async function oldestMessage(
   }
 }
 
+/** @param field if given, only the figures of this field count in a rollup */
 export async function storedPlaces(
   broker: OperationsCore,
   settings: Settings,
   storage: Configuration["storage"],
   topic: string,
+  field?: string,
 ) {
   const channels = [];
   const unsearched = broker.former.all.filter(holdsEntries).map(({ name }) => name);
@@ -93,6 +104,7 @@ export async function storedPlaces(
     else if (since !== undefined) channels.push({ channel: channel.name, since });
   }
   const database = storage.providers.get(tableProviderOf(settings));
-  const tables = await readStored(database, (data) => tablesWith(data, settings, topic)) ?? [];
+  const tables = await readStored(database, (data) => tablesWith(data, settings, topic, field)) ??
+    [];
   return { tables, channels, unsearched };
 }

@@ -167,9 +167,11 @@ export class SuggestionRequest {
     // A program that knows no choices adds the lines to a file, so it needs a new table.
     if (!query.has("choices")) return fresh;
     const wish = { samples: own, needsColumn: isAlone, field, by };
-    const firstOf = (routes: readonly RouteKeys[] = []) =>
-      routes.values().map((route) => grownTable(route, wish, stored)).find(Boolean);
-    const running = firstOf(this.#savedRoutes());
+    const firstOf = (routes: readonly { route: RouteKeys; isNewTopic?: boolean }[] = []) =>
+      routes.values().map(({ route, isNewTopic }) =>
+        grownTable(route, { ...wish, isNewTopic }, stored)
+      ).find(Boolean);
+    const running = firstOf(this.#savedRoutes().map((route) => ({ route })));
     const routed = [...routesByTable(routesIn(settings)).keys()];
     const table = running ?? firstOf(
       await readStored(

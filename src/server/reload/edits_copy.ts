@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { tableWithRoutes } from "../../config/edits/route_keys.ts";
 import { editsFileOf, ownTables, savedRules, savedTables } from "../../config/edits/saved.ts";
-import type { Settings } from "../../config/settings.ts";
+import { routesByTable, routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { critical, type Problem } from "../../platform/problem.ts";
@@ -154,14 +154,19 @@ export class EditsCopy {
 
   problems(): Problem[] {
     if (this.waiting === undefined) return [];
-    const { tables, rules } = this.waiting;
-    const effect = this.waitingBeside(this.#applied)
-      ? "do not run"
-      : "will stop at the next restart";
-    const text = `The page's file is missing, so ${some(tables.length, "saved table")} and ` +
-      `${
-        some(rules.length, "alert")
-      } ${effect}. Under Saved, put back the database's copy or discard it`;
+    const { written } = this.running;
+    const routed = routesByTable(routesIn(written));
+    const tables = this.waiting.tables.filter((name) => !routed.has(name)).length;
+    const rules =
+      new Set(this.waiting.rules).difference(new Set(rulesIn(written).map(({ name }) => name)))
+        .size;
+    const effect = tables + rules > 0
+      ? `, so ${some(tables, "saved table")} and ${some(rules, "alert")} do not run`
+      : this.waitingBeside(this.#applied)
+      ? ""
+      : ", so its tables and alerts will stop at a restart";
+    const text =
+      `The page's file is missing${effect}. The page can put back the database's copy, or discard it`;
     return [critical("edits_file", "", text)];
   }
 }

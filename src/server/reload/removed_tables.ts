@@ -107,7 +107,12 @@ export class RemovedTables {
    */
   async delete(name: string, isConfirmed: boolean, isStopping: () => boolean): Promise<void> {
     const found = (await this.list()).find(({ table }) => table === name);
-    if (found === undefined) throw new ChangeRefused("not_found", `${name} is no removed table`);
+    if (found === undefined) {
+      throw new ChangeRefused(
+        "not_found",
+        `${name} is no removed table; remove its routes, and restart the broker`,
+      );
+    }
     if (found.kept_because !== null) {
       throw new ChangeRefused("conflict", `table ${name} stays, because ${found.kept_because}`);
     }

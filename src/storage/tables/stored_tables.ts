@@ -1,6 +1,7 @@
 /** Reads what a database knows of its ingest tables, whether they have a route or not. */
 import { quoted } from "../../config/ingest/names.ts";
 import type { StoredData } from "../contract/stored_data.ts";
+import { BUCKET } from "./figures.ts";
 import { readDefinition, type RollupDefinition } from "./rollup_definition.ts";
 
 export interface StoredTable {
@@ -24,8 +25,8 @@ export async function storedTables(
     const own = new Map<string, RollupDefinition>();
     for (const [rollup, definition] of defined) {
       if (definition === undefined || !data.isSameName(definition.of, name)) continue;
-      // A user may have dropped it.
-      if ((await data.columns(rollup)).length > 0) own.set(rollup, definition);
+      // A user may have dropped it, and used the name again.
+      if ((await data.columns(rollup)).includes(BUCKET)) own.set(rollup, definition);
     }
     return { name, rollups: own };
   }));
@@ -37,10 +38,11 @@ export async function oldestIn(
   table: string,
   time: string,
   cells: Readonly<Record<string, string>> = {},
+  condition = "true",
 ): Promise<number | undefined> {
   const tests = Object.keys(cells).map((column, i) => `${quoted(column)} = $${i + 1}`);
   const [[oldest]] = await data.select(
-    `SELECT min(${time}) FROM ${quoted(table)} WHERE ${tests.join(" AND ") || "true"}`,
+    `SELECT min(${time}) FROM ${quoted(table)} WHERE ${[...tests, condition].join(" AND ")}`,
     ...Object.values(cells),
   );
   return oldest === null ? undefined : Number(oldest);

@@ -87,6 +87,15 @@ Deno.test("a saved table grows", async (context) => {
     );
   });
 
+  await step("its rollup is not given devices that it would mix", async () => {
+    await family(
+      "pi",
+      "mem,host=pi used=9i",
+      "disk,host=pi,path=/ free=1i\ndisk,host=pi,path=/boot free=2i",
+    );
+    assert.equal((await page.suggest("pi/b", { filter: "pi/b" })).route.table, "pi_b");
+  });
+
   await step("the filter of a new table leaves out the devices that have one", async () => {
     await family("farm/north", { t: 1 }, { t: 2 });
     await site.publish(["farm/south/c", { t: 3 }]);
@@ -184,4 +193,32 @@ Deno.test("a removed table", async (context) => {
       ]);
     },
   );
+});
+
+Deno.test("a removed table takes neither a stranger's topic nor a user's table", async () => {
+  await using site = await Server.start({
+    editsFile: "edits.yaml",
+    ingest:
+      "routes: [{filter: old/+, table: old, levels: {site: 1, device: 2}, columns: {v: REAL}}]",
+  });
+  const page = new PageRequests(site.operationsPort);
+  const report = () => site.publish(["old/a", { v: 1 }], ["timed/a", { time: site.now, t: 1 }]);
+  await report();
+  await page.remove(await page.save("timed/a"));
+  site.configure({ ingest: undefined });
+  await site.restart();
+  site.sql("DROP TABLE timed_hourly");
+  site.sql("CREATE TABLE timed_hourly AS SELECT 1 AS _id");
+  await report();
+  await site.publish(["garden/pump", { flow: 2 }], ["timed/b", { t: 2 }]);
+  const offered = await Promise.all(
+    ["old/a", "garden/pump", "timed/b"].map((topic) => page.suggest(topic)),
+  );
+  assert.deepEqual(offered.map(({ route }) => `${route.filter} ${route.table}`), [
+    "old/+ old",
+    "garden/+ garden",
+    "timed/+ timed2",
+  ]);
+  await page.change("delete-table", { table: "timed", delete_rows: true });
+  assert.deepEqual(site.sql("SELECT _id FROM timed_hourly"), [1]);
 });
