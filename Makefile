@@ -262,7 +262,7 @@ release-check: dependencies
 # The last release's tests run whole, so neither today's nor older ones repeat them.
 release: BUILD_FLAGS := --release
 release: bin/saguin release-peers deb npm
-	@$(MAKE) --no-print-directory ci STAGES='built-and-benches power-cuts compat-distinct test-unreleased'
+	@$(MAKE) --no-print-directory ci STAGES='built-and-benches power-cuts test-unreleased compat-distinct'
 	cd dist && sha256sum --check checksums.txt
 
 compat-distinct:

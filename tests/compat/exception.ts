@@ -51,3 +51,10 @@ export function fewer(file: string, constant: string, released: string, today: s
     replace: [[`const ${constant} = ${released}`, `const ${constant} = ${today}`]],
   };
 }
+
+export const SLOW_RABBITMQ: Exception = {
+  file: "support/rabbitmq.ts",
+  reason: "a test that depends on the machine",
+  detail: "RabbitMQ can take more than two minutes to start beside the other tests.",
+  replace: [["START_MS = 120_000", "START_MS = 600_000"]],
+};

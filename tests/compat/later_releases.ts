@@ -1,7 +1,8 @@
 /** The exceptions for tests that are the same in several releases from f744dc1f on. */
 import { VERSION } from "../../src/version.ts";
-import { type Exception, fewer } from "./exception.ts";
+import { type Exception, fewer, SLOW_RABBITMQ } from "./exception.ts";
 import { KILLED_MIGRATION, NOT_BLACK_BOX } from "./first_two_releases.ts";
+import { PRESELECTED_TOPIC } from "./page_wording.ts";
 
 export const LATER_NOT_BLACK_BOX = {
   ...NOT_BLACK_BOX,
@@ -71,6 +72,8 @@ export const KILLED_CONVERSION: Exception = {
 };
 
 export const LATER_EXCEPTIONS: readonly Exception[] = [
+  PRESELECTED_TOPIC,
+  SLOW_RABBITMQ,
   KILLED_MIGRATION,
   withHistory("interop/postgresql/hand_over_test.ts", "../../compat/release.ts"),
   {

@@ -38,3 +38,15 @@ export const FOLDED_YAML: Exception = {
     const offered = await browser.text("#keep-history pre");`,
   ]],
 };
+
+export const PRESELECTED_TOPIC: Exception = {
+  file: "interop/page_topics_test.ts",
+  reason: "the page's wording or layout",
+  detail:
+    "For a single value the page preselects its own topic, so the wider filter needs a click.",
+  replace: [[
+    `await browser.until("#keep-history", "filter: home/[+]");`,
+    `await browser.click(".choices [value='home/+']");
+    await browser.until("#keep-history", "filter: home/[+]");`,
+  ]],
+};

@@ -1,5 +1,5 @@
 /** What differs between the tests of release 6d4f713 and today's executable. */
-import { type Exception, fewer } from "./exception.ts";
+import { type Exception, fewer, SLOW_RABBITMQ } from "./exception.ts";
 import { NOT_BLACK_BOX, SHARED_EXCEPTIONS } from "./first_two_releases.ts";
 import { PAGE_BUTTONS } from "./page_wording.ts";
 import type { Release } from "./release.ts";
@@ -156,5 +156,10 @@ export const RELEASE_6D4F713: Release = {
   rewrittenHelpers: {
     "support/broker_process.ts": "It has further options.",
   },
-  exceptions: [...SHARED_EXCEPTIONS, ...CHANGES_OF_THE_BROKER, ...CHANGES_OF_THE_TESTS],
+  exceptions: [
+    SLOW_RABBITMQ,
+    ...SHARED_EXCEPTIONS,
+    ...CHANGES_OF_THE_BROKER,
+    ...CHANGES_OF_THE_TESTS,
+  ],
 };

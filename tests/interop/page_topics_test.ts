@@ -75,6 +75,7 @@ ingest:
 
   await t.step("a topic without a channel is plotted live, published to and deleted", async () => {
     await go("topics", { topic: "home/lamp" });
+    await browser.click(".choices [value='home/+']");
     await browser.until("#keep-history", "filter: home/[+]");
     await browser.until("#keep-history", "power cut loses[^]*all retained QoS 0 messages");
     await act("Publish", "was published", { payload: "23" });

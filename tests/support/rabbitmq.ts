@@ -6,7 +6,7 @@ import { until } from "./wait.ts";
 /** The directory that tests/interop/install/rabbitmq.sh fills. */
 const PREFIX = fileURLToPath(new URL("../../.interop/rabbitmq", import.meta.url));
 const SERVER = `${PREFIX}/lib/rabbitmq/sbin/rabbitmq-server`;
-const START_MS = 120_000;
+const START_MS = 600_000;
 
 function installed(): boolean {
   try {
