@@ -10,7 +10,8 @@ Deno.test("a plain make build leaves out a target without tools, and a named one
   const plan = (...args: string[]) => {
     const { stdout, stderr } = spawnSync(`${PATH}/make`, ["--dry-run", ...args], {
       cwd: ROOT,
-      env: { PATH },
+      // The runtime passes on the other variables, and `make release` sets TARGETS in this one.
+      env: { PATH, MAKEFLAGS: "" },
       encoding: "utf8",
     });
     return { targets: /build\.ts --targets '(.*?)'/.exec(stdout)![1].split(","), stderr };
