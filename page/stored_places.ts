@@ -3,7 +3,7 @@ import { type Content, h } from "./dom.ts";
 import { routeOf, type StoredRows } from "./open_table.ts";
 import { MOST_ROWS } from "./plot/topic_source.ts";
 import { type PlotSource, rangeIn, timesOf } from "./plot/plot.ts";
-import { type Feed, feed, place, withQuery } from "./state.ts";
+import { type Feed, feed, place, state, withQuery } from "./state.ts";
 import { waiting } from "./table.ts";
 
 interface StoredPlaces {
@@ -48,7 +48,7 @@ export function olderSource(
   table: string,
   field: string,
 ): Pick<PlotSource, "table" | "source"> | undefined {
-  if (channel === undefined && tables.length < 2) return undefined;
+  if (!state.me.edits_file || channel === undefined && tables.length < 2) return undefined;
   const { body } = placesFeed(topic, field);
   const own = body?.tables.find((each) => each.table === table);
   const since = own?.since ?? Infinity;
@@ -73,6 +73,7 @@ export function reachesFurther(
   other: string,
   table: string,
 ): boolean {
+  if (!state.me.edits_file) return false;
   const [theirs, own] = [other, table]
     .map((name) => placesFeed(topic, field).body?.tables.find((each) => each.table === name));
   return !!own?.is_saved && (theirs?.since ?? Infinity) < (own.since ?? Infinity);
