@@ -50,3 +50,14 @@ export const PRESELECTED_TOPIC: Exception = {
     await browser.until("#keep-history", "filter: home/[+]");`,
   ]],
 };
+
+/** It waits for the new page, because a click could still reach the one that is being reloaded. */
+export const FOLDED_YAML_OF_SENSORS: Exception = {
+  ...FOLDED_YAML,
+  file: "interop/page_alerts_test.ts",
+  replace: [[
+    `await browser.evaluate("location.reload()");`,
+    "await browser.open({ url: `${page}#topics?topic=radio`, user: operator.userName, ...operator });\n" +
+    `  await browser.click("#offer-details summary");`,
+  ]],
+};

@@ -5,7 +5,7 @@ import {
   SLOW_START,
   withHistory,
 } from "./later_releases.ts";
-import { FOLDED_YAML } from "./page_wording.ts";
+import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_0AE012C6: Release = {
@@ -18,6 +18,7 @@ export const RELEASE_0AE012C6: Release = {
   },
   exceptions: [
     FOLDED_YAML,
+    FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS,
     SLOW_START,
     withHistory("ingest/changes_test.ts", "../compat/release.ts"),

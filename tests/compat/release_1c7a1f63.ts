@@ -8,7 +8,7 @@ import {
   withHistory,
   withVersion,
 } from "./later_releases.ts";
-import { FOLDED_YAML } from "./page_wording.ts";
+import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 export const RELEASE_1C7A1F63: Release = {
@@ -31,6 +31,7 @@ export const RELEASE_1C7A1F63: Release = {
   },
   exceptions: [
     FOLDED_YAML,
+    FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     withVersion("0.6.0"),
     KILLED_CONVERSION,

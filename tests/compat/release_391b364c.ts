@@ -10,7 +10,7 @@ import {
   withVersion,
 } from "./later_releases.ts";
 import type { Exception, Replacement } from "./exception.ts";
-import { FOLDED_YAML } from "./page_wording.ts";
+import { FOLDED_YAML, FOLDED_YAML_OF_SENSORS } from "./page_wording.ts";
 import type { Release } from "./release.ts";
 
 /** The test asks as before that an outdated NDEATH is ignored. */
@@ -68,6 +68,7 @@ export const RELEASE_391B364C: Release = {
   exceptions: [
     // This release no longer has the test that `KILLED_MIGRATION` switches off.
     FOLDED_YAML,
+    FOLDED_YAML_OF_SENSORS,
     ...LATER_EXCEPTIONS.filter((exception) => exception !== KILLED_MIGRATION),
     ...UNKNOWN_BD_SEQ,
     withVersion("0.5.0"),

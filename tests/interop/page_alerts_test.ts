@@ -96,7 +96,8 @@ Deno.test("sensors that share a topic get their own lines and alerts", async () 
   await send(203);
   await browser.until("#plot .reading", "-19");
   await send(17);
-  await browser.evaluate("location.reload()");
+  await browser.open({ url: `${page}#topics?topic=radio`, user: operator.userName, ...operator });
+  await browser.click("#offer-details summary");
   await paste("#keep-history pre", "by: \\[_topic, id\\]");
   await browser.until("#plot:has(#add-alert) .legend", "^1721203-19$");
   await browser.click("#add-alert");
