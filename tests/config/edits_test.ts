@@ -56,7 +56,7 @@ Deno.test("an error in the edits file names that file", () => {
   }
 });
 
-Deno.test("any text of a topic or value stays text, also through a later save and --output", () => {
+Deno.test("any text of a topic or value stays text, also through a later save and --output", async () => {
   const pieces = [
     "${env:SAGUIN_SECRET}",
     "\nbroker: {}\n",
@@ -71,7 +71,7 @@ Deno.test("any text of a topic or value stays text, also through a later save an
     ..."\"'\\\r\n\t :,-.~*&[]{}%|>a1é😀\x7f\x85\xa0\u2028\ufeff",
   );
   const { settings } = load(ROUTE);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit, minLength: 1, maxLength: 5 }), (text) => {
       const rule = { table: "all", topic: `a/${text}`, value: "state", equals: text };
       const first = rewritten(ROUTE, settings, { change: "add-rule", name: "a", rule });
@@ -136,14 +136,14 @@ const CHANGES = [
 
 const changed = (text, change) => rewritten(text, load(text).settings, change);
 
-Deno.test("a save keeps every comment once, wherever it stands and however lines end", () => {
+Deno.test("a save keeps every comment once, wherever it stands and however lines end", async () => {
   const lines = WRITTEN.split("\n");
   const places = fc.array(fc.constantFrom("", " ", "\n", "\n    ", "\n\n        "), {
     minLength: lines.length,
     maxLength: lines.length,
   });
   const comments = (text) => text.match(/# note \d+/g).sort();
-  fc.assert(
+  await fc.assert(
     fc.property(
       places,
       fc.shuffledSubarray(CHANGES, { minLength: 1, maxLength: 3 }),
