@@ -38,6 +38,7 @@ export class Reloads implements RunningSettings, EditsStore {
   written: Settings;
   readonly #turn = new Slots(1);
   #lastSave: Promise<unknown> | undefined;
+  #started: Promise<unknown> | undefined;
   #stopped = false;
   /** Undefined without an edits file, or without a database for tables. */
   #copy: EditsCopy | undefined;
@@ -55,6 +56,7 @@ export class Reloads implements RunningSettings, EditsStore {
   /** Call it once the broker is active. */
   start(): void {
     this.#lastSave = this.#turn.run(() => this.#updateCopy());
+    this.#started ??= this.#lastSave;
   }
 
   /** Returns false if nothing was reloaded. */
@@ -113,6 +115,7 @@ export class Reloads implements RunningSettings, EditsStore {
   }
 
   async removedTables(): Promise<readonly object[]> {
+    await this.#started;
     const removed = await this.#removed();
     return await removed?.list().catch(failure("the stored tables cannot be read")) ?? [];
   }
