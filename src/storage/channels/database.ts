@@ -9,6 +9,7 @@ import { Segment, SEGMENT_RECORDS, segmentOf } from "../index/segment.ts";
 import { matchesAny } from "../index/selector.ts";
 import type { Offset, StoredRecord } from "../record.ts";
 import type { StoredData } from "../contract/stored_data.ts";
+import { SQLITE_SIZE } from "../sqlite/workers/bookkeeping/missing_records.ts";
 import { MESSAGE_TABLE, PAGE_ROWS, StoredRows } from "./database_rows.ts";
 import {
   type ChannelContents,
@@ -23,10 +24,6 @@ import {
 
 /** Reading this many records that do not match costs about as much as another statement. */
 const NEAR_RECORDS = 16;
-
-/** PostgreSQL stores this sum as the column `size`. */
-const SQLITE_SIZE = "length(payload) + octet_length(topic) + octet_length(message_id) + " +
-  "iif(json_valid(headers), (SELECT total(octet_length(atom)) FROM json_tree(headers)), 0)";
 
 const IN_RANGE = 'FROM records WHERE channel = $1 AND "offset" >= $2 AND "offset" < $3';
 

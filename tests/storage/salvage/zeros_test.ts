@@ -3,7 +3,7 @@ import { openDatabase } from "../../support/database.ts";
 import { insertWithChecksum } from "../../../src/storage/sqlite/checksums/tables.ts";
 import { addChecksumColumns } from "../../../src/storage/sqlite/checksums/columns.ts";
 import { query } from "../../upgrade/contents.ts";
-import { salvaged, stored } from "./support.ts";
+import { change, salvaged, stored } from "./support.ts";
 
 const PAGE = 2048;
 
@@ -44,3 +44,14 @@ Deno.test("S344 a salvage keeps a record that passes its checksum, although it e
     [3, 5],
   );
 });
+
+for (const headers of ["", "[[", '["ab"]', "7"]) {
+  Deno.test(`S311 a record with the headers '${headers}' does not stop a salvage`, async () => {
+    using site = stored();
+    change(site.damaged, `UPDATE records SET headers = '${headers}' WHERE offset = 1`);
+    const others = "SELECT channel || topic FROM records WHERE offset > 1 AND channel = 'events'";
+    const before = query(site.damaged, others);
+    await salvaged(site);
+    assert.deepEqual(query(site.database, others), before);
+  });
+}

@@ -31,9 +31,10 @@ const USED = `SELECT saguin_end_of(offset, beyond) - 1 AS offset FROM positions 
   UNION ALL SELECT cursor - 1 FROM share_groups WHERE ?1 = '${BROADCAST_LOG}'
   UNION ALL SELECT offset FROM share_returned WHERE ?1 = '${BROADCAST_LOG}'`;
 
-const DEAD_JOBS =
-  "SELECT CAST(value ->> 1 AS INTEGER) AS offset FROM records, json_each(headers) " +
-  `WHERE channel = ?1 || '${DEAD_LETTER_SUFFIX}' AND value ->> 0 = 'saguin-dlq-offset'`;
+const DEAD_JOBS = "SELECT CAST(value ->> 1 AS INTEGER) AS offset " +
+  "FROM records, json_each(iif(json_valid(headers), headers, NULL)) " +
+  `WHERE channel = ?1 || '${DEAD_LETTER_SUFFIX}' ` +
+  "AND iif(type = 'array', value ->> 0, NULL) = 'saguin-dlq-offset'";
 
 /**
  * Retention leaves behind the rows that damage keeps it from deleting. A record just below the floor

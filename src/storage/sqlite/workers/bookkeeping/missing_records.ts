@@ -8,11 +8,12 @@ import type { Offset } from "../../../record.ts";
 import { BrokenInvariant, reportDamage } from "../../errors/damage.ts";
 import { cached } from "../connection/statements.ts";
 
+/** The size of a record. Garbled headers count as none. PostgreSQL stores it as the column `size`. */
+export const SQLITE_SIZE = "length(payload) + octet_length(topic) + octet_length(message_id) + " +
+  "iif(json_valid(headers), (SELECT total(octet_length(atom)) FROM json_tree(headers)), 0)";
+
 /** The size of the records of channel ?1, as its counters should have it. */
-export const LOG_BYTES =
-  `SELECT total(length(payload) + octet_length(topic) + octet_length(message_id) +
-  iif(headers IS NULL, 0, (SELECT total(octet_length(atom)) FROM json_tree(headers))))
-  FROM records WHERE channel = ?1`;
+export const LOG_BYTES = `SELECT total(${SQLITE_SIZE}) FROM records WHERE channel = ?1`;
 
 export const FURTHEST_READER =
   "SELECT coalesce(max(offset), 0) AS offset FROM positions WHERE channel = ?1";
