@@ -145,3 +145,19 @@ Deno.test("G4.1 a hash that does not fit into the memory limit is not checked", 
   await guarded.refused(0x89, "ann");
   await guarded.broker.line(/Argon2id hash cannot be checked.*broker\.limits\.memory/);
 });
+
+Deno.test("L14 the warning about memory names the room that is kept for a login", async () => {
+  await using guarded = await Guarded.start({ users: ["ann"] }, { limits: "memory: 256MiB" });
+  Deno.writeTextFileSync(`${guarded.broker.directory}/passwords`, `ann:${await argon2(65_536)}\n`);
+  await guarded.reload({});
+  using clients = new DisposableStack();
+  const warning = () =>
+    guarded.broker.lines.find((line) => line.includes('near its memory limit"'));
+  // Each client leaves a PUBLISH of a megabyte unfinished.
+  const unfinished = new Uint8Array(900_000);
+  unfinished.set([0x30, 0xff, 0xff, 0x3e]);
+  for (let n = 0; n < 400 && warning() === undefined; n++) {
+    await clients.use(await guarded.client("ann", { clientId: `c${n}` })).send(unfinished);
+  }
+  assert.match(warning(), /kept_for_login=\d{8}/);
+});

@@ -216,6 +216,10 @@ export class MemoryAccount {
     return fits;
   }
 
+  get keptBytes(): number {
+    return this.#kept.bytes;
+  }
+
   /** Like `reserve`, for a task of the broker that `keepRoom` was called for. It needs no heap. */
   reserveKept(holder: string, bytes: number, name: string): Reservation | undefined {
     const gauge = this.#gauge;

@@ -129,5 +129,6 @@ function logShortage(log: Log, { state, limit, resident, heap, heapLimit }: Memo
     holders: holders.slice(0, NAMED_IN_LOG).map(({ name, bytes }) => `${name}=${bytes}`).join(", "),
     owners: owners.slice(0, NAMED_IN_LOG).map(({ kind, name, bytes }) => `${kind} ${name}=${bytes}`)
       .join(", "),
+    kept_for_login: memory.keptBytes || undefined,
   });
 }
