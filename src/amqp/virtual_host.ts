@@ -1,5 +1,5 @@
 import type { AckDrain } from "../broker/drain.ts";
-import { Serial } from "../platform/async/serial.ts";
+import { type Addition, Turns } from "./declaring/turns.ts";
 import type { AccessControl } from "../auth/acl/access.ts";
 import type { Routes } from "../broker/routes.ts";
 import type { Clock } from "../platform/time/clock.ts";
@@ -137,7 +137,9 @@ export class VirtualHost implements QueueHost {
   /** The exclusive queues of each connection. */
   readonly #owned = new Map<object, Set<AmqpQueue>>();
   #bindingCount = 0;
-  readonly #changes = new Serial();
+  readonly #changes = new Turns();
+  /** Resolves when the writes of `runLater` have been tried. */
+  laterWrites: Promise<unknown> | undefined;
   #due = new Set<{ pump(): void }>();
 
   constructor(
@@ -268,12 +270,8 @@ export class VirtualHost implements QueueHost {
     });
   }
 
-  /**
-   * Changes to queues, exchanges and bindings must not overlap, because some wait for storage. If
-   * none is in progress, `change` starts at once.
-   */
-  inTurn<T>(change: () => T | Promise<T>): Promise<T> {
-    return this.#changes.run(change);
+  inTurn<T>(change: () => T | Promise<T>, addition?: Addition): Promise<T> {
+    return this.#changes.run(change, addition);
   }
 
   changed(): Promise<unknown> {
@@ -415,7 +413,7 @@ export class VirtualHost implements QueueHost {
   /** Runs storage writes for which no client waits. */
   runLater(stored: readonly StoredPart[]): void {
     for (const part of stored) {
-      this.inTurn(part).catch((error) =>
+      this.laterWrites = this.inTurn(part).catch((error) =>
         this.log.error("cannot delete an AMQP object in its store; it returns at the next start", {
           error: errorText(error),
         })
@@ -435,7 +433,11 @@ export class VirtualHost implements QueueHost {
    * those of jobs. Returns undefined if there is nothing to wait for. `mark` is a value of
    * `removals.added`. Rejects with a StorageFailure.
    */
-  settledUpTo(mark: number): Promise<unknown> | undefined {
+  settledBy(
+    { mayHaveSettled }: { readonly mayHaveSettled: boolean },
+    mark = this.removals.added,
+  ): Promise<unknown> | undefined {
+    if (!mayHaveSettled) return allFlushed(this.deadLetters.caused());
     const waits = [this.removals.gone(mark), ...this.deadLetters.caused()];
     for (const { settling } of this.jobQueues.values()) waits.push(settling);
     return allFlushed(waits);
@@ -443,7 +445,7 @@ export class VirtualHost implements QueueHost {
 
   /** Resolves once all settlements so far are stored. Rejects with a StorageFailure. */
   async everythingSettled(): Promise<void> {
-    await this.settledUpTo(this.removals.added);
+    await this.settledBy({ mayHaveSettled: true });
   }
 
   /** Stores the pending acknowledgements. All connections must be closed first. */

@@ -216,7 +216,12 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.link.outbound.delivered();
   }
 
+  holdsStored(): void {
+    this.link.mayHaveSettled = true;
+  }
+
   settleWhenWritten(item: QueueItem): void {
+    this.holdsStored();
     this.link.outbound.settleWhenWritten(item);
   }
 
@@ -272,7 +277,7 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
     this.#accepting = false;
     this.end();
     try {
-      await this.link.host.everythingSettled();
+      await this.link.host.settledBy(this.link);
       await this.unflushed.flushed();
     } catch (error) {
       if (!(error instanceof StorageFailure)) throw error;
@@ -321,6 +326,6 @@ export class AmqpChannel implements DeliveryLink, OpenChannel {
   }
 
   get settledStored(): Promise<unknown> | undefined {
-    return this.link.host.settledUpTo(this.#settled);
+    return this.link.host.settledBy(this.link, this.#settled);
   }
 }

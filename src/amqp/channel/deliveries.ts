@@ -31,6 +31,7 @@ export interface DeliveryLink extends TimedChannel {
   ): void;
   /** Acknowledges a delivery to a `no-ack` consumer once it has been written to the socket. */
   settleWhenWritten(item: QueueItem): void;
+  holdsStored(): void;
   /** Tells the client that the broker has cancelled a consumer. */
   cancelled(consumerTag: string): void;
 }
@@ -247,6 +248,7 @@ export class Deliveries {
   }
 
   #track(tag: number, item: QueueItem, consumer: Consumer | undefined): void {
+    if (item.durable) this.link.holdsStored();
     const sentAt = this.#timeout.start(item.source);
     this.#unacked.set(tag, { item, consumer, promised: false, sentAt });
   }

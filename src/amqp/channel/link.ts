@@ -19,6 +19,11 @@ export interface ChannelLink extends TimeoutLink {
   readonly memoryPace: MemoryPace;
   readonly name: string;
   readonly consumers: { count: number };
+  /**
+   * True once the connection may have removed or requeued a stored message. Until then, no reply waits for
+   * such writes, which are all those of other clients.
+   */
+  mayHaveSettled: boolean;
   readonly roundRobin: RoundRobin;
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;

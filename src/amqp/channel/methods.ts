@@ -395,6 +395,7 @@ export class ChannelMethods {
     if (isRefusal(queue)) return this.#fail(method, queue);
     if (method.method === "queue.purge") {
       const purged = purgeQueue(host, queue, channel.link).then((outcome) => {
+        channel.link.mayHaveSettled = true;
         channel.settledSome();
         const source = host.source(queue);
         if (source !== undefined) channel.unflushed.add(source);

@@ -168,6 +168,8 @@ export class Publishes implements AmqpPublisher {
     if (publication.outcome !== "stored") return publication.withdraw();
     publication.enqueue();
     const { number, link } = this.channel;
+    // A stored message may push an older one out of its queue.
+    link.mayHaveSettled ||= publication.bytes > 0;
     if (!publication.isReturned || publication.denied || !link.open) return;
     link.host.counters.returned++;
     link.outbound.frames.return(number, Reply.NoRoute, "NO_ROUTE", publication.message);

@@ -19,6 +19,7 @@ const LONGEST_LINGER_MS = 30_000;
 export interface Closable {
   readonly host: VirtualHost;
   readonly user: string;
+  readonly mayHaveSettled: boolean;
   readonly outbound: Outbound;
   readonly channels: AmqpChannels;
   write<N extends MethodName>(name: N, args: Arguments<N>): void;
@@ -53,7 +54,7 @@ export class Closing {
     await channels.finished();
     channels.end();
     try {
-      await host.everythingSettled();
+      await host.settledBy(this.connection);
       await channels.flushed();
     } catch (error) {
       // Send no close-ok, which would tell the client that its acknowledgements are stored.
@@ -63,7 +64,7 @@ export class Closing {
       });
       return this.cut();
     }
-    await host.changed();
+    await host.laterWrites;
     if (this.state !== "ended") this.#linger();
   }
 

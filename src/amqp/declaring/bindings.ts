@@ -27,6 +27,14 @@ export function bind(
   request: BindRequest,
   asker: Asker,
 ): Promise<AmqpRefusal | undefined> {
+  const mayWrite = () => {
+    const binding = bindingOf(host, request, asker);
+    if (isRefusal(binding)) return true;
+    const { exchange, destination, boundBy } = binding;
+    const reachesStorage = destination instanceof Exchange || destination.stored;
+    return reachesStorage && exchange.find(binding)?.boundBy !== boundBy;
+  };
+  const object = `${request.kind} ${request.destination}`;
   return host.inTurn(async () => {
     const binding = bindingOf(host, request, asker);
     if (isRefusal(binding)) return binding;
@@ -51,7 +59,7 @@ export function bind(
     reviewBinding(host, bound);
     reviewConsumersBehind(host, bound);
     return storeAbout(host, destination, [...stored, ...host.formerBindings.made(bound)]);
-  });
+  }, { object, needs: `exchange ${request.source}`, mayWrite });
 }
 
 /** Succeeds even if the binding, its source or its destination does not exist. */

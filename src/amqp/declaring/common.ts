@@ -87,6 +87,14 @@ export function comparedArgument(
   return [name, valueIn(received), valueIn(current)];
 }
 
+/** A repeated declaration takes an object over only if an argument makes it pass messages on. */
+export function mayChangeOwner(
+  { declaredBy, args }: { readonly declaredBy: string | null; readonly args: FieldTable },
+  user: string | null,
+): boolean {
+  return declaredBy !== user && args.size > 0;
+}
+
 export function noRoom(host: VirtualHost): AmqpRefusal | undefined {
   const { maxObjects } = host.settings;
   if (host.deleted) return refuse(Reply.NotFound, `vhost '${host.name}' was deleted`);

@@ -15,6 +15,7 @@ import {
   DEFAULT_IS_FIXED,
   inequivalent,
   invalidArg,
+  mayChangeOwner,
   noRoom,
   reservedName,
   store,
@@ -29,6 +30,11 @@ export function declareExchange(
   request: Omit<Arguments<"exchange.declare">, "noWait">,
   { user, keepsOwners }: Asker,
 ): Promise<AmqpRefusal | undefined> {
+  const mayWrite = () => {
+    const found = host.exchanges.get(request.exchange);
+    return !request.passive && request.durable &&
+      (found === undefined || mayChangeOwner(found, user));
+  };
   return host.inTurn(async () => {
     const { exchange: name, type, durable, autoDelete, internal } = request;
     if (name === DEFAULT_EXCHANGE) return DEFAULT_IS_FIXED;
@@ -66,7 +72,7 @@ export function declareExchange(
     host.addExchange(name, { ...options, durable, args });
     host.saved(host.exchanges.get(name)!);
     return undefined;
-  });
+  }, { object: `exchange ${request.exchange}`, mayWrite });
 }
 
 /**

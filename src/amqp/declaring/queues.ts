@@ -25,6 +25,7 @@ import {
   invalidArg,
   locked,
   lockedQueue,
+  mayChangeOwner,
   noRoom,
   reservedName,
   store,
@@ -46,6 +47,13 @@ export function declareQueue(
   asked: Declare,
   asker: Asker,
 ): Promise<DeclaredQueue | AmqpRefusal> {
+  const mayWrite = () => {
+    if (asked.passive || host.jobQueues.has(asked.queue)) return false;
+    const found = host.queues.get(asked.queue);
+    return found
+      ? found.stored && mayChangeOwner(found, asker.user)
+      : asked.durable && !asked.exclusive;
+  };
   return host.inTurn(async () => {
     const request = withDefaultType(host, asked);
     const name = request.queue || GENERATED_PREFIX + host.ids.token(GENERATED_NAME_BYTES);
@@ -62,7 +70,7 @@ export function declareQueue(
     if (refusal !== undefined) return refusal;
     host.queues.get(name)?.used();
     return host.source(name) ?? notFound("queue", name, host.name);
-  });
+  }, { object: `queue ${asked.queue}`, mayWrite });
 }
 
 /** Applies the host's default queue type. An existing queue keeps its type. */
