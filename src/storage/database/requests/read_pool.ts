@@ -1,5 +1,6 @@
 import { StorageFailure } from "../../contract.ts";
 import { errorOf } from "../writes/outcomes.ts";
+import { endsWithin } from "../../../platform/async/waiting.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
 import { memory } from "../../../platform/memory/account.ts";
 import type { Timers } from "../../../platform/time/timers.ts";
@@ -16,6 +17,8 @@ const MOST_WRITER_READS = 200;
 const SLOW_READ_MS = 100;
 /** While memory is short, only a stalled write connection is worth the memory of a read worker. */
 const STALLED_READ_MS = 5_000;
+/** A writer that is merely at work answers sooner. */
+const BUSY_WRITER_MS = 500;
 /** If the first read worker fails to start, the next attempt waits this long. */
 const START_AGAIN_MS = 10_000;
 
@@ -67,6 +70,7 @@ export class ReadPool {
   #onceIdle: (() => void) | undefined;
   #onWriter: QueuedRead | undefined;
   #recentWriterReads = 0;
+  #overdueAsks = 0;
 
   constructor(private readonly options: ReadPoolOptions) {
     if (options.reader === undefined) return;
@@ -82,6 +86,18 @@ export class ReadPool {
   /** For data that only the write connection has. Rejects with a StorageFailure. */
   askWriter<T>(read: Read): Promise<T> {
     return this.#submit(read, true);
+  }
+
+  /** Like `askWriter`, but resolves to undefined while the writer waits for a lock or for the disk. */
+  async askWriterUnlessBusy<T>(read: Read): Promise<T | undefined> {
+    const { writerFirst, most } = this.options;
+    if (this.#overdueAsks > 0) return undefined;
+    const answer = this.askWriter<T>(read);
+    if (writerFirst === undefined || most === 0) return answer;
+    if (await endsWithin(answer, BUSY_WRITER_MS, writerFirst.timers)) return answer;
+    this.#overdueAsks++;
+    void Promise.allSettled([answer]).then(() => this.#overdueAsks--);
+    return undefined;
   }
 
   #submit<T>(read: Read, toWriter: boolean): Promise<T> {

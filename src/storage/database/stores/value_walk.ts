@@ -13,7 +13,8 @@ const LATER_ROWS = 1024;
  * Scans a store that keeps the latest message of each topic, one step at a time. A failed read does
  * not advance the scan. An index shows which ranges of topic names may contain matching messages.
  * Only the database's write connection has that index, so the scan asks the write connection for
- * the ranges. It then reads those ranges on a read connection.
+ * the ranges. It then reads those ranges on a read connection. While the write connection is held
+ * up, the scan goes on without the index.
  */
 export class ValueWalk {
   #ranges: readonly TopicRange[];
@@ -38,14 +39,15 @@ export class ValueWalk {
     const { store, sought } = this;
     while (this.#ranges.length === 0) {
       if (this.#rest === undefined || sought === undefined) return undefined;
-      const { ranges, rest }: RangesAnswer = await this.reads.askWriter({
-        op: "valueRanges",
-        store,
-        range: this.#rest,
-        sought,
-      });
-      this.#ranges = ranges;
-      this.#rest = rest;
+      const range = this.#rest;
+      const ask = { op: "valueRanges", store, range, sought } as const;
+      // A subscriber must not wait for other clients' writes. A deletion needs the writer anyway.
+      const found: RangesAnswer | undefined = "filter" in sought
+        ? await this.reads.askWriterUnlessBusy(ask)
+        : await this.reads.askWriter(ask);
+      this.#ranges = found?.ranges ?? [range];
+      this.#rest = found?.rest;
+      if (found === undefined) this.#rows = FIRST_ROWS;
     }
     const answer = await read({ store, ranges: this.#ranges, rows: this.#rows });
     const left = [...answer.left];
