@@ -3,7 +3,7 @@ import { UrgentPublish } from "../broker/publishing/urgent_publish.ts";
 import type { Publisher } from "../broker/publishing/publish.ts";
 import { BROKER_RULE } from "../config/checks/alerts.ts";
 import { errorText } from "../platform/log/log.ts";
-import type { LatestStore, Provider } from "../storage/contract.ts";
+import { isAtBound, type LatestStore, type Provider } from "../storage/contract.ts";
 import { type MessageRecordRow, retainedText, storeRows } from "../storage/notes/rows.ts";
 import type { NoteOf } from "../storage/notes/kind.ts";
 import { NoteStore, type WrittenNote } from "../storage/notes/store.ts";
@@ -15,9 +15,10 @@ import {
   ALERT_TIME,
 } from "../storage/notes/table_kinds.ts";
 import { NO_PROPERTIES } from "../storage/record.ts";
+import { type NotedChange, storeInReserve } from "./reserve_notes.ts";
 import type { TimeNote } from "./running_time.ts";
 import { ALERTS } from "../topics/filter.ts";
-import type { DeviceNote } from "./device.ts";
+import { type DeviceNote, isWell } from "./device.ts";
 import { type AlertMessage, alertPayloadOf, alertTopicOf } from "./messages.ts";
 
 /** While this many changes wait, alerts stay as they were last announced, and catch up later. */
@@ -26,6 +27,7 @@ const MOST_WAITING = 10_000;
 /** The most notes in one transaction, and the most publishes that wait for storage at once. */
 const AT_ONCE = 256;
 
+const OF_DEVICE = "device/";
 const PROBE = "probe";
 export const TIME_NOTE = "time";
 
@@ -46,12 +48,8 @@ type AlertNote = WrittenNote<
   NoteOf<typeof ALERT_DEVICE | typeof ALERT_SIGNATURE | typeof ALERT_TIME | typeof ALERT_PROBE>
 >;
 
-interface AlertChange {
-  readonly key: string;
-  readonly message: AlertMessage;
+interface AlertChange extends NotedChange {
   readonly publish: UrgentPublish;
-  /** True once the change's note is stored. */
-  noted: boolean;
   refused?: true;
   /** Set while storage has the publish. It is overdue if it keeps changes from going out from memory. */
   attempt?: { isOverdue: boolean };
@@ -81,6 +79,12 @@ export class AlertJournal {
   readonly #newest = new Map<string, { readonly content: unknown }>();
   /** The changes that go into the next write of each note. */
   readonly #unnoted = new Map<string, AlertChange[]>();
+  /** The keys of the unstored notes that say more than when a device was last heard. */
+  readonly #forReserve = new Set<string>();
+  /** The keys whose last write went to the reserve. */
+  readonly #inReserve = new Set<string>();
+  #isAtBound = false;
+  #reserveWrite: Promise<void> | undefined;
   readonly #writes = new Set<Promise<void>>();
   /** What bridges are sending from memory. */
   #deliveries: Promise<unknown> | undefined;
@@ -122,7 +126,7 @@ export class AlertJournal {
       }
     }
     for (const [number, message] of changes.sort(([a], [b]) => a - b)) {
-      journal.#queue(number, message).noted = true;
+      Object.assign(journal.#queue(number, message), { noted: true, hasRow: true });
     }
     if (await new NoteStore(provider, ALERT_PROBE).find(PROBE)) journal.note(PROBE, undefined);
     return { journal, notes };
@@ -150,6 +154,10 @@ export class AlertJournal {
   note(key: string, content: AlertNote | undefined, message?: AlertMessage): void {
     this.#due.add(key);
     this.#newest.set(key, { content });
+    if (key.startsWith(OF_DEVICE)) {
+      const isRoutine = !message && content !== undefined && isWell(content as DeviceNote);
+      if (!isRoutine || this.#inReserve.has(key)) this.#forReserve.add(key);
+    }
     if (message === undefined) return;
     const change = this.#queue(this.#lastNumber + 1, message);
     this.#unnoted.set(key, [...this.#unnoted.get(key) ?? [], change]);
@@ -231,11 +239,14 @@ export class AlertJournal {
       this.#unnoted.delete(key);
     }
     const write = storeRows(this.provider, rows).then(() => {
-      for (const change of changes.flat()) change.noted = true;
+      for (const change of changes.flat()) change.noted = change.hasRow = true;
       for (const [key, note] of due) {
-        if (this.#newest.get(key) === note && !this.#due.has(key)) this.#newest.delete(key);
+        if (this.#newest.get(key) !== note || this.#due.has(key)) continue;
+        this.#newest.delete(key);
+        this.#forReserve.delete(key);
+        this.#inReserve.delete(key);
       }
-      this.failing = false;
+      this.failing = this.#isAtBound = false;
       this.flush();
     }, (error) => {
       for (const [i, [key, note]] of due.entries()) {
@@ -244,12 +255,31 @@ export class AlertJournal {
         this.#unnoted.set(key, [...changes[i], ...this.#unnoted.get(key) ?? []]);
       }
       this.failing = true;
+      this.#isAtBound = isAtBound(error);
       this.#warn(errorText(error));
     }).finally(() => {
       this.#writes.delete(write);
+      this.#writeInReserve();
       this.#publish();
     });
     this.#writes.add(write);
+  }
+
+  /** Each state of a device gets one attempt, so a reserve that is used up costs no more work. */
+  #writeInReserve(): void {
+    if (!this.#isAtBound || this.#writes.size > 0 || this.#reserveWrite !== undefined) return;
+    const keys = [...this.#forReserve.values().take(AT_ONCE)];
+    if (keys.length === 0) return;
+    this.#reserveWrite = Promise.all(keys.map((key) => {
+      this.#forReserve.delete(key);
+      this.#inReserve.add(key);
+      const state = this.#row(key, this.#newest.get(key)!.content);
+      const changes = this.#changes.get(key.slice(OF_DEVICE.length)) ?? [];
+      return storeInReserve(this.provider, state, changes, (...note) => this.#row(...note));
+    })).then(() => {
+      this.#reserveWrite = undefined;
+      this.#writeInReserve();
+    });
   }
 
   #row(key: string, content: unknown): MessageRecordRow {
@@ -275,7 +305,9 @@ export class AlertJournal {
     // Storage may have recovered since the last try.
     await Promise.all(this.#writes);
     this.retry();
-    while (this.#writes.size > 0 || this.#round) await Promise.all([...this.#writes, this.#round]);
+    while (this.#writes.size > 0 || this.#round || this.#reserveWrite) {
+      await Promise.all([...this.#writes, this.#round, this.#reserveWrite]);
+    }
     this.#passOn();
     await this.#deliveries;
   }

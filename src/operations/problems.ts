@@ -71,6 +71,11 @@ export class ProblemList {
       yield says(
         `Storage ${name} fails to write or read part of its damaged file. ${SALVAGE_ADVICE}`,
       );
+    } else if (provider.isLockedOut) {
+      yield says(
+        `Storage ${name} fails to write, because another program holds its write lock. ` +
+          "End that program's transaction",
+      );
     } else if (recurrence.lasts(now)) {
       yield says(`Storage ${name} fails to write or read. Check its disk or server, and the log`);
     } else {

@@ -28,7 +28,7 @@ export * from "./contract/append.ts";
 export type * from "./contract/commit_note.ts";
 export * from "./contract/failures.ts";
 export type * from "./contract/latest.ts";
-export type * from "./contract/publish.ts";
+export * from "./contract/publish.ts";
 export type * from "./contract/queue.ts";
 export * from "./contract/record_store.ts";
 export type * from "./contract/sessions.ts";
@@ -69,6 +69,8 @@ export interface Provider {
   readonly refusedWrites: number;
   /** True while the database has left a write unanswered for too long. */
   readonly stalled?: boolean;
+  /** True while writes wait for a write lock that another program has held for seconds. */
+  readonly isLockedOut?: boolean;
   /** Why this broker may never write to the database again, as after a takeover. */
   readonly lost?: string | undefined;
   /** The progress of writing snapshots at shutdown. It is undefined at other times. */

@@ -55,6 +55,8 @@ export type RecordRow =
     readonly kind: "retain";
     readonly store: LatestStore;
     readonly message: BorrowedMessage;
+    /** True in an entry's first row if the entry may use the `alertsShareOf` the reserve. */
+    readonly usesAlertsShare?: boolean;
     offset: Offset;
   }
   | {
@@ -69,6 +71,14 @@ export type RecordRow =
     readonly hold: Hold<BorrowedMessage>;
     offset: Offset;
   };
+
+/** What acknowledgements and deletions keep of even the smallest reserve. */
+const NEVER_FOR_ALERTS = 32 * 1024;
+
+/** Returns how many bytes of the reserve within `max_bytes` the changes of alerts may use. */
+export function alertsShareOf(reserveBytes: number): number {
+  return Math.max(0, Math.min(Math.floor(reserveBytes / 2), reserveBytes - NEVER_FOR_ALERTS));
+}
 
 /** All writes that one publish makes to one provider. They are stored atomically. */
 export interface PublishEntry {
@@ -86,6 +96,8 @@ export interface PublishEntry {
    * order, until its next other write, `commitDeferred` or a bound. It must own its payloads.
    */
   readonly deferred?: true;
+  /** True if no answer promises the entry, so that it may settle before it is flushed. */
+  readonly unpromised?: true;
   /**
    * A database stores the notes of these marks in the entry's commit. An entry with marks and without
    * rows only has its notes written. It fills no batch, and counts as no publish.

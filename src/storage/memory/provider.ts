@@ -2,6 +2,7 @@ import { Serial } from "../../platform/async/serial.ts";
 import type { Clock, Nanoseconds } from "../../platform/time/clock.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import {
+  alertsShareOf,
   type AppendStore,
   BROADCAST_LOG,
   type Hold,
@@ -329,7 +330,9 @@ export class MemoryProvider implements Provider {
       if (refusal !== undefined) return refusal;
       growth += store.growth(message, bytes);
     }
-    if (this.#count.charge(growth, freed)) return undefined;
+    const isOfAlerts = rows[0]?.kind === "retain" && rows[0].usesAlertsShare;
+    const ofReserve = isOfAlerts ? alertsShareOf(this.options.reserveBytes) : 0;
+    if (this.#count.charge(growth, freed, ofReserve)) return undefined;
     this.refusedWrites++;
     return new StorageFailure("full", `storage provider ${this.name} is full`);
   }

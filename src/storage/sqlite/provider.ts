@@ -118,6 +118,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
   damaged = false;
   readonly #failedChecksums: ChecksumFailures;
   #awaitedLock: ProviderLock | undefined;
+  readonly #lockedOut = new Int32Array(new SharedArrayBuffer(4));
   #pages = 0;
   #freePages = 0;
   #pageSize = 0;
@@ -234,6 +235,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
         lowSpace: available < LOW_SPACE_BYTES,
         lockTimeoutMs: this.options.lockTimeoutMs,
         publishWaits,
+        lockedOut: this.#lockedOut.buffer,
         dropsIgnoredCommits,
         amqp: this.options.amqp === true,
         ...(this.options.ingest !== undefined && { ingest: this.options.ingest }),
@@ -455,6 +457,10 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     if (this.deps === undefined) return;
     this.deps.writes.fail(failure);
     this.options.onFatal(failure);
+  }
+
+  get isLockedOut(): boolean {
+    return Atomics.load(this.#lockedOut, 0) !== 0;
   }
 
   override get errors(): number {

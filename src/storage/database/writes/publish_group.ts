@@ -164,7 +164,9 @@ export class PublishGroup implements PendingOutcome {
       this.packer.add(message, RowKind.Hold | first, state.index, packetId, size, heldAt);
     } else {
       state.prefixes?.add(message.topic);
-      const extra = row.kind === "set" && row.usesReserve ? USES_RESERVE : 0;
+      const usesReserve = row.kind === "set" && row.usesReserve ||
+        row.kind === "retain" && row.usesAlertsShare;
+      const extra = usesReserve ? USES_RESERVE : 0;
       this.packer.add(message, KINDS[row.kind] | first, state.index, extra, size, 0n);
     }
   }

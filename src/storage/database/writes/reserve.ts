@@ -2,7 +2,7 @@ import { amqpWriteRelieves } from "../requests/amqp_messages.ts";
 import { FIRST_OF_ENTRY, isNotedDeletion, RowKind, type Write } from "../requests/messages.ts";
 import { stopMarkOf } from "../start/stop_marks.ts";
 
-/** The field `extra` of a serialized `Set` row that may use the reserved space. */
+/** The field `extra` of a serialized `Set` or `Retain` row that may use the reserved space. */
 export const USES_RESERVE = 1;
 
 /**
@@ -13,6 +13,13 @@ export const USES_RESERVE = 1;
 export function rowMayUseReserve(row: { readonly kind: number; readonly extra: number }): boolean {
   const kind = row.kind & ~FIRST_OF_ENTRY;
   return kind === RowKind.Release || kind === RowKind.Set && row.extra === USES_RESERVE;
+}
+
+/** Returns true if the publish that begins with this row may use the alerts' part of that space. */
+export function rowUsesAlertsShare(
+  row: { readonly kind: number; readonly extra: number },
+): boolean {
+  return (row.kind & ~FIRST_OF_ENTRY) === RowKind.Retain && row.extra === USES_RESERVE;
 }
 
 /**

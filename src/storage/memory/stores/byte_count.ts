@@ -36,10 +36,11 @@ export class ByteCount {
    * Returns false, and adds nothing, if the write does not fit. New data must leave `reserveBytes`
    * free, a write that replaces data may use the whole limit, and one that does not increase the
    * size always fits. The caller must afterwards subtract `freed`, the size of the replaced data.
+   * @param ofReserve how much of the reserve new data may use all the same
    */
-  charge(bytes: number, freed = 0): boolean {
+  charge(bytes: number, freed = 0, ofReserve = 0): boolean {
     if (bytes > freed && this.maxBytes !== undefined) {
-      const ceiling = this.maxBytes + (freed > 0 ? freed : -this.reserveBytes);
+      const ceiling = this.maxBytes + (freed > 0 ? freed : ofReserve - this.reserveBytes);
       if (bytes > ceiling) return false;
       const missing = this.#used + bytes - ceiling;
       if (missing > 0 && !this.makeRoom(missing)) return false;

@@ -1,4 +1,4 @@
-import { BROADCAST_LOG } from "../../contract.ts";
+import { alertsShareOf, BROADCAST_LOG } from "../../contract.ts";
 import type { ChannelState } from "../../database/stores/channel_state.ts";
 import {
   type Failure,
@@ -15,6 +15,7 @@ import {
   mayEvict,
   mayUseReserve,
   rowMayUseReserve,
+  rowUsesAlertsShare,
   withoutNote,
 } from "../../database/writes/reserve.ts";
 import type { Offset } from "../../record.ts";
@@ -102,15 +103,15 @@ export class PostgresqlWriter {
     const offsets = new Float64Array(pack.rows);
     const failures = new Map<number, Failure>();
     const attempt = async (some: PackedRow[][], room: number): Promise<void> => {
-      const inReserve = some.filter(([first]) => rowMayUseReserve(first)).length;
+      const reserves = new Set(some.map(([first]) => this.#reserveFor(first)));
       try {
         // A part of the batch waits for locks, because an earlier part may already be stored.
-        await this.#publish(some.flat(), offsets, inReserve === some.length, some !== entries);
+        await this.#publish(some.flat(), offsets, Math.min(...reserves), some !== entries);
       } catch (error) {
         if (error instanceof TableLocked) throw error;
         const full = sqlState(error) === Raised.Full;
         if (full && await this.#makeRoom(room)) return attempt(some, 2 * room);
-        if (some.length > 1 && (isFaultOfRow(error) || full && inReserve > 0)) {
+        if (some.length > 1 && (isFaultOfRow(error) || full && Math.max(...reserves) > 0)) {
           const notes = some.filter(([first]) => isNoteOfBatch(first));
           const failure = failureOf(error, this.deps.place);
           for (const [note] of notes) failures.set(note.place, failure);
@@ -134,10 +135,17 @@ export class PostgresqlWriter {
     return { failure: failures.get(0), failures, counters, evicted };
   }
 
+  /** Returns how many bytes of the reserve the publish that begins with `first` may use. */
+  #reserveFor(first: PackedRow): number {
+    const { reserveBytes } = this.deps;
+    if (rowMayUseReserve(first)) return reserveBytes;
+    return rowUsesAlertsShare(first) ? alertsShareOf(reserveBytes) : 0;
+  }
+
   async #publish(
     rows: readonly PackedRow[],
     offsets: Float64Array,
-    reserve: boolean,
+    reserve: number,
     waitsForLocks: boolean,
   ): Promise<void> {
     const { transactions, states, segments, ages, tables } = this.deps;
@@ -179,7 +187,7 @@ export class PostgresqlWriter {
     const { states, place, tables } = this.deps;
     let forTable = false;
     try {
-      const hasRoom = (bytes: number) => this.#bound(false, bytes);
+      const hasRoom = (bytes: number) => this.#bound(0, bytes);
       const plans: Plan[] = [];
       for (const write of writes) {
         // Planning a write to an ingest table may already meet a lock.
@@ -225,8 +233,9 @@ export class PostgresqlWriter {
     return { ...plan, statements: [...plan.statements, ...note] };
   }
 
-  async #run(plans: readonly Plan[], reserve: boolean): Promise<unknown[]> {
-    const { transactions } = this.deps;
+  async #run(plans: readonly Plan[], usesReserve: boolean): Promise<unknown[]> {
+    const { transactions, reserveBytes } = this.deps;
+    const reserve = usesReserve ? reserveBytes : 0;
     const statements = [...plans.flatMap((plan) => plan.statements), ...this.#bound(reserve)];
     const readings = this.#readings([...new Set(plans.flatMap((plan) => plan.stores ?? []))]);
     const results = plans.every(({ value }) => value === undefined)
@@ -262,13 +271,13 @@ export class PostgresqlWriter {
   /**
    * Returns a statement that aborts the transaction if the data has grown and exceeds the size
    * limit. Returns an empty list if the storage has no size limit.
-   * @param reserve true if the transaction may also use the last `reserveBytes` of the limit
+   * @param reserve how many of the last `reserveBytes` of the limit the transaction may use
    * @param more the number of bytes that must still fit after the statement
    */
-  #bound(reserve: boolean, more = 0): Statement[] {
+  #bound(reserve: number, more = 0): Statement[] {
     const { maxBytes, reserveBytes } = this.deps;
     if (maxBytes === undefined) return [];
-    return [within(Math.max(this.used, maxBytes - (reserve ? 0 : reserveBytes)) - more)];
+    return [within(Math.max(this.used, maxBytes - reserveBytes + reserve) - more)];
   }
 
   #readings(stores: readonly number[]): Statement[] {

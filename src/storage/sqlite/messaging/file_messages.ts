@@ -29,6 +29,8 @@ export interface OpenWriter {
    * writing sessions, it then commits early.
    */
   readonly publishWaits: SharedArrayBuffer;
+  /** One Int32, which is nonzero while the writer has waited long for another program's lock. */
+  readonly lockedOut?: SharedArrayBuffer;
   /** If the check of a start finds damage, the answer is its text, and the file is not opened. */
   readonly checks?: boolean;
   /** True to cut off what SQLite ignores at the end of the log, once the database is open. */

@@ -53,6 +53,7 @@ export class SqliteTransactions {
     bound: Ceiling | undefined,
     private readonly lockTimeoutMs = BUSY_TIMEOUT_MS,
     private readonly waiting: () => void = () => {},
+    private readonly lockedOut: Int32Array = new Int32Array(1),
   ) {
     this.#begin = database.prepare("BEGIN IMMEDIATE");
     this.#commit = database.prepare("COMMIT");
@@ -69,7 +70,9 @@ export class SqliteTransactions {
   // Statements of every commit use `get`, because `run` spends microseconds on its result object.
   begin(): void {
     for (;;) {
+      const hasWaited = this.#lockedMs > 0;
       try {
+        if (hasWaited) Atomics.store(this.lockedOut, 0, 1);
         this.#begin.get();
         this.#lockedMs = 0;
         return;
@@ -78,6 +81,8 @@ export class SqliteTransactions {
         this.#lockedMs += BUSY_TIMEOUT_MS;
         if (this.#lockedMs >= this.lockTimeoutMs) throw error;
         if (this.#lockedMs === BUSY_TIMEOUT_MS) this.waiting();
+      } finally {
+        if (hasWaited) Atomics.store(this.lockedOut, 0, 0);
       }
     }
   }
@@ -103,7 +108,15 @@ export class SqliteTransactions {
    * space that the broker sets aside when the disk is nearly full.
    */
   useReserve(ofBound: boolean, ofDisk: ReserveShare = ofBound ? "all" : "none"): void {
-    const bound = ofBound ? this.#bound.total : this.#bound.publish;
+    this.#limitTo(ofBound ? this.#bound.total : this.#bound.publish, ofDisk);
+  }
+
+  /** Allows so many pages of the last part of `max_bytes`, and nothing of the disk's reserve. */
+  usePartOfReserve(pages: number): void {
+    this.#limitTo(Math.min(this.#bound.publish + pages, this.#bound.total), "none");
+  }
+
+  #limitTo(bound: number, ofDisk: ReserveShare): void {
     const disk = this.#disk[ofDisk];
     this.#boundInForce = bound < MOST_PAGES && bound <= disk ? bound : undefined;
     const limit = Math.max(1, Math.min(bound, disk));

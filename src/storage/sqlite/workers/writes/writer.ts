@@ -1,5 +1,5 @@
 import type { DatabaseSync } from "node:sqlite";
-import { BROADCAST_LOG } from "../../../contract.ts";
+import { alertsShareOf, BROADCAST_LOG } from "../../../contract.ts";
 import { AmqpRows } from "./amqp_rows.ts";
 import { AMQP_TABLES } from "../schema/amqp_schema.ts";
 import {
@@ -11,6 +11,7 @@ import {
   pragma,
 } from "../connection/connection.ts";
 import { withTakenOffsetAsDamage } from "../bookkeeping/counters.ts";
+import { AlertsShare } from "../space/alerts_share.ts";
 import { DiskSpace, withRoomToOpen } from "../space/disk_space.ts";
 import { SqliteTransactions } from "./transactions.ts";
 import {
@@ -53,6 +54,7 @@ import {
   mayUseReserve,
   type ReserveShare,
   rowMayUseReserve,
+  rowUsesAlertsShare,
   withoutNote,
 } from "../../../database/writes/reserve.ts";
 import { Writes } from "./writes.ts";
@@ -148,6 +150,7 @@ export class SqliteWriter {
   #publishWaits!: Int32Array;
   #logRoom!: LogRoom;
   #disk!: DiskSpace;
+  #alertsShare!: AlertsShare;
   #pageSize = 0;
   /** The offsets of the broadcasts that the current request has deleted to make space. */
   #evicted: number[] = [];
@@ -264,6 +267,12 @@ export class SqliteWriter {
       opened.ceiling,
       request.lockTimeoutMs,
       () => this.say("another program holds the write lock; publishes wait for it", {}),
+      request.lockedOut && new Int32Array(request.lockedOut),
+    );
+    this.#alertsShare = new AlertsShare(
+      database,
+      opened.ceiling?.publish ?? Infinity,
+      Math.floor(alertsShareOf(request.reserveBytes) / opened.pageSize),
     );
     indexRecords(database, channels, this.say);
     this.#disk = new DiskSpace(database, this.#transactions, request.filePath, this.say);
@@ -287,10 +296,12 @@ export class SqliteWriter {
         if (this.#disk.starved) throw STARVED;
         this.#channels.settleRanges();
         this.#transactions.begin();
+        const mostPages = this.#alertsShare.beforePublishes();
         for (let i = 0; rows.next(); i++) {
           offsets[i] = this.#rows.write(rows, rows.kind & ~FIRST_OF_ENTRY);
         }
         this.#rows.flush();
+        this.#alertsShare.afterPublishes(mostPages);
         this.#commit(touched, bytes);
         return { offsets, counters: countersOf(touched), sizes: this.#sizesIfDue(bytes) };
       } catch (error) {
@@ -313,13 +324,16 @@ export class SqliteWriter {
     const rows = new Unpacker(pack);
     const entries: number[] = [];
     const notes: number[] = [];
-    const inReserve = new Set<number>();
+    const full = failure.kind === "full";
+    const inReserve = new Map<number, "all" | "alerts' share">();
     for (let i = 0; rows.next(); i++) {
       if ((rows.kind & FIRST_OF_ENTRY) === 0) continue;
       (isNoteOfBatch(rows) ? notes : entries).push(i);
-      if (rowMayUseReserve(rows)) inReserve.add(i);
+      if (rowMayUseReserve(rows)) inReserve.set(i, "all");
+      else if (full && !failure.diskFull && rowUsesAlertsShare(rows)) {
+        inReserve.set(i, "alerts' share");
+      }
     }
-    const full = failure.kind === "full";
     const hasParts = entries.length > (notes.length > 0 ? 0 : 1);
     if (full ? inReserve.size === 0 : !hasParts) {
       return { failure, counters: countersOf(touched) };
@@ -330,9 +344,13 @@ export class SqliteWriter {
     const publish = (from: number, to: number, attempts = 0): void => {
       const first = entries[from];
       const end = entries[to];
+      const isOfAlerts = inReserve.get(first) === "alerts' share";
       try {
         this.#transactions.begin();
-        this.#transactions.useReserve(full);
+        if (isOfAlerts) {
+          this.#alertsShare.beforeAlerts();
+          this.#transactions.usePartOfReserve(this.#alertsShare.pages);
+        } else this.#transactions.useReserve(full);
         rows.rewind();
         for (let i = 0; i < end; i++) {
           rows.next();
@@ -343,7 +361,7 @@ export class SqliteWriter {
       } catch (error) {
         const fault = this.#fail(error, pack.buffer.byteLength);
         offsets.fill(0, first, end);
-        if (this.#recovers(fault, full ? "all" : "none", attempts)) {
+        if (this.#recovers(fault, full && !isOfAlerts ? "all" : "none", attempts)) {
           return publish(from, to, attempts + 1);
         }
         if (to - from === 1) return void failures.set(first, fault.failure);
