@@ -22,6 +22,8 @@ export class AckDrain {
   #dirty = new Set<Flushable>();
   #armed = false;
   #failing = false;
+  /** While it is retried, only its own success ends the failure. Another may have had nothing to write. */
+  #lastFailed: Flushable | undefined;
 
   constructor(
     private readonly intervalMs: number,
@@ -41,6 +43,7 @@ export class AckDrain {
 
   remove(flushable: Flushable): void {
     this.#dirty.delete(flushable);
+    if (flushable === this.#lastFailed) this.#lastFailed = undefined;
   }
 
   /** Resolves when every write has succeeded or failed. */
@@ -50,6 +53,7 @@ export class AckDrain {
     const writes: Promise<void>[] = [];
     for (const flushable of dirty) {
       if (flushable.dirty) writes.push(this.write(flushable, priority));
+      else if (flushable === this.#lastFailed) this.#lastFailed = undefined;
     }
     await Promise.all(writes);
   }
@@ -59,7 +63,8 @@ export class AckDrain {
     try {
       await flushable.flush(priority);
       if (flushable.dirty) this.add(flushable);
-      if (this.#failing) {
+      if (this.#failing && (this.#lastFailed ?? flushable) === flushable) {
+        this.#lastFailed = undefined;
         this.#failing = false;
         this.log.error("acknowledgements are stored again");
       }
@@ -72,6 +77,7 @@ export class AckDrain {
           error: errorText(error),
         });
       }
+      this.#lastFailed = flushable;
       this.add(flushable);
     }
   }

@@ -1,21 +1,26 @@
 import { errorText } from "../../platform/log/log.ts";
 import { retryLater } from "../../platform/async/retry.ts";
+import { isUnwritable } from "../../storage/contract.ts";
 import type { Context } from "../context.ts";
 
 /** One deletion from storage that is still needed after a session has ended. */
 class Drop {
   #attempt: Promise<boolean> | undefined;
   done = false;
+  /** True if it only deletes a clean session's Will, and storage takes no write. */
+  canWait = false;
 
   constructor(
     private readonly write: () => Promise<void>,
     private readonly refused: ErrorCallback,
+    private readonly isOfWill: boolean,
   ) {}
 
   /** Resolves to true if the deletion has succeeded. */
   attempt(): Promise<boolean> {
     if (this.done) return Promise.resolve(true);
     return this.#attempt ??= this.write().then(() => this.done = true, (error) => {
+      this.canWait = this.isOfWill && isUnwritable(error);
       this.refused(error);
       return false;
     }).finally(() => this.#attempt = undefined);
@@ -27,7 +32,8 @@ type ErrorCallback = (error: unknown) => void;
 /**
  * Deletes the stored state of ended sessions, and retries every second if storage fails. A new
  * session must never inherit old state. So a CONNECT with the same client id is refused while the
- * deletion keeps failing.
+ * deletion keeps failing. The record of a clean session's Will keeps no other clean session out, as long
+ * as that one stores nothing.
  */
 export class PendingCleanup {
   readonly #left = new Map<string, Set<Drop>>();
@@ -39,20 +45,33 @@ export class PendingCleanup {
     return this.#left.size;
   }
 
-  /** Resolves after the first attempt, to true if all have succeeded. */
-  async leave(clientId: string, writes: readonly (() => Promise<void>)[]): Promise<boolean> {
+  /** No record of the client id may be stored meanwhile, because the deletion would hit it. */
+  has(clientId: string): boolean {
+    return this.#left.has(clientId);
+  }
+
+  /**
+   * Resolves like `settle`, after the first attempt.
+   * @param ofWill deletes a record that holds only a clean session's Will
+   */
+  async leave(
+    clientId: string,
+    others: readonly (() => Promise<void>)[],
+    ofWill?: () => Promise<void>,
+  ): Promise<boolean> {
+    const writes = ofWill === undefined ? others : [...others, ofWill];
     if (writes.length === 0) return true;
     let left = this.#left.get(clientId);
     if (left === undefined) this.#left.set(clientId, left = new Set());
     for (const write of writes) {
-      left.add(new Drop(write, (error) => this.#refused(clientId, error)));
+      left.add(new Drop(write, (error) => this.#refused(clientId, error), write === ofWill));
     }
     const settled = await this.settle(clientId);
-    if (!settled) this.#again(clientId);
+    if (this.has(clientId)) this.#again(clientId);
     return settled;
   }
 
-  /** Resolves to true if no deletion remains. */
+  /** Resolves to true if no deletion remains that keeps a clean session out. */
   async settle(clientId: string): Promise<boolean> {
     const left = this.#left.get(clientId);
     if (left === undefined) return true;
@@ -61,7 +80,7 @@ export class PendingCleanup {
       await Promise.all(tried.map((drop) => drop.attempt()));
       for (const drop of tried) if (drop.done) left.delete(drop);
       // Writes that were added meanwhile have not failed. The next iteration tries them.
-      if (tried.some(({ done }) => !done)) return false;
+      if (tried.some(({ done }) => !done)) return left.values().every(({ canWait }) => canWait);
     }
     if (this.#left.get(clientId) === left) this.#left.delete(clientId);
     if (this.#logged.delete(clientId)) {
@@ -77,8 +96,8 @@ export class PendingCleanup {
 
   #again(clientId: string): void {
     retryLater(this.context.timers, () => {
-      void this.settle(clientId).then((settled) => {
-        if (!settled) this.#again(clientId);
+      void this.settle(clientId).then(() => {
+        if (this.has(clientId)) this.#again(clientId);
       });
     });
   }

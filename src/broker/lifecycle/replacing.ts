@@ -27,6 +27,9 @@ export class Replacing {
   /** True if other members may have left the old session's groups during the flush. */
   isUnlocked = false;
 
+  /** True if the old session was stored only for its Will, and that record could not be deleted. */
+  leavesWill = false;
+
   private constructor(
     readonly old: Session,
     private readonly store: SessionStore,

@@ -1,7 +1,9 @@
 import { giveSameRules } from "../../auth/rights.ts";
 import {
   DiskFull,
+  DiskReadOnly,
   isAtBound,
+  isUnwritable,
   type SessionRecord,
   type SessionStore,
   StorageFailure,
@@ -63,9 +65,9 @@ import { resume } from "../session/sending.ts";
  * Publish the old Will, unless it has a delay and the session was resumed.
  * 5. Delete the replaced session, if any. Only then process the new connection's packets.
  *
- * If the disk is full in step 2, a session is still resumed, and is saved later. Delivering its
- * messages frees disk space. A session of MQTT 3.1 or 3.1.1 that finds storage at `max_bytes` is
- * saved later too, and a new one by `UnstoredSessions`.
+ * If the disk is full or read-only in step 2, a session is still resumed, and is saved later. A
+ * session of MQTT 3.1 or 3.1.1 that finds storage at `max_bytes` is saved later too,
+ * and a new one by `UnstoredSessions`.
  *
  * CONNECTs with the same client id are served one at a time, in order of arrival. There is one
  * shortcut. Suppose that CONNECT A asks to resume a session, and a newer CONNECT B is already
@@ -88,9 +90,10 @@ export class Sessions {
   ) {
     this.registry = new SessionRegistry(context);
     this.#lateWrites = new LateWrites(context, store, this.registry);
-    this.unstored = new UnstoredSessions(context, store, this.registry, deps);
     this.positions = new SessionPositions(context, this.registry, deps);
     this.teardown = new SessionTeardown(context, store, this.registry, deps);
+    const { pendingCleanup } = this.teardown;
+    this.unstored = new UnstoredSessions(context, store, this.registry, deps, pendingCleanup);
     this.disconnects = new Disconnects(
       context,
       store,
@@ -248,7 +251,10 @@ export class Sessions {
     const retriedWill = this.deps.wills.retries.reconnecting(clientId);
     if (retriedWill !== undefined) await retriedWill;
     // Delete the stored state of an ended session with this client id first, or refuse the CONNECT.
-    if (!await this.teardown.pendingCleanup.settle(clientId)) return CLEANUP_PENDING;
+    const { pendingCleanup } = this.teardown;
+    if (!await pendingCleanup.settle(clientId) || expiry > 0 && pendingCleanup.has(clientId)) {
+      return CLEANUP_PENDING;
+    }
     await held?.will.firing;
     const { login, will } = request;
     if (login !== undefined && will !== undefined) {
@@ -311,7 +317,8 @@ export class Sessions {
       stored = false;
       // At `max_bytes`, whoever would get a new session may also resume its own.
       foundNoRoom = isAtBound(error) && request.level === 4 && request.will === undefined;
-      if (!(foundNoRoom || error instanceof DiskFull) || found.length > 0) {
+      const isOfDisk = error instanceof DiskFull || error instanceof DiskReadOnly;
+      if (!(foundNoRoom || isOfDisk) || found.length > 0) {
         unlock();
         const full = error instanceof StorageFailure && error.kind === "full";
         if (full && found.length > 0) return NO_ROOM_FOR_CURSOR;
@@ -404,8 +411,7 @@ export class Sessions {
       ? undefined
       : await Replacing.begin(old, this.store, this.deps);
     try {
-      const ends = old !== undefined && hasRecord(old) ? replacing!.ends : undefined;
-      await this.#store(session, request, ends);
+      await this.#store(session, request, old && hasRecord(old) ? replacing : undefined);
     } catch (error) {
       await replacing?.undo();
       throw error;
@@ -492,7 +498,7 @@ export class Sessions {
     old: Session | undefined,
     replacing: Replacing | undefined,
   ): Promise<void> {
-    if (old !== undefined && hasRecord(old) && !old.ended) {
+    if (old !== undefined && hasRecord(old) && !old.ended && !replacing!.leavesWill) {
       await this.#lateWrites.undoConnect(session.clientId, () => replacing!.restore());
     } else if (hasRecord(session)) {
       await this.#lateWrites.undoConnect(
@@ -505,14 +511,14 @@ export class Sessions {
 
   /**
    * One write replaces the old session, or only deletes it if the new one is not to be stored.
-   * `ends` are the shared subscriptions to delete with it, or undefined if no old session is
-   * stored.
+   * @param replacing undefined if no old session is stored
    */
   async #store(
     session: Session,
     request: ConnectRequest,
-    ends: readonly string[] | undefined,
+    replacing: Replacing | undefined,
   ): Promise<void> {
+    const ends = replacing?.ends;
     if (session.durable) {
       try {
         await this.#storeRecord(session, ends);
@@ -526,8 +532,13 @@ export class Sessions {
       }
     }
     if (session.will.armed !== undefined && await this.#storeWill(session, ends)) return;
-    if (ends === undefined) return;
-    await this.store.end(session.clientId, "answering", { end: ends, returned: [] });
+    if (replacing === undefined) return;
+    try {
+      await this.store.end(session.clientId, "answering", { end: replacing.ends, returned: [] });
+    } catch (error) {
+      if (!isUnwritable(error) || session.durable || replacing.old.lifetime.stored) throw error;
+      replacing.leavesWill = true;
+    }
   }
 
   #storeRecord(session: Session, ends: readonly string[] | undefined): Promise<void> {
@@ -554,6 +565,9 @@ export class Sessions {
    */
   async #storeWill(session: Session, ends: readonly string[] | undefined): Promise<boolean> {
     try {
+      if (this.teardown.pendingCleanup.has(session.clientId)) {
+        throw new StorageFailure("failed", CLEANUP_PENDING.reason);
+      }
       await this.#storeRecord(session, ends);
       return session.lifetime.willStored = true;
     } catch (error) {

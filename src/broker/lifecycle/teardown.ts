@@ -57,13 +57,13 @@ export class SessionTeardown {
     const writes = this.#cleanupOf(session, channels);
     if (session.lifetime.stored) writes.push(() => this.#endRecord(retired));
     else this.#finishGroups(retired, []);
-    if (session.lifetime.willStored) {
-      writes.push(async () => {
-        await this.#willPublished(retired);
-        await this.store.end(session.clientId, "departed");
-      });
-    }
-    return this.pendingCleanup.leave(session.clientId, writes);
+    const ofWill = session.lifetime.willStored ? () => this.#endWill(retired) : undefined;
+    return this.pendingCleanup.leave(session.clientId, writes, ofWill);
+  }
+
+  async #endWill(retired: Retired): Promise<void> {
+    await this.#willPublished(retired);
+    await this.store.end(retired.session.clientId, "departed");
   }
 
   /**
@@ -78,7 +78,7 @@ export class SessionTeardown {
   replaced(
     session: Session,
     channels: readonly AppendChannel[],
-    { rows, ends, isUnlocked }: Pick<Replacing, "rows" | "ends" | "isUnlocked">,
+    { rows, ends, isUnlocked, leavesWill }: Replacing,
   ): Promise<boolean> {
     const retired = this.#retire(session, "session_ended");
     const writes = this.#cleanupOf(session, session.lifetime.hasPositions ? channels : []);
@@ -86,7 +86,8 @@ export class SessionTeardown {
     if (isUnlocked && retired.groups.length > 0) {
       writes.push(() => this.#endAbandonedGroups(retired));
     }
-    return this.pendingCleanup.leave(session.clientId, writes);
+    const ofWill = leavesWill ? () => this.store.end(session.clientId, "departed") : undefined;
+    return this.pendingCleanup.leave(session.clientId, writes, ofWill);
   }
 
   /** Members that are replaced at the same time each count on the others to keep their group. */

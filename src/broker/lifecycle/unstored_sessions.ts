@@ -6,6 +6,7 @@ import type { Session } from "../session/session.ts";
 import { sessionRecord } from "../session/session_record.ts";
 import { isShared } from "../subscribing/filter_admission.ts";
 import type { LifecycleDependencies } from "./dependencies.ts";
+import type { PendingCleanup } from "./pending_cleanup.ts";
 import { type SessionRegistry, shrinkOffline } from "./registry.ts";
 
 /** The most sessions that are tried side by side, so that they share commits. */
@@ -31,6 +32,7 @@ export class UnstoredSessions {
     private readonly sessions: SessionStore,
     private readonly registry: SessionRegistry,
     private readonly deps: LifecycleDependencies,
+    private readonly cleanup: PendingCleanup,
   ) {}
 
   /** A session that has ended counts until the next attempt. */
@@ -100,7 +102,7 @@ export class UnstoredSessions {
   }
 
   async #storeWill(session: Session): Promise<StorageFailure | undefined> {
-    if (!hasUnstoredWill(session)) return undefined;
+    if (!hasUnstoredWill(session) || this.cleanup.has(session.clientId)) return undefined;
     const record = { ...sessionRecord(session), subscriptions: [] };
     const cursor = this.deps.broadcastLog.end;
     const failure = await failureOfWrite(

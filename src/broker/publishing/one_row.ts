@@ -1,8 +1,8 @@
 /** The commonest publications, which write one row and need no closure. */
 import type { OrderPlace } from "../../platform/async/in_order.ts";
 import {
-  DiskFull,
   isAtBound,
+  isUnwritable,
   type Provider,
   type PublishEntry,
   type PublishRow,
@@ -163,7 +163,7 @@ export function reportRecord(
 /**
  * Returns true if a message that could not be stored should still be sent to connected subscribers.
  * All of these must hold:
- * - The message has QoS 0, and the write failed because the disk is full.
+ * - The message has QoS 0, and storage takes no write at all.
  * - The channel is not a work queue.
  * - No earlier attempt has already sent the message.
  */
@@ -173,7 +173,7 @@ export function passesUnstored(
   { retrying }: PublishCallback,
   failure: StorageFailure,
 ): boolean {
-  return failure instanceof DiskFull && qos === 0 && channel.kind !== "queue" && !retrying;
+  return isUnwritable(failure) && qos === 0 && channel.kind !== "queue" && !retrying;
 }
 
 export function passOn(channel: Destination, message: BorrowedMessage): void {

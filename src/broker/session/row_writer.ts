@@ -1,7 +1,7 @@
 import { retryDelay } from "../../platform/async/retry.ts";
 import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
-import { DiskFull, type InFlight, type Priority } from "../../storage/contract.ts";
+import { type InFlight, isUnwritable, type Priority } from "../../storage/contract.ts";
 import { allFlushed } from "../../storage/contract/flushes.ts";
 import type { Offset } from "../../storage/record.ts";
 import type { AckDrain, Flushable } from "../drain.ts";
@@ -218,9 +218,9 @@ export class RowWriter implements Flushable {
       // The session has ended meanwhile, and its deletion may have overtaken this write.
       if (this.#closed) return;
       const notReceived = changes.receipts.splice(0);
-      // QoS 1 delivery continues while the disk is full. A crash then repeats more than one window
-      // of messages, but loses none.
-      if (error instanceof DiskFull) log.freeRoomOf(changes);
+      // QoS 1 delivery continues while storage takes no write. A crash then repeats more than one
+      // window of messages, but loses none.
+      if (isUnwritable(error)) log.freeRoomOf(changes);
       this.#putBack(changes);
       this.#notReceived(notReceived);
       log.wakeIfRoom();

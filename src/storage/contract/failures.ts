@@ -32,6 +32,20 @@ export class DiskFull extends StorageFailure {
   }
 }
 
+/** The disk of a SQLite file fails its writes, as it does once the kernel has made it read-only. */
+export class DiskReadOnly extends StorageFailure {}
+
+/** Another program has held the write lock of a SQLite file for longer than `lock_timeout`. */
+export class LockTimeout extends StorageFailure {}
+
+/**
+ * Returns true if storage takes no write for now, although its data is sound and still this broker's.
+ * The broker then goes on with all that promises nothing.
+ */
+export function isUnwritable(error: unknown): boolean {
+  return error instanceof DiskFull || error instanceof DiskReadOnly || error instanceof LockTimeout;
+}
+
 /** One channel is at its own `max_bytes`. Its provider may still have room for other writes. */
 export class ChannelFull extends StorageFailure {
   constructor(message: string) {

@@ -2,6 +2,7 @@ import type { OrderSlot } from "../../../platform/async/in_order.ts";
 import {
   isAtBound,
   isOutage,
+  isUnwritable,
   type LatestStore,
   type StorageFailure,
 } from "../../../storage/contract.ts";
@@ -103,7 +104,7 @@ export class BroadcastPublication extends GeneralPublication {
     if (isAtBound(failure)) {
       return !this.callback.waitsForRoom && copies.some(({ rows }) => rows.length > 0);
     }
-    if (failure.kind === "full") return true;
+    if (isUnwritable(failure)) return true;
     // Any other failure may be a table's own refusal of this row, which refuses the whole publish.
     return isOutage(failure) &&
       copies.every(({ rows, unstored }) => rows.length === 0 || unstored !== undefined);

@@ -411,6 +411,9 @@ export interface Failure {
    * the configured limit `max_bytes`.
    */
   readonly diskFull?: true;
+  /** Only SQLite sets these two, for `DiskReadOnly` and `LockTimeout`. */
+  readonly readOnly?: true;
+  readonly lockTimeout?: true;
 }
 
 /**

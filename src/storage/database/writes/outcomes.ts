@@ -1,5 +1,12 @@
 import { Fifo } from "../../../platform/collections/fifo.ts";
-import { DiskFull, type PublishEntry, StorageFailure, Unstorable } from "../../contract.ts";
+import {
+  DiskFull,
+  DiskReadOnly,
+  LockTimeout,
+  type PublishEntry,
+  StorageFailure,
+  Unstorable,
+} from "../../contract.ts";
 import { StorageDamaged } from "../../sqlite/errors/damage.ts";
 import type { Failure } from "../requests/messages.ts";
 
@@ -24,9 +31,13 @@ export interface PendingOutcome {
   tell(turn: SettleBudget): boolean;
 }
 
-export function errorOf({ kind, text, unstorable, diskFull, damage }: Failure): StorageFailure {
+export function errorOf(
+  { kind, text, unstorable, diskFull, readOnly, lockTimeout, damage }: Failure,
+): StorageFailure {
   if (damage) return new StorageDamaged(damage);
   if (diskFull) return new DiskFull(text);
+  if (readOnly) return new DiskReadOnly(kind, text);
+  if (lockTimeout) return new LockTimeout(kind, text);
   return unstorable ? new Unstorable(kind, text) : new StorageFailure(kind, text);
 }
 

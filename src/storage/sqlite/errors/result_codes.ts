@@ -14,6 +14,8 @@ export const SQLITE_NOTADB = 26;
 export const SQLITE_IOERR_READ = 266;
 /** A read has failed with one of those three. A running statement reports SQLITE_CORRUPT instead. */
 const SQLITE_IOERR_CORRUPTFS = 8458;
+/** A write has failed with any error but ENOSPC. SQLite does not tell EROFS from EIO. */
+const SQLITE_IOERR_WRITE = 778;
 
 /** What SQLite says after a failed read, in an error or in a finding of its checks. */
 const WORDS_OF_FAILED_READ = /disk image is malformed|disk I\/O error|to get (the )?page/;
@@ -46,6 +48,10 @@ export function mayPass(error: unknown): boolean {
 /** Like `mayPass`, for an error of which only the text has come from another thread. */
 export function suggestsFailedRead(text: string): boolean {
   return WORDS_OF_FAILED_READ.test(text);
+}
+
+export function isFailedWrite(error: unknown): boolean {
+  return Object(error).errcode === SQLITE_IOERR_WRITE || sqliteCode(error) === SQLITE_READONLY;
 }
 
 export function isReadOnly(error: unknown): boolean {

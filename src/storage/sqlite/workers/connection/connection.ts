@@ -5,6 +5,7 @@ import { temporaryFolder } from "../../../../platform/temporary_folder.ts";
 import { blockThread } from "../../../../platform/threads.ts";
 import {
   isFailedRead,
+  isFailedWrite,
   isReadOnly,
   SQLITE_IOERR_READ,
   sqliteCode,
@@ -71,6 +72,8 @@ export function failureOf(error: unknown, filePath: string): Failure {
   return {
     kind: full ? "full" : "failed",
     text: full ? `storage ${filePath}: no room left` : `storage ${filePath}: ${text}`,
+    ...isFailedWrite(error) && { readOnly: true },
+    ...sqliteCode(error) === SQLITE_BUSY && { lockTimeout: true },
     ...showsDamage(error) && { damage: `storage ${filePath}: ${errorText(error)}${why}` },
   };
 }
