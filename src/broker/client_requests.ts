@@ -13,7 +13,7 @@ import type { PublishRequest } from "./publishing/pipeline.ts";
 import type { ReasonCode, Refusal } from "./refusals/reason.ts";
 import type { ClientLink } from "./session/link.ts";
 import type { Session } from "./session/session.ts";
-import type { SubscribeAnswer, SubscribeRequest } from "./subscribing/subscribe.ts";
+import type { FilterRequest, SubscribeRequest } from "./subscribing/subscribe.ts";
 
 interface Parts
   extends Pick<LifecycleDependencies, "access" | "routes" | "subscriptions" | "wills"> {
@@ -89,16 +89,21 @@ export class ClientRequests {
     }
   }
 
-  /** Calls `answer` once, at the moment when the SUBACK must be sent. */
+  /** Returns true if a change of the session's subscriptions may have to wait for a flush. */
+  mayFlush(session: Session, added: readonly FilterRequest[]): boolean {
+    return this.parts.subscriptions.mayFlush(session, added);
+  }
+
+  /** @param between runs between two requests, and resolves to false to give up the rest */
   subscribe(
     session: Session,
-    request: SubscribeRequest,
-    answer: SubscribeAnswer,
+    requests: readonly SubscribeRequest[],
+    between: () => Promise<boolean>,
   ): Promise<void> {
     const { subscriptions, direct } = this.parts;
     // A restart would owe the new subscription an older message that entered the log after it.
     const storeOlder = () => session.durable ? direct.waiting.flush() : undefined;
-    const subscribe = () => subscriptions.subscribe(session, request, answer, storeOlder);
+    const subscribe = () => subscriptions.subscribe(session, requests, between, storeOlder);
     return this.#changing(session, () => storeOlder()?.then(subscribe) ?? subscribe());
   }
 

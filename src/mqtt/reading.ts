@@ -7,7 +7,7 @@ import { InputBuffer } from "../platform/input_buffer.ts";
 import type { KeepAlive } from "./keep_alive.ts";
 import type { OutputQueue } from "./output_queue.ts";
 import type { Pacing } from "./pacing.ts";
-import type { InboundPacket } from "./packet.ts";
+import type { InboundPacket, SubscribePacket, UnsubscribePacket } from "./packet.ts";
 import { memory } from "../platform/memory/account.ts";
 import { SMALL_OWNER_BYTES } from "../platform/memory/holders.ts";
 import { OUT_OF_MEMORY, UNFINISHED_PACKETS } from "../broker/memory_use.ts";
@@ -31,6 +31,9 @@ const TURN_MS = 10;
 const MOST_ANSWER_BYTES = 512 * 1024;
 
 const INPUT_BYTES = { smallest: 128, largest: 64 * 1024 };
+
+/** Bounds the work that comes before the first answer of a batch. */
+const MOST_IN_BATCH = 128;
 
 export interface PacketHandler {
   readonly reading: boolean;
@@ -62,6 +65,7 @@ export class PacketInput {
   readonly #onPacket = this.#take.bind(this);
   readonly #onError = this.#failed.bind(this);
   #uncount: (() => void) | undefined;
+  #readHadBatch = false;
   /** Called once, when bytes arrive after everything that the client had sent was read. */
   afterPause: (() => void) | undefined;
 
@@ -99,6 +103,19 @@ export class PacketInput {
   /** Says that nothing refers to a decoded payload any more, so the next read may overwrite it. */
   release(payload: Uint8Array): void {
     this.#decoder.release(payload);
+  }
+
+  /** Takes the packets of the same type that have arrived right behind the one being handled. */
+  following<Packet extends SubscribePacket | UnsubscribePacket>({ type }: Packet): Packet[] {
+    const packets: Packet[] = [];
+    this.#readHadBatch = true;
+    while (packets.length < MOST_IN_BATCH - 1 && !this.handler.dialect.nested?.pending) {
+      const packet = this.#decoder.nextOf(type);
+      if (packet === undefined) break;
+      packets.push(packet as Packet);
+    }
+    this.context.counters.packetsReceived += packets.length;
+    return packets;
   }
 
   #take(packet: InboundPacket): boolean {
@@ -216,7 +233,8 @@ export class PacketInput {
   #readOn(count: number, carried: number): Promise<void> | void {
     const { handler, handler: { pacing, output } } = this;
     const decoder = this.#decoder;
-    this.#input.used(count, decoder.holdsInput);
+    this.#input.used(count, decoder.holdsInput, this.#readHadBatch);
+    this.#readHadBatch = false;
     if (decoder.carryBytes >= SMALL_OWNER_BYTES || this.#uncount) {
       this.#countUnfinished(Math.max(count, decoder.carryBytes - carried));
     }

@@ -6,7 +6,7 @@ import { NO_ANSWER, Reason, type Refusal } from "../broker/refusals/reason.ts";
 import { rateRefusal, refusedPublish, slowedPublisher } from "../broker/refusals/refusing.ts";
 import { DROPPED } from "../broker/routes.ts";
 import type { Session } from "../broker/session/session.ts";
-import { SubscribeProtocolError } from "../broker/subscribing/subscribe.ts";
+import { SubscribeProtocolError, type SubscribeRequest } from "../broker/subscribing/subscribe.ts";
 import { errorText } from "../platform/log/log.ts";
 import { isSystem, splitShared } from "../topics/filter.ts";
 import type { AnswerKind, OrderedAnswers } from "./answers.ts";
@@ -23,7 +23,7 @@ import type { Pacing } from "./pacing.ts";
 import type { PacketInput } from "./reading.ts";
 import { TopicAliases } from "./topic_aliases.ts";
 import { traceReceived } from "./tracing.ts";
-import { Unsubscribes } from "./unsubscribes.ts";
+import { openUnsubscribe, Unsubscribes } from "./unsubscribes.ts";
 import { packetTrace } from "../broker/diagnostics/trace.ts";
 import { PublisherPace } from "../broker/publishing/direct/pace.ts";
 import { forgetApplied } from "../broker/publishing/exactly_once.ts";
@@ -53,7 +53,7 @@ const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "intern
 export interface Requester extends ClientLink {
   readonly open: boolean;
   readonly dialect: Dialect;
-  readonly input: Pick<PacketInput, "release" | "afterPause">;
+  readonly input: Pick<PacketInput, "release" | "afterPause" | "following">;
   readonly output: OutputQueue;
 }
 
@@ -385,41 +385,75 @@ export class Requests {
     return answered;
   }
 
-  async subscribe(packet: SubscribePacket): Promise<void> {
+  /** Returns `first`, and the packets behind it that can share its flush. */
+  #batch<Packet extends SubscribePacket | UnsubscribePacket>(
+    first: Packet,
+    added: readonly SubscriptionRequest[],
+  ): Packet[] {
+    if (!this.broker.clients.mayFlush(this.session, added)) return [first];
+    const { input, output } = this.link;
+    const following = input.following(first);
+    if (packetTrace.on) following.forEach((each) => traceReceived(output.packets.traced!, each));
+    return [first, ...following];
+  }
+
+  async subscribe(first: SubscribePacket): Promise<void> {
+    const packets = this.#batch(first, first.subscriptions);
+    const { session, link, broker } = this;
     await this.#behindPublishes();
     if (this.#unsubscribes?.areWaiting) {
-      await this.#unsubscribes.beforeSubscribe(packet.subscriptions.map(({ filter }) => filter));
+      const all = packets.flatMap(({ subscriptions }) => subscriptions);
+      await this.#unsubscribes.beforeSubscribe(all.map(({ filter }) => filter));
     }
-    if (!this.link.open) return;
-    const asked = this.session.access?.rules.asked;
-    const release = asked && await asked.hold(
-      packet.subscriptions.slice(0, this.broker.context.limits.maxSubscriptions)
-        .map(({ filter }) => ({ access: "subscribe", topic: filter })),
-    );
-    // Clients subscribe again after a reconnect, but not after an error in a SUBACK.
-    if (asked !== undefined && release === undefined) return this.link.end(NO_ANSWER);
+    const asked = session.access?.rules.asked;
+    const releases: (() => void)[] = [];
+    const requests: SubscribeRequest[] = [];
     try {
-      if (!this.link.open) return;
-      await this.broker.clients.subscribe(this.session, {
-        filters: this.bridge ? packet.subscriptions.map(ofBridge) : packet.subscriptions,
-        identifier: packet.subscriptionIdentifier,
-        userProperties: packet.userProperties,
-      }, (codes, reason) => {
-        if (!this.link.open) return;
-        this.link.output.packets.suback(
-          packet.packetId,
-          codes,
-          reason === undefined ? undefined : { reasonString: reason },
-        );
-        this.link.output.schedule();
-      });
-      this.#holdAnswers();
+      for (const packet of packets) {
+        if (!link.open) return;
+        if (asked !== undefined) {
+          const release = await asked.hold(
+            packet.subscriptions.slice(0, broker.context.limits.maxSubscriptions)
+              .map(({ filter }) => ({ access: "subscribe", topic: filter })),
+          );
+          if (release === undefined) break;
+          releases.push(release);
+        }
+        requests.push(this.#requestOf(packet));
+      }
+      if (link.open && requests.length > 0) {
+        await broker.clients.subscribe(session, requests, () => this.#betweenSubscribes());
+        if (link.open) this.#holdAnswers();
+      }
+      // Clients subscribe again after a reconnect, but not after an error in a SUBACK.
+      if (requests.length < packets.length) link.end(NO_ANSWER);
     } catch (error) {
       if (!(error instanceof SubscribeProtocolError)) throw error;
-      this.link.end(error.refusal);
+      link.end(error.refusal);
     } finally {
-      release?.();
+      for (const release of releases) release();
     }
+  }
+
+  #requestOf(packet: SubscribePacket): SubscribeRequest {
+    const { link } = this;
+    return {
+      filters: this.bridge ? packet.subscriptions.map(ofBridge) : packet.subscriptions,
+      identifier: packet.subscriptionIdentifier,
+      userProperties: packet.userProperties,
+      answer(codes, reason) {
+        if (!link.open) return;
+        const explanation = reason === undefined ? undefined : { reasonString: reason };
+        link.output.packets.suback(packet.packetId, codes, explanation);
+        link.output.schedule();
+      },
+    };
+  }
+
+  async #betweenSubscribes(): Promise<boolean> {
+    this.#holdAnswers();
+    await this.#behindPublishes();
+    return this.link.open;
   }
 
   /**
@@ -464,7 +498,8 @@ export class Requests {
     this.link.output.schedule();
   }
 
-  async unsubscribe(packet: UnsubscribePacket): Promise<void> {
+  async unsubscribe(first: UnsubscribePacket): Promise<void> {
+    const packets = this.#batch(first, []);
     await this.#behindPublishes();
     if (!this.link.open) return;
     const { broker, session, link } = this;
@@ -475,9 +510,12 @@ export class Requests {
       });
       link.end(INTERNAL_ERROR);
     });
-    const countHeld = session.outbox.owesValues() ? this.#beginHolding() : undefined;
-    await this.#unsubscribes.take(packet, MOST_HELD_MS - this.#heldMs);
-    countHeld?.();
+    const batch = packets.map(openUnsubscribe);
+    while (batch.length > 0 && link.open) {
+      const countHeld = session.outbox.owesValues() ? this.#beginHolding() : undefined;
+      await this.#unsubscribes.take(batch.shift()!, batch, MOST_HELD_MS - this.#heldMs);
+      countHeld?.();
+    }
   }
 
   /** Resolves when all earlier packets have their answers. Nothing is read meanwhile. */

@@ -23,6 +23,12 @@ interface OpenUnsubscribe {
   answered?: Promise<void>;
 }
 
+export function openUnsubscribe(
+  { packetId, filters, userProperties }: UnsubscribePacket,
+): OpenUnsubscribe {
+  return { packetId, filters, unread: unreadProperty(userProperties, []) };
+}
+
 /**
  * Carries out the UNSUBSCRIBEs of one connection. An UNSUBACK follows the stored values that earlier
  * SUBSCRIBEs asked for, and a subscription lasts until it has had its own. If that takes long, the
@@ -46,15 +52,17 @@ export class Unsubscribes {
 
   /**
    * Resolves when the next packet may be read.
+   * @param later the rest of its batch, whose removals may share its write
    * @param mostMs how long the next packet may wait for values
    */
   async take(
-    { packetId, filters, userProperties }: UnsubscribePacket,
+    open: OpenUnsubscribe,
+    later: readonly OpenUnsubscribe[],
     mostMs: number,
   ): Promise<void> {
     const { outbox } = this.session;
-    const open: OpenUnsubscribe = { packetId, filters, unread: unreadProperty(userProperties, []) };
-    if (!outbox.owesValues(filters) && !await this.#remove(open)) return;
+    const isDue = open.codes === undefined && !outbox.owesValues(open.filters);
+    if (isDue && !await this.#remove(open, later)) return;
     if (this.#working === undefined) {
       if (outbox.owesValues() && mostMs > 0) await this.#waitAtMost(mostMs);
       if (!outbox.owesValues()) return await this.#answer(open);
@@ -158,11 +166,31 @@ export class Unsubscribes {
     });
   }
 
+  /** One that removes nothing needs no write, and must not fail with the others. */
+  *#sharingWrite(
+    open: OpenUnsubscribe,
+    later: Iterable<OpenUnsubscribe>,
+  ): Iterable<OpenUnsubscribe> {
+    const { subscriptions, outbox } = this.session;
+    const removes = ({ codes, filters }: OpenUnsubscribe) =>
+      codes === undefined && filters.some((filter) => subscriptions.has(filter));
+    if (!removes(open)) return;
+    for (const each of later) {
+      if (outbox.owesValues(each.filters)) return;
+      if (removes(each)) yield each;
+    }
+  }
+
   /** Returns false if the connection has ended. */
-  async #remove(open: OpenUnsubscribe): Promise<boolean> {
-    const { link } = this;
-    const codes = open.codes = await this.broker.clients.unsubscribe(this.session, open.filters);
+  async #remove(open: OpenUnsubscribe, later: readonly OpenUnsubscribe[] = []): Promise<boolean> {
+    const { link, session } = this;
+    const all = [open, ...this.#sharingWrite(open, later)];
+    const codes = await this.broker.clients.unsubscribe(
+      session,
+      all.flatMap((each) => each.filters),
+    );
     const failed = codes.find((code) => code >= 0x80);
+    for (const each of all) each.codes = codes.splice(0, each.filters.length);
     if (failed !== undefined && link.open && link.level === 4) {
       link.end({ code: failed, reason: "the session store could not forget a filter" });
     }

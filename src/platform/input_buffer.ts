@@ -39,10 +39,14 @@ export class InputBuffer {
     return this.#bytes.subarray(this.#at, this.#at + count);
   }
 
-  /** `held` is true if decoded packets still point to the bytes, which must not be overwritten. */
-  used(count: number, held: boolean): void {
+  /**
+   * @param held true if decoded packets still point to the bytes, which must not be overwritten
+   * @param isCostly true if each read costs a flush. Half a buffer then counts as full, because short
+   *   WebSocket frames never fill one.
+   */
+  used(count: number, held: boolean, isCostly = false): void {
     const size = this.#bytes.length;
-    const filled = count === size - this.#at;
+    const filled = count === size - this.#at || isCostly && 2 * count > size;
     this.#smallReads = count * 16 <= size ? this.#smallReads + 1 : 0;
     const largest = memory.short ? LARGEST_WHILE_SHORT : this.bounds.largest;
     if (filled && size < largest) this.#replace(Math.min(size * 4, largest));

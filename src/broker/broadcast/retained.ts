@@ -369,6 +369,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     logProvider.submit({
       rows,
       bytes: rows.reduce((sum, { message }) => sum + recordSize(message), 0),
+      unpromised: true,
       settled: (failure) => {
         if (failure !== undefined) return this.#written(copies, recipients, failure);
         rows.forEach(({ offset, message }, i) => {

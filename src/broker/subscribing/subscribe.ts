@@ -1,7 +1,12 @@
 import type { SessionStore, StoredSubscription } from "../../storage/contract.ts";
 import type { Headers, Offset } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
-import { FilterAdmission, type FilterRequest, isShared } from "./filter_admission.ts";
+import {
+  FilterAdmission,
+  type FilterRequest,
+  isShared,
+  SubscribeProtocolError,
+} from "./filter_admission.ts";
 import type { BroadcastLog } from "../broadcast/log.ts";
 import { Reason, type ReasonCode, type Refusal } from "../refusals/reason.ts";
 import { traceRefusal } from "../refusals/refusing.ts";
@@ -11,7 +16,8 @@ import type { Shares } from "../share/shares.ts";
 import { sharedInner } from "../../topics/filter.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { Grantable, Joins } from "./joins.ts";
-import { filtersOf, SubscriptionWrites } from "./subscription_writes.ts";
+import { FlushedBatch } from "./flushed_batch.ts";
+import { filtersOf, type FirstWrite, SubscriptionWrites } from "./subscription_writes.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
 
 export { type FilterRequest, SubscribeProtocolError } from "./filter_admission.ts";
@@ -22,13 +28,14 @@ export interface SubscribeRequest {
   readonly filters: readonly FilterRequest[];
   readonly identifier: number | undefined;
   readonly userProperties: Headers | undefined;
+  readonly answer: SubscribeAnswer;
 }
 
 /**
  * Sends the SUBACK. It gets one reason code for each filter, and the Reason String of the first
  * refusal.
  */
-export type SubscribeAnswer = (codes: readonly ReasonCode[], reason: string | undefined) => void;
+type SubscribeAnswer = (codes: readonly ReasonCode[], reason: string | undefined) => void;
 
 const NO_GRANT: Refusal = {
   code: Reason.NotAuthorized,
@@ -55,6 +62,22 @@ const TOO_MANY_SLICES: Refusal = {
  * MB packet could repeat one filter 150,000 times.
  */
 const MOST_AT_ONCE = 10_000;
+
+/** What a session would hold with the filters that have been granted, but are not yet in effect. */
+interface FilterTally {
+  /** The number of slices of each. The existing filters are not copied, because there may be very many. */
+  readonly granted: Map<string, number>;
+  held: number;
+  slices: number;
+}
+
+function tallyOf({ subscriptions, slices }: Session): FilterTally {
+  return { granted: new Map(), held: subscriptions.size, slices };
+}
+
+function isGranted(outcome: Grantable | Refusal): outcome is Grantable {
+  return !("reason" in outcome);
+}
 
 /**
  * Handles SUBSCRIBE and UNSUBSCRIBE. It decides which filters are granted, and stores the change
@@ -91,47 +114,113 @@ export class Subscriptions {
 
   // ------------------------------------------------------------------------------------ subscribe
 
+  mayFlush({ lifetime }: Session, added: readonly FilterRequest[]): boolean {
+    return this.synced && (lifetime.stored || added.some(({ filter }) => isShared(filter)));
+  }
+
   /**
-   * Checks and stores the filters of a SUBSCRIBE. Then sends the SUBACK through `answer` and
-   * activates the granted subscriptions, both in one event-loop turn.
+   * Carries out SUBSCRIBEs one after another. They share only their flush.
    * @param storeOlder stores the messages that were sent before they are in the broadcast log
    * @throws SubscribeProtocolError if the connection must be closed
    */
   async subscribe(
     session: Session,
-    request: SubscribeRequest,
-    answer: SubscribeAnswer,
+    requests: readonly SubscribeRequest[],
+    between: () => Promise<boolean>,
     storeOlder: () => Promise<unknown> | undefined,
   ): Promise<void> {
     if (session.link === undefined || session.ended) return;
-    const outcomes = this.#decide(session, request);
-    let granted = outcomes.filter((outcome): outcome is Grantable => !("reason" in outcome));
+    const batch = requests.length > 1 ? await this.#flushTogether(session, requests) : undefined;
+    try {
+      for (const [place, request] of requests.entries()) {
+        if (place > 0 && !await between()) return;
+        await this.#subscribe(session, request, storeOlder, batch);
+      }
+    } finally {
+      if (batch !== undefined) await this.#endBatch(session, batch);
+    }
+  }
+
+  /** Returns undefined if that fails. Each request then gets its own attempt, and its own answer. */
+  async #flushTogether(
+    session: Session,
+    requests: readonly SubscribeRequest[],
+  ): Promise<FlushedBatch | undefined> {
+    const tally = tallyOf(session);
+    const firsts = new Map<string, Grantable>();
+    try {
+      for (const request of requests) {
+        for (const each of this.#decide(session, request, tally).filter(isGranted)) {
+          if (!firsts.has(each.request.filter)) firsts.set(each.request.filter, each);
+        }
+      }
+    } catch (error) {
+      // That request throws again at its turn, when the earlier ones have their answers.
+      if (!(error instanceof SubscribeProtocolError)) throw error;
+    }
+    if (firsts.size === 0) return undefined;
+    const granted = [...firsts.values()];
     const starts = await this.#writes.starts(session, granted);
+    const write = await this.#writes.flushSubscriptions(session, granted, starts);
+    const batch = new FlushedBatch(granted, starts, write);
+    if (write.refusal === undefined) return batch;
+    await this.#endBatch(session, batch);
+    return undefined;
+  }
+
+  /** Takes back what was stored for requests that have not taken effect. */
+  async #endBatch(session: Session, { unused, granted, write }: FlushedBatch): Promise<void> {
+    const unlock = await this.shares.lock(unused.filter(isShared));
+    try {
+      if (unused.length > 0) await this.#writes.undo(session, unused, write);
+    } finally {
+      this.groups.opened(filtersOf(granted).filter(isShared));
+      unlock();
+    }
+  }
+
+  /**
+   * Checks and stores the filters of a SUBSCRIBE. Then sends the SUBACK and activates the granted
+   * subscriptions, both in one event-loop turn.
+   */
+  async #subscribe(
+    session: Session,
+    request: SubscribeRequest,
+    storeOlder: () => Promise<unknown> | undefined,
+    batch: FlushedBatch | undefined,
+  ): Promise<void> {
+    if (session.link === undefined || session.ended) return;
+    const outcomes = this.#decide(session, request, tallyOf(session));
+    let granted = outcomes.filter(isGranted);
+    const flushed = batch?.covers(granted) ? batch : undefined;
+    const starts = flushed?.starts ?? await this.#writes.starts(session, granted);
     const names = filtersOf(granted).filter(isShared);
     const stores = granted.length > 0 && (session.lifetime.stored || names.length > 0);
-    let refused: Refusal | undefined;
+    let first: FirstWrite = {};
     if (stores && this.synced) {
-      refused = await this.#writes.flushSubscriptions(session, granted, starts);
+      first = flushed?.write ?? await this.#writes.flushSubscriptions(session, granted, starts);
       await storeOlder();
       granted = granted.map((each) => this.#fromNow(session, each));
     }
+    let refused = first.refusal;
     const unlock = names.length > 0 ? await this.shares.lock(names) : undefined;
     // The first stored session that joins a shared group creates the group's cursor in the
     // broadcast log.
     const founded = session.lifetime.stored ? this.shares.missing(names) : [];
     try {
       if (stores) {
-        refused ??= await this.#writes.storeSubscriptions(session, granted, starts, founded);
+        refused ??= await this.#writes.storeSubscriptions(session, granted, starts, founded, first);
       }
       if (refused === undefined) {
         this.shares.founded(founded);
         if (granted.some(({ fresh }) => fresh)) this.#full.delete(session);
-      } else await this.#writes.undo(session, filtersOf(granted));
+      } else await this.#writes.undo(session, filtersOf(granted), first);
+      if (refused === undefined || first.deletions !== undefined) batch?.used(filtersOf(granted));
       // If the connection was lost meanwhile, no SUBACK arrives, but the stored subscriptions still
       // apply.
       if (session.ended) return;
       this.#warn(session, request, outcomes, refused);
-      this.#answer(outcomes, refused, answer);
+      this.#answer(outcomes, refused, request.answer);
       if (refused === undefined) {
         this.#warnOfQueue(session, names);
         this.joins.begin(session, request.userProperties, granted, starts);
@@ -207,14 +296,13 @@ export class Subscriptions {
     answer(codes, reason);
   }
 
-  #decide(session: Session, request: SubscribeRequest): (Grantable | Refusal)[] {
+  #decide(
+    session: Session,
+    request: SubscribeRequest,
+    tally: FilterTally,
+  ): (Grantable | Refusal)[] {
     const declared = this.#admission.packet(request.userProperties);
     if ("code" in declared) return request.filters.map(() => declared);
-    // The filters granted from this packet. The existing ones are not copied, because there may be
-    // very many.
-    const granted = new Set<string>();
-    let held = session.subscriptions.size;
-    let { slices } = session;
     const declares = declared.partitions?.indices.length ?? 0;
     const { prefetch } = declared;
     const { maxSubscriptions } = this.context.limits;
@@ -225,17 +313,17 @@ export class Subscriptions {
       const inner = sharedInner(asked.filter) ?? asked.filter;
       if (session.access?.rules.maySubscribe(inner, asked.filter) === false) return NO_GRANT;
       const before = session.subscriptions.get(asked.filter);
-      const again = granted.has(asked.filter);
-      const fresh = before === undefined && !again;
-      if (place >= most || (fresh && held >= maxSubscriptions)) return this.#tooMany;
+      const again = tally.granted.get(asked.filter);
+      const fresh = before === undefined && again === undefined;
+      if (place >= most || (fresh && tally.held >= maxSubscriptions)) return this.#tooMany;
       if (fresh && !admitsFilter(session, asked.filter)) return OUT_OF_MEMORY;
-      const replaced = again ? declares : before?.partitions?.indices.length ?? 0;
-      if (declares > replaced && slices + declares - replaced > MOST_SLICES) {
+      const replaced = again ?? before?.partitions?.indices.length ?? 0;
+      if (declares > replaced && tally.slices + declares - replaced > MOST_SLICES) {
         return TOO_MANY_SLICES;
       }
-      slices += declares - replaced;
-      granted.add(asked.filter);
-      if (fresh) held++;
+      tally.slices += declares - replaced;
+      tally.granted.set(asked.filter, declares);
+      if (fresh) tally.held++;
       const subscription: StoredSubscription = {
         filter: asked.filter,
         qos: decided.qos,
@@ -244,7 +332,7 @@ export class Subscriptions {
         retainHandling: asked.retainHandling,
         identifier: request.identifier,
         partitions: declared.partitions,
-        logOffset: this.#owedFrom(before),
+        logOffset: this.#owedFrom(before, decided.qos),
         ...prefetch !== undefined && asked.filter.startsWith(QUEUE_FORM) && { prefetch },
       };
       return { code: decided.qos as ReasonCode, subscription, request: asked, fresh };
@@ -252,7 +340,10 @@ export class Subscriptions {
   }
 
   #fromNow({ subscriptions }: Session, granted: Grantable): Grantable {
-    const logOffset = this.#owedFrom(subscriptions.get(granted.request.filter));
+    const logOffset = this.#owedFrom(
+      subscriptions.get(granted.request.filter),
+      granted.subscription.qos,
+    );
     return { ...granted, subscription: { ...granted.subscription, logOffset } };
   }
 
@@ -261,10 +352,11 @@ export class Subscriptions {
    * that is the next message to be published.
    *
    * A subscription that replaces a QoS 1 or 2 subscription keeps the old offset. Otherwise a
-   * restart would lose the old subscription's undelivered messages.
+   * restart would lose the old subscription's undelivered messages. A repeat at QoS 0 is owed nothing,
+   * and keeps the offset so that it needs no write.
    */
-  #owedFrom(replaced: StoredSubscription | undefined): Offset {
-    return replaced !== undefined && replaced.qos > 0
+  #owedFrom(replaced: StoredSubscription | undefined, qos: number): Offset {
+    return replaced !== undefined && (replaced.qos > 0 || qos === 0)
       ? replaced.logOffset
       : this.broadcastLog.store.next();
   }
@@ -275,12 +367,12 @@ export class Subscriptions {
   async unsubscribe(session: Session, filters: readonly string[]): Promise<ReasonCode[]> {
     const held = filters.filter((filter) => session.subscriptions.has(filter));
     const shared = session.lifetime.stored ? held.filter(isShared) : [];
-    const isFlushed = await this.#writes.flushRemoval(session, held);
+    const first = await this.#writes.flushRemoval(session, held);
     const unlock = await this.shares.lock(shared);
     try {
       const end = this.shares.lastOf(session, shared);
-      if (!isFlushed || !await this.#writes.storeRemoval(session, held, end)) {
-        await this.#writes.undo(session, held);
+      if (first.refusal || !await this.#writes.storeRemoval(session, held, end, first)) {
+        await this.#writes.undo(session, held, first);
         return filters.map(() => Reason.ImplementationSpecificError);
       }
       const codes = filters.map((filter) =>

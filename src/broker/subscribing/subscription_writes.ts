@@ -1,6 +1,7 @@
 import {
   failureOfWrite,
   type GroupImage,
+  isUnwritable,
   sessionReader,
   type SessionStore,
   StorageFailure,
@@ -22,7 +23,14 @@ import { isPlain, isShared } from "./filter_admission.ts";
 import type { Grantable } from "./joins.ts";
 
 /** Where a session begins in each channel. A position is undefined if none was saved. */
-type Starts = Map<AppendChannel, Standing | undefined>;
+export type Starts = Map<AppendChannel, Standing | undefined>;
+
+/** The outcome of the write that is flushed before a change takes effect. */
+export interface FirstWrite {
+  /** The number of deletions of groups at its commit. Undefined if nothing was committed. */
+  readonly deletions?: number | undefined;
+  readonly refusal?: Refusal;
+}
 
 /**
  * Stores what a SUBSCRIBE or UNSUBSCRIBE changes.
@@ -33,11 +41,8 @@ type Starts = Map<AppendChannel, Standing | undefined>;
  * effect, so that a restart does not owe the session what was published during the flush.
  */
 export class SubscriptionWrites {
-  /**
-   * The sessions whose current request has been written once, and has yet to take effect. Each has the
-   * number of deletions of groups at that time.
-   */
-  readonly #writtenAhead = new WeakMap<Session, number>();
+  /** The sessions that have had a refusal, so that storage may lack one of their subscriptions. */
+  readonly #inDoubt = new WeakSet<Session>();
 
   constructor(
     private readonly context: Context,
@@ -74,7 +79,8 @@ export class SubscriptionWrites {
     session: Session,
     granted: readonly Grantable[],
     starts: Starts,
-  ): Promise<Refusal | undefined> {
+  ): Promise<FirstWrite> {
+    let deletions: number | undefined;
     const { stored } = session.lifetime;
     const names = filtersOf(granted).filter(isShared);
     try {
@@ -82,7 +88,7 @@ export class SubscriptionWrites {
       try {
         await this.#storeStarts(session, granted, starts);
         const change = changeOf(session, granted, stored ? this.shares.missing(names) : []);
-        if (!isRepeat(session, change)) await this.#writeAhead(session, change);
+        if (!isRepeat(session, change)) deletions = await this.#writeAhead(session, change);
       } finally {
         unlock();
       }
@@ -91,9 +97,9 @@ export class SubscriptionWrites {
         ...stored ? starts.keys().map(({ provider }) => provider.flushes?.all()) : [],
         ...names.map((name) => this.groups.flushed(name)),
       ]);
-      return undefined;
+      return { deletions };
     } catch (error) {
-      return refusalFor(error);
+      return { deletions, refusal: refusalFor(error) };
     }
   }
 
@@ -106,11 +112,12 @@ export class SubscriptionWrites {
     granted: readonly Grantable[],
     starts: Starts,
     found: readonly GroupImage[],
+    first: FirstWrite,
   ): Promise<Refusal | undefined> {
     try {
       await this.#storeStarts(session, granted, starts);
       if (session.lifetime.stored && granted.length > 0) {
-        await this.#write(session, changeOf(session, granted, found));
+        await this.#write(session, changeOf(session, granted, found), first);
       }
       return undefined;
     } catch (error) {
@@ -140,13 +147,18 @@ export class SubscriptionWrites {
     }
   }
 
-  /** Puts a removal on the disk if the provider is `synced`. Resolves to false if that fails. */
-  flushRemoval(session: Session, filters: readonly string[]): Promise<boolean> | true {
-    const { flushes } = this.store;
-    if (flushes === undefined || !session.lifetime.stored || filters.length === 0) return true;
-    // A start deletes a group that this leaves without a member.
-    const written = this.#writeAhead(session, removalOf(session, filters, []));
-    return failureOfWrite(written.then(() => flushes.of(session))).then((failure) => !failure);
+  /** Puts a removal on the disk if the provider is `synced`. */
+  async flushRemoval(session: Session, filters: readonly string[]): Promise<FirstWrite> {
+    if (filters.length === 0) return {};
+    let deletions: number | undefined;
+    try {
+      // A start deletes a group that this leaves without a member.
+      deletions = await this.#writeAhead(session, removalOf(session, filters, []));
+      if (deletions !== undefined) await this.store.flushes?.of(session);
+      return { deletions };
+    } catch (error) {
+      return { deletions, refusal: refusalFor(error) };
+    }
   }
 
   /**
@@ -158,25 +170,30 @@ export class SubscriptionWrites {
     session: Session,
     filters: readonly string[],
     end: readonly string[],
+    first: FirstWrite,
   ): Promise<boolean> | true {
     if (!session.lifetime.stored || filters.length === 0) return true;
-    const written = this.#write(session, removalOf(session, filters, end));
+    const written = this.#write(session, removalOf(session, filters, end), first);
     return failureOfWrite(written).then((failure) => !failure);
   }
 
-  async #writeAhead(session: Session, change: SubscriptionChange): Promise<void> {
+  async #writeAhead(
+    session: Session,
+    change: SubscriptionChange,
+  ): Promise<FirstWrite["deletions"]> {
     const { flushes } = this.store;
     if (flushes === undefined || !session.lifetime.stored) return;
     await this.store.resubscribe(change, "answering");
     flushes.wrote(session);
-    this.#writtenAhead.set(session, this.shares.deletions);
+    return this.shares.deletions;
   }
 
-  async #write(session: Session, change: SubscriptionChange): Promise<void> {
+  async #write(session: Session, change: SubscriptionChange, first: FirstWrite): Promise<void> {
+    if (isRepeat(session, change) && !this.#inDoubt.has(session)) return;
     const { store } = this;
     const { clientId, found } = change;
     const writes = [store.resubscribe(change, "answering")];
-    const deletions = found.length > 0 ? this.#writtenAhead.get(session) : undefined;
+    const deletions = found.length > 0 ? first.deletions : undefined;
     if (deletions !== undefined) {
       const groups = this.#groupStarts(change);
       writes.push(store.change({ clientId, put: [], drop: [], groups }, "answering"));
@@ -185,12 +202,12 @@ export class SubscriptionWrites {
       await Promise.all(writes);
     } catch (error) {
       const full = error instanceof StorageFailure && error.kind === "full";
-      if (!full || !isRepeat(session, change)) throw error;
+      if (!(full || isUnwritable(error)) || !isRepeat(session, change)) throw error;
     }
     // A group that was deleted during the flush is in this write alone.
     if (deletions !== undefined && deletions !== this.shares.deletions) await store.flushes?.all();
     // A direct message must not be answered while a power cut could bring the earlier offsets back.
-    if (this.#writtenAhead.delete(session)) store.flushes?.wrote(session.outbox);
+    if (first.deletions !== undefined) store.flushes?.wrote(session.outbox);
   }
 
   /**
@@ -207,8 +224,9 @@ export class SubscriptionWrites {
    * Call it after a refusal, with the locks of the groups among `filters`. It takes back what was
    * written ahead. If that fails too, the session's next disconnect corrects its record.
    */
-  async undo(session: Session, filters: readonly string[]): Promise<void> {
-    if (!this.#writtenAhead.delete(session)) return;
+  async undo(session: Session, filters: readonly string[], first: FirstWrite): Promise<void> {
+    this.#inDoubt.add(session);
+    if (first.deletions === undefined) return;
     const { clientId, subscriptions } = session;
     const end = this.shares.missing(filters.filter(isShared)).map(({ name }) => name);
     this.shares.deletions += end.length;
@@ -263,7 +281,7 @@ function isRepeat({ subscriptions }: Session, { put, drop, found }: Subscription
     put.every((each) => isSameSubscription(each, subscriptions.get(each.filter)));
 }
 
-function isSameSubscription(
+export function isSameSubscription(
   asked: StoredSubscription,
   held: StoredSubscription | undefined,
 ): boolean {

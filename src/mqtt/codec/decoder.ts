@@ -1,4 +1,10 @@
-import { type InboundPacket, PacketType, type ProtocolLevel } from "../packet.ts";
+import {
+  type InboundPacket,
+  PacketType,
+  type ProtocolLevel,
+  type SubscribePacket,
+  type UnsubscribePacket,
+} from "../packet.ts";
 import {
   checkConnectHeaderFlags,
   checkFirstByte,
@@ -114,6 +120,22 @@ export class Decoder {
     this.#paused = false;
     if (this.#fault !== undefined) return this.#fault;
     return this.#run(onPacket);
+  }
+
+  /**
+   * Takes the next packet if it has this type, has arrived whole, and is well-formed. Call it during
+   * `onPacket`. A malformed packet is left for its own turn.
+   */
+  nextOf(type: (SubscribePacket | UnsubscribePacket)["type"]): InboundPacket | undefined {
+    const start = this.#at;
+    if (this.#chunk[start] >> 4 !== type) return undefined;
+    try {
+      return this.#nextInPlace();
+    } catch (fault) {
+      if (!(fault instanceof MalformedPacket)) throw fault;
+      this.#at = start;
+      return undefined;
+    }
   }
 
   #run(onPacket: OnPacket): MalformedPacket | undefined {

@@ -14,6 +14,7 @@ export interface SiteOptions {
   readonly acknowledge: "committed" | "synced";
   /** True puts the channels into a provider of their own. */
   readonly apart?: boolean;
+  readonly listen?: string;
 }
 
 export const DURABLE = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
@@ -27,6 +28,7 @@ class Card {
   /** What a power cut leaves of each database, by its path. */
   readonly kept = new Map<string, Uint8Array>();
   flushes = 0;
+  flushMs = 5;
   failing = false;
   #stall: PromiseWithResolvers<void> | undefined;
 
@@ -44,7 +46,7 @@ class Card {
     this.flushes++;
     if (this.failing) throw new Error("Input/output error");
     const committed = copyOf(path);
-    await sleep(5);
+    await sleep(this.flushMs);
     await this.#stall?.promise;
     this.kept.set(path, committed);
   }
@@ -57,11 +59,12 @@ export class Site implements AsyncDisposable {
   readonly #clients = new DisposableStack();
 
   private constructor(private readonly options: SiteOptions) {
-    const { acknowledge, apart } = options;
+    const { acknowledge, apart, listen } = options;
     const { card } = this;
     const storage = apart ? "other" : "store";
     this.server = new Server({
       acknowledge,
+      listen,
       providerKeys: "read_connections: 0",
       otherProviders: ({ directory }) =>
         `other: {type: sqlite, file_path: ${directory}/other.db, acknowledge: ${acknowledge}}`,

@@ -474,7 +474,11 @@ export class WriteQueue {
 
   #acknowledge({ group, isAllDeferred }: BuiltGroup, answer: PublishAnswer): void {
     const { answerable } = this.options;
-    if (this.#refusing !== undefined || answerable === undefined || isAllDeferred) {
+    if (
+      this.#refusing !== undefined || answerable === undefined || isAllDeferred ||
+      // Entries settle in order, so these must not overtake a group that waits for its flush.
+      this.#groupsUnanswered === 0 && group.entries.every(({ unpromised }) => unpromised)
+    ) {
       return this.#pumpAndSettle(group, answer, this.#refusing);
     }
     this.#groupsUnanswered++;

@@ -1,0 +1,34 @@
+import type { StoredSubscription } from "../../storage/contract.ts";
+import type { Grantable } from "./joins.ts";
+import { type FirstWrite, isSameSubscription, type Starts } from "./subscription_writes.ts";
+
+/**
+ * The subscriptions that several SUBSCRIBEs have put on the disk together, until each packet has had its
+ * turn. A packet that is granted anything else by then needs a flush of its own.
+ */
+export class FlushedBatch {
+  readonly #unused: Map<string, StoredSubscription>;
+
+  constructor(
+    readonly granted: readonly Grantable[],
+    readonly starts: Starts,
+    readonly write: FirstWrite,
+  ) {
+    this.#unused = new Map(granted.map(({ subscription }) => [subscription.filter, subscription]));
+  }
+
+  get unused(): string[] {
+    return [...this.#unused.keys()];
+  }
+
+  covers(granted: readonly Grantable[]): boolean {
+    return granted.every(({ subscription }) =>
+      isSameSubscription(subscription, this.#unused.get(subscription.filter))
+    );
+  }
+
+  /** Call it when these filters have been written again. */
+  used(filters: readonly string[]): void {
+    for (const filter of filters) this.#unused.delete(filter);
+  }
+}
