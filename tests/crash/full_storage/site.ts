@@ -25,6 +25,8 @@ export interface Storage {
   readonly options: BrokerOptions;
   /** If it is set, the disk is full, and the provider has no `max_bytes`. */
   readonly disk?: SmallDisk;
+  readonly command?: string[];
+  readonly bridges?: object;
 }
 
 export const EXCHANGE_TYPES = ["direct", "fanout", "topic", "headers"];
@@ -46,8 +48,8 @@ export class FullSite implements AsyncDisposable {
 
   static async start(storage: Storage): Promise<FullSite> {
     const site = new FullSite(storage);
-    const { disk } = storage;
-    const command = disk && (() => disk.command());
+    const words = storage.disk?.command() ?? storage.command;
+    const command = words && (() => words);
     site.#broker = await BrokerProcess.start((place) => site.#text(place), undefined, command);
     await site.#broker.line(/the broker is running/);
     await site.#declare();
@@ -55,7 +57,7 @@ export class FullSite implements AsyncDisposable {
   }
 
   #text(place: Place): string {
-    const { disk, options } = this.storage;
+    const { disk, options, bridges } = this.storage;
     const listeners = Object.entries(this.#ports).map(([name, port]) =>
       `${name}: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`
     );
@@ -66,7 +68,7 @@ export class FullSite implements AsyncDisposable {
       channels: CHANNELS,
       ingest: "include_amqp: true\nroutes: [{filter: meter/#, table: meter}]",
       ...options,
-    }) + `bridges: ${JSON.stringify({ up: to(this.peer, rules) })}\n`;
+    }) + `bridges: ${JSON.stringify({ up: to(this.peer, rules), ...bridges })}\n`;
   }
 
   async #declare(): Promise<void> {
@@ -111,8 +113,8 @@ export class FullSite implements AsyncDisposable {
     return { client, connack: await client.expect("connack") };
   }
 
-  async amqp(): Promise<AmqpClient> {
-    return this.#clients.use(await AmqpClient.connected(this.#ports.amqp));
+  async amqp(options = {}): Promise<AmqpClient> {
+    return this.#clients.use(await AmqpClient.connected(this.#ports.amqp, options));
   }
 
   async post(topic: string, body: string, qos: number): Promise<number> {
@@ -139,6 +141,14 @@ export class FullSite implements AsyncDisposable {
       {},
     );
     return json.problems.find((each: { kind: string }) => each.kind === kind)?.text;
+  }
+
+  async get(topic: string): Promise<number> {
+    return (await askAt(this.#ports.http, "GET", `/v1/topics/${topic}`, {})).status;
+  }
+
+  get database(): string {
+    return this.#broker.database;
   }
 
   get lines(): readonly string[] {

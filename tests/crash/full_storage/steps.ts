@@ -59,17 +59,6 @@ export function mqttPublish(version: Version, qos: number, topic: string): Steps
   };
 }
 
-/** A QoS 0 message that finds no room must still reach a connected subscriber. */
-export function liveReading(topic: string): Steps {
-  return (site) => async () => {
-    const { client } = await site.mqtt("5");
-    await subscribed(client, topic, 0);
-    await published(client, topic, PAYLOAD, { qos: 0 });
-    await client.expectPublish(topic, PAYLOAD);
-    return "nothing promised";
-  };
-}
-
 export function httpPublish(qos: number, topic: string): Steps {
   return (site) => () => toldOrDropped(async () => await site.post(topic, PAYLOAD, qos) === 507);
 }

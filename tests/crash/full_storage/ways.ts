@@ -87,7 +87,6 @@ function* ways(): Iterable<Way> {
       yield [`HTTP at QoS ${qos} to ${to}`, atQos1, steps.httpPublish(qos, topic)];
     }
   }
-  yield ["a QoS 0 reading for a table", "nothing promised", steps.liveReading("meter/live")];
   yield ["an inbound bridge", "kept", steps.inboundBridge];
   yield ["a new durable AMQP queue", "told", steps.amqpQueue];
 

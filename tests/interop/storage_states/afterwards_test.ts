@@ -1,0 +1,58 @@
+/** What follows the cells of the table: a lock's timeout, and the late writes of a card that recovers. */
+import assert from "node:assert/strict";
+import { FullSite } from "../../crash/full_storage/site.ts";
+import { left, published, subscribed, taken } from "../../support/clients.ts";
+import { openDatabase } from "../../support/database.ts";
+import { sleep, until } from "../../support/wait.ts";
+import { WornCard } from "../../support/worn_card.ts";
+import { query } from "../../upgrade/contents.ts";
+
+Deno.test("D8.21 after lock_timeout, a QoS 0 reading is delivered and a resume is refused", async () => {
+  await using site = await FullSite.start({ options: { providerKeys: "lock_timeout: 5s" } });
+  const { client } = await site.mqtt("5");
+  await subscribed(client, "meter/a", 0);
+  using other = openDatabase(site.database);
+  other.exec("BEGIN IMMEDIATE");
+  await published(client, "meter/a", "wet", { qos: 0 });
+  const resumed = site.mqtt("5", { clientId: "away", cleanStart: false });
+  await client.expectPublish("meter/a", "wet");
+  assert.equal((await resumed).connack.reasonCode, 0x83);
+});
+
+Deno.test("I18 a card that recovers gets the Wills of those who connected while it was read-only", async () => {
+  using card = new WornCard();
+  await using site = await FullSite.start({ command: card.command, options: {} });
+  const connect = (clientId: string, topic?: string, cleanStart = true) =>
+    site.mqtt("5", { clientId, cleanStart, will: topic && { topic, payload: "" } });
+  for (const id of ["plug", "lamp"]) await connect(id, "old");
+  const { client: valve } = await connect("valve", "old");
+  const recover = card.turn("read-only");
+  await left(valve);
+  for (const id of ["plug", "valve"]) await connect(id, "new");
+  await connect("lamp");
+  await connect("away", "new", false);
+  // The pending deletion would hit a new durable session, and a clean start cannot end a stored one.
+  assert.equal((await connect("valve", "never", false)).connack.reasonCode, 0x83);
+  assert.equal((await connect("away")).connack.reasonCode, 0x83);
+  recover();
+  const wills = "SELECT concat(client, ' ', will ->> 'topic') FROM sessions ORDER BY 1";
+  await until(
+    "the Wills",
+    () => query(site.database, wills).join() === "away new,plug new,valve new",
+  );
+});
+
+Deno.test("the log says that acknowledgements are stored again only when they are", async () => {
+  using card = new WornCard();
+  await using site = await FullSite.start({ command: card.command, options: {} });
+  const { client } = await site.mqtt("5", { clientId: "away", cleanStart: false });
+  await site.post("away/a", "1", 1);
+  const recover = card.turn("read-only");
+  await taken(client, "away/a");
+  const says = (words: string) => site.lines.some((line) => line.includes(words));
+  await until("the failure", () => says("cannot store acknowledgements"));
+  await sleep(1_000);
+  assert.ok(!says("acknowledgements are stored again"));
+  recover();
+  await until("the recovery", () => says("acknowledgements are stored again"));
+});
