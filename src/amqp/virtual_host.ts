@@ -137,7 +137,12 @@ export class VirtualHost implements QueueHost {
   /** The exclusive queues of each connection. */
   readonly #owned = new Map<object, Set<AmqpQueue>>();
   #bindingCount = 0;
-  readonly #changes = new Turns();
+  readonly #changes = new Turns(() =>
+    Math.min(
+      this.settings.maxObjects - this.shared.countObjects(),
+      this.definitions.limit("max-queues") - this.queues.size,
+    )
+  );
   /** Resolves when the writes of `runLater` have been tried. */
   laterWrites: Promise<unknown> | undefined;
   #due = new Set<{ pump(): void }>();

@@ -48,6 +48,9 @@ const PUBLISHES_PER_CHECK = 16;
 /** How long retained messages may delay an answer, however many SUBSCRIBEs are ahead of it. */
 const MOST_HELD_MS = 1_000;
 
+/** How long the questions about later SUBSCRIBEs may delay the first answer of a batch. */
+const MOST_ASKING_MS = 200;
+
 const INTERNAL_ERROR: Refusal = { code: Reason.UnspecifiedError, reason: "internal error" };
 
 export interface Requester extends ClientLink {
@@ -399,7 +402,12 @@ export class Requests {
 
   async subscribe(first: SubscribePacket): Promise<void> {
     const packets = this.#batch(first, first.subscriptions);
-    const { session, link, broker } = this;
+    do await this.#subscribeSome(packets); while (packets.length > 0 && this.link.open);
+  }
+
+  /** Takes packets off the front of `packets`: all of them, unless a login back end is slow to answer. */
+  async #subscribeSome(packets: SubscribePacket[]): Promise<void> {
+    const { session, link, broker, broker: { context: { clock } } } = this;
     await this.#behindPublishes();
     if (this.#unsubscribes?.areWaiting) {
       const all = packets.flatMap(({ subscriptions }) => subscriptions);
@@ -408,14 +416,17 @@ export class Requests {
     const asked = session.access?.rules.asked;
     const releases: (() => void)[] = [];
     const requests: SubscribeRequest[] = [];
+    const askUntil = clock.monotonic() + MOST_ASKING_MS;
+    let isUnanswered = false;
     try {
-      for (const packet of packets) {
-        if (!link.open) return;
+      while (packets.length > 0 && link.open && clock.monotonic() < askUntil) {
+        const packet = packets.shift()!;
         if (asked !== undefined) {
           const release = await asked.hold(
             packet.subscriptions.slice(0, broker.context.limits.maxSubscriptions)
               .map(({ filter }) => ({ access: "subscribe", topic: filter })),
           );
+          isUnanswered = release === undefined;
           if (release === undefined) break;
           releases.push(release);
         }
@@ -426,7 +437,7 @@ export class Requests {
         if (link.open) this.#holdAnswers();
       }
       // Clients subscribe again after a reconnect, but not after an error in a SUBACK.
-      if (requests.length < packets.length) link.end(NO_ANSWER);
+      if (isUnanswered) link.end(NO_ANSWER);
     } catch (error) {
       if (!(error instanceof SubscribeProtocolError)) throw error;
       link.end(error.refusal);

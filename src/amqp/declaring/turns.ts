@@ -19,12 +19,19 @@ const ANY = "";
 export class Turns {
   readonly #inOrder = new Serial();
   readonly #overtaking = new Serial();
+  #overtakers = 0;
   /** The number of unfinished changes of each object. */
   readonly #open = new Map<string, number>();
 
+  /** @param freePlaces how many more objects the limits allow. The stalled change may need one. */
+  constructor(private readonly freePlaces: () => number) {}
+
   /** If no change is in progress, `change` starts at once. */
   run<T>(change: () => T | Promise<T>, addition?: Addition): Promise<T> {
-    if (addition !== undefined && this.#mayOvertake(addition)) return this.#overtaking.run(change);
+    if (addition !== undefined && this.#mayOvertake(addition)) {
+      this.#overtakers++;
+      return this.#overtaking.run(change).finally(() => this.#overtakers--);
+    }
     const object = addition?.object ?? ANY;
     this.#count(object, 1);
     const outcome = this.#inOrder.run(() =>
@@ -40,7 +47,7 @@ export class Turns {
   }
 
   #mayOvertake({ object, needs = object, mayWrite }: Addition): boolean {
-    if (this.#inOrder.idle) return false;
+    if (this.#inOrder.idle || this.freePlaces() < this.#overtakers + 2) return false;
     return ![ANY, object, needs].some((each) => this.#open.has(each)) && !mayWrite();
   }
 

@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { Turns } from "../../src/amqp/declaring/turns.ts";
+import { sleep } from "../support/wait.ts";
+
+const adds = (object: string, writes = false, needs?: string) => ({
+  object,
+  needs,
+  mayWrite: () => writes,
+});
+
+for (
+  const [what, stalled, next, places, overtakes] of [
+    ["a transient queue overtakes another queue", adds("a", true), adds("b"), 2, true],
+    ["a stored queue waits", adds("a", true), adds("b", true), 2, false],
+    ["the same object waits", adds("a", true), adds("a"), 2, false],
+    ["a binding waits for its source", adds("a", true), adds("b", false, "a"), 2, false],
+    ["nothing overtakes a deletion", undefined, adds("b"), 2, false],
+    ["nothing overtakes for the last place", adds("a", true), adds("b"), 1, false],
+  ]
+) {
+  Deno.test(`S430 ${what}`, async () => {
+    const turns = new Turns(() => places);
+    const order = [];
+    turns.run(() => sleep(0).then(() => order.push("stalled")), stalled);
+    turns.run(() => order.push("next"), next);
+    await turns.ended();
+    assert.deepEqual(order, overtakes ? ["next", "stalled"] : ["stalled", "next"]);
+  });
+}
