@@ -1,3 +1,4 @@
+import type { Timer } from "../platform/time/timers.ts";
 import { COMPARISON_TOPIC } from "../broker/peers/comparison.ts";
 import { PROGRESS_TOPIC } from "../broker/peers/progress_format.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
@@ -31,6 +32,8 @@ import type { BridgeCore } from "./core.ts";
 /** A connection that has lasted this long, or has carried a message, resets the backoff. */
 const STEADY_MS = 10_000;
 const MOST_REASONS = 8;
+/** The pauses before `online` is sent again to a peer that could not store it. */
+const ANNOUNCE_AGAIN_MS = { first: 2_000, longest: 60_000 };
 
 /**
  * One configured bridge: an MQTT client connection to another broker. The bridge reconnects with a
@@ -48,6 +51,7 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
   readonly #losses = new LossCheck(this.deps, this.rules, () => this.outbox.pump());
   #health = new HealthReporter(this.broker.peers);
   #announcing = false;
+  #announceAgain: Timer | undefined;
   /** Whether a saguin was last found at each address. */
   readonly #isSaguin = new Map<string, boolean>();
   readonly #said = new Set<string>();
@@ -177,12 +181,24 @@ export class Bridge extends BridgeBase implements ConnectionEvents {
     this.tick();
   }
 
-  #announce(): void {
+  #announce(pauseMs = ANNOUNCE_AGAIN_MS.first): void {
+    this.#announceAgain?.cancel();
     const { statusTopic } = this.deps.settings;
     if (statusTopic === undefined || this.#announcing) return;
     this.#announcing = true;
     const message = retainedText(statusTopic, "online");
-    this.#status.add({ message, perishable: false, done: () => this.#announcing = false });
+    const tryLater = () => {
+      this.#announceAgain = this.deps.context.timers.after(pauseMs, () => {
+        if (!this.deps.connected || this.deps.stopped) return;
+        this.#announce(Math.min(2 * pauseMs, ANNOUNCE_AGAIN_MS.longest));
+      });
+    };
+    this.#status.add({
+      message,
+      perishable: false,
+      tryLater,
+      done: () => this.#announcing = false,
+    });
   }
 
   published(packet: Incoming): void {

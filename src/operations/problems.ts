@@ -13,6 +13,9 @@ const SHOWN_MS = 86_400_000;
 /** This matches the Prometheus alert in `fixtures/prometheus`. */
 const NEARLY_FULL = 0.85;
 
+/** Of the room for publishes. A small provider never gets to `NEARLY_FULL`, because of its reserve. */
+const NEARLY_REFUSING = 0.95;
+
 /** A disk counts as low on space when its free space is below both of these limits. */
 const LOW_DISK = { share: 0.1, bytes: 5 * 1024 ** 3 };
 
@@ -130,8 +133,14 @@ export class ProblemList {
     const { name } = provider;
     const { bytes, freeBytes = 0 } = provider.statistics();
     const most = this.configuration.storage.providers.get(name)?.maxBytes || Infinity;
-    if (bytes - freeBytes > NEARLY_FULL * most) {
-      const text = `Storage ${name} is ${Math.floor(100 * (bytes - freeBytes) / most)}% full`;
+    const { maxMessageSize, maxHeaderBytes } = this.broker.context.limits;
+    const used = bytes - freeBytes;
+    const ofRoom = Math.min(1, used / (most - maxMessageSize - maxHeaderBytes));
+    const isNearlyFull = used > NEARLY_FULL * most;
+    if (isNearlyFull || ofRoom > NEARLY_REFUSING) {
+      const text = `Storage ${name} is ${
+        Math.floor(isNearlyFull ? 100 * used / most : 100 * ofRoom)
+      }% full`;
       yield { ...critical("storage", name, text), alert: { kind: "disk" } };
     }
     if (this.disks.folderOf(name) === undefined) return;

@@ -142,6 +142,7 @@ function redirect(
     ...{ promised, waitsForRoom, retrying, reached, silentAtQos0, user, address, joint },
     // The certificate is a write, so its birth gains nothing on the direct way.
     pace: undefined,
+    orderKey: callback.orderKey,
     markIn: callback.markIn?.bind(callback),
     taken: callback.taken?.bind(callback),
     reachedNobody: callback.reachedNobody?.bind(callback),

@@ -18,6 +18,7 @@ export interface ChannelLink extends TimeoutLink {
   readonly partial: PartialBytes;
   readonly memoryPace: MemoryPace;
   readonly name: string;
+  readonly orderKey: symbol;
   readonly consumers: { count: number };
   /**
    * True once the connection may have removed or requeued a stored message. Until then, no reply waits for

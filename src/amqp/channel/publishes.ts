@@ -97,7 +97,7 @@ export class Publishes implements AmqpPublisher {
       channel.willFail();
       return refusal;
     }
-    const publication = publishing.place(accepted, publish.mandatory);
+    const publication = publishing.place(accepted, publish.mandatory, channel.link.orderKey);
     if (publication.largeQueue !== undefined) channel.link.memoryPace.feeds(publication.largeQueue);
     if (this.confirming && this.#lacksLease(publication)) {
       publication.unsubmitted?.();
@@ -220,7 +220,7 @@ export class Publishes implements AmqpPublisher {
       return lapsed;
     }
     const publications = publishes.map(({ accepted, mandatory }) =>
-      publishing.place(accepted, mandatory)
+      publishing.place(accepted, mandatory, this.channel.link.orderKey)
     );
     let refusal = publications.map(routingRefusal).find((each) => each !== undefined);
     if (publications.length > 0 && publications.every((each) => this.#lacksLease(each))) {

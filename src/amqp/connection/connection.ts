@@ -74,6 +74,7 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   readonly partial: PartialBytes;
   readonly memoryPace: MemoryPace;
   readonly consumers = { count: 0 };
+  readonly orderKey = Symbol();
   mayHaveSettled = false;
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;

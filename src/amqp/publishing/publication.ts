@@ -71,6 +71,7 @@ export class Publication implements PublishEntry, Copies, PublishCallback {
   mandatory = false;
   /** The publisher's user name, for reporting a refusal by the MQTT side. */
   user = "";
+  orderKey: symbol | undefined;
   /** Only suspended bindings match the message, so the publish is refused. */
   onlySuspended = false;
   /**

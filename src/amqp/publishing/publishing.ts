@@ -107,12 +107,13 @@ export class Publishing {
   }
 
   /** Reserves space in the queues. The caller must later enqueue or withdraw the publication. */
-  place(publish: AcceptedPublish, mandatory: boolean): Publication {
+  place(publish: AcceptedPublish, mandatory: boolean, orderKey?: symbol): Publication {
     const { message, notes, user } = publish;
     const keys = this.#queueKeys(publish);
     const { host, elsewhere } = this;
     const publication = new Publication(message, notes, host);
     publication.mandatory = mandatory;
+    publication.orderKey = orderKey;
     const guard = host.permissions.guard(user, message);
     const trace = new RouteTrace();
     const queues = route(host, message, keys, guard, undefined, trace);

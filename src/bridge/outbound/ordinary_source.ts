@@ -87,7 +87,11 @@ export class OrdinarySource implements BridgeSource {
       return live.copies(message);
     }
     // An alert waits and is published again if it cannot be stored, so it need never be optional.
-    if (settings.keep!.written || isAlert(message.topic)) return own.copies(message);
+    if (settings.keep!.written || isAlert(message.topic)) {
+      const copies = own.copies(message);
+      if (message.qos === 0) copies.passedOn = () => this.#passOn(message);
+      return copies;
+    }
     // A retained QoS 0 message must not overtake the older values of its topic in the buffer.
     const waits = message.qos > 0 || deps.settings.webhook !== undefined ||
       (message.retain && (!deps.connected || this.#buffered));
@@ -96,6 +100,11 @@ export class OrdinarySource implements BridgeSource {
     const overtakes = deps.connected && this.#buffered;
     if (!this.room.take(recordSize(message), overtakes)) return live.copies(message);
     return own.optionalCopies(message, () => live.copies(message));
+  }
+
+  /** Like a subscriber, the peer gets an unstored message only if it has no backlog. */
+  #passOn(message: BorrowedMessage): void {
+    if (this.rule.deps.connected && !this.#buffered) this.live.copies(message)?.accepted();
   }
 
   get #buffered(): boolean {

@@ -92,13 +92,13 @@ export class PublishOrder {
     return !this.#barred && this.#behindBar.length === 0;
   }
 
-  isIdle(clientId: string): boolean {
-    return this.#order.idle(clientId);
+  isIdle(key: string | symbol): boolean {
+    return this.#order.idle(key);
   }
 
   /** Like `publish`, for a stored message without RETAIN. The caller must then call `whenDue`. */
-  reserve(clientId: string): OrderPlace<string | symbol> {
-    return this.#order.reserve([clientId]);
+  reserve(key: string | symbol): OrderPlace<string | symbol> {
+    return this.#order.reserve([key]);
   }
 
   whenDue(place: OrderPlace<string | symbol>, delivery: { run(): void }): void {
@@ -165,9 +165,13 @@ export class PublishOrder {
    * Returns undefined if the message may be delivered at once. `stores` is true if the message must
    * first be written to storage.
    */
-  publish({ clientId, retain, topic }: BorrowedMessage, stores: boolean): OrderSlot | undefined {
-    if (retain) return this.#enter(topic, clientId, RETAINED);
-    return stores || !this.#order.idle(clientId) ? this.#order.enter(clientId) : undefined;
+  publish(
+    { clientId, retain, topic }: BorrowedMessage,
+    stores: boolean,
+    key: string | symbol = clientId,
+  ): OrderSlot | undefined {
+    if (retain) return this.#enter(topic, key, RETAINED);
+    return stores || !this.#order.idle(key) ? this.#order.enter(key) : undefined;
   }
 
   /**

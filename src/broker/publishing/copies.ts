@@ -35,6 +35,8 @@ export interface Copies {
    * publish writes to two providers, and only the other one fails.
    */
   refused(written: boolean): void;
+  /** Follows `refused` if storage takes no write, and the message goes to connected subscribers anyway. */
+  passedOn?: () => void;
 }
 
 /**

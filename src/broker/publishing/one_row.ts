@@ -88,7 +88,7 @@ export class LogRowPublication implements PublishEntry, Backpressure {
     const { broadcast, broadcastLog } = publisher.destinations;
     this.rows = [{ kind: "append", store: broadcastLog.store, message, offset: 0 }];
     this.bytes = recordSize(message);
-    this.#place = broadcast.order.reserve(message.clientId);
+    this.#place = broadcast.order.reserve(callback.orderKey ?? message.clientId);
   }
 
   get reach(): number {

@@ -45,6 +45,8 @@ export interface PublishRequest extends Omit<Sending, "arrival"> {
 
 /** Receives the result once a publish is stored or refused. One object can serve many publishes. */
 export interface PublishCallback {
+  /** Names a publisher without a client id, so that its messages wait only for its own earlier ones. */
+  readonly orderKey?: symbol | undefined;
   /**
    * True if the publisher cannot retry this message, as with a Will. Such a message is accepted
    * even when an AMQP queue is full.

@@ -334,7 +334,7 @@ export class Publisher implements Pipeline {
           this.#logHome,
         );
       }
-      if (audience.recipients.length === 0 && order.isIdle(message.clientId)) {
+      if (audience.recipients.length === 0 && order.isIdle(callback.orderKey ?? message.clientId)) {
         callback.taken?.(message, 0);
         this.stored(undefined, message, callback, token);
         broadcast.deliverBorrowed(message, subscribers);

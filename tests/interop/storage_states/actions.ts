@@ -19,6 +19,7 @@ export interface Scene {
   /** The peer of a bridge for `down/#`, `live0/#` and `live1/#`, without `keep`. */
   readonly relay: ScriptedPeer;
   readonly isFull: boolean;
+  isFailing?: boolean;
 }
 
 /** Runs on sound storage, and returns the attempt. That resolves to nothing if it has worked. */
@@ -235,9 +236,14 @@ export const ACTIONS: Record<string, Action[]> = {
     heard("plain", async (scene, topic) => published(await mqtt(scene, ""), topic, "1", { qos })),
     heard("plain", ({ site }, topic) => site.post(topic, "1", qos)),
     heard("down", ({ relay }, topic) => relay.deliver(1, topic, "1", { qos })),
-  ]).concat(bridged(0)),
+  ]).concat(
+    bridged(0),
+    heard("plain", async ({ site }, topic) => {
+      await (await site.amqp()).send(amqp.publish(1, "amq.topic", topic.replace("/", "."), "1"));
+    }),
+  ),
   "Publish at QoS 1 to a bridge": [bridged(1)],
-  "Publish at QoS 0 to a table": [atQos0("meter")],
+  "Publish at QoS 0 to a table": [atQos0("meter"), atQos0("up")],
   "Publish at QoS 0 to a channel": [atQos0("events"), atQos0("state"), atQos0("status")],
   "Publish at QoS 1 to durable sessions": [async (scene, id) => {
     const client = await listener(scene, `plain/${id}`, 1, `reader-${id}`, DURABLE);
@@ -261,7 +267,7 @@ export const ACTIONS: Record<string, Action[]> = {
     ({ site }) => async () => {
       const client = await site.amqp();
       await client.call(amqp.confirmSelect(1), "select-ok");
-      await client.send(amqp.publish(1, "", "orders", LARGE, PERSISTENT));
+      await client.send(amqp.publish(1, "amq.topic", "orders", LARGE, PERSISTENT));
       if ((await client.next()).name !== "ack") return "refused";
     },
   ],
@@ -302,11 +308,14 @@ export const ACTIONS: Record<string, Action[]> = {
   }],
   "Receive and acknowledge jobs": [async (scene) => {
     const client = await mqtt(scene, "");
-    for (let n = 0; n < BACKLOG; n++) await published(client, "work/a", "1");
+    await published(client, "printing", "label");
     return async () => {
-      await subscribed(client, "$saguin/queue/work");
-      await takenAll(client, BACKLOG);
-      await client.disconnect();
+      await subscribed(client, "$saguin/queue/printing");
+      const [{ properties: { responseTopic, correlationData } }] = await takenAll(client, 1);
+      await published(client, responseTopic, "ack", { properties: { correlationData } });
+      // A job that came back would be offered after a second.
+      if (scene.isFailing) await client.expectSilence(1_500);
+      await left(client);
     };
   }],
   "Die with a Will that nothing stores": [dies(false), dies(false, DURABLE)],

@@ -1,5 +1,7 @@
 /** What follows the cells of the table: a lock's timeout, and the late writes of a card that recovers. */
 import assert from "node:assert/strict";
+import { ScriptedPeer } from "../../bridge/peers.ts";
+import { rule, to } from "../../bridge/sites.ts";
 import { FullSite } from "../../crash/full_storage/site.ts";
 import { left, published, subscribed, taken } from "../../support/clients.ts";
 import { openDatabase } from "../../support/database.ts";
@@ -55,4 +57,19 @@ Deno.test("the log says that acknowledgements are stored again only when they ar
   assert.ok(!says("acknowledgements are stored again"));
   recover();
   await until("the recovery", () => says("acknowledgements are stored again"));
+});
+
+Deno.test("S430 a bridge repeats an online that its peer could not store, and forwards QoS 0 past a read-only keep", async () => {
+  using card = new WornCard();
+  using centre = new ScriptedPeer();
+  centre.onPublish = () => centre.all("publish").length === 1 ? 0x83 : 0;
+  const bridges = {
+    centre: { ...to(centre, [rule("out", "leak", { keep: "1MiB" })]), status_topic: "here" },
+  };
+  await using site = await FullSite.start({ command: card.command, options: {}, bridges });
+  await centre.got("publish", 2);
+  card.turn("read-only");
+  await published((await site.mqtt("5")).client, "leak", "wet", { qos: 0 });
+  const got = await centre.got("publish", 3);
+  assert.deepEqual(got.map(({ payload }) => `${payload}`), ["online", "online", "wet"]);
 });

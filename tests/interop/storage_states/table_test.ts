@@ -69,6 +69,7 @@ async function runColumn(
   const waiting = cells.filter(({ expected }) => expected === "waits");
   let waits;
   const end = await begin(site);
+  scene.isFailing = true;
   try {
     // The other cells run behind these writes, and must not wait for them.
     waits = waiting.map(({ run }) => run());
@@ -77,6 +78,7 @@ async function runColumn(
     else await until("the problem", async () => problem.test(await site.problem("storage")));
     assertCells(cells);
   } finally {
+    scene.isFailing = false;
     await end();
   }
   await Promise.all(waits);
@@ -101,7 +103,12 @@ Deno.test("I18 S430 the table of storage states: slow", async () => {
 });
 
 Deno.test("I18 S430 the table of storage states: at max_bytes", () =>
-  runColumn("At `max_bytes`", { options: { providerKeys: "max_bytes: 4MiB" } }, fill, /% full/));
+  runColumn(
+    "At `max_bytes`",
+    { options: { providerKeys: "max_bytes: 4MiB", limits: "max_message_size: 1MiB" } },
+    fill,
+    /% full/,
+  ));
 
 Deno.test("I18 S430 the table of storage states: disk full", async () => {
   await using disk = await SmallDisk.mount("32m");

@@ -1,7 +1,7 @@
 import { errorText } from "../../../platform/log/log.ts";
-import { RETRY_MS } from "../../../platform/async/retry.ts";
+import { RETRY_MS, retryDelay } from "../../../platform/async/retry.ts";
 import { PendingWork } from "../../../platform/async/pending_work.ts";
-import type { QueueStore } from "../../../storage/contract.ts";
+import { isUnwritable, type Lease, type QueueStore } from "../../../storage/contract.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
@@ -14,6 +14,8 @@ export interface QueueStatistics {
   returned: number;
   redelivered: number;
 }
+
+const MOST_DELETIONS_AT_ONCE = 256;
 
 type LeaseEnd = "return" | "timeout" | "connection";
 
@@ -29,6 +31,8 @@ export class JobOutcomes {
     redelivered: 0,
   };
   readonly #unsettled = new PendingWork();
+  /** The finished jobs that storage could not delete. They keep their leases, so nobody gets them again. */
+  readonly #undeleted = new Set<Lease>();
 
   constructor(
     private readonly name: string,
@@ -44,8 +48,32 @@ export class JobOutcomes {
       this.statistics.acknowledged++;
       this.step("a job is done", held);
     } catch (error) {
+      if (isUnwritable(error)) return this.#deleteLater(held.offer, error);
       this.report("cannot resolve a job; it is offered again", offset, error);
       await this.giveBack(held, "return");
+    }
+  }
+
+  #deleteLater({ offset, epoch }: Lease, error: unknown): void {
+    if (this.#undeleted.add({ offset, epoch }).size > 1) return;
+    this.report("finished jobs wait for their storage; a restart would repeat them", offset, error);
+    void this.#deleteFinished();
+  }
+
+  /** While storage fails, it is asked for one write a second. The provider logs and counts failures. */
+  async #deleteFinished(): Promise<void> {
+    for (let fails = true; this.#undeleted.size > 0;) {
+      if (fails) await retryDelay(this.context.timers);
+      const leases: Lease[] = [
+        ...this.#undeleted.values().take(fails ? 1 : MOST_DELETIONS_AT_ONCE),
+      ];
+      const outcomes = await Promise.allSettled(leases.map((lease) => this.store.resolve(lease)));
+      for (const [at, outcome] of outcomes.entries()) {
+        this.#undeleted.delete(leases[at]);
+        if (outcome.status === "rejected") this.#undeleted.add(leases[at]);
+        else if (outcome.value) this.statistics.acknowledged++;
+      }
+      fails = outcomes.some(({ status }) => status === "rejected");
     }
   }
 

@@ -67,7 +67,7 @@ export class BroadcastPublication extends GeneralPublication {
       this.accepted.copies.length > 0;
     const { order } = this.publisher.destinations.broadcast;
     this.retainsAtOnce = order.isOpen;
-    const place = this.#place = order.publish(this.message, stores);
+    const place = this.#place = order.publish(this.message, stores, this.callback.orderKey);
     if (place === undefined) return super.submit(release);
     const submit = () => {
       super.submit(release);

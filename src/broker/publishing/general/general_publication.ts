@@ -5,6 +5,7 @@
 import { appended } from "../../../platform/collections/appended.ts";
 import {
   isAtBound,
+  isUnwritable,
   type Provider,
   type PublishRow,
   type StorageFailure,
@@ -261,6 +262,10 @@ export abstract class GeneralPublication implements Backpressure {
           copies.accepted();
         } else if (passedOn && (written || !needsRows)) copies.accepted();
         else copies.refused(written);
+        // A Will is tried again, and would then be copied twice.
+        if (passedOn && !written && !this.callback.promised && isUnwritable(this.#failure)) {
+          copies.passedOn?.();
+        }
       }
       if (this.#written.length > 0) this.callback.partlyStored?.();
       publisher.failed(topic, clientId, this.callback, this.token, this.#failure, passedOn);
