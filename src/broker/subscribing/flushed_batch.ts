@@ -27,7 +27,15 @@ export class FlushedBatch {
     );
   }
 
-  /** Call it when these filters have been written again. */
+  /** Returns true if the first write already has the offsets of these subscriptions, which it covers. */
+  isCurrent(granted: readonly Grantable[]): boolean {
+    return this.write.deletions !== undefined &&
+      granted.every(({ subscription: { filter, logOffset } }) =>
+        this.#unused.get(filter)!.logOffset === logOffset
+      );
+  }
+
+  /** Call it when these filters have taken effect, or have been taken back. */
   used(filters: readonly string[]): void {
     for (const filter of filters) this.#unused.delete(filter);
   }

@@ -208,7 +208,7 @@ export class Subscriptions {
     // broadcast log.
     const founded = session.lifetime.stored ? this.shares.missing(names) : [];
     try {
-      if (stores) {
+      if (stores && (names.length > 0 || !flushed?.isCurrent(granted))) {
         refused ??= await this.#writes.storeSubscriptions(session, granted, starts, founded, first);
       }
       if (refused === undefined) {
