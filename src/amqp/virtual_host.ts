@@ -1,4 +1,5 @@
 import type { AckDrain } from "../broker/drain.ts";
+import { endsWithin } from "../platform/async/waiting.ts";
 import { type Addition, Turns } from "./declaring/turns.ts";
 import type { AccessControl } from "../auth/acl/access.ts";
 import type { Routes } from "../broker/routes.ts";
@@ -42,6 +43,9 @@ import type { Deliveries } from "./channel/deliveries.ts";
 import type { Refusals } from "./refusals.ts";
 import type { MeasuredConnection } from "./memory_use.ts";
 import { carriedLength } from "./owner.ts";
+
+/** How long a reply waits for the outcomes of other clients' jobs, which only make its counts exact. */
+const OTHERS_JOBS_MS = 500;
 
 /** A direct reply-to address must be hard to guess, because anyone who knows it may send to it. */
 const REPLY_TOKEN_BYTES = 16;
@@ -442,10 +446,12 @@ export class VirtualHost implements QueueHost {
     { mayHaveSettled }: { readonly mayHaveSettled: boolean },
     mark = this.removals.added,
   ): Promise<unknown> | undefined {
-    if (!mayHaveSettled) return allFlushed(this.deadLetters.caused());
-    const waits = [this.removals.gone(mark), ...this.deadLetters.caused()];
-    for (const { settling } of this.jobQueues.values()) waits.push(settling);
-    return allFlushed(waits);
+    const jobs = allFlushed(Array.from(this.jobQueues.values(), ({ settling }) => settling));
+    const deadLetters = this.deadLetters.caused();
+    if (mayHaveSettled) return allFlushed([this.removals.gone(mark), jobs, ...deadLetters]);
+    const waitsForJobs = jobs !== undefined && !this.provider.isLockedOut;
+    const counted = waitsForJobs ? endsWithin(jobs, OTHERS_JOBS_MS, this.timers) : undefined;
+    return allFlushed([counted, ...deadLetters]);
   }
 
   /** Resolves once all settlements so far are stored. Rejects with a StorageFailure. */

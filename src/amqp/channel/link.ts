@@ -21,7 +21,7 @@ export interface ChannelLink extends TimeoutLink {
   readonly orderKey: symbol;
   readonly consumers: { count: number };
   /**
-   * True once the connection may have removed or requeued a stored message. Until then, no reply waits for
+   * True once the connection may have removed or requeued a stored message. Until then, no reply depends on
    * such writes, which are all those of other clients.
    */
   mayHaveSettled: boolean;
