@@ -64,7 +64,7 @@ export interface Parcel {
   turn?: number;
   /** How the remote broker refused this message earlier. It is set only for a retry. */
   heldFor?: PeerRefusal["kind"];
-  /** If it is set, a refusal by a busy peer is no loss, because the source then adds the message anew. */
+  /** Called when a busy peer refuses an unstored message, so that its source can add it anew. */
   tryLater?(): void;
   readonly unstored?: true;
   accepted?: true;
@@ -330,8 +330,8 @@ export class BridgeLane implements HoldOwner {
   refuse(parcel: Parcel, refusal: PeerRefusal): void {
     if (parcel.finished) return;
     if (this.stored) return this.pause(parcel, refusal);
-    if (refusal.kind === "busy" && parcel.tryLater !== undefined) parcel.tryLater();
-    else this.deps.notSent("broadcast_refused", parcel.message.topic, refusal.reason);
+    if (refusal.kind === "busy") parcel.tryLater?.();
+    this.deps.notSent("broadcast_refused", parcel.message.topic, refusal.reason);
     this.deps.trace?.ended(parcel.message, "dropped", refusal.reason);
     this.finish(parcel);
   }

@@ -68,6 +68,7 @@ Deno.test("S430 a bridge repeats an online that its peer could not store, and fo
   };
   await using site = await FullSite.start({ command: card.command, options: {}, bridges });
   await centre.got("publish", 2);
+  await until("the log line", () => site.lines.some((line) => line.includes("broadcast_refused")));
   card.turn("read-only");
   await published((await site.mqtt("5")).client, "leak", "wet", { qos: 0 });
   const got = await centre.got("publish", 3);
