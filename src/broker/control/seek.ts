@@ -182,24 +182,33 @@ async function atOrAfter(
   return toMilliseconds(time) < oldestMs ? await unlessDeleted(store, time, offset) : offset;
 }
 
-/** Like `offsetOfTarget`, for an operator, who means the time at which a dead letter died. */
+/**
+ * Like `offsetOfTarget`, for an operator, who means the time at which a dead letter died, and does not
+ * miss the letters that were retried or purged.
+ */
 export async function offsetAmongDeadLetters(
   store: SearchableLog,
   target: SeekTarget,
   now: Nanoseconds,
   clock: Clock,
 ): Promise<Offset | SeekRefusal> {
+  if (target.kind === "offset" && await areHandledFrom(store, target.offset)) return store.floor();
   if (target.kind !== "time") return await offsetOfTarget(store, target, now, clock);
   const { start, isWithinLog } = await firstDeathSince(store, clock, target.time);
   if (isWithinLog || store.floor() === 1 || target.time >= now) return start;
   const deleted = await store.deletedTimes();
   const ms = toMilliseconds(target.time);
-  if (deleted === undefined || ms > deleted.latest && ms <= deleted.unknown) {
-    // The deleted times are unknown, so the jobs' times decide, unless they would pass a later death.
-    const byJob = await atOrAfter(store, target.time, now, clock);
-    if (typeof byJob === "number" && byJob <= start) return start;
-  }
-  return await unlessDeleted(store, target.time, start);
+  if (deleted && ms <= (deleted.beforeHandled ?? deleted).latest) return belowFloor(store);
+  if (deleted && ms > deleted.unknown) return start >= store.floor() ? start : belowFloor(store);
+  // The deleted times are unknown, so the jobs' times decide, unless they would pass a later death.
+  const byJob = await atOrAfter(store, target.time, now, clock);
+  return typeof byJob === "number" && byJob <= start ? start : belowFloor(store);
+}
+
+/** Returns true if `offset` is below the floor only because dead letters were retried or purged. */
+export async function areHandledFrom(store: SearchableLog, offset: Offset): Promise<boolean> {
+  if (offset >= store.floor()) return false;
+  return offset >= ((await store.deletedTimes())?.beforeHandled?.floor ?? Infinity);
 }
 
 /** Returns `offset` only if all deleted records are known to be earlier than `time`. */

@@ -20,7 +20,7 @@ import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
 import { counted } from "../counted.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";
 import type { ExportCommand } from "./arguments.ts";
-import { type ExportRange, exportRange } from "./range.ts";
+import { type ExportRange, exportRange, wereHandled } from "./range.ts";
 import { readChannels, type ReadingStreams, snapshotAge } from "./reading.ts";
 
 /** The output is written in pieces of about this many characters. */
@@ -70,10 +70,7 @@ export async function exportChannel(command: ExportCommand, on: CheckStreams): P
 
 function extentOf({ name, floor, next }: ChannelCounters): string {
   const has = floor === next ? "is empty" : `has the offsets ${floor} to ${next - 1}`;
-  const handled = name.endsWith(DEAD_LETTER_SUFFIX) && floor > 1
-    ? "; retrying or purging dead letters deletes them too"
-    : "";
-  return `channel ${name} ${has}, and --from 0 starts at its oldest record${handled}`;
+  return `channel ${name} ${has}, and --from 0 starts at its oldest record`;
 }
 
 /** Returns the ranges of the dead letters that an operator has retried or purged. */
@@ -110,7 +107,10 @@ class ChannelExport {
           break;
         } catch (error) {
           if (!(error instanceof OvertakenByRetention)) throw error;
-          if (!atFloor || this.#counts.written > 0) this.#fault(error.message);
+          const wereWanted = !atFloor || this.#counts.written > 0;
+          if (wereWanted && !await wereHandled(source, this.channel.name, error.from)) {
+            this.#fault(error.message);
+          }
           from = error.floor;
         }
       }

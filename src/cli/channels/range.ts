@@ -1,6 +1,10 @@
 /** Turns `--from` and `--to` into the part of a stored channel that is exported. */
 import type { SearchableLog } from "../../broker/channels/future_records.ts";
-import { offsetAmongDeadLetters, offsetOfTarget } from "../../broker/control/seek.ts";
+import {
+  areHandledFrom,
+  offsetAmongDeadLetters,
+  offsetOfTarget,
+} from "../../broker/control/seek.ts";
 import type { SeekTarget } from "../../broker/control/seek_target.ts";
 import type { ReadStart, RecordRange } from "../../http/records/parameters.ts";
 import { checkCursor, endOffset } from "../../http/records/range.ts";
@@ -56,6 +60,16 @@ export async function exportRange(
   }
 }
 
+/** Returns true if the records from `offset` on were retried or purged during the export. */
+export async function wereHandled(
+  source: ChannelData,
+  name: string,
+  offset: Offset,
+): Promise<boolean> {
+  const channel = name.endsWith(DEAD_LETTER_SUFFIX) ? await source.channel(name) : undefined;
+  return channel !== undefined && await areHandledFrom(searchable(source, channel), offset);
+}
+
 async function rangeOfLog(
   store: SearchableLog,
   { name, next }: ChannelCounters,
@@ -70,12 +84,14 @@ async function rangeOfLog(
   if (from.kind !== "time") return range;
   // Damage to the note must not stop an export that does not depend on it.
   const [deleted] = await Promise.allSettled([store.deletedTimes()]);
-  const latest = deleted.status === "fulfilled" && deleted.value?.latest || -1;
+  const times = deleted.status === "fulfilled" ? deleted.value : undefined;
+  const latest = (times?.beforeHandled ?? times)?.latest || -1;
   return latest < toMilliseconds(from.time) ? range : { ...range, deletedUntil: latest };
 }
 
 async function startIn(store: SearchableLog, from: ReadStart, byDeath: boolean): Promise<Offset> {
   if (from.kind === "cursor") {
+    if (byDeath && await areHandledFrom(store, from.cursor.after + 1)) return store.floor();
     await checkCursor(store, from.cursor, async (offset) => {
       const page = await store.readFrom(offset, 1, 1);
       const message = page.belowFloor ? undefined : page.records[0]?.message;

@@ -46,6 +46,11 @@ export interface DeletedTimes {
   readonly latest: number;
   /** Records whose times were not kept, as by an older release, were deleted by this time. */
   readonly unknown: number;
+  /**
+   * Set if the last deleted records are dead letters that an operator had retried or purged. It has the
+   * floor and `latest` as they were before those.
+   */
+  readonly beforeHandled?: { readonly floor: Offset; readonly latest: number };
 }
 
 export interface AppendStore extends RecordStore {
@@ -94,8 +99,9 @@ export interface AppendStore extends RecordStore {
   /**
    * The lowest remaining offset becomes the floor. Only the logs that `ownGapsOf` names may be left
    * with a gap, since in any other it counts as damage.
+   * @param areHandled true for dead letters that an operator has retried or purged
    */
-  removeMany(offsets: readonly Offset[]): Promise<Removed>;
+  removeMany(offsets: readonly Offset[], areHandled?: boolean): Promise<Removed>;
   /**
    * `listener` gets the offsets of messages that were deleted to make space in full storage. Only
    * the broadcast log loses messages in this way.

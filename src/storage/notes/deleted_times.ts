@@ -17,14 +17,19 @@ import { noteKind, parseNote } from "./kind.ts";
 import { count, fields } from "./shapes.ts";
 import { crc32c } from "../hashes/crc32c.ts";
 
-const shape = fields({ floor: count, at: count, latest: count, unknown: count, checksum: count });
+const shape = fields({ floor: count, at: count, latest: count, unknown: count, checksum: count }, {
+  beforeHandled: fields({ floor: count, latest: count, checksum: count }),
+});
 
 /** The topic is the log's name. `at` is the note's timestamp as it was written, in ms. */
 export const DELETED_TIMES = noteKind({
   store: "$saguin/deleted-times",
   topics: /^/,
   shape,
-  belongs: (note, topic) => note.checksum === checksumOf(topic, note),
+  belongs: (note, topic) =>
+    [note, { ...note, ...note.beforeHandled }].every((each) =>
+      each.checksum === checksumOf(topic, each)
+    ),
   effect: "a time before the channel's oldest record is refused",
 });
 
@@ -37,6 +42,8 @@ export interface DeletionTime {
   readonly now: Nanoseconds;
   /** The clock's last step, for which stored timestamps may not be corrected yet. */
   readonly step?: ClockStep | undefined;
+  /** True if it deletes dead letters that an operator has retried or purged. */
+  readonly areHandled?: boolean | undefined;
 }
 
 function checksumOf(log: string, note: DeletedTimes & { floor: Offset; at: number }): number {
@@ -66,7 +73,12 @@ export function deletedTimesIn(
   // Nobody knows which of the records a step would have moved, so the later possibility counts.
   const stepped = (ms: number) =>
     ms === 0 || at === note.at ? ms : capped(ms + Math.max(0, at - note.at), at);
-  return { latest: stepped(note.latest), unknown: stepped(note.unknown) };
+  const { beforeHandled: before } = note;
+  return {
+    latest: stepped(note.latest),
+    unknown: stepped(note.unknown),
+    ...before && { beforeHandled: { floor: before.floor, latest: stepped(before.latest) } },
+  };
 }
 
 /** Collects the times of the records of one deletion. */
@@ -89,12 +101,16 @@ export class DeletedRecords {
 
   /** Returns the note for the new floor, or undefined if nothing limits the earlier deletions. */
   note(before: DeletedTimesRow, floor: Offset): Message | undefined {
-    const { log, time: { now, step } } = this;
+    const { log, time: { now, step, areHandled } } = this;
     const at = toMilliseconds(now);
     const earlier = deletedTimesIn(log, before, (stamp) => afterStep(stamp, step));
     if (earlier === undefined && at < EARLIEST_TRUE_TIME) return undefined;
     const latest = Math.max(earlier?.latest ?? 0, capped(toMilliseconds(this.#latest), at));
     const note = { floor, at, latest, unknown: earlier?.unknown ?? at };
-    return retainedText(log, JSON.stringify({ ...note, checksum: checksumOf(log, note) }), now);
+    const sealed = (part: object) => ({ ...part, checksum: checksumOf(log, { ...note, ...part }) });
+    const beforeHandled = areHandled
+      ? sealed(earlier?.beforeHandled ?? { floor: before[0], latest: earlier?.latest ?? 0 })
+      : undefined;
+    return retainedText(log, JSON.stringify({ ...sealed(note), beforeHandled }), now);
   }
 }

@@ -131,3 +131,26 @@ Deno.test("S421 after a deletion that kept no times, a time that 0.5.0 found amo
   await store.erase([3]);
   assert.deepEqual(await offsets(60), []);
 });
+
+Deno.test("S423 a retried or purged letter is no gap for an operator, and one that retention took is", async () => {
+  await using server = await Server.start({ channels });
+  const { store, offsets, exporting } = await filled(server, "jobs__dlq", [90, 80, 70, 60]);
+  const from = async (place: string) =>
+    (await outcomeOf([
+      "--export",
+      server.place.database,
+      "--channel",
+      "jobs__dlq",
+      "--from",
+      place,
+    ])).code;
+  await store.trim(0n, 0, 2);
+  assert.equal(await server.act("retry-dead-letters", { queue: "jobs", id: 2 }), 200);
+  assert.equal(await server.act("purge-dead-letters", { queue: "jobs", id: 3 }), 200);
+  assert.equal(store.floor(), 4);
+  assert.deepEqual([await offsets(95), await offsets(85)], ["fails", [4]]);
+  assert.equal((await exporting(85)).stderr, "");
+  assert.deepEqual([await from("1"), await from("2")], [1, 0]);
+  assert.equal(await server.act("purge-dead-letters", { queue: "jobs", id: 4 }), 200);
+  assert.deepEqual(await offsets(85), []);
+});

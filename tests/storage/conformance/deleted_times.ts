@@ -32,6 +32,15 @@ export function deletedTimesScript({ name, open, bound }: Subject): void {
     assert.deepEqual(await letters.deletedTimes(), { latest: 60, unknown: 0 });
     await letters.removeMany([3]);
     assert.deepEqual(await letters.deletedTimes(), { latest: 70, unknown: 0 });
+
+    await submit(opened.provider, [80, 81, 82].map(letter));
+    for (const offset of [4, 5]) await letters.removeMany([offset], true);
+    await opened.restart();
+    const reopened = opened.provider.append("jobs__dlq");
+    const beforeHandled = { floor: 4, latest: 70 };
+    assert.deepEqual(await reopened.deletedTimes(), { latest: 81, unknown: 0, beforeHandled });
+    await reopened.trim(0n, 0);
+    assert.deepEqual(await reopened.deletedTimes(), { latest: 82, unknown: 0 });
   });
 
   Deno.test(`${name}: S420 a full provider deletes a tiny record, and keeps its time`, async () => {

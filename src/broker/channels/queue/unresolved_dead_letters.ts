@@ -13,6 +13,7 @@ import { DeadLetterNotes } from "./dead_letter_notes.ts";
 
 const BATCH = 256;
 const BATCH_BYTES = 256 * 1024;
+const ARE_HANDLED = true;
 
 /**
  * The stored list of handled dead letters must stay small, because it is rewritten at each change.
@@ -231,7 +232,7 @@ export class UnresolvedDeadLetters {
       let end = closed.findLast(([from]) => from <= floor)?.[1] ?? floor;
       end = Math.min(end, floor + BATCH, this.#firstOwed);
       if (end <= floor) return;
-      await store.removeMany(Array.from({ length: end - floor }, (_, i) => floor + i));
+      await store.removeMany(Array.from({ length: end - floor }, (_, i) => floor + i), ARE_HANDLED);
       if (store.floor() === floor) return;
       this.log.trimmed();
     }

@@ -78,6 +78,7 @@ export interface WriteGroup {
 interface TimedDeletion {
   /** True if the deletion's commit also keeps the times of its records. */
   readonly keepsTimes?: boolean;
+  readonly areHandled?: boolean;
   /** The queue sets it for such a deletion when it hands it to the writer. */
   readonly noted?: DeletionTime | undefined;
 }

@@ -168,7 +168,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     return oldest !== undefined && oldest !== 0n && oldest < before;
   }
 
-  async removeMany(offsets: readonly Offset[]): Promise<Removed> {
+  async removeMany(offsets: readonly Offset[], areHandled = false): Promise<Removed> {
     let removed = 0;
     let freed = 0;
     for (let at = 0; at < offsets.length; at += OFFSETS_PER_REMOVAL) {
@@ -180,6 +180,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
           store: this.state.index,
           offsets: part,
           keepsTimes: this.#keepsTimes,
+          areHandled,
         },
       );
       removed += went.removed;

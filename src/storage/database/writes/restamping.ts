@@ -19,7 +19,7 @@ export function withAdjustedTimestamps(write: Write, clock: Clock): Write {
   }
   if ("keepsTimes" in write && write.keepsTimes) {
     // The deletion may take records that were stored while it waited.
-    const noted = { now: clock.wall(), step: systemClock.lastStep };
+    const noted = { now: clock.wall(), step: systemClock.lastStep, areHandled: write.areHandled };
     return { ...write, noted };
   }
   if (write.op !== "savePosition") return write;

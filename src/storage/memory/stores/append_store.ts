@@ -250,8 +250,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     if (more) this.#records.walk(from, visit);
   }
 
-  removeMany(offsets: readonly Offset[]): Promise<Removed> {
-    return Promise.resolve(this.take(offsets));
+  removeMany(offsets: readonly Offset[], areHandled = false): Promise<Removed> {
+    return Promise.resolve(this.take(offsets, areHandled));
   }
 
   erase(offsets: readonly Offset[]): Promise<void> {
@@ -266,8 +266,8 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     return Promise.resolve();
   }
 
-  take(offsets: readonly Offset[]): Removed {
-    const times = this.deleted.begin(this.channel);
+  take(offsets: readonly Offset[], areHandled = false): Removed {
+    const times = this.deleted.begin(this.channel, areHandled);
     let removed = 0;
     let freed = 0;
     const { last } = this.#packed;

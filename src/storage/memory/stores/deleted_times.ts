@@ -25,8 +25,10 @@ export class MemoryDeletedTimes {
   }
 
   /** Returns undefined for the broker's own logs, which nobody searches by time. */
-  begin(log: string): DeletedRecords | undefined {
-    return isOwnStore(log) ? undefined : new DeletedRecords(log, { now: this.clock.wall() });
+  begin(log: string, areHandled = false): DeletedRecords | undefined {
+    return isOwnStore(log)
+      ? undefined
+      : new DeletedRecords(log, { now: this.clock.wall(), areHandled });
   }
 
   keep(log: string, deleted: DeletedRecords, before: Offset, floor: Offset): void {
