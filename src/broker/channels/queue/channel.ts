@@ -400,6 +400,7 @@ export class QueueChannel implements WorkerEvents {
   async stop(): Promise<void> {
     this.stopOffering();
     await this.settled();
+    await this.#outcomes.deleteBeforeStop();
   }
 
   /** Resolves when the outcomes so far are stored. Returns undefined if none is pending. */

@@ -1,3 +1,4 @@
+import { endsWithin } from "../../../platform/async/waiting.ts";
 import { errorText } from "../../../platform/log/log.ts";
 import { RETRY_MS, retryDelay } from "../../../platform/async/retry.ts";
 import { PendingWork } from "../../../platform/async/pending_work.ts";
@@ -16,6 +17,7 @@ export interface QueueStatistics {
 }
 
 const MOST_DELETIONS_AT_ONCE = 256;
+const LAST_DELETION_MS = 2_000;
 
 type LeaseEnd = "return" | "timeout" | "connection";
 
@@ -64,17 +66,30 @@ export class JobOutcomes {
   async #deleteFinished(): Promise<void> {
     for (let fails = true; this.#undeleted.size > 0;) {
       if (fails) await retryDelay(this.context.timers);
-      const leases: Lease[] = [
-        ...this.#undeleted.values().take(fails ? 1 : MOST_DELETIONS_AT_ONCE),
-      ];
-      const outcomes = await Promise.allSettled(leases.map((lease) => this.store.resolve(lease)));
-      for (const [at, outcome] of outcomes.entries()) {
-        this.#undeleted.delete(leases[at]);
-        if (outcome.status === "rejected") this.#undeleted.add(leases[at]);
-        else if (outcome.value) this.statistics.acknowledged++;
-      }
-      fails = outcomes.some(({ status }) => status === "rejected");
+      fails = !await this.#deleteSome(fails ? 1 : MOST_DELETIONS_AT_ONCE);
     }
+  }
+
+  /** Storage may have been repaired since the last try. A lock is not waited for. */
+  async deleteBeforeStop(): Promise<void> {
+    for (let most = 1; this.#undeleted.size > 0; most = MOST_DELETIONS_AT_ONCE) {
+      const deleting = this.#deleteSome(most);
+      if (!await endsWithin(deleting, LAST_DELETION_MS, this.context.timers) || !await deleting) {
+        return;
+      }
+    }
+  }
+
+  /** Returns false if any deletion has failed. */
+  async #deleteSome(most: number): Promise<boolean> {
+    const leases = [...this.#undeleted.values().take(most)];
+    const outcomes = await Promise.allSettled(leases.map((lease) => this.store.resolve(lease)));
+    for (const [at, outcome] of outcomes.entries()) {
+      this.#undeleted.delete(leases[at]);
+      if (outcome.status === "rejected") this.#undeleted.add(leases[at]);
+      else if (outcome.value) this.statistics.acknowledged++;
+    }
+    return outcomes.every(({ status }) => status === "fulfilled");
   }
 
   async giveBack(held: LeasedJob, loss: LeaseEnd): Promise<void> {
