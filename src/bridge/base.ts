@@ -76,6 +76,7 @@ export abstract class BridgeBase {
     // Restored sessions may subscribe to the topic under `$SYS`, so it must exist before them.
     if (isSystem(this.deps.settings.notificationTopic ?? "")) this.#notification.show("0");
     await this.home.addStores([{ channel: BRIDGE_NOTES, kind: "latest" }]);
+    await this.deps.losses.load(this.home);
     await this.load();
     await this.outbox.parking.budget.load(
       new Note(this.home, RETRY_BUDGET, this.deps.settings.name, "parked", "budget"),
@@ -146,7 +147,7 @@ export abstract class BridgeBase {
     this.retry.reset();
     while (this.awaitsAnswer && clock.monotonic() < deadline) await this.moment();
     await this.end();
-    await this.outbox.parking.budget.save();
+    await Promise.all([this.outbox.parking.budget.save(), this.deps.losses.save()]);
   }
 
   protected moment(): Promise<void> {
@@ -157,6 +158,7 @@ export abstract class BridgeBase {
     this.#notification.tick();
     void this.outbox.parking.budget.save();
     for (const { sources } of this.rules) for (const source of sources) source.tick();
+    this.deps.losses.tick();
   }
 
   /** Returns how long the previous state lasted, in milliseconds. */

@@ -3,6 +3,7 @@ import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
 import type { LogFields } from "../platform/log/log.ts";
 import type { Message } from "../storage/record.ts";
 import { PeerAddresses } from "./addresses.ts";
+import { BridgeLosses } from "./losses/losses.ts";
 import type { MessageTrace } from "./trace.ts";
 
 type UnsentCause =
@@ -74,6 +75,8 @@ export class BridgeContext {
     retention: 0,
   };
   readonly unstored = { no_rule: 0, unmappable: 0, never_accepted: 0, queue_full: 0 };
+  /** A reload hands it on to the bridge that replaces this one. */
+  losses: BridgeLosses;
   lastDrop: string | undefined;
   /** When the alert about an oversized inbound message ends, in monotonic ms. */
   oversizedAlertUntil = -Infinity;
@@ -82,6 +85,7 @@ export class BridgeContext {
 
   constructor(readonly settings: BridgeConfiguration, readonly context: Context) {
     this.addresses = new PeerAddresses(settings.peers);
+    this.losses = new BridgeLosses(settings.name, context);
   }
 
   warn(msg: string, fields?: LogFields): void {

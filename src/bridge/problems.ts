@@ -20,8 +20,13 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
     text: `${problem.text}: ${withoutNames(whole).reason}`,
     namingText: `${problem.text}: ${reason}`,
   });
-  for (const stream of bridge.rules.flatMap(({ streams }) => streams)) yield* stream.problems();
-  if (advice) yield warning("bridge", name, says(`is slow: ${advice}`));
+  for (const stream of bridge.rules.flatMap(({ streams }) => streams)) {
+    for (const problem of stream.problems()) yield { ...problem, reportedAs: "peer_lacks" };
+  }
+  yield* bridge.deps.losses.problems();
+  if (advice) {
+    yield { ...warning("bridge", name, says(`is slow: ${advice}`)), reportedAs: "slow_link" };
+  }
   if (bridge.isFallingBehind) {
     // This is no alert, because an alert's messages could add to the backlog that they report.
     const cause = bridge.isRateLimited
@@ -34,7 +39,8 @@ export function* bridgeProblems(bridge: BridgeBase): Iterable<Problem | Doubt> {
   }
   if (connected && more.parked_topics > 0) {
     const topics = some(more.parked_topics, "topic");
-    yield withReason(critical("bridge", name, says(`has parked ${topics}`)));
+    const problem = critical("bridge", name, says(`has parked ${topics}`));
+    yield { ...withReason(problem), reportedAs: "parked" };
   } else if (lag === 1 && bridge.isRateLimited && owesRecovery(bridge)) {
     // An alert for this would cause the next such message, and use up a receiver's daily limit.
     if (reason) yield withReason(warning("bridge", name, says("waits to report a recovery")));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Counters } from "../../src/broker/diagnostics/counters.ts";
-import { ReadSize } from "../../src/bridge/outbound/log_source.ts";
+import { ReadSize } from "../../src/bridge/outbound/read_size.ts";
 
 Deno.test("a backlog is read in small steps beside local publishers, unless they would outrun those", () => {
   let now = 0;

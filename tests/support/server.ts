@@ -130,7 +130,7 @@ export class Server implements AsyncDisposable {
     });
     try {
       services.bindForClients();
-      services.features.operations!.bind();
+      services.features.operations?.bind();
       services.watchCertificates();
       const { access } = services.identities;
       this.broker = await Broker.open(context, configuration, providers, access, async (made) => {

@@ -30,12 +30,15 @@ function spawn(command: string, { cwd, env, uid }: Shell): Deno.ChildProcess {
 }
 
 /** Runs a command to its end. `output` has both standard output and standard error. */
-export async function typed(command: string, shell: Shell, input = "") {
+export async function typed(command: string, shell: Shell, input = "", ready?: Promise<void>) {
   const child = spawn(command, shell);
   const writer = child.stdin.getWriter();
   if (input !== "") await writer.write(new TextEncoder().encode(input));
   await writer.close();
-  const { code, stdout } = await within(`the end of ${command}`, child.output(), START_MS);
+  const ended = child.output();
+  // A command that waits for something else gets its time once that is ready.
+  await Promise.race([ready, ended]);
+  const { code, stdout } = await within(`the end of ${command}`, ended, START_MS);
   return { code, output: new TextDecoder().decode(stdout) };
 }
 

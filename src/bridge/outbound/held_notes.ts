@@ -72,8 +72,11 @@ export class HeldNotes {
       });
       // If only the name is garbled, the note still says what is unsent.
       if (note !== undefined) yield note;
-      // The number of the records was in the note. There was at least one.
-      else rule.deps.lostToDamage(rule.filter, 1);
+      else {
+        // The number of the records was in the note. There was at least one.
+        rule.deps.lostToDamage(rule.filter, 1);
+        rule.deps.losses.add("damage", rule.filter);
+      }
     }
   }
 

@@ -59,6 +59,8 @@ interface HeldTopic extends HeldNote {
   joined: boolean;
   /** True if retention has deleted unsent records of the topic. */
   trimmed: boolean;
+  /** How many of those already count among the bridge's losses, and the offset of the last. */
+  counted?: { readonly records: number; readonly offset: Offset };
   /** True if records among the unsent ones were lost to damage. */
   damaged?: boolean;
   running: boolean;
@@ -239,11 +241,21 @@ export class HeldTopics {
     }
     const floor = this.#topics.size === 0 ? 0 : store.floor();
     for (const held of this.#topics.values()) {
-      if (held.running || held.last >= floor) continue;
+      if (held.running) continue;
+      if (held.offset < floor) this.#refusedRecordIsGone(held);
+      if (held.last >= floor) continue;
       held.trimmed = true;
       this.#remove(held);
     }
     this.#catchUp();
+  }
+
+  /** A topic can stay refused for ever, so its loss must not wait until all of it can be counted. */
+  #refusedRecordIsGone(held: HeldTopic): void {
+    const { hold, offset, counted, topic } = held;
+    if (hold === undefined || counted?.offset === offset) return;
+    held.counted = { records: (counted?.records ?? 0) + 1, offset };
+    this.rule.deps.losses.add("parked", topic);
   }
 
   #catchUp(): void {
@@ -312,6 +324,7 @@ export class HeldTopics {
       const filters = held.damaged ? topics : [...topics, ERASED_TOPIC];
       const page = await store.readMatching(held.offset, filters, most, READ_BYTES);
       if (page.belowFloor) {
+        this.#refusedRecordIsGone(held);
         held.trimmed = true;
         held.offset = page.floor;
         continue;
@@ -372,8 +385,10 @@ export class HeldTopics {
             if (erasures.has(topic, offset)) return true;
             if (!isTrimmed(this.log.channel, offset)) return false;
             this.log.lost(topic, 1);
+            rule.deps.losses.add("parked", topic);
             return true;
           },
+          refusedForGood: () => rule.deps.losses.add("refused", topic),
           takeBack,
           heldFor,
           step,
@@ -404,9 +419,14 @@ export class HeldTopics {
   }
 
   #remove(held: HeldTopic): void {
-    if (held.records > 0) {
-      if (held.trimmed) this.log.lost(held.topic, held.records);
-      else if (held.damaged) this.rule.deps.lostToDamage(held.topic, held.records);
+    const { deps } = this.rule;
+    const { topic, records, counted } = held;
+    if (records > 0 && held.trimmed) {
+      this.log.lost(topic, records);
+      deps.losses.add("parked", topic, records - (counted?.records ?? 0));
+    } else if (records > 0 && held.damaged) {
+      deps.lostToDamage(topic, records);
+      deps.losses.add("damage", topic, records);
     }
     this.#count(held, -held.records);
     if (held.hold !== undefined) this.lane.parking.release(held.hold, false);

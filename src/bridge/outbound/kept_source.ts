@@ -81,6 +81,11 @@ export class KeptSource implements BridgeSource {
     return this.reader.lag + (this.buffer.waits() ? this.store.next() - this.reader.unread : 0);
   }
 
+  /** The offset that the next stored message gets. */
+  get end(): Offset {
+    return this.store.next();
+  }
+
   get drained(): boolean {
     return this.reader.position >= this.store.next();
   }

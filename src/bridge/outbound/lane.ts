@@ -40,6 +40,8 @@ export interface Parcel {
    * caller must then finish it unsent.
    */
   dropIfRemoved?(): boolean;
+  /** Counts the loss of a stored message that the peer will never take. A copy of a value has none. */
+  refusedForGood?(): void;
   /** Returns the label by which a saguin peer notes the record, if it takes one. */
   step?(): StreamStep | undefined;
   /** True if the message was last sent with such a label. */

@@ -230,6 +230,7 @@ export class LatestSource implements BridgeSource {
       perishable: false,
       done,
       dropIfRemoved,
+      refusedForGood: () => this.rule.deps.losses.add("refused", topic),
       outdated: () => this.#waiting.has(topic),
     });
   }

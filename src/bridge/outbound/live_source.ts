@@ -20,6 +20,7 @@ export const BRIDGE_QUEUES = "bridge_queues";
 interface QueuedBroadcast {
   readonly message: Message;
   readonly bytes: number;
+  readonly dropIfRemoved: (() => boolean) | undefined;
   /**
    * Whether this broker accepted the message from its publisher. Undefined until it has decided.
    */
@@ -58,7 +59,8 @@ export class LiveSource implements BridgeSource {
     return this.#waiting.values().next().value?.message.timestamp;
   }
 
-  copies(published: BorrowedMessage): Copies | undefined {
+  /** @param dropIfRemoved as in a `Parcel` */
+  copies(published: BorrowedMessage, dropIfRemoved?: () => boolean): Copies | undefined {
     const { deps } = this.rule;
     // One failed request takes a webhook down, so its messages wait here for the next try.
     if (deps.whyDown !== undefined && (deps.settings.webhook === undefined || deps.stopped)) {
@@ -80,7 +82,7 @@ export class LiveSource implements BridgeSource {
     const message = this.rule.addressed(ownedMessage(published));
     if (message === undefined) return undefined;
     const bytes = recordSize(message) + OVERHEAD_BYTES;
-    const offered: QueuedBroadcast = { message, bytes, accepted: undefined };
+    const offered: QueuedBroadcast = { message, bytes, dropIfRemoved, accepted: undefined };
     this.#bytes += bytes;
     this.#undecided.push(offered);
     const decide = (accepted: boolean) => () => {
@@ -99,7 +101,8 @@ export class LiveSource implements BridgeSource {
         this.#bytes -= offered.bytes;
       };
       this.#waiting.add(offered);
-      if (offered.accepted) this.lane.add({ message: offered.message, perishable: true, done });
+      const { message, dropIfRemoved } = offered;
+      if (offered.accepted) this.lane.add({ message, perishable: true, done, dropIfRemoved });
       else done();
     }
   }

@@ -4,20 +4,22 @@ import {
   type Standing,
   withDoneRanges,
 } from "../../broker/channels/append/acknowledged.ts";
-import { AppendCursor, type ReadChannel } from "../../broker/channels/append/cursor.ts";
+import { AppendCursor, isTrimmed, type ReadChannel } from "../../broker/channels/append/cursor.ts";
 import { saveTo, StoredPosition } from "../../broker/channels/append/stored_position.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { inRanges, type OffsetRanges } from "../../storage/logs/offset_ranges.ts";
+import { inRanges, type OffsetRanges, subtract } from "../../storage/logs/offset_ranges.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
+import { LogLosses } from "../losses/log_losses.ts";
+import type { LossCause } from "../losses/tally.ts";
 import { HeldTopics } from "./held_topics.ts";
 import type { BridgeLane, Parcel } from "./lane.ts";
 import type { PeerRefusal } from "./parking.ts";
 import { type BridgeSource, BYTES_IN_HAND, type OutboundRule } from "./rule.ts";
 import { coalesced } from "../../platform/async/coalesced.ts";
-import type { Context } from "../../broker/context.ts";
+import { ReadSize } from "./read_size.ts";
 import { SentStream } from "./sent_stream.ts";
 import { Erasures } from "../../broker/erasures.ts";
 import { RemovedRecords } from "../../broker/channels/append/removed_records.ts";
@@ -44,6 +46,8 @@ export interface Readable {
   /** Set if the rule takes topics over from another at this start. That one had come this far. */
   readonly takenFrom?: Offset | undefined;
   readonly perishable: boolean;
+  /** True if the log also takes topics that the rule does not carry. */
+  readonly hasOthers?: boolean;
   /** Returns true while older, buffered messages on the same topics must be sent first. */
   readonly waits?: () => boolean;
   /** Called when the records from `position` up to `floor` were deleted before they were read. */
@@ -65,6 +69,9 @@ interface TakenRecord {
   readonly topic: string;
   readonly timestamp: Nanoseconds;
   readonly bytes: number;
+  readonly erasures: Erasures;
+  /** True once it has been on its way, so that it may still arrive after its deletion. */
+  hasLeft: boolean;
   done: boolean;
 }
 
@@ -89,10 +96,12 @@ export class LogSource implements BridgeSource {
   readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
   readonly #removed: RemovedRecords;
+  readonly #losses: LogLosses;
   readonly #readSize: ReadSize;
   /** The total payload bytes of the records that are read ahead or being sent. */
   #bytes = 0;
   #reading = false;
+  readonly #hasLostPosition: boolean;
   /** What was `purged` when the rule began. Its position stores these offsets as acknowledged. */
   #hidden: OffsetRanges;
   /**
@@ -107,18 +116,27 @@ export class LogSource implements BridgeSource {
     readonly lane: BridgeLane,
     stored: Standing | undefined,
   ) {
-    const { reader, deps: { context: { clock, drain } } } = rule;
+    const { reader, deps: { losses, context: { clock, drain } } } = rule;
     const filters = [rule.filter];
     // A rule that has lost its position may have been owed them.
     const purged = log.isOfKnownRule ? [] : log.purged ?? [];
     this.#hidden = stored === undefined ? purged : doneStretches(stored);
+    this.#hasLostPosition = stored === undefined && log.isOfKnownRule === true;
     this.#cursor = new AppendCursor(
       log.channel,
       stored?.offset ?? log.start,
       () => filters,
-      log.passed,
-      log.passedGap,
+      (position, floor) => {
+        log.passed(position, floor);
+        this.#lost(log.channel.isBuffer ? "buffer" : "retention", position, floor);
+      },
+      (start, end) => {
+        log.passedGap(start, end);
+        this.#lost("damage", start, end);
+      },
     );
+    const label = `${reader} on ${log.channel.store.channel}`;
+    this.#losses = new LogLosses(losses, label, rule.filter);
     this.#removed = new RemovedRecords(log.channel, log.passed);
     this.#readSize = new ReadSize(rule.deps.context);
     this.queuedTo = this.position;
@@ -126,12 +144,14 @@ export class LogSource implements BridgeSource {
     this.held = new HeldTopics(rule, log, lane, this.stream);
     const save = saveTo(log.channel.store, reader, clock);
     this.#position = new StoredPosition({
-      label: `${reader} on ${log.channel.store.channel}`,
+      label,
       stored: stored ?? { offset: 0 },
       current: () => withDoneRanges({ offset: this.position }, this.#hidden),
       // Sending waits for these writes, so they get priority over the writes of idle sessions.
       save: (standing) =>
         this.held.storeWith(async () => {
+          // After a kill, only the note or the old position can show a loss.
+          if (losses.saving !== undefined) await losses.saving;
           await Promise.all([this.stream.save(), save(standing, "answering")]);
         }),
       // A failed write also advances the window, so that records are still forwarded when the disk
@@ -208,6 +228,8 @@ export class LogSource implements BridgeSource {
   async seek(offset: Offset, moving?: () => void): Promise<void> {
     await this.#position.seek(offset, () => {
       moving?.();
+      const sentTo = this.held.all.reduce((to, held) => Math.min(to, held.offset), this.position);
+      if (offset < sentTo) this.#losses.settle([[offset, sentTo]]);
       this.#hidden = [];
       this.#dropped = undefined;
       this.queuedTo = offset;
@@ -239,7 +261,31 @@ export class LogSource implements BridgeSource {
     this.fill();
     // Report records lost to retention at once, even while the link is down.
     if (!this.#reading) this.#cursor.stepToFloor(this.log.channel.store.floor());
+    this.#countTrimmedInHand();
+    this.#losses.keepWithin(Math.min(this.position, this.stored), this.log.channel.store.next());
     if (this.position !== this.stored) this.#position.touch();
+  }
+
+  /** Counts unread records. If the position was lost, the peer may have them. */
+  #lost(cause: LossCause, from: Offset, to: Offset): void {
+    const atMost = this.log.hasOthers || this.rule.settings.direction === "both" ||
+      this.#hasLostPosition;
+    this.#losses.add(cause, subtract([[from, to]], this.#hidden), atMost);
+  }
+
+  /** These records are dropped only when their turn comes, which it does not while the link is down. */
+  #countTrimmedInHand(): void {
+    const { channel } = this.log;
+    if (!isTrimmed(channel, this.position)) return;
+    const unsent = this.#open.values().filter(({ done, hasLeft }) => !done && !hasLeft);
+    this.#countTrimmed(
+      [...unsent, ...this.#read.values()].filter(({ offset }) => isTrimmed(channel, offset)),
+    );
+  }
+
+  #countTrimmed(records: readonly Pick<ReadRecord, "topic" | "offset" | "erasures">[]): void {
+    const lost = records.filter(({ topic, offset, erasures }) => !erasures.has(topic, offset));
+    this.#losses.add("retention", lost.map(({ offset }) => [offset, offset + 1]));
   }
 
   close(): void {
@@ -286,12 +332,16 @@ export class LogSource implements BridgeSource {
 
   #send({ offset, topic, message, erasures }: ReadRecord): void {
     const { timestamp, payload: { length: bytes } } = message;
-    const dropIfRemoved = () => this.#removed.drops(topic, offset, erasures);
+    const taken = { offset, topic, timestamp, bytes, erasures, hasLeft: false, done: false };
+    const dropIfRemoved = () => {
+      if (!this.#removed.drops(topic, offset, erasures)) return false;
+      this.#countTrimmed([taken]);
+      return true;
+    };
     if (this.held.takes(topic, offset) || dropIfRemoved()) {
       this.#bytes -= bytes;
       return this.#position.touch();
     }
-    const taken = { offset, topic, timestamp, bytes, done: false };
     this.#open.push(taken);
     let from = this.queuedTo;
     const spanStart = () => from = this.#dropped?.to === from ? this.#dropped.from : from;
@@ -301,10 +351,12 @@ export class LogSource implements BridgeSource {
       perishable: this.log.perishable,
       done: () => this.#done(taken, parcel),
       dropIfRemoved: () => {
+        taken.hasLeft = true;
         if (!dropIfRemoved()) return false;
         this.#dropped = { from: spanStart(), to: offset + 1 };
         return true;
       },
+      refusedForGood: () => this.#losses.add("refused", [[offset, offset + 1]]),
       step: () => this.stream.step(topic, offset, offset + 1 - spanStart(), false),
       takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
     };
@@ -355,32 +407,5 @@ export class LogSource implements BridgeSource {
     if (this.#read.length === 0) await nextTurn();
     this.#reading = false;
     if (good) this.fill();
-  }
-}
-
-const SMALL_READ = 64;
-/** Reads stay small this long after a local publish, because more are likely to follow. */
-const EXPECTED_MS = 500;
-
-/**
- * Chooses how many records a bridge reads from storage at once. A large read can delay a local
- * client's PUBACK, especially on a machine with few CPU cores. Reads are therefore kept small while
- * local clients are publishing.
- */
-export class ReadSize {
-  #publishes = 0;
-  #publishedAt = -Infinity;
-
-  constructor(private readonly context: Pick<Context, "clock" | "counters">) {}
-
-  /** Returns undefined to use the normal batch size. */
-  next(): number | undefined {
-    const { clock, counters: { publishesReceived } } = this.context;
-    const published = publishesReceived - this.#publishes;
-    this.#publishes = publishesReceived;
-    if (published > 0) this.#publishedAt = clock.monotonic();
-    // At this publish rate, small reads would never catch up.
-    if (published > SMALL_READ / 2) return undefined;
-    return clock.monotonic() - this.#publishedAt < EXPECTED_MS ? SMALL_READ : undefined;
   }
 }

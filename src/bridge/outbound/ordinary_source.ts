@@ -89,7 +89,7 @@ export class OrdinarySource implements BridgeSource {
     // An alert waits and is published again if it cannot be stored, so it need never be optional.
     if (settings.keep!.written || isAlert(message.topic)) {
       const copies = own.copies(message);
-      if (message.qos === 0) copies.passedOn = () => this.#passOn(message);
+      if (message.qos === 0) copies.passedOn = () => this.#passOn(message, own);
       return copies;
     }
     // A retained QoS 0 message must not overtake the older values of its topic in the buffer.
@@ -98,13 +98,30 @@ export class OrdinarySource implements BridgeSource {
     if (!waits) return live.copies(message);
     // While the link is up, a message outside the buffer would overtake the buffered messages.
     const overtakes = deps.connected && this.#buffered;
-    if (!this.room.take(recordSize(message), overtakes)) return live.copies(message);
-    return own.optionalCopies(message, () => live.copies(message));
+    if (!this.room.take(recordSize(message), overtakes)) return this.#unbuffered(message);
+    return own.optionalCopies(message, () => this.#unbuffered(message));
+  }
+
+  /** The buffer cannot take the message. If the link cannot either, its acknowledgement is a loss. */
+  #unbuffered(message: BorrowedMessage): Copies | undefined {
+    const copies = this.live.copies(message);
+    if (copies !== undefined || message.qos === 0) return copies;
+    const accepted = () => this.rule.deps.losses.add("buffer", message.topic);
+    return { provider: this.room.provider, rows: [], bytes: 0, accepted, refused() {} };
   }
 
   /** Like a subscriber, the peer gets an unstored message only if it has no backlog. */
-  #passOn(message: BorrowedMessage): void {
-    if (this.rule.deps.connected && !this.#buffered) this.live.copies(message)?.accepted();
+  #passOn(message: BorrowedMessage, own: KeptSource): void {
+    const { deps, filter } = this.rule;
+    if (!deps.connected || this.#buffered) return;
+    const { end } = own;
+    // Stored messages take another lane. They must neither wait for this one nor be followed by it.
+    const dropIfOvertaken = () => {
+      if (own.end === end) return false;
+      deps.notSent("live_queue_full", filter, "it was not stored, and a newer message was");
+      return true;
+    };
+    this.live.copies(message, dropIfOvertaken)?.accepted();
   }
 
   get #buffered(): boolean {

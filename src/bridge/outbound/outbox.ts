@@ -531,6 +531,7 @@ export class BridgeOutbox {
   #drop({ packetId, lane, parcel }: Flight, reason: string): void {
     this.#flights.delete(packetId);
     this.deps.notSent("peer_refused", parcel.message.topic, reason);
+    if (!parcel.finished) parcel.refusedForGood?.();
     lane.finish(parcel);
   }
 }

@@ -51,9 +51,12 @@ export async function openSources(
       const isOfKnownRule = history.knows(rule) && addedAt(channel) === undefined;
       const isStoredThere = (each: string) => routes.touched(each).includes(channel);
       const takenFrom = history.takenFrom(channel.store, rule, isStoredThere);
-      const log = { ...readable(rule, channel, start), waits, isOfKnownRule, takenFrom };
+      const hasOthers = !carriesAll(rule, broker, channel);
+      const log = { ...readable(rule, channel, start), waits, isOfKnownRule, takenFrom, hasOthers };
+      const takesAll = !hasOthers &&
+        rule.deps.settings.rules.every(({ direction }) => direction === "out");
       const reader = await LogSource.open(rule, log, newLane(true));
-      rule.sources.push(new ChannelSource(rule, channel, reader, takesAll(rule, broker, channel)));
+      rule.sources.push(new ChannelSource(rule, channel, reader, takesAll));
     } else {
       const start = await history.startInLatest(channel, rule) ?? addedAt(channel);
       const values = await LatestSource.open(
@@ -120,10 +123,9 @@ async function openOrdinary(
   return new OrdinarySource(rule, room, live, buffers, keep && buffers.at(-1));
 }
 
-/** Returns true if `rule` sends every record of `channel`. */
-function takesAll(rule: OutboundRule, { routes }: BridgeCore, { name }: AppendChannel): boolean {
-  const { rules } = rule.deps.settings;
-  return !rule.shadowed && rules.every(({ direction }) => direction === "out") &&
+/** Returns true if `rule` carries every topic of `channel`. */
+function carriesAll(rule: OutboundRule, { routes }: BridgeCore, { name }: AppendChannel): boolean {
+  return !rule.shadowed &&
     routes.placement(name)!.filters.every((claim) => covers(rule.filter, claim));
 }
 

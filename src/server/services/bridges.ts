@@ -197,6 +197,7 @@ export class BridgeService {
         home,
       );
     const old = this.#named(settings.name);
+    if (old !== undefined) bridge.deps.losses = old.deps.losses;
     const known = old && this.#channelsOf.get(old);
     this.#channelsOf.set(bridge, new Set(broker.channels));
     broker.peers.relays.active = true;

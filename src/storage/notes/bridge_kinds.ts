@@ -147,6 +147,20 @@ export const RETRY_BUDGET = noteKind({
   effect: "the bridge starts with a full budget for retries",
 });
 
+/**
+ * What a bridge has lost lately, by cause. The timestamp is that of the last loss. `settled` has the offsets
+ * of each rule and log that must not count again.
+ */
+export const BRIDGE_LOSSES = noteKind({
+  store: BRIDGE_NOTES,
+  topics: /^[^/]+\/losses\/recent$/,
+  shape: fields({
+    causes: mapOf(fields({ records: count, atMost: flag })),
+    settled: listOf(tuple(text, ranges)),
+  }),
+  effect: "an alert about the bridge's lost records ends early, or counts some of them again",
+});
+
 /** The hash of a retained message that went into a log or a queue. */
 export const RETAINED_HASH = noteKind({
   store: BRIDGE_NOTES,
@@ -209,6 +223,14 @@ export const KNOWN_REPORTS = noteKind({
   effect: "a value that comes over a bridge again is taken for new",
 });
 
+/** The last filters whose data an operator has deleted, each with the ends of the receipts by then. */
+export const ERASED_FILTERS = noteKind({
+  store: CLOCK_SETBACKS.store,
+  topics: /^filters$/,
+  shape: listOf(fields({ wildcards: text, hash: text, receipts: mapOf(count) })),
+  effect: "a seek of a bridge does not bring back table rows that were deleted before this start",
+});
+
 /** A client id may hold wildcards and slashes, and may be longer than a key of the database. */
 export function gatewayTopicOf({ clientId }: { readonly clientId: string }): string {
   return createHash("sha256").update(clientId).digest("base64url").slice(0, 22);
@@ -216,7 +238,13 @@ export function gatewayTopicOf({ clientId }: { readonly clientId: string }): str
 
 const gatewayFields = fields(
   { clientId: text, user: text, reports: flag, state: oneOf("connected", "down", "missed") },
-  { version: text, health: fields({ waiting: count, ageMs: figure, problems: count }) },
+  {
+    version: text,
+    health: fields({ waiting: count, ageMs: figure, problems: count }, {
+      findings: listOf(tuple(text, text)),
+      omitted: count,
+    }),
+  },
 );
 
 /**

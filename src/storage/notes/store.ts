@@ -147,6 +147,15 @@ export class NoteStore<T> {
   }
 
   /**
+   * Like `write`, but a full provider takes the note too. Only for a few notes of a bounded size.
+   * @throws StorageFailure
+   */
+  writeWithReserve(topic: string, note: WrittenNote<T>, at: Nanoseconds): Promise<void> {
+    const row = { ...this.row(topic, note, at), usesReserve: true };
+    return storeRows(this.provider, [row]);
+  }
+
+  /**
    * Replaces a note that exists. It needs no room, and shares the commit of a position.
    * @throws StorageFailure
    */

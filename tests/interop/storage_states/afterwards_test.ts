@@ -74,3 +74,25 @@ Deno.test("S430 a bridge repeats an online that its peer could not store, and fo
   const got = await centre.got("publish", 3);
   assert.deepEqual(got.map(({ payload }) => `${payload}`), ["online", "online", "wet"]);
 });
+
+Deno.test("S430 a message that passed a read-only keep does not follow a newer, stored one", async () => {
+  using card = new WornCard();
+  using centre = new ScriptedPeer();
+  const rules = [rule("out", "level", { keep: "1MiB" }), rule("out", "end", { keep: "1MiB" })];
+  const bridges = { centre: to(centre, rules, { max_publish_rate: 10, status_topic: "here" }) };
+  await using site = await FullSite.start({ command: card.command, options: {}, bridges });
+  await centre.got("publish", 1);
+  const { client } = await site.mqtt("5");
+  const { client: watcher } = await site.mqtt("5", { clientId: "watcher" });
+  await subscribed(watcher, "level", 0);
+  const recover = card.turn("read-only");
+  for (let n = 0; n < 60; n++) await published(client, "level", "old", { qos: 0 });
+  for (let n = 0; n < 60; n++) await watcher.expect("publish");
+  recover();
+  await published(client, "level", "new");
+  for (const payload of ["1", "2", "last"]) await published(client, "end", payload);
+  const last = (of: string) =>
+    `${centre.all("publish").findLast(({ topic }) => topic === of)?.payload}`;
+  await until("the last message", () => last("end") === "last");
+  assert.equal(last("level"), "new");
+});

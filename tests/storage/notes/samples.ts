@@ -110,6 +110,15 @@ export const SAMPLES: readonly Sample[] = [
     buffers: ["$bridge/up north/9df481f9f08c"],
   }),
   samples(bridge.RETRY_BUDGET, "up/parked/budget", { bytes: -10.5, ms: MS }),
+  samples(bridge.BRIDGE_LOSSES, "up/losses/recent", { causes: {}, settled: [] }, {
+    causes: { retention: { records: 40, atMost: false } },
+    settled: [["bridge:up log/# on log", [[1, 41]]]],
+  }),
+  samples(bridge.ERASED_FILTERS, "filters", [{
+    wildcards: "/+/#",
+    hash: "c2Fnd",
+    receipts: { disk: 9 },
+  }]),
   samples(bridge.RETAINED_HASH, "up/retained/c2FndWluc2", "c2FndWluc2"),
   samples(bridge.PEER_FILTERS, PEER, [], ["orders/#", "$share/desk/jobs/+"]),
   samples(bridge.PEER_FILTERS, PEER.replace("/", "/try_private%20"), ["a/#"]),
