@@ -103,7 +103,7 @@ export class Inbox {
     for (const { store } of new Set(this.#rules.flatMap(({ image }) => routes.touched(image)))) {
       if (store.kind !== "append") continue;
       try {
-        for await (const message of newestRecords([store], RECALLED_RECORDS, RECALLED_BYTES)) {
+        for await (const { message } of newestRecords([store], RECALLED_RECORDS, RECALLED_BYTES)) {
           this.broker.peers.relays.recall(message);
         }
       } catch (error) {

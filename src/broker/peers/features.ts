@@ -11,7 +11,7 @@ const FEATURES_HEADER = "bridge-features";
  * The bridge protocol extensions that this broker supports.
  * - `batch`: messages are sent in compressed batches with compact properties.
  * - `chains`: messages that name a predecessor on another topic can share its commit.
- * - `health`: the bridge reports its version, its backlog and the number of its broker's problems.
+ * - `health`: the bridge reports its version, its backlog and its broker's problems.
  * - `progress`: the receiver notes which records it has, so that the sender can find a loss.
  * - `received`: each message carries the time at which it first reached any broker.
  * - `values`: the two brokers can compare their stored topic values. Each message from a channel

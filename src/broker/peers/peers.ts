@@ -10,12 +10,14 @@ import type { Channel } from "../channels/channel.ts";
 import { compare } from "./compare.ts";
 import { ConnectedSenders } from "./connected_senders.ts";
 import { RecordedDeletions } from "./deletions.ts";
+import { ErasedFilters } from "./erased_filters.ts";
 import { Gateways } from "./gateways/gateways.ts";
 import { ReceivedStreams } from "./progress.ts";
 import { ProgressStore } from "./progress_store.ts";
 import { PeerPublisher } from "./publisher.ts";
 import { Receipts } from "./receipts.ts";
 import { Relays } from "./relays.ts";
+import { Replays } from "./replays.ts";
 import { KnownReports } from "./reports.ts";
 import { Resends } from "./resends.ts";
 import { TwoWayLinks } from "./two_way.ts";
@@ -35,8 +37,9 @@ export class Peers {
   readonly streams: ReceivedStreams;
   readonly resends: Resends;
   readonly gateways: Gateways;
-  /** Counts this broker's problems for its bridges' reports. The services around the core set it. */
+  /** What this broker's bridges report of it. The services around the core set it. */
   countProblems = () => 0;
+  readonly #erased: ErasedFilters;
 
   /** @param roomIn tells how much of a provider may hold data that the broker can do without */
   constructor(
@@ -48,7 +51,11 @@ export class Peers {
   ) {
     const { routes, retained } = destinations;
     const home = destinations.providerOf(retained);
-    this.relays = new Relays(configuration, new Receipts(providers.map(roomIn), context));
+    const receipts = new Receipts(providers.map(roomIn), context);
+    const makesRows = (topic: string) => this.publisher.tables?.takes?.(topic, "mqtt") === true;
+    this.#erased = new ErasedFilters(home, context);
+    const replays = new Replays(routes, this.#erased, receipts, makesRows);
+    this.relays = new Relays(configuration, receipts, replays);
     this.values = new TopicValues(
       routes,
       retained,
@@ -89,8 +96,14 @@ export class Peers {
     await this.values.deletions.start();
     await this.reports.start();
     await this.relays.receipts.start();
+    await this.#erased.start();
     await this.streams.start();
     await this.resends.start();
+  }
+
+  /** Call it after an operator has deleted the data of `filter`, so that a seek can bring it back. */
+  erased(filter: string): Promise<void> {
+    return this.#erased.add(filter, this.relays.receipts.ends);
   }
 
   /** Answers a bridge that compares its values with this broker's. */

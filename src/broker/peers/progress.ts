@@ -175,6 +175,10 @@ export class ArrivedRecord {
     return this.stream.link.wasConfirmed(this.record);
   }
 
+  get isReplay(): boolean {
+    return this.stream.link.isReplay(this.record);
+  }
+
   /** True if no database has had the record. Memory and connected subscribers then get it too. */
   get isNew(): boolean {
     return this.record.isMissing.every(Boolean);

@@ -9,7 +9,7 @@ import { errorText } from "../../platform/log/log.ts";
 import type { AppendStore, Provider } from "../../storage/contract.ts";
 import { newestRecords } from "../../storage/paging/newest_records.ts";
 import { RECEIPTS, retainedText } from "../../storage/notes/rows.ts";
-import { type BorrowedMessage, recordSize } from "../../storage/record.ts";
+import { type BorrowedMessage, type Offset, recordSize } from "../../storage/record.ts";
 import type { Context } from "../context.ts";
 import type { Destination } from "../destination.ts";
 import type { Copies } from "../publishing/copies.ts";
@@ -29,8 +29,8 @@ interface ReceiptLog {
 
 export class Receipts {
   readonly #logs = new Map<Provider, ReceiptLog>();
-  /** The keys of the receipts that were found at the start. */
-  readonly #restored = new Set<string>();
+  /** The offsets of the receipts that were found at the start, by provider and key. */
+  readonly #restored = new Map<string, ReadonlyMap<string, Offset>>();
   /** The providers that have a message which other providers still lack, by the message's key. */
   readonly #partial = new Map<string, Provider[]>();
   #opening: Promise<void> | undefined;
@@ -59,12 +59,14 @@ export class Receipts {
       await provider.addStores([{ channel: RECEIPTS, kind: "append" }]);
       const store = provider.append(RECEIPTS);
       const most = Math.min(MOST_RECEIPTS, Math.floor(room.reserve / STORED_BYTES));
+      const restored = new Map<string, Offset>();
+      this.#restored.set(provider.name, restored);
       logs.set(provider, { store, room, mostBytes: most * COUNTED_BYTES, trimming: false });
       let oldest: bigint | undefined;
-      for await (const receipt of newestRecords([store], 2 * MOST_RECEIPTS, Infinity)) {
-        const { messageId: key, payload: [count], timestamp: at } = receipt;
+      for await (const { offset, message } of newestRecords([store], 2 * MOST_RECEIPTS, Infinity)) {
+        const { messageId: key, payload: [count], timestamp: at } = message;
         if (oldest === undefined || at < oldest) oldest = at;
-        this.#restored.add(key);
+        restored.set(key, Math.max(offset, restored.get(key) ?? 0));
         if (count > 1) spread.getOrInsert(key, { homes: [], count, at }).homes.push(provider);
       }
       if (store.floor() > 1 && oldest !== undefined) trimmedUpTo.set(provider, oldest);
@@ -79,8 +81,18 @@ export class Receipts {
     for (const [provider, log] of logs) this.#logs.set(provider, log);
   }
 
-  has(key: string): boolean {
-    return this.#restored.has(key);
+  /** @param since the `ends` of some moment, to count only the receipts after it */
+  has(key: string, since?: Readonly<Record<string, Offset>>): boolean {
+    for (const [provider, offsets] of this.#restored) {
+      if ((offsets.get(key) ?? -1) >= (since?.[provider] ?? 0)) return true;
+    }
+    return false;
+  }
+
+  /** The offset of the next receipt, by the name of each provider that has any. */
+  get ends(): Record<string, Offset> {
+    const used = [...this.#logs].filter(([, { store }]) => store.bytes() > 0);
+    return Object.fromEntries(used.map(([{ name }, { store }]) => [name, store.next()]));
   }
 
   /** Returns the providers that have the message, if others still lack it. */

@@ -136,6 +136,8 @@ export class StreamLink {
   readonly #tellings: readonly Telling[];
   /** The offset after the highest that has arrived. */
   #next: Offset = 0;
+  /** The offsets that were accepted on this connection, with those that the sender passed over. */
+  #accepted: OffsetRanges = [];
 
   /**
    * @param salvages by provider
@@ -177,6 +179,12 @@ export class StreamLink {
       !owed.some(([key, from]) => record.offset >= from && key === record.key);
   }
 
+  /** Returns true if the sender repeats a record although it knows that it has arrived, as after a seek. */
+  isReplay(record: StreamRecord): boolean {
+    if (record.step[3] === StepKind.Again) return false;
+    return this.wasConfirmed(record) || inRanges(this.#accepted, record.offset);
+  }
+
   get isCurrent(): boolean {
     return this.providers.every(({ link }) => link === this);
   }
@@ -204,6 +212,7 @@ export class StreamLink {
     invariant(record.link === this, "a record is answered on the connection that brought it");
     invariant(!record.isAnswered, "a record is answered once");
     record.isAnswered = true;
+    if (accepted) this.#accepted = unite(this.#accepted, [spanOf(record)]).slice(-MOST_RANGES);
     const owing: ProviderProgress[] = [];
     for (const provider of this.providers) {
       const { note, index } = provider;
@@ -286,10 +295,12 @@ function settle(note: ProgressNote, { settled, owed = [] }: StreamClaim): void {
   note.has = unite(note.has, withoutOwedHoles(note, settled));
 }
 
+function spanOf({ step: [, offset, span] }: StreamRecord): OffsetRanges[number] {
+  return [offset + 1 - span, offset + 1];
+}
+
 function addSpans(note: ProgressNote, records: readonly StreamRecord[]): void {
-  const spans = records.map(({ step: [, offset, span] }) =>
-    [offset + 1 - span, offset + 1] as const
-  );
+  const spans = records.map(spanOf);
   const passed = withoutOwedHoles(note, spans);
   const own = passed === spans ? [] : records.map(({ offset }) => [offset, offset + 1] as const);
   note.has = unite(note.has, passed.concat(own)).slice(0, MOST_RANGES);

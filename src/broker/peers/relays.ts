@@ -29,6 +29,7 @@ import type { BridgeFeatures } from "./features.ts";
 import type { ArrivedRecord } from "./progress.ts";
 import type { StreamStep } from "./progress_format.ts";
 import type { Receipts } from "./receipts.ts";
+import type { Replays, StoredAt } from "./replays.ts";
 import type { Resendable } from "./resends.ts";
 import { type SequenceNumbers, TopicOrder } from "./topic_order.ts";
 import { TurnoverMap } from "../../platform/collections/turnover_map.ts";
@@ -55,7 +56,7 @@ const VIA = new RegExp(
 
 /**
  * Two sets of this many recent message ids are kept. When the newer set is full, the older one is
- * discarded. An entry takes about 100 bytes.
+ * discarded. An entry takes about 150 bytes.
  */
 const REMEMBERED = 32_768;
 /** How much is read at startup to recover the message ids for duplicate detection. */
@@ -68,6 +69,7 @@ const UUID_V7 = /^([0-9a-f]{8})-([0-9a-f]{4})-7/;
 const TIME_LENGTH = 14;
 
 type TopicAndPayload = Pick<BorrowedMessage, "topic" | "payload">;
+type RelayedContent = TopicAndPayload & { readonly retain: boolean };
 type Published = TopicAndPayload & {
   readonly properties: { readonly userProperties?: Headers; readonly messageExpiry?: number };
 };
@@ -145,14 +147,14 @@ export class Relays {
    */
   active: boolean;
   readonly #name: string;
-  #recent = new Set<string>();
-  #older = new Set<string>();
+  #recent = new Map<string, StoredAt>();
+  #older = new Map<string, StoredAt>();
   /**
    * Identifies the last bridged messages that were stored before the broker restarted, so that
    * their duplicates are detected. These keys are never discarded, because a bridge may reconnect
    * and resend much later.
    */
-  readonly #beforeStart = new Set<string>();
+  readonly #beforeStart = new Map<string, StoredAt>();
   /**
    * A duplicate of a message that is being stored waits for the same write and gets the same
    * result.
@@ -160,7 +162,11 @@ export class Relays {
   readonly #storing = new TurnoverMap<string, Answer[]>();
   readonly #topicOrders = new WeakMap<object, TopicOrder>();
 
-  constructor({ brokerId, mqtt, bridges }: Configuration, readonly receipts: Receipts) {
+  constructor(
+    { brokerId, mqtt, bridges }: Configuration,
+    readonly receipts: Receipts,
+    private readonly replays: Replays,
+  ) {
     this.active = bridges.length > 0;
     // Many brokers of a fleet may share one `broker.id`, but no two can own the same session at a
     // peer.
@@ -221,7 +227,7 @@ export class Relays {
    */
   take(
     link: object,
-    content: TopicAndPayload,
+    content: RelayedContent,
     arrival: Arrival,
     way: string | undefined,
     answer: Answer,
@@ -240,7 +246,7 @@ export class Relays {
   }
 
   #once(
-    content: TopicAndPayload,
+    content: RelayedContent,
     arrival: Arrival,
     answer: Answer,
     store: (answer: Answer) => void,
@@ -249,17 +255,21 @@ export class Relays {
     if (this.returned(mark)) return answer(undefined);
     if (id === undefined) return store(answer);
     const key = arrival.key ??= keyOf(content, id);
-    const seen = this.#beforeStart.has(key) || this.receipts.has(key);
-    if (this.#recent.has(key) || this.#older.has(key)) return answer(undefined);
-    if (seen && this.receipts.partlyIn(key) === undefined) return answer(undefined);
+    const recent = this.#recent.get(key) ?? this.#older.get(key);
+    const stored = recent ?? this.#beforeStart.get(key);
+    const seen = recent !== undefined ||
+      (stored !== undefined || this.receipts.has(key)) && this.receipts.partlyIn(key) === undefined;
+    const missing = arrival.record?.isReplay && this.replays.missing(content, key, stored);
+    if (seen && !missing) return answer(undefined);
+    if (missing === "value") arrival.repeated = true;
     const waiting = this.#storing.get(key) ?? [];
     if (waiting.push(answer) > 1) return;
     // A record that is being stored may have its fingerprint already, so this check comes last.
-    if (resendable?.isKnown) return answer(undefined);
+    if (!missing && resendable?.isKnown) return answer(undefined);
     this.#storing.set(key, waiting);
     store((refusal) => {
       this.#storing.delete(key);
-      if (refusal === undefined) this.#remember(key);
+      if (refusal === undefined) this.#remember(key, content.topic);
       for (const each of waiting) each(refusal);
     });
   }
@@ -269,7 +279,7 @@ export class Relays {
     const { bridge: mark, messageId } = message;
     if (mark === "" || messageId.length > LONGEST_ID) return;
     const key = keyOf(message, messageId);
-    if (this.receipts.partlyIn(key) === undefined) this.#remember(key);
+    if (this.receipts.partlyIn(key) === undefined) this.#remember(key, message.topic);
   }
 
   /**
@@ -279,10 +289,12 @@ export class Relays {
    */
   async restore(stores: readonly AppendStore[], log: Log): Promise<void> {
     try {
-      for await (const message of newestRecords(stores, RESTORED_RECORDS, RESTORED_BYTES)) {
+      for await (
+        const { offset, message } of newestRecords(stores, RESTORED_RECORDS, RESTORED_BYTES)
+      ) {
         const { bridge: mark, messageId } = message;
         if (mark.startsWith("@") && messageId.length <= LONGEST_ID) {
-          this.#beforeStart.add(keyOf(message, messageId));
+          this.#beforeStart.set(keyOf(message, messageId), { erasures: 0, end: offset + 1 });
         }
       }
     } catch (error) {
@@ -290,11 +302,11 @@ export class Relays {
     }
   }
 
-  #remember(key: string): void {
-    this.#recent.add(key);
+  #remember(key: string, topic: string): void {
+    this.#recent.set(key, this.replays.now(topic));
     if (this.#recent.size < REMEMBERED) return;
     this.#older = this.#recent;
-    this.#recent = new Set();
+    this.#recent = new Map();
   }
 }
 

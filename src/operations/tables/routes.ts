@@ -195,6 +195,7 @@ export class TableRoutes {
         gone.rows += rows;
         gone.figures += figures;
       }
+      await broker.peers.erased(filter);
       return { ...gone, skipped };
     };
     return this.#deleting(request, operator, erase());

@@ -1,5 +1,5 @@
 import type { AppendStore } from "../contract.ts";
-import { type Message, type Offset, recordSize } from "../record.ts";
+import { type Offset, recordSize, type StoredRecord } from "../record.ts";
 
 const PAGE_RECORDS = 512;
 const PAGE_BYTES = 1024 * 1024;
@@ -21,7 +21,7 @@ export async function* newestRecords(
   stores: readonly AppendStore[],
   records: number,
   bytes: number,
-): AsyncGenerator<Message> {
+): AsyncGenerator<StoredRecord> {
   const logs: UnreadLog[] = stores.map((store) => ({ store, end: store.next(), time: Infinity }));
   while (records > 0 && bytes > 0) {
     const unread = logs.filter(({ store, end }) => end > store.floor() && store.bytes() > 0);
@@ -41,7 +41,7 @@ export async function* newestRecords(
         log.time = Math.min(log.time, Number(message.timestamp));
         records--;
         bytes -= recordSize(message);
-        yield message;
+        yield { offset, message };
       }
     }
     // A log whose newest record was erased is still read in whole pages.
