@@ -105,7 +105,7 @@ export class StandIn implements Gateway, ConnectionEvents {
     private readonly seen: Observations,
   ) {
     this.#retry = new Retry(settings, context.timers, () => this.connect());
-    this.#health = new HealthReporter({ context, countProblems: () => 0 });
+    this.#health = new HealthReporter({ context, examine: () => ({ problems: 0, findings: [] }) });
     this.#trail = shortHash(name).slice(0, 10);
     const terms = {
       name: shortHash("readings"),

@@ -1,6 +1,6 @@
 // The saguins that bridge to this broker.
 import { actionButton } from "../dialogs.ts";
-import type { Content } from "../dom.ts";
+import { type Content, h } from "../dom.ts";
 import { count, exact, waited } from "../figures.ts";
 import { ago, badge, figure, type List, listSection, pageOf, words } from "../table.ts";
 
@@ -23,9 +23,17 @@ interface GatewayRow {
   readonly lag_records: number | null;
   readonly lag_seconds: number | null;
   readonly problems: number | null;
+  readonly findings?: readonly { readonly text: string }[];
+  readonly findings_omitted?: number;
 }
 
-function stateBadge({ trouble }: GatewayRow): Content {
+interface GatewayTotals {
+  readonly troubles?: Record<string, number>;
+  readonly with_warnings?: number;
+}
+
+function stateBadge({ trouble, findings }: GatewayRow): Content {
+  if (findings?.length && (trouble === null || trouble === "old")) return badge("warnings", "warn");
   if (trouble === null) return badge("connected", "good");
   return badge(trouble, trouble === "down" || trouble === "duplicate" ? "bad" : "warn");
 }
@@ -36,9 +44,25 @@ function reported({ state }: GatewayRow, value: number | null): string {
   return value === null ? "–" : count(value);
 }
 
-function why({ trouble, problems }: GatewayRow): Content {
-  const hasCause = trouble === "behind" && !!problems;
-  return trouble && TROUBLES[trouble] + (hasCause ? `. ${TROUBLES.problems}` : "");
+function why({ trouble, problems, findings }: GatewayRow): Content {
+  if (trouble === null || trouble === "problems" && findings) return "";
+  const hasCause = trouble === "behind" && !!problems && !findings;
+  return TROUBLES[trouble] + (hasCause ? `. ${TROUBLES.problems}` : "");
+}
+
+function findingList(
+  { state, problems, findings, findings_omitted: omitted }: GatewayRow,
+): Content {
+  return !!findings?.length && [
+    h("h3", null, state === "down" ? "What was wrong at its last report" : "What is wrong"),
+    h(
+      "ul",
+      { id: "gateway-findings" },
+      findings.map(({ text }) => h("li", null, `${text}.`)),
+      !!omitted && h("li", null, `… and ${exact(omitted)} more`),
+    ),
+    !!problems && h("p.about", null, "The gateway's alerts or its log have the details."),
+  ];
 }
 
 const GATEWAYS: List<GatewayRow> = {
@@ -47,7 +71,7 @@ const GATEWAYS: List<GatewayRow> = {
   route: "sessions/gateways",
   key: (row) => row.client_id,
   empty: "No other saguin bridges to this broker.",
-  hint: "Name, version, down, behind, old",
+  hint: "Name, version, down, warnings",
   columns: [
     words("client_id", "Gateway"),
     words("trouble", "State", { on: "phone", width: "narrow", show: stateBadge }),
@@ -68,6 +92,7 @@ const GATEWAYS: List<GatewayRow> = {
     }),
     words("user", "User", { on: "details" }),
   ],
+  more: findingList,
   actions: ({ client_id, state }) =>
     state === "down" && actionButton({
       name: "forget-session",
@@ -83,8 +108,11 @@ const GATEWAYS: List<GatewayRow> = {
 };
 
 export function gatewaysView(): Content {
-  const { troubles = {} } = (pageOf(GATEWAYS).body ?? {}) as { troubles?: Record<string, number> };
-  const about = Object.entries(troubles).filter(([, gateways]) => gateways > 0)
-    .map(([name, gateways]) => `${exact(gateways)} ${name === "problems" ? "with " : ""}${name}`);
+  const { troubles: { old = 0, ...worse } = {}, with_warnings: warnings = 0 } =
+    (pageOf(GATEWAYS).body ?? {}) as GatewayTotals;
+  const about = Object.entries({ ...worse, warnings, old }).filter(([, gateways]) => gateways > 0)
+    .map(([name, gateways]) =>
+      `${exact(gateways)} ${/problems|warnings/.test(name) ? "with " : ""}${name}`
+    );
   return listSection({ ...GATEWAYS, about: about.join(" · ") || undefined });
 }

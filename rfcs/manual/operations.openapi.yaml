@@ -943,7 +943,9 @@ paths:
         A row has `client_id`, `user`, `state` (connected or down), `since_ms` (when that state began, in Unix milliseconds),
         `since_exact` (false if the gateway may have left earlier), `trouble` (the first of duplicate, down, behind, problems and old
         that applies, or null) and `version`. `lag_records`, `lag_seconds` and `problems` follow from the gateway's last report, and
-        are null without one. Beside `rows`, `troubles` counts all gateways by their trouble. The action forget-session removes a row.
+        are null without one. If the report names problems or warnings, `findings` has the `kind`, `subject` and `text` of each, and
+        `findings_omitted` counts any that did not fit into it. Beside `rows`, `troubles` counts all gateways by their trouble, and
+        `with_warnings` those that have findings and no worse trouble than old. The action forget-session removes a row.
       parameters:
         - {$ref: "#/components/parameters/filter"}
         - {$ref: "#/components/parameters/sort"}

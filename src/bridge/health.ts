@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import {
   encodeHealth,
   HEALTH_TOPIC,
@@ -9,14 +10,16 @@ import { retainedText } from "../storage/notes/rows.ts";
 import { NO_HEADERS } from "../storage/record.ts";
 import { VERSION } from "../version.ts";
 import type { PeerConnection } from "./client/connection.ts";
-import type { OutboundRule } from "./outbound/rule.ts";
+import type { BridgeSource, OutboundRule } from "./outbound/rule.ts";
 
 const REPORT_EVERY_MS = 60_000;
 const EXAMINE_EVERY_MS = 5_000;
 /** Younger records are on their way, and reporting them would cost bytes for every reading. */
 const BEHIND_MS = 30_000;
+/** What the PUBLISH of a report takes beside its payload. */
+const FRAME_BYTES = 8;
 
-interface HealthFacts extends Pick<HealthReport, "waiting" | "age" | "problems"> {
+interface HealthFacts extends Pick<HealthReport, "waiting" | "age" | "problems" | "findings"> {
   /** The timestamp of the oldest waiting record. Unlike its age, it does not change by itself. */
   readonly oldest?: Nanoseconds;
 }
@@ -30,11 +33,14 @@ export class HealthReporter {
   /** What this connection has carried. A report on an earlier one may have been lost. */
   #told: HealthFacts | undefined;
   #dueAt = 0;
+  #examinedAt = -Infinity;
+  /** Between two reads of its backlog, a source does not know its oldest record. This is the last known. */
+  readonly #since = new WeakMap<BridgeSource, Nanoseconds | undefined>();
   #hasWaited = false;
   #takeovers = 0;
   readonly #startedAt: number;
 
-  constructor(private readonly peers: Pick<Peers, "context" | "countProblems">) {
+  constructor(private readonly peers: Pick<Peers, "context" | "examine">) {
     this.#startedAt = peers.context.clock.monotonic();
   }
 
@@ -53,23 +59,47 @@ export class HealthReporter {
   tick(rules: readonly OutboundRule[]): void {
     const connection = this.#connection;
     const now = this.peers.context.clock.monotonic();
-    if (connection === undefined || now < this.#dueAt) return;
+    const isDue = connection !== undefined && now >= this.#dueAt;
+    // Examinations between the reports tell when a warning began, and when a backlog ended.
+    const everyMs = connection === undefined ? REPORT_EVERY_MS : EXAMINE_EVERY_MS;
+    if (!isDue && now - this.#examinedAt < everyMs) return;
+    this.#examinedAt = now;
+    const { problems, findings } = this.peers.examine();
+    const sources = this.#lagging(rules);
+    if (!isDue) return;
     this.#dueAt = now + EXAMINE_EVERY_MS;
-    const sources = rules.flatMap(({ sources }) => sources).filter(({ lag }) => lag > 0);
     const told = this.#told;
     // The backlog of a short outage is gone in a moment, but its report would stand for a minute.
     if (told === undefined && sources.length > 0 && !this.#hasWaited) {
       this.#hasWaited = true;
       return;
     }
-    const facts = { ...this.#backlog(sources, now), problems: this.peers.countProblems() };
-    const { waiting, age, problems, oldest } = facts;
-    if (told?.waiting === waiting && told.problems === problems && told.oldest === oldest) return;
-    send(connection, { version: VERSION, waiting, age, problems, takeovers: this.#takeovers });
+    const facts = { ...this.#backlog(sources, now), problems, findings };
+    const { waiting, age } = facts;
+    if (told !== undefined && isDeepStrictEqual({ ...told, age }, facts)) return;
+    send(connection, {
+      version: VERSION,
+      waiting,
+      age,
+      problems,
+      takeovers: this.#takeovers,
+      findings,
+    });
     this.#told = facts;
     this.#takeovers = 0;
     this.#hasWaited = false;
     this.#dueAt = now + REPORT_EVERY_MS;
+  }
+
+  #lagging(rules: readonly OutboundRule[]): BridgeSource[] {
+    const lagging = [];
+    for (const source of rules.flatMap(({ sources }) => sources)) {
+      if (source.lag > 0) {
+        this.#since.set(source, source.since || this.#since.get(source));
+        lagging.push(source);
+      } else this.#since.delete(source);
+    }
+    return lagging;
   }
 
   #backlog(sources: OutboundRule["sources"], now: number): Omit<HealthFacts, "problems"> {
@@ -77,10 +107,9 @@ export class HealthReporter {
     let waiting = 0;
     let oldest: Nanoseconds | undefined;
     let oldestMs = 0;
-    for (const { lag, since: read } of sources) {
-      waiting += lag;
-      // Between two reads of its backlog, a rule does not know its oldest record.
-      const since = read || this.#told?.oldest;
+    for (const source of sources) {
+      waiting += source.lag;
+      const since = this.#since.get(source);
       if (since === undefined) continue;
       // Of a record from an unset clock, only this is known: it is older than this process.
       const ageMs = isUndated(since, wall)
@@ -93,9 +122,10 @@ export class HealthReporter {
   }
 }
 
-/** A report that exceeds the peer's Maximum Packet Size is left out. */
+/** A report that exceeds the peer's Maximum Packet Size even without findings is left out. */
 function send(connection: PeerConnection, report: HealthReport): void {
-  const message = { ...retainedText(HEALTH_TOPIC, ""), payload: encodeHealth(report) };
+  const payload = encodeHealth(report, connection.packets.maximumPacketSize - FRAME_BYTES);
+  const message = { ...retainedText(HEALTH_TOPIC, ""), payload };
   connection.packets.publish(
     { message, qos: 0, retain: false, identifiers: [], labels: NO_HEADERS, expiry: undefined },
     0,

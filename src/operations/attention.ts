@@ -3,13 +3,13 @@
  * who may read the overview may lack permission to see clients, so a text names one only with
  * `namesClients`.
  */
-import { ageOf, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
 import type { Dashboard } from "./dashboard.ts";
 import { isClogged } from "./v1/clients/lists.ts";
 import { visitAll } from "./v1/listing.ts";
 import { type BrokerStats } from "./stats.ts";
-import type { LossCount } from "./losses.ts";
-import { LATELY_MS } from "./recent_counts.ts";
+import { fleetWarnings } from "./fleet/states.ts";
+import { lacksConsumer, lacksWorker, type LossCount, readerLosses } from "./losses.ts";
+import { isLately } from "./recent_counts.ts";
 import type { AmqpView } from "./views.ts";
 import { type Problem, type ProblemWarning, warning } from "../platform/problem.ts";
 import { some } from "../platform/text/some.ts";
@@ -32,6 +32,7 @@ export async function allProblems(
   // Alerts do not see these, so none may be critical.
   const warnings: ProblemWarning[] = [
     ...ofStats(stats),
+    ...fleetWarnings(stats.gateways),
     ...amqp ? ofAmqp(amqp) : [],
     ...await ofSlowClients(broker, dashboard.behind),
     ...dashboard.recentLosses(stats).map((loss) => ofLoss(loss, amqp)),
@@ -78,7 +79,7 @@ function* ofStats({ channels, groups }: BrokerStats): Iterable<ProblemWarning> {
         `Queue ${name} has ${some(channel.unresolvedDeadLetters, "dead letter")}`,
       );
     }
-    if (channel.depth > 0 && !channel.served) {
+    if (lacksWorker(channel)) {
       yield warning(
         "no_worker",
         name,
@@ -123,8 +124,9 @@ function* ofAmqp(amqp: AmqpView): Iterable<ProblemWarning> {
         "is suspended: its user lacks the permission",
     );
   }
-  for (const { queue, ready, consumers } of amqp.queues()) {
-    if (ready === 0 || consumers > 0 || amqp.delays(queue)) continue;
+  for (const row of amqp.queues()) {
+    if (!lacksConsumer(amqp, row)) continue;
+    const { queue, ready } = row;
     yield warning(
       "no_consumer",
       queue,
@@ -158,11 +160,8 @@ async function ofSlowClients(
 }
 
 function* ofTheLastHour(
-  { context: { clock, counters } }: OperationsCore,
+  { context, context: { clock, counters } }: OperationsCore,
 ): Iterable<ProblemWarning> {
-  const now = clock.wall();
-  const lately = ({ lastSeen }: { lastSeen: Nanoseconds }) =>
-    toMilliseconds(ageOf(lastSeen, now)) < LATELY_MS;
   const recent = counters.recentRefusals.newestFirst();
   const kinds = [
     ["publish", "Publishes", counters.refusedPublishers.values()],
@@ -170,7 +169,8 @@ function* ofTheLastHour(
     ["subscription", "Subscriptions", []],
   ] as const;
   for (const [what, word, counted] of kinds) {
-    const rows = [...recent.filter((row) => row.what === what), ...counted].filter(lately);
+    const rows = [...recent.filter((row) => row.what === what), ...counted]
+      .filter((row) => isLately(row, clock));
     if (rows.length === 0) continue;
     const clients = some(new Set(rows.map(({ clientId }) => clientId)).size, "client");
     const reasons = [...new Set(rows.map(({ reason }) => reason))].slice(0, MOST_OF_A_KIND).join(
@@ -182,8 +182,7 @@ function* ofTheLastHour(
       `${word} of ${clients} were refused in the last hour: ${reasons}`,
     );
   }
-  const losses = [...counters.positionLosses.values()].filter(lately);
-  for (const [name, ofChannel] of Map.groupBy(losses, ({ channel }) => channel)) {
+  for (const [name, ofChannel] of Map.groupBy(readerLosses(context), ({ channel }) => channel)) {
     const causes = [...new Set(ofChannel.map(({ cause }) => cause))].join(" and ");
     yield warning(
       "records_lost",

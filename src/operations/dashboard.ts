@@ -142,7 +142,7 @@ export class Dashboard {
   recentLosses(stats: BrokerStats): LossCount[] {
     const { bridges, amqp, ingest } = this.deps;
     const sources = { providers: this.providers(), bridges: bridges?.() ?? [], ingest: ingest?.() };
-    return this.#losses.sample(lossCounts({ ...sources, stats, amqp }));
+    return this.#losses.sample(lossCounts({ ...sources, counters: stats.counters, amqp }));
   }
 
   async reading(): Promise<HistorySample> {

@@ -1,7 +1,8 @@
-/** The counted errors and losses that "Needs attention" lists for an hour after they rose. */
+/** The errors, losses and unattended queues that "Needs attention" and a gateway's report both show. */
+import type { Context } from "../broker/context.ts";
+import { type CountersCopy, droppedDeliveries } from "../broker/diagnostics/counters.ts";
 import type { Ingest } from "../ingest/ingest.ts";
-import type { BrokerStats } from "./stats.ts";
-import { totalsBody } from "./v1/overview.ts";
+import { isLately } from "./recent_counts.ts";
 import type { AmqpView, BridgeRow } from "./views.ts";
 
 export interface LossCount {
@@ -11,10 +12,10 @@ export interface LossCount {
   readonly count: number;
 }
 
-interface LossSources {
+export interface LossSources {
   readonly providers: readonly { readonly provider: string; readonly errors: number }[];
   readonly bridges: readonly BridgeRow[];
-  readonly stats: BrokerStats;
+  readonly counters: CountersCopy;
   readonly amqp: AmqpView | undefined;
   readonly ingest: Ingest | undefined;
 }
@@ -23,21 +24,42 @@ function loss(kind: LossCount["kind"], subject: string, count: number): LossCoun
   return { key: `${kind} ${subject}`, kind, subject, count };
 }
 
+/**
+ * Yields the counters that are a warning for an hour after they rose.
+ * @param causes the causes of a bridge's unsent messages that count, if not all do
+ */
 export function* lossCounts(
-  { providers, bridges, stats, amqp, ingest }: LossSources,
+  { providers, bridges, counters, amqp, ingest }: LossSources,
+  causes?: readonly string[],
 ): Iterable<LossCount> {
   for (const { provider, errors } of providers) yield loss("storage", provider, errors);
   for (const { name, unsent, unstored } of bridges) {
     // A value that was replaced by a newer one does not count as lost.
-    const dropped = [unsent, unstored].flatMap(Object.entries)
-      .reduce((sum, [cause, count]) => cause === "superseded" ? sum : sum + count, 0);
-    yield loss("bridge", name, dropped);
+    const counted = causes ?? Object.keys(unsent).filter((cause) => cause !== "superseded");
+    const dropped = [...counted.map((cause) => unsent[cause]), ...Object.values(unstored)];
+    yield loss("bridge", name, dropped.reduce((sum, count) => sum + count, 0));
   }
-  yield loss("dropped", "", totalsBody(stats.counters).deliveries_dropped);
+  yield loss("dropped", "", droppedDeliveries(counters));
   for (const { queue, missed } of amqp?.queues() ?? []) {
     if (missed > 0) yield loss("missed", queue, missed);
   }
   for (const table of ingest?.tables ?? []) {
     yield loss("misfit", table.name, table.report().reduce((sum, { count }) => sum + count, 0));
   }
+}
+
+/** Returns the readers that have missed records in the last hour. */
+export function readerLosses({ counters, clock }: Context) {
+  return [...counters.positionLosses.values()].filter((each) => isLately(each, clock));
+}
+
+export function lacksWorker({ depth, served }: { depth: number; served: boolean }): boolean {
+  return depth > 0 && !served;
+}
+
+export function lacksConsumer(
+  amqp: AmqpView,
+  { queue, ready, consumers }: { queue: string; ready: number; consumers: number },
+): boolean {
+  return ready > 0 && consumers === 0 && !amqp.delays(queue);
 }

@@ -1,7 +1,11 @@
 /** Turns the counters of losses, which run since the start, into what happened in the last hour. */
-import type { Clock } from "../platform/time/clock.ts";
+import { ageOf, type Clock, type Nanoseconds, toMilliseconds } from "../platform/time/clock.ts";
 
-export const LATELY_MS = 3_600_000;
+const LATELY_MS = 3_600_000;
+
+export function isLately({ lastSeen }: { lastSeen: Nanoseconds }, clock: Clock): boolean {
+  return toMilliseconds(ageOf(lastSeen, clock.wall())) < LATELY_MS;
+}
 
 /** Rises that are closer together are kept as one, so a counter has sixty at most. */
 const STEP_MS = 60_000;

@@ -17,6 +17,7 @@ import type { AppendChannel } from "../broker/channels/append/channel.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import { GroupReader } from "../broker/channels/groups/reader.ts";
 import { type GroupRows, groups } from "./v1/channels/groups.ts";
+import { countGateways, type GatewayCounts } from "./fleet/states.ts";
 import type { AmqpView } from "./views.ts";
 import type { RuntimeFigures } from "./metrics/runtime.ts";
 import type { OperationsCore } from "./core.ts";
@@ -109,6 +110,7 @@ export interface BrokerStats {
   readonly channels: readonly ChannelStats[];
   readonly providers: readonly ProviderStats[];
   readonly groups: GroupRows;
+  readonly gateways: GatewayCounts | undefined;
 }
 
 /** What the metrics of one `/metrics` response are computed from. */
@@ -153,6 +155,7 @@ export class StatsCollector {
       channels,
       providers: this.providers(),
       groups: groups(broker),
+      gateways: countGateways(broker.peers.gateways),
     };
   }
 

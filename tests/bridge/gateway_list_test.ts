@@ -1,8 +1,12 @@
 /** What a centre's list of gateways shows and stores. */
 import assert from "node:assert/strict";
 import { memory } from "../../src/platform/memory/account.ts";
+import { findingInWords } from "../../src/operations/fleet/words.ts";
+import { CRITICAL_KINDS } from "../../src/platform/problem.ts";
 import { VERSION } from "../../src/version.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
+import { ROOT } from "../manual/pages.ts";
+import { ask, basic } from "../support/http.ts";
 import { DAY, HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { LIST, standIn, tell } from "./gateways.ts";
@@ -156,4 +160,53 @@ Deno.test("the list of gateways needs the scope of the clients' list", async () 
   await centre.start();
   assert.equal((await centre.request(LIST, "GET", "sessions")).status, 200);
   assert.equal((await centre.request(LIST, "GET", "overview")).status, 403);
+});
+
+Deno.test("D18.74 gateways in trouble are one line and a metric, and their findings outlast a restart", async () => {
+  await using centre = await Server.start({ alerts: "broker: true" });
+  using open = new DisposableStack();
+  const add = async (name: string, report = {}) => {
+    await tell(open.use(await standIn(centre, name)), report);
+    await centre.time.pass(SECOND);
+  };
+  await add("well", { findings: "of another form" });
+  await add("old", { version: "0.1.0" });
+  assert.deepEqual(await centre.problems("gateways"), []);
+  await add("late", { waiting: 5, age: 60 });
+  await add("warned", { findings: [["dead_letters", "$&"], ["constructor", ""]], omitted: 3 });
+  assert.deepEqual(await centre.problems("gateways"), [
+    "warning: Of 4 gateways, 1 is behind, 1 has warnings",
+  ]);
+  assert.deepEqual((await rows(centre)).map(({ client_id }) => client_id), [
+    "late",
+    "warned",
+    "old",
+    "well",
+  ]);
+  const where = { hostname: "127.0.0.1", port: centre.operationsPort };
+  const { body } = await ask(where, "/metrics", basic("operator", "secret"));
+  assert.deepEqual(body.match(/(?<=^saguin_gateways\{state=")\w+(?="\} 1$)/gm), [
+    "behind",
+    "warnings",
+    "old",
+    "connected",
+  ]);
+  await centre.restart();
+  await centre.time.pass(70 * SECOND);
+  assert.deepEqual(await centre.problems("gateways"), ["warning: Of 4 gateways, 4 are down"]);
+  assert.doesNotMatch(JSON.stringify(centre.log), /gateways\/process/);
+  const [{ findings, findings_omitted }] = (await centre.answer(`${LIST}?filter=warned`)).rows;
+  assert.match(findings[0].text, /^Queue \$& has dead letters/);
+  assert.match(findings[1].text, /^It reports “constructor”/);
+  assert.equal(findings_omitted, 3);
+});
+
+Deno.test("D18.74 the centre has words for every alert of the manual", () => {
+  const page = Deno.readTextFileSync(`${ROOT}/rfcs/manual/alerts.md`);
+  const kinds = page.split("## The broker's own problems")[1].split("\n## ")[0].match(
+    /(?<=^\| `)\w+/gm,
+  )!;
+  for (const kind of [...kinds, ...CRITICAL_KINDS]) {
+    assert.doesNotMatch(findingInWords([kind, ""]).text, /no words/);
+  }
 });

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { DuplicateSigns } from "../../src/broker/peers/gateways/duplicates.ts";
+import { decodeHealth, encodeHealth } from "../../src/broker/peers/gateways/health_format.ts";
 import { VERSION } from "../../src/version.ts";
+import { HealthReporter } from "../../src/bridge/health.ts";
+import { ManualTime } from "../broker/rig.ts";
 import { DAY, MINUTE, SECOND, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { LIST, TappedLink } from "./gateways.ts";
@@ -10,7 +13,10 @@ import { BadLink } from "./peers.ts";
 import { Ear, rule, to } from "./sites.ts";
 
 /** Without a disk, no problem depends on the machine's free space. */
-const BROKER = { provider: "memory", channels: "log: {type: append}" } as const;
+const BROKER = {
+  provider: "memory",
+  channels: "log: {type: append}\njobs: {type: queue}",
+} as const;
 
 /** Only the gateway learns that a connection has ended. */
 class HalfOpenLink extends BadLink {
@@ -117,6 +123,70 @@ Deno.test("D18.70 neither new connections nor a reload bring a second report wit
   gateway.time.passAtOnce(5 * MINUTE);
   await deliverReading(gateway);
   assert.equal(link.reports.length, 2);
+});
+
+Deno.test("D18.74 a lasting warning is sent once, and is neither a problem nor trouble", async () => {
+  await using centre = await Server.start(BROKER);
+  using link = new TappedLink(centre);
+  await using gateway = await startGateway(link);
+  await gateway.publish(["jobs/valve", "open"]);
+  gateway.time.passAtOnce(10 * MINUTE);
+  await deliverReading(gateway);
+  assert.deepEqual(link.reports.slice(1), [{
+    version: VERSION,
+    findings: [["no_worker", "jobs"]],
+  }]);
+  const findings = [{
+    kind: "no_worker",
+    subject: "jobs",
+    text: "Queue jobs has jobs and no worker",
+  }];
+  assert.partialDeepStrictEqual((await centre.answer(LIST)).rows, [{
+    problems: 0,
+    trouble: null,
+    findings,
+  }]);
+});
+
+Deno.test("D18.74 a report counts the findings that do not fit into 512 bytes, or the peer's limit", () => {
+  const findings = Array.from({ length: 500 }, (_, n) => ["no_worker", "é".repeat(n * 20)]);
+  const report = {
+    version: VERSION,
+    waiting: 1e11,
+    age: 1e11,
+    problems: 9,
+    takeovers: 9,
+    findings,
+  };
+  for (const limit of [Infinity, 200]) {
+    const payload = encodeHealth(report, limit);
+    assert.ok(payload.length <= Math.min(512, limit));
+    const { findings: sent, omitted } = decodeHealth(payload)!;
+    assert.deepEqual([sent[0], sent.length + omitted], [findings[0], 500]);
+  }
+});
+
+Deno.test("D18.70 the first report after a catch-up has no backlog, even if a new record is unread", () => {
+  const clock = new ManualTime();
+  const sent = [];
+  const publish = ({ message }) => sent.push(decodeHealth(message.payload)!.waiting);
+  const reporter = new HealthReporter({
+    context: { clock },
+    examine: () => ({ problems: 0, findings: [] }),
+  });
+  const run = (seconds: number, lag: number, since?: bigint) => {
+    Object.assign(source, { lag, since });
+    for (; seconds > 0; seconds--, clock.passAtOnce(SECOND)) reporter.tick([{ sources: [source] }]);
+  };
+  const source = {};
+  const began = clock.wall();
+  run(100, 500, began);
+  reporter.opened({ packets: { publish, maximumPacketSize: Infinity }, flush() {} });
+  run(10, 500, began);
+  run(60, 300);
+  run(50, 0);
+  run(10, 1);
+  assert.deepEqual(sent, [500, 300, 0]);
 });
 
 for (const [sign, filter] of [["streams", "log/#"], ["reports", "plain/#"]]) {

@@ -48,7 +48,12 @@ class Machine implements AsyncDisposable {
   }
 
   /** Returns the output of the last command. */
-  async type(commands: string, input = "", cwd = this.root): Promise<string> {
+  async type(
+    commands: string,
+    input = "",
+    cwd = this.root,
+    ready?: Promise<void>,
+  ): Promise<string> {
     let last = "";
     for (const line of commands.replaceAll("\\\n", "").trim().split("\n")) {
       const verb = /^sudo systemctl (\w+) saguin$/.exec(line)?.[1];
@@ -59,7 +64,7 @@ class Machine implements AsyncDisposable {
       const LINE = this.#moved(line).replace(/^sudo | -g saguin/g, "")
         .replace(/^saguin/, executable());
       const env = { ...this.env, LINE };
-      const { code, output } = await typed('sh -ec "$LINE"', { cwd, env }, input)
+      const { code, output } = await typed('sh -ec "$LINE"', { cwd, env }, input, ready)
         .catch((error) => ({ code: undefined, output: error.message }));
       assert.equal(code, 0, [line, output, ...brokers.map((each) => each.output)].join("\n"));
       last = output;
@@ -137,10 +142,10 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
     await assertArrived();
   };
   const [request] = steps("Commands with replies");
-  const command = (word: string, seconds = 60) => {
+  const command = (word: string, seconds = 60, ready?: Promise<void>) => {
     const own = request.replace("open", word).replace("481", word)
-      .replace("interval 60", `interval ${seconds}`);
-    return centre.type(own, "", centre.etc);
+      .replace("interval 60", `interval ${seconds}`).replace("-W 60", "-W 300");
+    return centre.type(own, "", centre.etc, ready);
   };
   const isStored = (word: string) => () =>
     centre.payloads("records WHERE channel = 'commands'").includes(word);
@@ -169,13 +174,16 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
     /^\$SYS\/alerts\/gateway\/sites\/gw-north\/status \{"state":"firing"/,
   );
 
-  const [stale, waiting] = [command("stale", 1), command("waiting", 600)];
+  const card = Promise.withResolvers<void>();
+  const stale = command("stale", 1, card.promise);
+  const waiting = command("waiting", 600, card.promise);
   await until("the stale command", isStored("stale"));
   await until("the waiting command", isStored("waiting"));
   await sleep(1_100);
   await using second = new Machine(image);
   await setUp(second);
   await using worker = await second.worker();
+  card.resolve();
   assert.deepEqual(await Promise.all([stale, waiting]), ["expired\n", "done\n"]);
   await measure(second);
 
@@ -195,6 +203,9 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
       `-P $(cat ${second.root}/centre.secret) -q 1 -t sites/gw-north/alerts/leak -r -m wet`,
   );
   assert.equal(await firstAlert("-T '$SYS/#'"), "sites/gw-north/alerts/leak wet\n");
+  const cleared = await centre.type(steps("Clear the alerts of an old card")[0]);
+  assert.equal(JSON.parse(cleared).records, 0);
+  assert.deepEqual(centre.payloads("latest_values WHERE topic LIKE 'sites/gw-north/alerts/%'"), []);
   await using third = new Machine(image);
   await setUp(third);
   await measure(third);

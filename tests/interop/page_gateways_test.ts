@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { standIn, tell } from "../bridge/gateways.ts";
 import { PASSWORD, Plant } from "../operations/plant.ts";
+import { rule, to } from "../bridge/sites.ts";
+import { MINUTE, SECOND, Server } from "../support/server.ts";
+import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
@@ -40,4 +43,44 @@ Deno.test("D18.71 down, behind and old gateways come first among 200, and a repo
   await browser.click("tbody tr:first-child button.danger");
   await browser.click("#confirm");
   await browser.until("#gateways-list h2", "199");
+});
+
+Deno.test("D18.74 the centre says in words that a gateway has no worker, or dead letters", async () => {
+  await using plant = await Plant.open();
+  await using all = new AsyncDisposableStack();
+  for (const [client_id, expiry] of [["gw-idle", "1d"], ["gw-failing", "31s"]]) {
+    const up = to(plant, [rule("out", "log/#")], { client_id, keep_alive: "65535s" });
+    const gateway = all.use(
+      await Server.start({
+        provider: "memory",
+        channels: `jobs: {type: queue, job_expires_after: ${expiry}}`,
+        more: `bridges: ${JSON.stringify({ up })}`,
+      }),
+    );
+    await until("the link", async () => {
+      const [{ state, healing }] = (await gateway.answer("bridges")).bridges;
+      return state === "connected" && !healing;
+    });
+    await gateway.publish(["jobs/valve", "open"]);
+    await gateway.time.pass(2 * MINUTE + 10 * SECOND);
+  }
+  await tell(all.use(await standIn(plant, "gw-odd")), { findings: [["no_worker", MARKUP]] });
+  await tell(all.use(await standIn(plant, "gw-0")));
+  await using browser = Browser.start();
+  await browser.open({ url: plant.url, width: 375, height: 740, user: "ada", password: PASSWORD });
+  await browser.until("#problems", "Of 4 gateways, 3 have warnings");
+  await browser.click("#problems a[href='#gateways']");
+  await browser.until("#gateways-list", "3 with warnings");
+  assert.deepEqual(await browser.texts("tbody .badge.warn"), ["warnings", "warnings", "warnings"]);
+  const words = [
+    "Queue jobs has dead letters",
+    "Queue jobs has jobs and no worker",
+    "Queue <img src",
+  ];
+  for (const [at, text] of words.entries()) {
+    await browser.click(`tbody tr:nth-child(${at + 1}) button.name`);
+    await browser.until("#gateway-findings", text);
+    if (at === 0) await browser.screenshot(`${SHOTS}gateway-findings.png`);
+    await browser.click("dialog footer button");
+  }
 });

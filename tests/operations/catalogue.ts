@@ -93,6 +93,7 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_memory_state", "gauge"],
   ["saguin_memory_held_bytes", "gauge", "holder"],
   ["saguin_problems", "gauge", "kind", "severity"],
+  ["saguin_gateways", "gauge", "state"],
 ];
 
 /** What follows where AMQP is configured. */
@@ -179,6 +180,7 @@ export const ON_EVENT: readonly string[] = [
   "saguin_storage_errors_total",
   "saguin_storage_failed_checksums_total",
   "saguin_problems",
+  "saguin_gateways",
 ];
 
 /** What follows where there are bridges; their own tests scrape it. */

@@ -1,4 +1,11 @@
-import { type CopyOf, counter, countersOf, labelled, type LabelOf } from "./counter_table.ts";
+import {
+  type CopyOf,
+  counter,
+  countersOf,
+  labelled,
+  type LabelOf,
+  totalOf,
+} from "./counter_table.ts";
 import { PositionLosses } from "./losses.ts";
 import { Takeovers } from "./takeovers.ts";
 import { Sightings } from "../control_characters.ts";
@@ -177,4 +184,11 @@ export class Counters extends countersOf(BROKER_COUNTERS) {
     this.sharesHeld++;
     this.sharesDropped.add(cause);
   }
+}
+
+export function droppedDeliveries(
+  counters: CountersCopy,
+): number {
+  return counters.deliveriesDropped + totalOf(counters.sessionDeliveriesDropped) +
+    totalOf(counters.sharesDropped);
 }

@@ -11,6 +11,7 @@ import { compare } from "./compare.ts";
 import { ConnectedSenders } from "./connected_senders.ts";
 import { RecordedDeletions } from "./deletions.ts";
 import { ErasedFilters } from "./erased_filters.ts";
+import type { GatewayFinding } from "./gateways/health_format.ts";
 import { Gateways } from "./gateways/gateways.ts";
 import { ReceivedStreams } from "./progress.ts";
 import { ProgressStore } from "./progress_store.ts";
@@ -38,7 +39,7 @@ export class Peers {
   readonly resends: Resends;
   readonly gateways: Gateways;
   /** What this broker's bridges report of it. The services around the core set it. */
-  countProblems = () => 0;
+  examine = () => ({ problems: 0, findings: [] as readonly GatewayFinding[] });
   readonly #erased: ErasedFilters;
 
   /** @param roomIn tells how much of a provider may hold data that the broker can do without */

@@ -21,6 +21,17 @@ const PROBLEMS_FAMILY: Family<Scrape> = {
   },
 };
 
+const GATEWAYS_FAMILY: Family<Scrape> = {
+  name: "saguin_gateways",
+  type: "gauge",
+  labels: ["state"],
+  help:
+    "Saguins that bridge to this broker, by their state in its list. Absent while it lists none.",
+  samples: ({ stats }, add) => {
+    for (const [state, count] of Object.entries(stats.gateways ?? {})) add(count, state);
+  },
+};
+
 const COMPUTED: readonly Family<Scrape>[] = [
   ...BROKER_FAMILIES,
   ...SESSION_FAMILIES,
@@ -35,6 +46,7 @@ const COMPUTED: readonly Family<Scrape>[] = [
   WORKERS_FAMILY,
   ...MEMORY_FAMILIES,
   PROBLEMS_FAMILY,
+  GATEWAYS_FAMILY,
 ];
 
 /** A metric's name must never change once it has been released. */

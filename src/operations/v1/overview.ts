@@ -3,7 +3,7 @@
  * once a second and shared by all requests.
  */
 import { totalOf } from "../../broker/diagnostics/counter_table.ts";
-import type { CountersCopy } from "../../broker/diagnostics/counters.ts";
+import { type CountersCopy, droppedDeliveries } from "../../broker/diagnostics/counters.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { FirstFew } from "../../platform/first_few.ts";
 import { type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
@@ -117,8 +117,7 @@ export function totalsBody(counters: CountersCopy) {
     publishes_refused: totalOf(counters.publishRefused),
     broadcasts: counters.broadcastPublished,
     deliveries_sent: counters.delivered,
-    deliveries_dropped: counters.deliveriesDropped + totalOf(counters.sessionDeliveriesDropped) +
-      totalOf(counters.sharesDropped),
+    deliveries_dropped: droppedDeliveries(counters),
     deliveries_expired: counters.deliveriesExpired,
     connections_refused: totalOf(counters.connectionsRefused),
     subscriptions_refused: totalOf(counters.subscriptionsRefused),

@@ -9,6 +9,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Admission } from "../../listeners/admission.ts";
 import type { Listener } from "../../listeners/listener.ts";
 import { MqttListener } from "../../mqtt/listeners/listener.ts";
+import { OwnFindings } from "../../operations/fleet/own_findings.ts";
 import { ProblemList } from "../../operations/problems.ts";
 import { critical, type Doubt, doubt, type Problem } from "../../platform/problem.ts";
 import type { Provider } from "../../storage/contract.ts";
@@ -174,8 +175,12 @@ export class Services {
     const { operations, bridges, ingest, amqp } = this.features;
     this.#broker = broker;
     this.#problems = new ProblemList(broker, this.configuration, () => this.#ownProblems());
-    broker.peers.countProblems = () =>
-      this.#problems.read().filter(({ severity }) => severity !== "unknown").length;
+    const findings = new OwnFindings(broker, this.#problems, () => ({
+      bridges: this.features.bridges?.reports() ?? [],
+      ingest: this.features.ingest?.tables,
+      amqp: amqp?.view,
+    }));
+    broker.peers.examine = () => findings.examine();
     const { session, storage } = this.configuration;
     if (hasEarlierStore(providers.get(session.storage)!, storage, KNOWN_GATEWAY.store)) {
       await broker.peers.gateways.load();

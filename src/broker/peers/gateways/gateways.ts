@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { memory } from "../../../platform/memory/account.ts";
 import { type Problem, warning } from "../../../platform/problem.ts";
 import { some } from "../../../platform/text/some.ts";
@@ -17,6 +18,7 @@ import { GatewayStore, type StoredGateway } from "./store.ts";
 const HOLDER = "gateways";
 /** What one gateway takes in memory, without its names. */
 const GATEWAY_BYTES = 700;
+const FINDING_BYTES = 150;
 /** Bridges that keep changing their client ids must not fill memory or storage. */
 const MOST_ABSENT = 20_000;
 const SWEEP_MS = 60_000;
@@ -103,15 +105,18 @@ export class Gateways {
     if (report === undefined) {
       return this.context.log.warn("ignored a malformed report of a gateway", { client: clientId });
     }
-    const { version, waiting, age, problems, takeovers } = report;
+    const { version, waiting, age, problems, takeovers, omitted } = report;
+    const findings = report.findings?.slice();
     (gateway.signs ??= new DuplicateSigns()).add(takeovers, this.context.clock.monotonic());
     const { note, note: { health: last } } = gateway;
     const ageMs = age * 1_000 - this.stateMs(gateway);
     const isUnchanged = note.version === version && last?.waiting === waiting &&
-      last.problems === problems && (waiting === 0 || Math.abs(last.ageMs - ageMs) < SAME_AGE_MS);
+      last.problems === problems && last.omitted === omitted &&
+      isDeepStrictEqual(last.findings, findings) &&
+      (waiting === 0 || Math.abs(last.ageMs - ageMs) < SAME_AGE_MS);
     if (isUnchanged) return;
     note.version = version;
-    note.health = { waiting, ageMs, problems };
+    note.health = { waiting, ageMs, problems, findings, omitted };
     this.#store.changed(gateway);
   }
 
@@ -160,8 +165,13 @@ export class Gateways {
     this.#uncount ??= memory.add({
       name: HOLDER,
       measure: (report) => {
-        for (const { note: { clientId, user } } of this.#byId.values()) {
-          report(GATEWAY_BYTES + 2 * (clientId.length + user.length), "client", clientId);
+        for (const { note: { clientId, user, health } } of this.#byId.values()) {
+          const ofFindings = FINDING_BYTES * (health?.findings?.length ?? 0);
+          report(
+            GATEWAY_BYTES + ofFindings + 2 * (clientId.length + user.length),
+            "client",
+            clientId,
+          );
         }
       },
     });

@@ -3,17 +3,18 @@ import type { KnownGateway } from "../../../broker/peers/gateways/gateways.ts";
 import type { HttpResponse } from "../../../listeners/http/message.ts";
 import { visible } from "../../../platform/text/visible.ts";
 import { adjustForClockStep, toMilliseconds } from "../../../platform/time/clock.ts";
-import { VERSION } from "../../../version.ts";
 import type { OperationsCore } from "../../core.ts";
+import {
+  GATEWAY_STATES,
+  gatewayStateOf,
+  type GatewayTrouble,
+  troubleOf,
+} from "../../fleet/states.ts";
+import { findingInWords } from "../../fleet/words.ts";
 import { Listing, type Shape, visitAll } from "../listing.ts";
 
-/** The worst comes first. */
-const TROUBLES = ["duplicate", "down", "behind", "problems", "old"] as const;
-
-type GatewayTrouble = typeof TROUBLES[number];
-
 const SHAPE: Shape = {
-  texts: ["client_id", "user", "state", "trouble", "version"],
+  texts: ["client_id", "user", "state", "trouble", "condition", "version"],
   figures: ["since_ms", "lag_records", "lag_seconds", "problems"],
   order: ["rank", "-lag_seconds", "client_id"],
 };
@@ -22,23 +23,35 @@ export async function listGateways(
   { peers: { gateways }, context: { clock } }: OperationsCore,
   query: URLSearchParams,
 ): Promise<HttpResponse> {
-  const listing = new Listing<{ rank: number }>(query, SHAPE, clock);
+  const listing = new Listing<ReturnType<typeof rowOf>>(query, SHAPE, clock);
   const duplicates = new Set(gateways.duplicates());
-  const troubles = Object.fromEntries(TROUBLES.map((trouble) => [trouble, 0]));
+  const troubles = { duplicate: 0, down: 0, behind: 0, problems: 0, old: 0 };
+  let warned = 0;
   await visitAll(gateways.values(), clock, (gateway) => {
-    const trouble = duplicates.has(gateway.note.clientId) ? "duplicate" : troubleOf(gateway);
+    const trouble = troubleOf(gateway, duplicates);
     const row = rowOf(gateway, trouble, gateways.stateMs(gateway));
     listing.total++;
     if (trouble !== null) troubles[trouble]++;
+    if (row.condition === "warnings") warned++;
     if (listing.matches(row)) listing.keep(row);
   });
-  return listing.answer({ troubles }, ({ rank: _, ...row }) => row);
+  return listing.answer(
+    { troubles, with_warnings: warned },
+    ({ rank: _, condition: __, health, ...row }) => ({
+      ...row,
+      findings: health?.findings?.map(findingInWords),
+      findings_omitted: health?.omitted,
+    }),
+  );
 }
 
-function rowOf({ note, since }: KnownGateway, trouble: GatewayTrouble | null, stateMs: number) {
-  const { clientId, user, state, version, health } = note;
+function rowOf(gateway: KnownGateway, trouble: GatewayTrouble, stateMs: number) {
+  const { note: { clientId, user, state, version, health }, since } = gateway;
+  const condition = gatewayStateOf(gateway, trouble);
   return {
-    rank: trouble === null ? TROUBLES.length : TROUBLES.indexOf(trouble),
+    rank: GATEWAY_STATES.indexOf(condition),
+    condition,
+    health,
     client_id: clientId,
     user,
     state: state === "connected" ? "connected" : "down",
@@ -52,17 +65,4 @@ function rowOf({ note, since }: KnownGateway, trouble: GatewayTrouble | null, st
       : health.waiting && Math.max(0, Math.floor((health.ageMs + stateMs) / 1_000)),
     problems: health?.problems ?? null,
   };
-}
-
-function troubleOf({ note }: KnownGateway): GatewayTrouble | null {
-  if (note.state !== "connected") return "down";
-  if (note.health?.waiting) return "behind";
-  if (note.health?.problems) return "problems";
-  return !note.reports || versionNumber(note.version) < versionNumber(VERSION) ? "old" : null;
-}
-
-/** Returns NaN for a text that is no version. */
-function versionNumber(version = ""): number {
-  const [major, minor, patch] = version.split(".").map((part) => parseInt(part));
-  return major * 1e8 + minor * 1e4 + patch;
 }
