@@ -5,8 +5,9 @@ import { ErasedFilters } from "../../src/broker/peers/erased_filters.ts";
 import { matches } from "../../src/topics/filter.ts";
 import { HOUR, rulesOf, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
+import { healed, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
-import { rule as forward, to } from "./sites.ts";
+import { publish, rule as forward, Site, to } from "./sites.ts";
 
 const TOPICS = ["log/record/a", "log/record/b", "log/record/row", "log/table/row", "log/job/a"];
 
@@ -14,7 +15,7 @@ Deno.test("D18.83 after a deletion at the centre", async (context) => {
   const rule = rulesOf(context);
   await using centre = await Server.start({
     channels: "log: {type: append, filter: log/record/#, retention_period: 1h}\n" +
-      "jobs: {type: queue, filter: log/job/#}\nstate: {type: latest, filter: log/value/#}",
+      "jobs: {type: queue, filter: log/job/#}",
     ingest: "routes: [{filter: log/+/row, table: t}]",
   });
   using link = new BadLink(centre);
@@ -75,27 +76,28 @@ Deno.test("D18.83 after a deletion at the centre", async (context) => {
     },
   );
 
-  await rule("a value that comes back does not outlast a newer one", async () => {
-    await gateway.publish(["log/value/row", "old"]);
-    await caughtUp();
-    await erase("log/value/#");
-    await gateway.publish(["log/value/row", "new"]);
-    await caughtUp();
-    assert.deepEqual(await seek(), [10, 8, 3]);
-    assert.deepEqual(
-      centre.sql("SELECT CAST(payload AS TEXT) FROM latest_values WHERE channel = 'state'"),
-      ["new"],
-    );
-  });
-
   await rule(
     "what retention has deleted comes back, unless its rows would be doubled",
     async () => {
       await centre.time.leap(2 * HOUR);
       await until("retention", () => stored()[0] === 0);
-      assert.deepEqual(await seek(), [7, 8, 3]);
+      assert.deepEqual(await seek(), [7, 6, 3]);
     },
   );
+});
+
+Deno.test("D18.83 a deleted value comes back, but does not outlast a newer one", async () => {
+  await using centre = await Site.start({ actions: true });
+  const up = to(centre, [forward("out", "log/#", { topic: "state/$#" })]);
+  await using gateway = await Site.start({ actions: true, bridges: { up } });
+  await publish(gateway, "log/a=old", "log/b=only");
+  await healed(gateway);
+  await centre.erase("state/#");
+  await publish(gateway, "log/a=new");
+  await healed(gateway);
+  assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 0 }), 200);
+  await healed(gateway);
+  assert.deepEqual((await storedAt(centre, "state")).sort(), ["state/a=new", "state/b=only"]);
 });
 
 Deno.test("D18.83 the hash of an erased filter matches the topics that the filter does", async () => {
