@@ -46,6 +46,7 @@ Deno.test("D18.83 after a deletion at the centre", async (context) => {
 
   await rule("a seek brings back what is gone, and a second one nothing", async () => {
     await send();
+    assert.deepEqual(await seek(), [3, 2, 1]);
     await erase("log/+/a");
     await erase("log/+/row");
     assert.deepEqual(stored(), [1, 0, 1]);
@@ -76,6 +77,22 @@ Deno.test("D18.83 after a deletion at the centre", async (context) => {
     },
   );
 
+  await rule("a position that a kill has left behind its note revives nothing either", async () => {
+    await gateway.stop();
+    gateway.configure({ more: "" });
+    await gateway.start();
+    const { store } = gateway.broker.routes.channel("log");
+    const [position] = await store.lowestPositions(1);
+    await store.savePosition({ ...position, offset: position.offset - 1 }, "answering");
+    gateway.configure({ more });
+    await gateway.stop();
+    await erase("log/record/private");
+    await gateway.start();
+    await caughtUp();
+    assert.equal((await report()).sent, 1);
+    assert.deepEqual([stored(), await seek()], [[9, 6, 3], [10, 6, 3]]);
+  });
+
   await rule(
     "what retention has deleted comes back, unless its rows would be doubled",
     async () => {
@@ -90,14 +107,19 @@ Deno.test("D18.83 a deleted value comes back, but does not outlast a newer one",
   await using centre = await Site.start({ actions: true });
   const up = to(centre, [forward("out", "log/#", { topic: "state/$#" })]);
   await using gateway = await Site.start({ actions: true, bridges: { up } });
-  await publish(gateway, "log/a=old", "log/b=only");
+  await publish(gateway, "log/a=old", "log/b=only", "log/c=old");
   await healed(gateway);
   await centre.erase("state/#");
+  await publish(centre, "state/c=own");
   await publish(gateway, "log/a=new");
   await healed(gateway);
   assert.equal(await gateway.act("seek-bridge", { bridge: "up", to: 0 }), 200);
   await healed(gateway);
-  assert.deepEqual((await storedAt(centre, "state")).sort(), ["state/a=new", "state/b=only"]);
+  assert.deepEqual((await storedAt(centre, "state")).sort(), [
+    "state/a=new",
+    "state/b=only",
+    "state/c=own",
+  ]);
 });
 
 Deno.test("D18.83 the hash of an erased filter matches the topics that the filter does", async () => {

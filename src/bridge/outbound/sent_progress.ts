@@ -37,7 +37,7 @@ import {
   type VersionAnchor,
   type VersionReport,
 } from "../../broker/peers/progress_format.ts";
-import type { Offset } from "../../storage/record.ts";
+import { FIRST_OFFSET, type Offset } from "../../storage/record.ts";
 import { firstProgress, type StreamStart } from "./first_progress.ts";
 import { firstOf, lower, type PeerLoss } from "./peer_loss.ts";
 import { isAt, isSalvaged, newStream, type PeerStream, remembered } from "./peer_stream.ts";
@@ -119,6 +119,7 @@ export class SentProgress {
   /** The rule has read on from here without a seek. */
   #start: Offset;
   #replay: StreamNote["replay"];
+  #soughtBelow: Offset | undefined;
   /** Set while the peer takes labels. `anchors` are by provider. */
   #link: { index: number; base: number; anchors: (VersionAnchor | undefined)[] } | undefined;
   /** Only invariants read this and `#seekStage`. */
@@ -136,6 +137,7 @@ export class SentProgress {
     this.#stream = first.stream;
     this.#start = first.start;
     this.#replay = first.replay;
+    this.#soughtBelow = note?.soughtBelow;
     this.#former = note?.former ?? [];
     const { deleted = 0, unknownBelow, salvaged, skippedBelow } = note ?? {};
     this.notices = { deleted, unknownBelow, salvaged, skippedBelow };
@@ -164,6 +166,7 @@ export class SentProgress {
     stream.sent = unite(stream.sent, [[this.#start, position]]).slice(-MOST_RANGES);
     stream.top = Math.max(stream.top, position);
     if (position >= (this.#replay?.[1] ?? 0)) this.#replay = undefined;
+    if (this.#replay === undefined) this.#soughtBelow = undefined;
     return stream;
   }
 
@@ -180,6 +183,7 @@ export class SentProgress {
       unplacedAt: state.name === "unplaced" ? stream.top : undefined,
       held: state.name === "unplaced" ? state.held : this.#heldSummary,
       replay: this.#replay,
+      soughtBelow: this.#soughtBelow,
       former: this.#former.length > 0 ? this.#former : undefined,
     };
   }
@@ -200,13 +204,17 @@ export class SentProgress {
     const held = this.reader.held.slice(0, MOST_CLAIMED_TOPICS)
       .map(({ topic, offset }) => [this.terms.owedKey(topic), offset] as const);
     const owed = [...Object.entries(loss?.owed ?? {}), ...held];
+    const settled = subtract(sent, loss?.ranges ?? []).slice(-MOST_RANGES);
+    // A kill can leave the position behind `sent`, and what follows then is an ordinary resend.
+    const replayBelow = this.#soughtBelow ?? position;
     return {
       id,
       name: this.terms.name,
       implies: true,
       resumes: state.name === "unplaced" || undefined,
       salvages,
-      settled: subtract(sent, loss?.ranges ?? []).slice(-MOST_RANGES),
+      settled,
+      replayBelow: replayBelow === (settled.at(-1)?.[1] ?? FIRST_OFFSET) ? undefined : replayBelow,
       owed: owed.length > 0 ? owed.slice(0, MOST_RANGES) : undefined,
       top,
       versions,
@@ -522,6 +530,7 @@ export class SentProgress {
     if (this.state.name === "unplaced") this.state = CURRENT;
     const end = Math.max(this.#stream.top, this.reader.queuedTo);
     this.#replay = this.#stream.peer !== "" && offset < end ? [offset, end] : undefined;
+    this.#soughtBelow = this.#replay?.[1];
   }
 
   /** The seek or placement has succeeded or failed. */

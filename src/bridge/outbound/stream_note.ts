@@ -19,5 +19,7 @@ export interface StreamNote extends PeerStream {
   readonly held?: readonly [topics: number, from: Offset] | undefined;
   /** The offsets that the rule is reading again, as after a seek back. Some may never have been sent. */
   readonly replay?: readonly [from: Offset, to: Offset] | undefined;
+  /** Set while an operator's seek has yet to send the records below this offset again. */
+  readonly soughtBelow?: Offset | undefined;
   readonly former?: readonly PeerStream[] | undefined;
 }

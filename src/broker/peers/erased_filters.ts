@@ -28,6 +28,10 @@ export class ErasedFilters {
 
   constructor(private readonly provider: Provider, private readonly context: Context) {}
 
+  get size(): number {
+    return this.#filters.size;
+  }
+
   /** A storage failure is logged, and the next call tries again. */
   start(): Promise<void> {
     return this.#opening ??= this.#open().catch((error) => {

@@ -56,6 +56,11 @@ export interface StreamClaim {
   readonly settled: OffsetRanges;
   /** The topics, by their `shortHash`, that are yet to be sent from an offset in `settled` on. */
   readonly owed?: readonly (readonly [key: string, from: Offset])[];
+  /**
+   * Only a seek sends records below this offset, and none has asked for those from it on. It is absent if
+   * `settled` ends there, and up to version 0.6.0.
+   */
+  readonly replayBelow?: Offset;
   /** No offset from here on was acknowledged. */
   readonly top: Offset;
   /** The last version of its note that each provider has reported. */
@@ -123,7 +128,7 @@ export function areClaims(claims: readonly StreamClaim[]): boolean {
     claims.every((claim) =>
       isHash(claim?.id) && isHash(claim.name ?? claim.id) && isCount(claim.top) &&
       Array.isArray(claim.salvages ?? []) && arePairs(claim.owed ?? [], isHash) &&
-      isCount(claim.base) && arePairs(claim.settled, isCount) &&
+      isCount(claim.base) && isCount(claim.replayBelow ?? 0) && arePairs(claim.settled, isCount) &&
       arePairs(claim.versions, (name) => typeof name === "string")
     );
 }

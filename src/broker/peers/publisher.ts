@@ -111,7 +111,7 @@ export class PeerPublisher extends Publisher {
         callback.answered(token, refusal);
       },
       (answer, joint = callback.joint) =>
-        this.#unlessOutdated(relayed, answer, () => {
+        this.#unlessOutdated(relayed, answer, (isReplaced) => {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
           if (arrival.id === undefined) joint?.lacksReceipts();
@@ -119,6 +119,7 @@ export class PeerPublisher extends Publisher {
           const answered = (_: number, why: Refusal | undefined) => answer(why);
           const markIn = arrival.record?.markIn;
           const answering = { user, address, silentAtQos0, waitsForRoom, joint, markIn, answered };
+          if (isReplaced) return this.toTables(relayed, clientId, answering, 0, rules);
           if (newer === undefined) {
             backpressure = super.publish(relayed, clientId, answering, 0, rules);
             this.#commits.waits(callback, this.#intake.unansweredOf(callback), arrival.homes);
@@ -135,24 +136,32 @@ export class PeerPublisher extends Publisher {
     return { overloaded: backpressure.overloaded, fanOut: backpressure.fanOut, hasItsShare: true };
   }
 
-  /** Calls `store`, unless the message is a copy of an outdated value. A topic keeps its order. */
+  /**
+   * Calls `store`, unless the message is a copy of an outdated value. A topic keeps its order.
+   * @param store gets true for a deleted value that comes back after its topic has got a newer one
+   */
   #unlessOutdated(
     request: PublishRequest & { payload: BorrowedBytes; readonly arrival: Arrival },
     answer: (refusal: undefined) => void,
-    store: () => void,
+    store: (isReplaced: boolean) => void,
   ): void {
-    const { reports } = this.peers;
+    const { reports, relays: { replays } } = this.peers;
     const { topic, arrival } = request;
     const before = this.#lookingUp.size === 0 ? undefined : this.#lookingUp.get(topic);
     const isCopy = this.#isCopy(request);
-    if (!isCopy && before === undefined) return store();
+    const revives = replays.mayReviveValue(request);
+    if (!isCopy && !revives && before === undefined) return store(false);
     request.payload = request.payload.slice();
-    const turn = Promise.all([isCopy ? reports.novelty(request) : "new", before]).then(
-      ([novelty]) => {
+    const turn = Promise.all([
+      isCopy ? reports.novelty(request) : "new",
+      revives && reports.hasLaterValue(request),
+      before,
+    ]).then(
+      ([novelty, isReplaced]) => {
         if (this.#lookingUp.get(topic) === turn) this.#lookingUp.delete(topic);
         arrival.repeated ||= novelty === "repeated";
         if (novelty === "outdated") answer(undefined);
-        else store();
+        else store(isReplaced);
       },
     );
     this.#lookingUp.set(topic, turn);
@@ -165,6 +174,7 @@ export class PeerPublisher extends Publisher {
   wayOf(request: RelayedRequest): string | undefined {
     const { topic, qos, retain, payload, arrival } = request;
     if (qos === 0 || this.#isCopy(request)) return undefined;
+    if (this.peers.relays.replays.mayReviveValue(request)) return undefined;
     return `${qos} ${arrival?.qos} ${retain} ${payload.length === 0} ${topic}`;
   }
 

@@ -174,15 +174,20 @@ export class StreamLink {
 
   /** Returns true if the sender knew at its claim that the record had arrived. */
   wasConfirmed(record: StreamRecord): boolean {
-    const { settled, owed = [] } = this.claim;
-    return inRanges(settled, record.offset) &&
-      !owed.some(([key, from]) => record.offset >= from && key === record.key);
+    return inRanges(this.claim.settled, record.offset) && !this.#wasOwed(record);
   }
 
-  /** Returns true if the sender repeats a record although it knows that it has arrived, as after a seek. */
+  #wasOwed(record: StreamRecord): boolean {
+    const { owed = [] } = this.claim;
+    return owed.some(([key, from]) => record.offset >= from && key === record.key);
+  }
+
+  /** Returns true if the sender repeats a record on purpose, as after a seek. */
   isReplay(record: StreamRecord): boolean {
     if (record.step[3] === StepKind.Again) return false;
-    return this.wasConfirmed(record) || inRanges(this.#accepted, record.offset);
+    const { settled, replayBelow = settled.at(-1)?.[1] ?? 0 } = this.claim;
+    return record.offset < replayBelow && !this.#wasOwed(record) ||
+      inRanges(this.#accepted, record.offset);
   }
 
   get isCurrent(): boolean {

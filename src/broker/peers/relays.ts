@@ -165,7 +165,7 @@ export class Relays {
   constructor(
     { brokerId, mqtt, bridges }: Configuration,
     readonly receipts: Receipts,
-    private readonly replays: Replays,
+    readonly replays: Replays,
   ) {
     this.active = bridges.length > 0;
     // Many brokers of a fleet may share one `broker.id`, but no two can own the same session at a
@@ -259,13 +259,12 @@ export class Relays {
     const stored = recent ?? this.#beforeStart.get(key);
     const seen = recent !== undefined ||
       (stored !== undefined || this.receipts.has(key)) && this.receipts.partlyIn(key) === undefined;
-    const missing = arrival.record?.isReplay && this.replays.missing(content, key, stored);
-    if (seen && !missing) return answer(undefined);
-    if (missing === "value") arrival.repeated = true;
+    const isDeleted = arrival.record?.isReplay && this.replays.isDeleted(content, key, stored);
+    if (seen && !isDeleted) return answer(undefined);
     const waiting = this.#storing.get(key) ?? [];
     if (waiting.push(answer) > 1) return;
     // A record that is being stored may have its fingerprint already, so this check comes last.
-    if (!missing && resendable?.isKnown) return answer(undefined);
+    if (!isDeleted && resendable?.isKnown) return answer(undefined);
     this.#storing.set(key, waiting);
     store((refusal) => {
       this.#storing.delete(key);

@@ -8,6 +8,7 @@ import { setsValue } from "../destination.ts";
 import type { Routes } from "../routes.ts";
 import type { ErasedFilters } from "./erased_filters.ts";
 import type { Receipts } from "./receipts.ts";
+import type { RelayedRequest } from "./relays.ts";
 
 /** When a bridged message was stored. */
 export interface StoredAt {
@@ -28,31 +29,37 @@ export class Replays {
   /** Call it when a message has been stored. */
   now(topic: string): StoredAt {
     const channel = this.routes.holder(topic);
-    return { erasures: this.erased.count, end: channel?.kind === "append" ? channel.end : 0 };
+    return {
+      erasures: this.erased.count,
+      end: channel?.kind === "append" ? channel.store.next() : 0,
+    };
   }
 
   /**
-   * Returns what must be stored of a record that its sender repeats on purpose, even if its id is known.
+   * Returns true if a record that its sender repeats on purpose must be stored, even if its id is known.
    * @param stored undefined if at most a receipt or a fingerprint names the record
    */
-  missing(
+  isDeleted(
     { topic, retain }: { readonly topic: string; readonly retain: boolean },
     key: string,
     stored: StoredAt | undefined,
-  ): "all" | "value" | undefined {
+  ): boolean {
     const channel = this.routes.holder(topic);
     const hasRows = this.makesRows(topic);
     // A deletion takes no job, and no message that was only passed on.
-    if (channel?.kind === "queue" || !channel && !retain && !hasRows) return undefined;
-    const erasures = this.erased.matching(topic);
-    const isErased = erasures.some(({ number, receipts }) =>
+    if (channel?.kind === "queue" || !channel && !retain && !hasRows) return false;
+    const isErased = this.erased.matching(topic).some(({ number, receipts }) =>
       stored ? number > stored.erasures : !this.receipts.has(key, receipts)
     );
-    if (isErased) return "all";
-    // The deleted values that have just come back must not stay in the place of this newer one.
-    if (erasures.length > 0 && setsValue(channel, retain)) return "value";
+    if (isErased) return true;
     // Rows may outlast the retention of their channel, and would be doubled.
-    if (channel?.kind !== "append" || hasRows || stored === undefined) return undefined;
-    return stored.end <= channel.store.floor() ? "all" : undefined;
+    if (channel?.kind !== "append" || hasRows || stored === undefined) return false;
+    return stored.end <= channel.store.floor();
+  }
+
+  /** Returns true if a record may bring back a deleted value, which must not replace a newer one. */
+  mayReviveValue({ topic, retain, arrival }: RelayedRequest): boolean {
+    return this.erased.size > 0 && arrival?.record?.isReplay === true &&
+      setsValue(this.routes.holder(topic), retain) && this.erased.matching(topic).length > 0;
   }
 }

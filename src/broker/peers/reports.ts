@@ -209,6 +209,17 @@ export class KnownReports {
     }
   }
 
+  /** Returns true if the topic was set or cleared after the message, or if storage cannot tell. */
+  async hasLaterValue({ topic, arrival }: RelayedRequest): Promise<boolean> {
+    try {
+      const current = await this.values.get(topic);
+      return current !== undefined && firstReceivedMs(current) > (arrival!.receivedMs ?? 0);
+    } catch (error) {
+      this.#failed(error);
+      return true;
+    }
+  }
+
   /** @param resent true if the peer sent the value in answer to a SUBSCRIBE */
   judge(
     { payload, properties, arrival }: RelayedRequest,

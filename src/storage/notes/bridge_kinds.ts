@@ -112,6 +112,7 @@ export const SENT_STREAM = noteKind({
     start: count,
     unplacedAt: count,
     replay: tuple(count, count),
+    soughtBelow: count,
     held: tuple(count, count),
     former: listOf(fields(peerStream, moreOfPeerStream)),
   }),
