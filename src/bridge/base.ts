@@ -1,5 +1,6 @@
 import type { Copying } from "../broker/publishing/copies.ts";
 import type { BridgeConfiguration } from "../config/resolve/bridges.ts";
+import { endsWithin } from "../platform/async/waiting.ts";
 import type { Provider } from "../storage/contract.ts";
 import { BRIDGE_NOTES } from "../storage/notes/rows.ts";
 import { RETRY_BUDGET } from "../storage/notes/bridge_kinds.ts";
@@ -147,7 +148,8 @@ export abstract class BridgeBase {
     this.retry.reset();
     while (this.awaitsAnswer && clock.monotonic() < deadline) await this.moment();
     await this.end();
-    await Promise.all([this.outbox.parking.budget.save(), this.deps.losses.save()]);
+    await endsWithin(this.deps.losses.save(), GOODBYE_MS, this.deps.context.timers);
+    await this.outbox.parking.budget.save();
   }
 
   protected moment(): Promise<void> {

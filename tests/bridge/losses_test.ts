@@ -18,7 +18,7 @@ const start = (up: object, more = {}) =>
   });
 const report = async (server: Server) => (await server.answer("bridges")).bridges[0];
 const lost = async (server: Server) =>
-  (await server.problems("bridge_loss"))[0]?.split("send them: ")[1];
+  (await server.problems("bridge_loss"))[0]?.split("So far: ")[1];
 
 function runUntil(server: Server, test: () => unknown) {
   return until(`${test}`, async () => await test() || await server.time.pass(SECOND));
@@ -91,7 +91,7 @@ Deno.test("D18.73 a refused topic's loss shows while the topic still has records
   await server.time.leap(30 * MINUTE);
   assert.match(
     await runUntil(server, () => lost(server)),
-    /^at least \d records? of refused topics/,
+    /^3 records to a channel's retention$/,
   );
 });
 
@@ -127,6 +127,37 @@ Deno.test("D18.73 what was never kept, was replaced, erased, sent before a seek 
   assert.match(await runUntil(server, () => lost(server)), /^1 record to the peer's refusal/);
 });
 
+Deno.test("D18.73 expired messages that a buffer pushes out are no loss", async () => {
+  using peer = new ScriptedPeer();
+  peer.open = false;
+  await using server = await start(to(peer, [rule("out", "plain", { keep: "64KiB" })]));
+  const large = "x".repeat(5_000);
+  await server.publish(...Array(10).fill(["plain", large, { properties: { messageExpiry: 1 } }]));
+  await server.time.leap(5 * SECOND);
+  await send(server, 10, "plain", large);
+  await runUntil(
+    server,
+    () => server.sql("SELECT 1 FROM records WHERE topic = 'plain'").length < 20,
+  );
+  await server.restart();
+  await runUntil(server, async () => (await report(server)).unsent.keep_full > 0);
+  assert.equal(await lost(server), undefined);
+});
+
+Deno.test("D18.73 a new bridge has not lost the records that were overdue before it", async () => {
+  using peer = new ScriptedPeer();
+  peer.open = false;
+  await using server = await Server.start({ channels });
+  await send(server, 5);
+  server.configure({
+    more: `bridges: ${JSON.stringify({ up: to(peer, [rule("out", "log/#")]) })}`,
+  });
+  await server.restart(DAY);
+  await until("retention", () => server.payloads("log").length === 0);
+  await server.time.pass(2 * SECOND);
+  assert.equal(await lost(server), undefined);
+});
+
 Deno.test("D18.73 a week of losses causes a few messages, the last of which has the total", () => {
   for (const everyMs of [5 * SECOND, MINUTE, 15 * MINUTE, 48 * MINUTE]) {
     const tally = new LossTally(0);
@@ -135,7 +166,7 @@ Deno.test("D18.73 a week of losses causes a few messages, the last of which has 
       if (now < 7 * DAY && now % everyMs === 0) tally.add("retention", 1, false, now);
       messages.add(tally.announce(now));
     }
-    assert.ok(messages.size <= 8, `${messages.size} messages`);
+    assert.ok(messages.size <= 10, `${messages.size} messages`);
     assert.equal([...messages].at(-1), tally.words);
   }
 });

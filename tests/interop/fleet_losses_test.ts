@@ -25,7 +25,7 @@ Deno.test("D18.73 the office hears of a loss to retention after a restart, and o
   await gateway.restart(20 * DAY);
   await fleet.runUntil("the alert", () => JSON.stringify(gateway.log).includes("bridge_loss"));
   await gateway.restart(40 * MINUTE);
-  await hears(fleet, /gw-north reports: .*: 100 records to a channel's retention\.$/);
+  await hears(fleet, /gw-north reports: .*: (up to )?100 records to a channel's retention\.$/);
   await gateway.restart(20 * MINUTE);
   await fleet.runUntil("the resolution", () => losses(fleet).at(-1)!.state === "resolved");
   assert.equal(losses(fleet).length, 2);
@@ -39,7 +39,7 @@ Deno.test("D18.73 the office hears of a full buffer", async () => {
   const kept = () => gateway.sql("SELECT 1 FROM records WHERE topic LIKE '%/replies/1'").length;
   await fleet.runUntil("the overflow", () => kept() === 16);
   await gateway.restart();
-  await hears(fleet, /: 4 records to a full buffer/);
+  await hears(fleet, /: (up to )?4 records to a full buffer/);
 });
 
 Deno.test("D18.73 the office hears of damaged records", async () => {

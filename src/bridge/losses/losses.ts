@@ -3,9 +3,10 @@
  * and reloads. The counters of `unsent` are kept apart, since they also have what is dropped on purpose.
  */
 import type { Context } from "../../broker/context.ts";
+import { Serial } from "../../platform/async/serial.ts";
 import { errorText } from "../../platform/log/log.ts";
 import { type Problem, warning } from "../../platform/problem.ts";
-import { ageOf, fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
+import { ageOf, fromMilliseconds, isUndated, toMilliseconds } from "../../platform/time/clock.ts";
 import type { Provider } from "../../storage/contract.ts";
 import type { OffsetRanges } from "../../storage/logs/offset_ranges.ts";
 import { BRIDGE_LOSSES } from "../../storage/notes/bridge_kinds.ts";
@@ -14,15 +15,14 @@ import { NoteStore } from "../../storage/notes/store.ts";
 import { ALERTS, intersects, isSystem } from "../../topics/filter.ts";
 import { LOSS_LASTS_MS, type LossCause, LossTally } from "./tally.ts";
 
-/** The first loss is stored at once. Further ones wait, so that a lasting loss does not wear the disk. */
+/** The first loss is stored at once. Further ones wait for a position, or this long, to spare the disk. */
 const SAVE_EVERY_MS = 10_000;
 /** A kill may have come before the alert, so even an old loss lasts this many ticks after a start. */
 const TICKS_AFTER_START = 10;
 const MOST_STORED_RANGES = 32;
 
 export class BridgeLosses {
-  /** Set while the note is being written. It never rejects. */
-  saving: Promise<void> | undefined;
+  readonly #writes = new Serial();
   #tally: LossTally | undefined;
   #settled = new Map<string, OffsetRanges>();
   #notes: NoteStore<NoteOf<typeof BRIDGE_LOSSES>> | undefined;
@@ -48,7 +48,9 @@ export class BridgeLosses {
     const { clock } = this.context;
     this.#settled = new Map(settled);
     if (Object.keys(causes).length === 0) return;
-    const ageMs = toMilliseconds(ageOf(timestamp, clock.wall()));
+    // The age of a loss from before the clock was set is unknown, so its hour begins now.
+    this.#hasChanged = isUndated(timestamp, clock.wall());
+    const ageMs = this.#hasChanged ? 0 : toMilliseconds(ageOf(timestamp, clock.wall()));
     this.#tally = new LossTally(clock.monotonic() - ageMs, causes);
   }
 
@@ -82,27 +84,30 @@ export class BridgeLosses {
       this.#tally = undefined;
       this.#hasChanged = true;
     }
-    if (now - this.#savedAt >= SAVE_EVERY_MS) void this.save();
+    if (now - this.#savedAt >= SAVE_EVERY_MS && this.#writes.idle) void this.save();
+  }
+
+  /** After a kill, only the note shows the losses that a stored position has passed. */
+  saveWithPosition(): void {
+    if (this.#hasChanged && !this.#isFailing) void this.save();
   }
 
   /** A failure is logged, and `tick` tries again. */
-  save(): Promise<void> | undefined {
-    if (!this.#hasChanged || this.#notes === undefined) return this.saving;
-    // The losses of one turn share the write.
-    return this.saving ??= Promise.resolve().then(() => this.#write())
-      .finally(() => this.saving = undefined);
+  save(): Promise<void> {
+    return this.#writes.run(() => this.#write());
   }
 
   async #write(): Promise<void> {
+    if (!this.#hasChanged || this.#notes === undefined) return;
     const { clock, log } = this.context;
     const now = this.#savedAt = clock.monotonic();
     const { causes = {}, lastAt = now } = this.#tally ?? {};
     const settled = [...this.#settled]
-      .map(([key, offsets]) => [key, offsets.slice(-MOST_STORED_RANGES)] as const);
+      .map(([key, offsets]) => [key, offsets.slice(0, MOST_STORED_RANGES)] as const);
     const at = clock.wall() - fromMilliseconds(Math.round(now - lastAt));
     this.#hasChanged = false;
     try {
-      await this.#notes!.writeWithReserve(this.#topic, { causes, settled }, at > 0n ? at : 0n);
+      await this.#notes.writeWithReserve(this.#topic, { causes, settled }, at > 0n ? at : 0n);
       this.#isFailing = false;
     } catch (error) {
       const fields = { bridge: this.name, error: errorText(error) };
@@ -115,7 +120,7 @@ export class BridgeLosses {
     const tally = this.#tally;
     if (tally === undefined) return;
     const says = (words: string) =>
-      `Bridge ${this.name} has lost acknowledged records before it could send them: ${words}`;
+      `Bridge ${this.name} has lost acknowledged records before it could send them. So far: ${words}`;
     const text = says(tally.announce(this.context.clock.monotonic()));
     yield {
       ...warning("bridge_loss", this.name, says(tally.words)),

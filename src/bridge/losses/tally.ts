@@ -12,14 +12,13 @@ export const LOSS_LASTS_MS = 3_600_000;
 const PAUSE_MS = { first: 5_000, factor: 4, longest: 3_300_000 };
 
 /** Losses that never pause are announced again when they have grown so much, and after so long. */
-const GROWTH = { factor: 10, afterMs: 3_600_000 };
+const GROWTH = { factor: 10, afterMs: 60_000 };
 
 const CAUSES = {
   retention: "to a channel's retention",
-  buffer: "to a full buffer, or to its limit of age",
+  buffer: "to a full buffer or its age limit",
   damage: "to damaged storage",
-  refused: "to the peer's refusal of too large a message",
-  parked: "of refused topics to retention or a full buffer",
+  refused: "to the peer's refusal of their size, topic or format",
 };
 
 export type LossCause = keyof typeof CAUSES;
@@ -45,9 +44,7 @@ export class LossTally {
     return Object.entries(CAUSES).flatMap(([cause, why]) => {
       if (!(cause in this.causes)) return [];
       const { records, atMost } = this.causes[cause];
-      // How many records a refused topic has lost is known only when the topic goes on.
-      const bound = cause === "parked" ? "at least " : atMost ? "up to " : "";
-      return `${bound}${some(records, "record")} ${why}`;
+      return `${atMost ? "up to " : ""}${some(records, "record")} ${why}`;
     }).join("; ");
   }
 

@@ -10,6 +10,7 @@
  *
  * A held presence event also holds the same client's other event topic.
  */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Nanoseconds, NANOSECONDS_PER_MS, toMilliseconds } from "../../platform/time/clock.ts";
 import { memory } from "../../platform/memory/account.ts";
 import { Serial } from "../../platform/async/serial.ts";
@@ -17,6 +18,7 @@ import { ERASED_TOPIC, isLost } from "../../storage/logs/erased.ts";
 import { storeRows } from "../../storage/notes/rows.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { otherEventOf } from "../../topics/presence_order.ts";
+import { causeOfTrimming } from "../losses/log_losses.ts";
 import { HeldNotes } from "./held_notes.ts";
 import { BRIDGE_MEMORY, type BridgeLane, HOLD_BYTES, type Parcel } from "./lane.ts";
 import type { Readable } from "./log_source.ts";
@@ -35,6 +37,8 @@ const CATCHING_UP = 32;
 const READ_BYTES = 256 * 1024;
 const SCAN_PAGE = 256;
 const STORAGE_RETRY_MS = 1_000;
+/** A count reads all that is left of the refused topics, so the pause after it is a multiple of its time. */
+const RECOUNT_PAUSE = { factor: 50, longestMs: 1_800_000 };
 
 interface HeldNote {
   /** The local name of the topic, before the bridge maps it to its remote name. */
@@ -59,8 +63,8 @@ interface HeldTopic extends HeldNote {
   joined: boolean;
   /** True if retention has deleted unsent records of the topic. */
   trimmed: boolean;
-  /** How many of those already count among the bridge's losses, and the offset of the last. */
-  counted?: { readonly records: number; readonly offset: Offset };
+  /** The log's floor when `records` was last corrected for that. */
+  countedFrom?: Offset;
   /** True if records among the unsent ones were lost to damage. */
   damaged?: boolean;
   running: boolean;
@@ -86,6 +90,8 @@ export class HeldTopics {
   readonly #notes: HeldNotes;
   /** The offset below which `removeDelivered` has already deleted the delivered records. */
   #cleaned: Offset = 0;
+  /** In monotonic ms. It is Infinity during a count. */
+  #recountAt = 0;
 
   constructor(
     private readonly rule: OutboundRule,
@@ -241,21 +247,66 @@ export class HeldTopics {
     }
     const floor = this.#topics.size === 0 ? 0 : store.floor();
     for (const held of this.#topics.values()) {
-      if (held.running) continue;
-      if (held.offset < floor) this.#refusedRecordIsGone(held);
-      if (held.last >= floor) continue;
+      if (held.running || held.last >= floor) continue;
       held.trimmed = true;
       this.#remove(held);
     }
+    void this.#recount(floor);
     this.#catchUp();
   }
 
-  /** A topic can stay refused for ever, so its loss must not wait until all of it can be counted. */
-  #refusedRecordIsGone(held: HeldTopic): void {
-    const { hold, offset, counted, topic } = held;
-    if (hold === undefined || counted?.offset === offset) return;
-    held.counted = { records: (counted?.records ?? 0) + 1, offset };
-    this.rule.deps.losses.add("parked", topic);
+  /** A topic can stay refused for ever, so what it loses meanwhile must not wait for its end. */
+  async #recount(floor: Offset): Promise<void> {
+    const { rule, rule: { deps: { context: { clock } } } } = this;
+    const began = clock.monotonic();
+    if (began < this.#recountAt) return;
+    this.#recountAt = Infinity;
+    await rule.guarded(`${this.log.channel.store.channel} (count)`, async () => {
+      for (const held of this.#topics.values()) {
+        const { hold, records, running, trimmed, offset, countedFrom } = held;
+        if (!hold || running || countedFrom === floor || !trimmed && offset >= floor) continue;
+        const lost = records - await this.#recordsLeft(held);
+        if (!this.#isCurrent(held) || held.hold !== hold) continue;
+        held.countedFrom = floor;
+        if (lost <= 0) continue;
+        this.#count(held, -lost);
+        this.#trimmed(held.topic, lost);
+      }
+    });
+    const now = clock.monotonic();
+    this.#recountAt = now + Math.min(RECOUNT_PAUSE.longestMs, RECOUNT_PAUSE.factor * (now - began));
+  }
+
+  /** @throws StorageFailure */
+  async #recordsLeft(held: HeldTopic): Promise<number> {
+    const { last, accepted } = held;
+    let left = 0;
+    for (let from = held.offset; from <= last && this.#isCurrent(held);) {
+      const page = await this.log.channel.store.readMatching(
+        from,
+        this.#topicsOf(held),
+        SCAN_PAGE,
+        READ_BYTES,
+      );
+      from = Math.max(from + 1, page.belowFloor ? page.floor : page.next);
+      if (page.belowFloor) continue;
+      left += page.records.filter(({ offset }) =>
+        offset <= last && !accepted.includes(offset)
+      ).length;
+      // A memory store answers at once.
+      await nextTurn();
+    }
+    return left;
+  }
+
+  #trimmed(topic: string, records: number): void {
+    this.log.lost(topic, records);
+    this.rule.deps.losses.add(causeOfTrimming(this.log), topic, records);
+  }
+
+  #topicsOf({ topic }: HeldTopic): string[] {
+    const other = otherEventOf(topic);
+    return other && this.rule.carries(other) ? [topic, other] : [topic];
   }
 
   #catchUp(): void {
@@ -318,13 +369,11 @@ export class HeldTopics {
    */
   async #read(held: HeldTopic, most: number): Promise<StoredRecord[]> {
     const { store } = this.log.channel;
-    const other = otherEventOf(held.topic);
-    const topics = other && this.rule.carries(other) ? [held.topic, other] : [held.topic];
+    const topics = this.#topicsOf(held);
     while (held.offset <= held.last && this.#isCurrent(held)) {
       const filters = held.damaged ? topics : [...topics, ERASED_TOPIC];
       const page = await store.readMatching(held.offset, filters, most, READ_BYTES);
       if (page.belowFloor) {
-        this.#refusedRecordIsGone(held);
         held.trimmed = true;
         held.offset = page.floor;
         continue;
@@ -384,8 +433,7 @@ export class HeldTopics {
           dropIfRemoved: () => {
             if (erasures.has(topic, offset)) return true;
             if (!isTrimmed(this.log.channel, offset)) return false;
-            this.log.lost(topic, 1);
-            rule.deps.losses.add("parked", topic);
+            this.#trimmed(topic, 1);
             return true;
           },
           refusedForGood: () => rule.deps.losses.add("refused", topic),
@@ -419,14 +467,12 @@ export class HeldTopics {
   }
 
   #remove(held: HeldTopic): void {
-    const { deps } = this.rule;
-    const { topic, records, counted } = held;
-    if (records > 0 && held.trimmed) {
-      this.log.lost(topic, records);
-      deps.losses.add("parked", topic, records - (counted?.records ?? 0));
-    } else if (records > 0 && held.damaged) {
-      deps.lostToDamage(topic, records);
-      deps.losses.add("damage", topic, records);
+    if (held.records > 0) {
+      if (held.trimmed) this.#trimmed(held.topic, held.records);
+      else if (held.damaged) {
+        this.rule.deps.lostToDamage(held.topic, held.records);
+        this.rule.deps.losses.add("damage", held.topic, held.records);
+      }
     }
     this.#count(held, -held.records);
     if (held.hold !== undefined) this.lane.parking.release(held.hold, false);
@@ -465,6 +511,7 @@ export class HeldTopics {
       this.#changed.clear();
       this.#urgent = false;
       if (topics.length === 0) return;
+      this.rule.deps.losses.saveWithPosition();
       try {
         await storeRows(this.log.provider, topics.map((topic) => this.#row(topic)));
       } catch (error) {

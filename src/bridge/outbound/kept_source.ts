@@ -1,9 +1,11 @@
 import { Tail } from "../../broker/tail.ts";
 import type { Copies } from "../../broker/publishing/copies.ts";
 import type { OptionalSpace } from "../../broker/publishing/optional_space.ts";
+import { isExpired } from "../../broker/session/delivery.ts";
 import { DEFAULT_KEEP_MS } from "../../config/resolve/bridges.ts";
 import { fromMilliseconds, type Nanoseconds } from "../../platform/time/clock.ts";
-import type { AppendStore, Provider } from "../../storage/contract.ts";
+import { type AppendStore, type Provider, StorageFailure } from "../../storage/contract.ts";
+import { rangesOf } from "../../storage/logs/offset_ranges.ts";
 import { type BorrowedMessage, type Offset, recordSize } from "../../storage/record.ts";
 import type { BridgeLane } from "./lane.ts";
 import { LogSource } from "./log_source.ts";
@@ -11,6 +13,7 @@ import type { BridgeSource, OutboundRule } from "./rule.ts";
 import { UndatedRetention } from "../../broker/undated.ts";
 
 const REMOVED_AT_ONCE = 10_000;
+const SCAN = { records: 256, bytes: 256 * 1024 };
 
 /** A stored buffer that keeps a bridge's messages during an outage. */
 interface OutageBuffer {
@@ -181,15 +184,48 @@ export class KeptSource implements BridgeSource {
     const { keep } = rule.settings;
     if (rule.deps.stopped || keep === undefined || store.floor() === store.next()) return;
     const own = keep.store === store.channel;
-    if (keep.written) return void await store.trim(0n, own ? keep.bytes : undefined);
+    if (keep.written) return void await this.#trim(0n, own ? keep.bytes : undefined);
     const { context } = rule.deps;
     const now = context.clock.wall();
     const undated = new UndatedRetention(this.provider, context);
     const kept = await undated.firstKept(store, now, DEFAULT_KEEP_MS);
     // A cutoff from before a step back of the clock would delete everything.
     if (context.clock.wall() < now) return;
-    await store.trim(now - fromMilliseconds(DEFAULT_KEEP_MS), undefined, kept);
+    await this.#trim(now - fromMilliseconds(DEFAULT_KEEP_MS), undefined, kept);
     const spare = Math.max(1, store.bytes() - this.buffer.room.excess);
-    await store.trim(0n, own ? Math.min(keep.bytes, spare) : spare);
+    await this.#trim(0n, own ? Math.min(keep.bytes, spare) : spare);
+  }
+
+  async #trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<void> {
+    const { store, rule: { deps: { context: { clock } } } } = this;
+    const excess = store.bytes() - (maxBytes ?? Infinity);
+    // The provider reports a failed read. The trim must still make room, and then counts all as lost.
+    await this.#settleExpired(before, excess, below).catch((error) => {
+      if (!(error instanceof StorageFailure)) throw error;
+    });
+    // The clock may have been stepped back during that read.
+    if (before > 0n && clock.wall() < before + fromMilliseconds(DEFAULT_KEEP_MS)) return;
+    await store.trim(before, maxBytes, below);
+  }
+
+  /** Finds the expired messages among those that a trim is about to take, since they are no loss. */
+  async #settleExpired(before: Nanoseconds, excess: number, below = Infinity): Promise<void> {
+    const { store, rule: { deps } } = this;
+    let oldest = this.since ?? (this.lag > 0 ? 0n : before);
+    for (
+      let from = store.floor();
+      (excess > 0 || oldest < before) && from < below && !deps.stopped;
+    ) {
+      const onlyAge = excess <= 0 && from === store.floor();
+      const page = await store.readFrom(from, onlyAge ? 1 : SCAN.records, SCAN.bytes);
+      if (page.belowFloor || page.records.length === 0) return;
+      const now = deps.context.clock.wall();
+      const expired = rangesOf(page.records.filter(({ message }) => isExpired(message, now)));
+      for (const { losses } of this.buffer.readers) losses.settle(expired);
+      for (const { message } of page.records) excess -= recordSize(message);
+      const last = page.records.at(-1)!;
+      from = last.offset + 1;
+      oldest = last.message.timestamp;
+    }
   }
 }

@@ -9,11 +9,15 @@ import { saveTo, StoredPosition } from "../../broker/channels/append/stored_posi
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import { Fifo } from "../../platform/collections/fifo.ts";
 import type { Provider } from "../../storage/contract.ts";
-import { inRanges, type OffsetRanges, subtract } from "../../storage/logs/offset_ranges.ts";
+import {
+  inRanges,
+  type OffsetRanges,
+  rangesOf,
+  subtract,
+} from "../../storage/logs/offset_ranges.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
-import { LogLosses } from "../losses/log_losses.ts";
-import type { LossCause } from "../losses/tally.ts";
+import { causeOfTrimming, LogLosses } from "../losses/log_losses.ts";
 import { HeldTopics } from "./held_topics.ts";
 import type { BridgeLane, Parcel } from "./lane.ts";
 import type { PeerRefusal } from "./parking.ts";
@@ -96,12 +100,11 @@ export class LogSource implements BridgeSource {
   readonly #position: StoredPosition;
   readonly #cursor: AppendCursor;
   readonly #removed: RemovedRecords;
-  readonly #losses: LogLosses;
+  readonly losses: LogLosses;
   readonly #readSize: ReadSize;
   /** The total payload bytes of the records that are read ahead or being sent. */
   #bytes = 0;
   #reading = false;
-  readonly #hasLostPosition: boolean;
   /** What was `purged` when the rule began. Its position stores these offsets as acknowledged. */
   #hidden: OffsetRanges;
   /**
@@ -121,22 +124,20 @@ export class LogSource implements BridgeSource {
     // A rule that has lost its position may have been owed them.
     const purged = log.isOfKnownRule ? [] : log.purged ?? [];
     this.#hidden = stored === undefined ? purged : doneStretches(stored);
-    this.#hasLostPosition = stored === undefined && log.isOfKnownRule === true;
     this.#cursor = new AppendCursor(
       log.channel,
       stored?.offset ?? log.start,
       () => filters,
       (position, floor) => {
         log.passed(position, floor);
-        this.#lost(log.channel.isBuffer ? "buffer" : "retention", position, floor);
+        this.losses.addUnread(causeOfTrimming(log), subtract([[position, floor]], this.#hidden));
       },
       (start, end) => {
         log.passedGap(start, end);
-        this.#lost("damage", start, end);
+        this.losses.addUnread("damage", subtract([[start, end]], this.#hidden));
       },
     );
-    const label = `${reader} on ${log.channel.store.channel}`;
-    this.#losses = new LogLosses(losses, label, rule.filter);
+    this.losses = new LogLosses(rule, log, stored?.offset);
     this.#removed = new RemovedRecords(log.channel, log.passed);
     this.#readSize = new ReadSize(rule.deps.context);
     this.queuedTo = this.position;
@@ -144,14 +145,13 @@ export class LogSource implements BridgeSource {
     this.held = new HeldTopics(rule, log, lane, this.stream);
     const save = saveTo(log.channel.store, reader, clock);
     this.#position = new StoredPosition({
-      label,
+      label: `${reader} on ${log.channel.store.channel}`,
       stored: stored ?? { offset: 0 },
       current: () => withDoneRanges({ offset: this.position }, this.#hidden),
       // Sending waits for these writes, so they get priority over the writes of idle sessions.
       save: (standing) =>
         this.held.storeWith(async () => {
-          // After a kill, only the note or the old position can show a loss.
-          if (losses.saving !== undefined) await losses.saving;
+          losses.saveWithPosition();
           await Promise.all([this.stream.save(), save(standing, "answering")]);
         }),
       // A failed write also advances the window, so that records are still forwarded when the disk
@@ -229,7 +229,7 @@ export class LogSource implements BridgeSource {
     await this.#position.seek(offset, () => {
       moving?.();
       const sentTo = this.held.all.reduce((to, held) => Math.min(to, held.offset), this.position);
-      if (offset < sentTo) this.#losses.settle([[offset, sentTo]]);
+      if (offset < sentTo) this.losses.settle([[offset, sentTo]]);
       this.#hidden = [];
       this.#dropped = undefined;
       this.queuedTo = offset;
@@ -241,7 +241,7 @@ export class LogSource implements BridgeSource {
       this.#cursor.moveTo(offset);
     });
     this.fill();
-    await this.held.store();
+    await Promise.all([this.held.store(), this.rule.deps.losses.save()]);
   }
 
   /**
@@ -262,30 +262,26 @@ export class LogSource implements BridgeSource {
     // Report records lost to retention at once, even while the link is down.
     if (!this.#reading) this.#cursor.stepToFloor(this.log.channel.store.floor());
     this.#countTrimmedInHand();
-    this.#losses.keepWithin(Math.min(this.position, this.stored), this.log.channel.store.next());
+    this.losses.forgetBelow(Math.min(this.position, this.stored));
     if (this.position !== this.stored) this.#position.touch();
-  }
-
-  /** Counts unread records. If the position was lost, the peer may have them. */
-  #lost(cause: LossCause, from: Offset, to: Offset): void {
-    const atMost = this.log.hasOthers || this.rule.settings.direction === "both" ||
-      this.#hasLostPosition;
-    this.#losses.add(cause, subtract([[from, to]], this.#hidden), atMost);
   }
 
   /** These records are dropped only when their turn comes, which it does not while the link is down. */
   #countTrimmedInHand(): void {
     const { channel } = this.log;
     if (!isTrimmed(channel, this.position)) return;
-    const unsent = this.#open.values().filter(({ done, hasLeft }) => !done && !hasLeft);
-    this.#countTrimmed(
-      [...unsent, ...this.#read.values()].filter(({ offset }) => isTrimmed(channel, offset)),
-    );
+    const end = Math.min(channel.store.floor(), this.unread);
+    const open = [...this.#open.values().filter(({ done }) => !done)];
+    const unsent = [...open.filter(({ hasLeft }) => !hasLeft), ...this.#read.values()];
+    this.#countTrimmed(unsent.filter(({ offset }) => offset < end));
+    // A restart could not tell the records of other topics in between from lost ones.
+    const onTheirWay = rangesOf(open.filter(({ hasLeft }) => hasLeft));
+    this.losses.settle(subtract([[this.position, end]], onTheirWay));
   }
 
   #countTrimmed(records: readonly Pick<ReadRecord, "topic" | "offset" | "erasures">[]): void {
     const lost = records.filter(({ topic, offset, erasures }) => !erasures.has(topic, offset));
-    this.#losses.add("retention", lost.map(({ offset }) => [offset, offset + 1]));
+    this.losses.add("retention", rangesOf(lost));
   }
 
   close(): void {
@@ -356,7 +352,7 @@ export class LogSource implements BridgeSource {
         this.#dropped = { from: spanStart(), to: offset + 1 };
         return true;
       },
-      refusedForGood: () => this.#losses.add("refused", [[offset, offset + 1]]),
+      refusedForGood: () => this.losses.add("refused", rangesOf([taken])),
       step: () => this.stream.step(topic, offset, offset + 1 - spanStart(), false),
       takeBack: (refusal) => refusal ? this.#hold(topic, refusal) : this.#handOver(taken),
     };

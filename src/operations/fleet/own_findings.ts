@@ -18,8 +18,8 @@ import type { AmqpView } from "../views.ts";
 /** A worker that starts after the broker, or restarts, is worth no report. */
 const UNATTENDED_MS = 15_000;
 
-/** The other causes of unsent messages are intended, or have the problem `bridge_loss`. */
-const UNSTORED_DROPS = ["broadcast_refused", "live_queue_full", "unmappable"];
+/** The other causes of unsent messages are intended, come with every outage, or have the problem `bridge_loss`. */
+const UNSTORED_DROPS = ["live_queue_full", "unmappable"];
 
 export class OwnFindings {
   readonly #losses: RecentCounts;

@@ -18,6 +18,10 @@ export function unite(a: OffsetRanges, b: OffsetRanges): OffsetRanges {
   return united;
 }
 
+export function rangesOf(records: readonly { readonly offset: Offset }[]): OffsetRanges {
+  return unite(records.map(({ offset }) => [offset, offset + 1]), []);
+}
+
 export function sizeOf(ranges: OffsetRanges): number {
   return ranges.reduce((sum, [from, to]) => sum + to - from, 0);
 }
