@@ -96,6 +96,12 @@ export class PeerPublisher extends Publisher {
     const release = rules?.asked?.keep("write", relayed.topic);
     let backpressure = NO_BACKPRESSURE;
     const { arrival } = relayed;
+    if (this.peers.relays.replays.mayReviveValue(relayed)) {
+      // Only the messages that have this answer when their turn comes can share a write.
+      arrival.isReplaced = this.peers.reports.hasLaterValue(relayed).then((found) =>
+        arrival.isReplaced = found
+      );
+    }
     this.#intake.arrived(callback);
     this.peers.relays.take(
       callback,
@@ -111,7 +117,7 @@ export class PeerPublisher extends Publisher {
         callback.answered(token, refusal);
       },
       (answer, joint = callback.joint) =>
-        this.#unlessOutdated(relayed, answer, (isReplaced) => {
+        this.#unlessOutdated(relayed, answer, () => {
           // The topic may have changed while the message waited for the message before it.
           const newer = this.#newerChange(relayed, clientId) ?? newerAtArrival;
           if (arrival.id === undefined) joint?.lacksReceipts();
@@ -119,9 +125,9 @@ export class PeerPublisher extends Publisher {
           const answered = (_: number, why: Refusal | undefined) => answer(why);
           const markIn = arrival.record?.markIn;
           const answering = { user, address, silentAtQos0, waitsForRoom, joint, markIn, answered };
-          if (isReplaced) return this.toTables(relayed, clientId, answering, 0, rules);
           if (newer === undefined) {
-            backpressure = super.publish(relayed, clientId, answering, 0, rules);
+            if (arrival.isReplaced) this.toTables(relayed, clientId, answering, 0, rules);
+            else backpressure = super.publish(relayed, clientId, answering, 0, rules);
             this.#commits.waits(callback, this.#intake.unansweredOf(callback), arrival.homes);
           }
           newer?.answerOlder((refusal) =>
@@ -136,32 +142,25 @@ export class PeerPublisher extends Publisher {
     return { overloaded: backpressure.overloaded, fanOut: backpressure.fanOut, hasItsShare: true };
   }
 
-  /**
-   * Calls `store`, unless the message is a copy of an outdated value. A topic keeps its order.
-   * @param store gets true for a deleted value that comes back after its topic has got a newer one
-   */
+  /** Calls `store`, unless the message is a copy of an outdated value. A topic keeps its order. */
   #unlessOutdated(
     request: PublishRequest & { payload: BorrowedBytes; readonly arrival: Arrival },
     answer: (refusal: undefined) => void,
-    store: (isReplaced: boolean) => void,
+    store: () => void,
   ): void {
-    const { reports, relays: { replays } } = this.peers;
+    const { reports } = this.peers;
     const { topic, arrival } = request;
     const before = this.#lookingUp.size === 0 ? undefined : this.#lookingUp.get(topic);
     const isCopy = this.#isCopy(request);
-    const revives = replays.mayReviveValue(request);
-    if (!isCopy && !revives && before === undefined) return store(false);
+    if (!isCopy && before === undefined && !(arrival.isReplaced instanceof Promise)) return store();
     request.payload = request.payload.slice();
-    const turn = Promise.all([
-      isCopy ? reports.novelty(request) : "new",
-      revives && reports.hasLaterValue(request),
-      before,
-    ]).then(
-      ([novelty, isReplaced]) => {
+    const lookUp = isCopy ? reports.novelty(request) : "new";
+    const turn = Promise.all([lookUp, before, arrival.isReplaced]).then(
+      ([novelty]) => {
         if (this.#lookingUp.get(topic) === turn) this.#lookingUp.delete(topic);
         arrival.repeated ||= novelty === "repeated";
         if (novelty === "outdated") answer(undefined);
-        else store(isReplaced);
+        else store();
       },
     );
     this.#lookingUp.set(topic, turn);
@@ -174,7 +173,6 @@ export class PeerPublisher extends Publisher {
   wayOf(request: RelayedRequest): string | undefined {
     const { topic, qos, retain, payload, arrival } = request;
     if (qos === 0 || this.#isCopy(request)) return undefined;
-    if (this.peers.relays.replays.mayReviveValue(request)) return undefined;
     return `${qos} ${arrival?.qos} ${retain} ${payload.length === 0} ${topic}`;
   }
 
@@ -337,7 +335,9 @@ export class PeerPublisher extends Publisher {
     };
     const bytes = all.reduce((sum, each) => sum + each.bytes, 0);
     request.arrival?.resendable?.goesTo([copies.provider], true);
-    copies.provider.submit({ rows: all.flatMap(({ rows }) => rows), bytes, settled });
+    const entry = { rows: all.flatMap(({ rows }) => rows), bytes, settled };
+    const joint = request.arrival?.isReplaced ? callback.joint : undefined;
+    if (!joint?.takes(copies.provider, entry)) copies.provider.submit(entry);
   }
 }
 

@@ -93,6 +93,8 @@ export interface Arrival {
   readonly expiredMs?: number;
   /** True if the message is a value that this broker has had before, so that it gets no rows. */
   repeated?: boolean;
+  /** Set for a deleted value that a seek brings back. True if its topic has a later one by now. */
+  isReplaced?: boolean | Promise<boolean>;
   /** True if it may be a retained message that answers the SUBSCRIBE of our bridge. */
   snapshot?: boolean;
   readonly step?: StreamStep;
