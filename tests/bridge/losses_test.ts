@@ -144,6 +144,28 @@ Deno.test("D18.73 expired messages that a buffer pushes out are no loss", async 
   assert.equal(await lost(server), undefined);
 });
 
+Deno.test("D18.73 neither expired nor erased records of a refused topic are a loss", async () => {
+  using peer = new ScriptedPeer();
+  peer.onPublish = () => 0x87;
+  await using server = await start(
+    to(peer, [rule("out", "log/#"), rule("out", "plain/#", { keep: "64KiB" })]),
+  );
+  const large = "x".repeat(5_000);
+  await server.publish(
+    ...Array(5).fill(["plain/a", large, { properties: { messageExpiry: 3_600 } }]),
+  );
+  await send(server, 5);
+  await runUntil(server, async () => (await report(server)).parked_records === 10);
+  peer.open = false;
+  peer.cut();
+  await runUntil(server, async () => !(await report(server)).connected);
+  await server.answer("data?topic=log/a", "DELETE");
+  await outlastRetention(server);
+  await send(server, 12, "plain/b", large);
+  await runUntil(server, async () => (await report(server)).parked_records < 5);
+  assert.equal(await lost(server), undefined);
+});
+
 Deno.test("D18.73 a new bridge has not lost the records that were overdue before it", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;

@@ -18,7 +18,7 @@ import { ERASED_TOPIC, isLost } from "../../storage/logs/erased.ts";
 import { storeRows } from "../../storage/notes/rows.ts";
 import { type Offset, ownedMessage, type StoredRecord } from "../../storage/record.ts";
 import { otherEventOf } from "../../topics/presence_order.ts";
-import { causeOfTrimming } from "../losses/log_losses.ts";
+import { HeldLosses } from "../losses/held_losses.ts";
 import { HeldNotes } from "./held_notes.ts";
 import { BRIDGE_MEMORY, type BridgeLane, HOLD_BYTES, type Parcel } from "./lane.ts";
 import type { Readable } from "./log_source.ts";
@@ -63,8 +63,7 @@ interface HeldTopic extends HeldNote {
   joined: boolean;
   /** True if retention has deleted unsent records of the topic. */
   trimmed: boolean;
-  /** The log's floor when `records` was last corrected for that. */
-  countedFrom?: Offset;
+  readonly losses: HeldLosses;
   /** True if records among the unsent ones were lost to damage. */
   damaged?: boolean;
   running: boolean;
@@ -119,7 +118,8 @@ export class HeldTopics {
 
   #add(note: HeldNote): HeldTopic {
     const fresh = { joined: false, trimmed: false, running: false, refusal: undefined };
-    const held = { ...note, ...fresh, hold: undefined };
+    const losses = new HeldLosses(this.rule.deps, this.log, note.topic);
+    const held = { ...note, ...fresh, losses, hold: undefined };
     this.#topics.set(held.topic, held);
     this.records += held.records;
     return held;
@@ -165,6 +165,11 @@ export class HeldTopics {
   #needs(topic: string, offset: Offset): boolean {
     const held = this.#holding(topic);
     return held !== undefined && offset >= held.offset && offset <= held.last;
+  }
+
+  /** Takes an expired record that a buffer is about to trim. */
+  expired(topic: string, offset: Offset): void {
+    if (this.#needs(topic, offset)) this.#holding(topic)!.losses.expired(offset);
   }
 
   /** Takes over a record if its topic is held. Returns false if the caller must send it itself. */
@@ -263,14 +268,16 @@ export class HeldTopics {
     this.#recountAt = Infinity;
     await rule.guarded(`${this.log.channel.store.channel} (count)`, async () => {
       for (const held of this.#topics.values()) {
-        const { hold, records, running, trimmed, offset, countedFrom } = held;
-        if (!hold || running || countedFrom === floor || !trimmed && offset >= floor) continue;
-        const lost = records - await this.#recordsLeft(held);
+        const { hold, records, running, losses } = held;
+        if (!hold || running) continue;
+        held.trimmed ||= held.offset < floor;
+        if (!losses.isErased && (!held.trimmed || losses.countedFrom === floor)) continue;
+        const erasures = Erasures.from(this.log.channel.store);
+        const gone = Math.max(0, records - await this.#recordsLeft(held));
         if (!this.#isCurrent(held) || held.hold !== hold) continue;
-        held.countedFrom = floor;
-        if (lost <= 0) continue;
-        this.#count(held, -lost);
-        this.#trimmed(held.topic, lost);
+        losses.countedFrom = floor;
+        losses.missing(gone, erasures);
+        if (gone > 0) this.#count(held, -gone);
       }
     });
     const now = clock.monotonic();
@@ -297,11 +304,6 @@ export class HeldTopics {
       await nextTurn();
     }
     return left;
-  }
-
-  #trimmed(topic: string, records: number): void {
-    this.log.lost(topic, records);
-    this.rule.deps.losses.add(causeOfTrimming(this.log), topic, records);
   }
 
   #topicsOf({ topic }: HeldTopic): string[] {
@@ -433,7 +435,8 @@ export class HeldTopics {
           dropIfRemoved: () => {
             if (erasures.has(topic, offset)) return true;
             if (!isTrimmed(this.log.channel, offset)) return false;
-            this.#trimmed(topic, 1);
+            this.log.lost(topic, 1);
+            rule.deps.losses.add("retention", topic);
             return true;
           },
           refusedForGood: () => rule.deps.losses.add("refused", topic),
@@ -468,12 +471,13 @@ export class HeldTopics {
 
   #remove(held: HeldTopic): void {
     if (held.records > 0) {
-      if (held.trimmed) this.#trimmed(held.topic, held.records);
+      if (held.trimmed) held.losses.missing(held.records);
       else if (held.damaged) {
         this.rule.deps.lostToDamage(held.topic, held.records);
         this.rule.deps.losses.add("damage", held.topic, held.records);
       }
     }
+    if (held.trimmed && held.losses.gone > 0) this.log.lost(held.topic, held.losses.gone);
     this.#count(held, -held.records);
     if (held.hold !== undefined) this.lane.parking.release(held.hold, false);
     this.#topics.delete(held.topic);

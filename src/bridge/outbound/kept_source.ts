@@ -204,28 +204,34 @@ export class KeptSource implements BridgeSource {
       if (!(error instanceof StorageFailure)) throw error;
     });
     // The clock may have been stepped back during that read.
-    if (before > 0n && clock.wall() < before + fromMilliseconds(DEFAULT_KEEP_MS)) return;
+    if (
+      this.rule.deps.stopped ||
+      before > 0n && clock.wall() < before + fromMilliseconds(DEFAULT_KEEP_MS)
+    ) return;
     await store.trim(before, maxBytes, below);
   }
 
   /** Finds the expired messages among those that a trim is about to take, since they are no loss. */
   async #settleExpired(before: Nanoseconds, excess: number, below = Infinity): Promise<void> {
     const { store, rule: { deps } } = this;
+    const { readers } = this.buffer;
+    const expired: { offset: Offset }[] = [];
     let oldest = this.since ?? (this.lag > 0 ? 0n : before);
-    for (
-      let from = store.floor();
-      (excess > 0 || oldest < before) && from < below && !deps.stopped;
-    ) {
+    let from = store.floor();
+    while ((excess > 0 || oldest < before) && from < below && !deps.stopped) {
       const onlyAge = excess <= 0 && from === store.floor();
       const page = await store.readFrom(from, onlyAge ? 1 : SCAN.records, SCAN.bytes);
-      if (page.belowFloor || page.records.length === 0) return;
+      if (page.belowFloor || page.records.length === 0) break;
       const now = deps.context.clock.wall();
-      const expired = rangesOf(page.records.filter(({ message }) => isExpired(message, now)));
-      for (const { losses } of this.buffer.readers) losses.settle(expired);
-      for (const { message } of page.records) excess -= recordSize(message);
-      const last = page.records.at(-1)!;
-      from = last.offset + 1;
-      oldest = last.message.timestamp;
+      for (const { offset, message } of page.records) {
+        excess -= recordSize(message);
+        from = offset + 1;
+        oldest = message.timestamp;
+        if (!isExpired(message, now)) continue;
+        expired.push({ offset });
+        for (const { held } of readers) held.expired(message.topic, offset);
+      }
     }
+    if (expired.length > 0) { for (const { losses } of readers) losses.settle(rangesOf(expired)); }
   }
 }
