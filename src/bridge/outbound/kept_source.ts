@@ -199,16 +199,15 @@ export class KeptSource implements BridgeSource {
   async #trim(before: Nanoseconds, maxBytes: number | undefined, below?: Offset): Promise<void> {
     const { store, rule: { deps: { context: { clock } } } } = this;
     const excess = store.bytes() - (maxBytes ?? Infinity);
+    // `maxBytes` may be the present size, which the next message would exceed.
+    if (excess <= 0 && before === 0n) return;
     // The provider reports a failed read. The trim must still make room, and then counts all as lost.
     await this.#settleExpired(before, excess, below).catch((error) => {
       if (!(error instanceof StorageFailure)) throw error;
     });
     // The clock may have been stepped back during that read.
-    if (
-      this.rule.deps.stopped ||
-      before > 0n && clock.wall() < before + fromMilliseconds(DEFAULT_KEEP_MS)
-    ) return;
-    await store.trim(before, maxBytes, below);
+    if (before > 0n && clock.wall() < before + fromMilliseconds(DEFAULT_KEEP_MS)) return;
+    if (!this.rule.deps.stopped) await store.trim(before, maxBytes, below);
   }
 
   /** Finds the expired messages among those that a trim is about to take, since they are no loss. */
@@ -232,6 +231,7 @@ export class KeptSource implements BridgeSource {
         for (const { held } of readers) held.expired(message.topic, offset);
       }
     }
-    if (expired.length > 0) { for (const { losses } of readers) losses.settle(rangesOf(expired)); }
+    if (expired.length === 0) return;
+    for (const { losses } of readers) losses.settle(rangesOf(expired));
   }
 }
