@@ -6,6 +6,7 @@ import { CRITICAL_KINDS } from "../../src/platform/problem.ts";
 import { VERSION } from "../../src/version.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { ROOT } from "../manual/pages.ts";
+import { GATEWAY_CATALOGUE } from "../operations/catalogue.ts";
 import { ask, basic } from "../support/http.ts";
 import { DAY, HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -185,6 +186,7 @@ Deno.test("D18.74 gateways in trouble are one line and a metric, and their findi
   ]);
   const where = { hostname: "127.0.0.1", port: centre.operationsPort };
   const { body } = await ask(where, "/metrics", basic("operator", "secret"));
+  for (const [name, type] of GATEWAY_CATALOGUE) assert.ok(body.includes(`TYPE ${name} ${type}`));
   assert.deepEqual(body.match(/(?<=^saguin_gateways\{state=")\w+(?="\} 1$)/gm), [
     "behind",
     "warnings",

@@ -93,7 +93,6 @@ export const CATALOGUE: readonly Metric[] = [
   ["saguin_memory_state", "gauge"],
   ["saguin_memory_held_bytes", "gauge", "holder"],
   ["saguin_problems", "gauge", "kind", "severity"],
-  ["saguin_gateways", "gauge", "state"],
 ];
 
 /** What follows where AMQP is configured. */
@@ -162,6 +161,9 @@ export const PRESENCE_CATALOGUE: readonly Metric[] = [
   ["saguin_presence_states_evicted_total", "counter"],
 ];
 
+/** What a broker has while it lists gateways. */
+export const GATEWAY_CATALOGUE: readonly Metric[] = [["saguin_gateways", "gauge", "state"]];
+
 /** What follows once alerts have been on. */
 export const ALERT_CATALOGUE: readonly Metric[] = [["saguin_alerts_firing", "gauge", "rule"]];
 
@@ -180,7 +182,6 @@ export const ON_EVENT: readonly string[] = [
   "saguin_storage_errors_total",
   "saguin_storage_failed_checksums_total",
   "saguin_problems",
-  "saguin_gateways",
 ];
 
 /** What follows where there are bridges; their own tests scrape it. */
