@@ -74,7 +74,8 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
   readonly partial: PartialBytes;
   readonly memoryPace: MemoryPace;
   readonly consumers = { count: 0 };
-  readonly orderKey = Symbol();
+  /** It is set when the connection opens. */
+  orderKey!: symbol;
   mayHaveSettled = false;
   readonly maxMessageBytes: number;
   readonly maxUnacked: number;
@@ -400,6 +401,10 @@ export class AmqpConnection implements FrameConsumer, ChannelLink, HandshakeEven
     this.#handshakeTimer?.cancel();
     this.#handshakeTimer = undefined;
     this.#opened = true;
+    const { order } = this.context.broker.publisher.destinations.broadcast;
+    const origin = `${this.address.replace(/:\d+$/, "")} ${this.userName}`;
+    this.orderKey = order.takeKey(origin);
+    void this.closed.then(() => order.leaveKey(origin, this.orderKey));
     this.openedAt = this.context.clock.monotonic();
     this.host.connections.add(this);
     this.context.broker.presence?.amqpConnected(this);

@@ -6,6 +6,7 @@ import type { TuneOffer } from "./tuning.ts";
 import type { VirtualHosts } from "../hosts/hosts.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import type { Presence } from "../../broker/presence/presence.ts";
+import type { Publisher } from "../../broker/publishing/publish.ts";
 
 /** The dependencies and limits that all connections of one AMQP listener share. */
 export interface AmqpConnectionContext {
@@ -15,7 +16,7 @@ export interface AmqpConnectionContext {
   publishingOf(host: VirtualHost): Publishing;
   readonly access: Access;
   readonly rates: Rates;
-  readonly broker: { readonly presence?: Presence };
+  readonly broker: { readonly presence?: Presence; readonly publisher: Publisher };
   readonly clock: Clock;
   readonly listener: string;
   readonly offer: TuneOffer;

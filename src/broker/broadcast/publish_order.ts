@@ -67,6 +67,8 @@ export class PublishOrder {
   #sequence = 0;
   #end: Offset = 0;
   readonly #lingering: readonly Provider[];
+  /** The keys of ended connections whose messages still waited, by the connections' origins. */
+  readonly #leftKeys = new Map<string, symbol>();
   #barred = false;
   readonly #behindBar = new Fifo<() => void>();
 
@@ -94,6 +96,22 @@ export class PublishOrder {
 
   isIdle(key: string | symbol): boolean {
     return this.#order.idle(key);
+  }
+
+  /** Returns the key for a connection without a client id, which follows an ended one of its origin. */
+  takeKey(origin: string): symbol {
+    const key = this.#leftKeys.get(origin) ?? Symbol();
+    this.#leftKeys.delete(origin);
+    return key;
+  }
+
+  leaveKey(origin: string, key: symbol): void {
+    if (this.isIdle(key)) return;
+    for (const [other, left] of this.#leftKeys) {
+      if (!this.isIdle(left)) break;
+      this.#leftKeys.delete(other);
+    }
+    this.#leftKeys.set(origin, key);
   }
 
   /** Like `publish`, for a stored message without RETAIN. The caller must then call `whenDue`. */

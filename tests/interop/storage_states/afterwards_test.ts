@@ -1,5 +1,6 @@
 /** What follows the cells of the table: a lock's timeout, and the late writes of a card that recovers. */
 import assert from "node:assert/strict";
+import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { ScriptedPeer } from "../../bridge/peers.ts";
 import { rule, to } from "../../bridge/sites.ts";
 import { FullSite } from "../../crash/full_storage/site.ts";
@@ -95,4 +96,28 @@ Deno.test("S430 a message that passed a read-only keep does not follow a newer, 
     `${centre.all("publish").findLast(({ topic }) => topic === of)?.payload}`;
   await until("the last message", () => last("end") === "last");
   assert.equal(last("level"), "new");
+});
+
+Deno.test("an AMQP publisher that reconnects does not overtake its own waiting message", async () => {
+  await using site = await FullSite.start({ options: {} });
+  const { client: durable } = await site.mqtt("5", { clientId: "keeper", cleanStart: false });
+  await subscribed(durable, "turn/a", 1);
+  const { client: live } = await site.mqtt("5");
+  await subscribed(live, "turn/a", 0);
+  const ends = () =>
+    site.lines.filter((line) => line.includes("an AMQP client disconnected")).length;
+  using other = openDatabase(site.database);
+  other.exec("BEGIN IMMEDIATE");
+  for (const [payload, deliveryMode] of [["first", 2], ["second", 1]] as const) {
+    const client = await site.amqp();
+    const before = ends();
+    await client.send(
+      amqp.publish(1, "amq.topic", "turn.a", payload, { properties: { deliveryMode } }),
+    );
+    client[Symbol.dispose]();
+    await until("the end of the connection", () => ends() > before);
+  }
+  other.exec("ROLLBACK");
+  await live.expectPublish("turn/a", "first");
+  await live.expectPublish("turn/a", "second");
 });
