@@ -9,6 +9,7 @@ import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Context } from "../context.ts";
 import type { Channel } from "../channels/channel.ts";
 import { trimInSteps } from "../channels/append/retention.ts";
+import type { DeadLetterMoves } from "../channels/queue/dead_letter.ts";
 import { firstKeptLetter } from "../channels/queue/dead_letter_age.ts";
 import type { Sessions } from "./sessions.ts";
 import { UndatedRetention } from "../undated.ts";
@@ -19,6 +20,9 @@ const SHORTEST_AGE_SWEEP_MS = 1_000;
 
 /** An expired message is never delivered, so this sweep only frees its space. */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
+
+/** Moving so many expired jobs delays the first client by about a tenth of a second. */
+export const JOBS_BEFORE_CLIENTS = 256;
 
 interface SweptChannel {
   readonly name: string;
@@ -104,10 +108,12 @@ export class Sweeps {
     if (periodMs !== undefined && store.size() > 0) this.#inherited.set(store, { periodMs, of });
   }
 
-  async start(): Promise<void> {
+  /** @param mostJobs about so many expired jobs are moved before it resolves, and the rest later */
+  async start(mostJobs = Infinity): Promise<void> {
     await this.sizeSweep();
-    await withoutStep(this.context.clock, () => this.ageSweep());
+    const unfinished = await withoutStep(this.context.clock, () => this.ageSweep(mostJobs));
     if (this.#stopped) return;
+    for (const moves of unfinished) moves.moveBacklog();
     this.context.log.info("retention sweeps run", {
       size_sweep_ms: SIZE_SWEEP_MS,
       age_sweep_ms: this.#ageSweepMs,
@@ -126,7 +132,7 @@ export class Sweeps {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  #repeat(periodMs: number, sweep: () => Promise<void>): void {
+  #repeat(periodMs: number, sweep: () => Promise<unknown>): void {
     const slot = this.#timers.length;
     const arm = () => {
       this.#timers[slot] = this.context.timers.after(periodMs, () => {
@@ -146,7 +152,8 @@ export class Sweeps {
     }
   }
 
-  async ageSweep(): Promise<void> {
+  /** Returns the queues that may have further expired jobs, beyond `mostJobs` in all. */
+  async ageSweep(mostJobs = Infinity): Promise<DeadLetterMoves[]> {
     const { clock } = this.context;
     const now = clock.wall();
     const runMs = clock.monotonic() - this.#startedAt;
@@ -159,8 +166,12 @@ export class Sweeps {
         return went;
       });
     }
+    const unfinished: DeadLetterMoves[] = [];
     for (const channel of this.channels) {
-      if (channel.kind !== "append") await this.#guard(channel.name, () => channel.sweep(now));
+      if (channel.kind === "latest") await this.#guard(channel.name, () => channel.sweep(now));
+      if (channel.kind !== "queue" || this.#stopped) continue;
+      mostJobs -= await channel.sweep(now, mostJobs);
+      if (mostJobs <= 0) unfinished.push(channel.moves);
     }
     const periodMs = this.#retainedPeriodMs;
     const undated = new UndatedRetention(this.retainedProvider, this.context);
@@ -169,6 +180,7 @@ export class Sweeps {
       "age",
       () => undated.trimLatest(this.retained, "values", now, periodMs, this.isKept),
     );
+    return unfinished;
   }
 
   async #trimByAge(append: AppendRetention, now: Nanoseconds, runMs: number): Promise<void> {

@@ -215,6 +215,7 @@ export class QueueChannel implements WorkerEvents {
    * @throws StorageFailure
    */
   async lend(worker: Worker): Promise<LeasedJob | undefined> {
+    if (this.moves.backlog !== undefined) await this.moves.backlog;
     while (!this.#dispatch.stopped) {
       const offer = await this.store.offer(this.context.clock.monotonic());
       if (offer === undefined) return undefined;
@@ -359,8 +360,10 @@ export class QueueChannel implements WorkerEvents {
     }
     if (verdict !== "untouched") worker.jobs.progressed(held);
     this.#endDelivery(held);
+    const mayWait = worker.jobs.size === 0 && this.provider.kind !== "memory" &&
+      this.highestDelivered + 1 < this.store.next();
     const done = verdict === "ack"
-      ? this.#outcomes.resolve(held)
+      ? this.#outcomes.resolve(held, mayWait)
       : this.#outcomes.giveBack(held, verdict === "return" ? "return" : "connection");
     this.#outcomes.track(done);
     this.#arrive(worker);
@@ -386,8 +389,8 @@ export class QueueChannel implements WorkerEvents {
     if (!worker.subscribed && worker.jobs.size === 0) this.#workers.forget(worker);
   }
 
-  async sweep(now: Nanoseconds): Promise<void> {
-    await this.moves.sweep(now);
+  sweep(now: Nanoseconds, enough?: number): Promise<number> {
+    return this.moves.sweep(now, enough);
   }
 
   // ------------------------------------------------------------------------------------------ stop
@@ -399,6 +402,7 @@ export class QueueChannel implements WorkerEvents {
 
   async stop(): Promise<void> {
     this.stopOffering();
+    await this.moves.stop();
     await this.settled();
     await this.#outcomes.deleteBeforeStop();
   }

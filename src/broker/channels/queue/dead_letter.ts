@@ -81,6 +81,12 @@ export class DeadLetterMoves {
    */
   expiredWaiting = 0;
   #sweep: Promise<number> | undefined;
+  /**
+   * Set while the jobs that expired before the start are being moved. No job is offered meanwhile,
+   * since the search for one would move them too, and out of order.
+   */
+  backlog: Promise<unknown> | undefined;
+  #stopped = false;
   #retrying = false;
   /**
    * Serializes the reads of jobs. Concurrent reads could finish in any order, which would reorder
@@ -182,17 +188,31 @@ export class DeadLetterMoves {
   /**
    * Jobs that a worker is processing are not moved. Resolves to the number of jobs moved.
    * Overlapping calls share one run.
+   * @param enough the run ends once it has moved at least so many
    */
-  sweep(now: Nanoseconds): Promise<number> {
-    this.#sweep ??= this.#moveOverdue(now).finally(() => this.#sweep = undefined);
+  sweep(now: Nanoseconds, enough = Infinity): Promise<number> {
+    this.#sweep ??= this.#moveOverdue(now, enough).finally(() => this.#sweep = undefined);
     return this.#sweep;
   }
 
-  async #moveOverdue(now: Nanoseconds): Promise<number> {
+  /** Moves the jobs that a start has left, while clients are served. */
+  moveBacklog(): void {
+    const { clock } = this.context;
+    this.backlog = withoutStep(clock, () => this.sweep(clock.wall()))
+      .finally(() => this.backlog = undefined);
+  }
+
+  /** Ends a sweep after its current batch. The next start moves the rest. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    await this.backlog;
+  }
+
+  async #moveOverdue(now: Nanoseconds, enough: number): Promise<number> {
     const cutoff = this.#cutoff(now);
     let total = 0;
     try {
-      for (;;) {
+      while (total < enough && !this.#stopped) {
         const jobs = await this.store.overdue(cutoff, SWEEP_JOBS);
         const outcomes = await Promise.allSettled(
           jobs.map(async (job) => {
@@ -210,11 +230,11 @@ export class DeadLetterMoves {
         }
         total += moved;
         // If no job of a page was moved, workers have taken them meanwhile.
-        if (jobs.length < SWEEP_JOBS || moved === 0) return total;
+        if (jobs.length < SWEEP_JOBS || moved === 0) break;
       }
     } catch (error) {
       this.#failed(undefined, error);
-      return total;
     }
+    return total;
   }
 }

@@ -6,6 +6,7 @@ import { isUnwritable, type Lease, type QueueStore } from "../../../storage/cont
 import type { Offset } from "../../../storage/record.ts";
 import type { Context } from "../../context.ts";
 import type { DeadLetterMoves } from "./dead_letter.ts";
+import { DeletionWait } from "./deletion_wait.ts";
 import type { LeasedJob } from "./held_jobs.ts";
 
 /** The counters of a queue's jobs since the broker started. */
@@ -32,6 +33,7 @@ export class JobOutcomes {
     returned: 0,
     redelivered: 0,
   };
+  readonly #wait: DeletionWait;
   readonly #unsettled = new PendingWork();
   /** The finished jobs that storage could not delete. They keep their leases, so nobody gets them again. */
   readonly #undeleted = new Set<Lease>();
@@ -41,10 +43,15 @@ export class JobOutcomes {
     private readonly store: QueueStore,
     private readonly moves: DeadLetterMoves,
     private readonly context: Context,
-  ) {}
+  ) {
+    this.#wait = new DeletionWait(context);
+  }
 
-  async resolve(held: LeasedJob): Promise<void> {
+  /** @param mayWait true if the deletion may wait for those of the worker's next jobs */
+  async resolve(held: LeasedJob, mayWait: boolean): Promise<void> {
     const { offset } = held.offer;
+    const wait = this.#wait.add(held.worker, mayWait);
+    if (wait !== undefined) await wait;
     try {
       if (!await this.store.resolve(held.offer)) return;
       this.statistics.acknowledged++;
@@ -130,6 +137,7 @@ export class JobOutcomes {
    * waiting for later ones. Returns undefined if none is pending.
    */
   settled(): Promise<void> | undefined {
+    this.#wait.end();
     return this.#unsettled.finished();
   }
 
