@@ -6,11 +6,14 @@ import { Fifo } from "../../../platform/collections/fifo.ts";
 import { threadCollectors } from "../../../platform/memory/garbage.ts";
 
 /**
- * The maximum number of times per event-loop turn that the main thread busy-waits for the writer
+ * The maximum number of times per event-loop turn that the main thread waits for the writer
  * thread's reply. Each reply can start another write and another wait. Without a limit, the main
  * thread might never return to its sockets.
  */
 const AWAITED_A_TURN = 8;
+
+/** A lone publisher's larger batch takes too long for a busy-wait, so the main thread sleeps. */
+const MOST_ROWS_SPUN = 12;
 
 /**
  * The load counts as light if a batch of publishes comes at least this long after the previous
@@ -91,7 +94,9 @@ export class WorkerLink<Request> {
     if (ask === "publish" && this.outstanding === 1 && this.#mailbox?.put(pack)) {
       // Wait in a microtask, so that this turn's output is sent first.
       if (light) queueMicrotask(this.#sleepForAnswer);
-      else if (lone) queueMicrotask(this.#spinForAnswer);
+      else if (lone) {
+        queueMicrotask(pack.rows > MOST_ROWS_SPUN ? this.#sleepInBurst : this.#spinForAnswer);
+      }
       return;
     }
     this.#posted++;
@@ -105,15 +110,16 @@ export class WorkerLink<Request> {
     return this.#publishedAt - previous >= LIGHT_LOAD_GAP_MS;
   }
 
-  readonly #sleepForAnswer = () => this.#awaitAnswer("sleep");
-  readonly #spinForAnswer = () => this.#awaitAnswer("spin");
+  readonly #sleepForAnswer = () => this.#awaitAnswer("sleep", false);
+  readonly #sleepInBurst = () => this.#awaitAnswer("sleep", true);
+  readonly #spinForAnswer = () => this.#awaitAnswer("spin", true);
 
-  #awaitAnswer(how: "spin" | "sleep"): void {
+  #awaitAnswer(how: "spin" | "sleep", inBurst: boolean): void {
     // If a second request is pending, the reply in the mailbox could belong to that one.
     if (this.outstanding !== 1 || this.#awaited === AWAITED_A_TURN) return;
     const answer = this.#mailbox!.answer(how);
     if (answer === undefined) return;
-    if (how === "spin" && ++this.#awaited === AWAITED_A_TURN) setImmediate(() => this.#awaited = 0);
+    if (inBurst && ++this.#awaited === AWAITED_A_TURN) setImmediate(() => this.#awaited = 0);
     this.#waiting.shift()!(answer, undefined);
   }
 
