@@ -23,6 +23,7 @@ import {
   readDeletedTimes,
   writeDeletedTimes,
 } from "../bookkeeping/deleted_times.ts";
+import { RowSizes, SIZED } from "./row_sizes.ts";
 import { erasureSql } from "../../../database/columns/message_sql.ts";
 
 /**
@@ -31,7 +32,6 @@ import { erasureSql } from "../../../database/columns/message_sql.ts";
  */
 const TRIM_ROWS = 1000;
 
-const SIZED = "offset, topic, message_id AS messageId, headers, length(payload) AS payloadBytes";
 export const DATED = `${SIZED}, CAST(timestamp AS TEXT) AS timestamp`;
 const JOBS = "FROM queue_items WHERE channel = ? AND offset BETWEEN ? AND ?";
 const RECORDS = "FROM records WHERE channel = ? AND offset BETWEEN ? AND ?";
@@ -46,7 +46,6 @@ const SQL = {
   updateAttempts: "UPDATE queue_items SET attempts = ?1, last_delivered = ?2, first_delivered = " +
     "CASE WHEN first_delivered = 0 THEN ?2 ELSE first_delivered END " +
     "WHERE channel = ?3 AND offset = ?4",
-  selectJobSizes: `SELECT ${SIZED} ${JOBS}`,
   deleteJobs: `DELETE ${JOBS}`,
   oldestRecords: `SELECT ${DATED} FROM records ` +
     `WHERE channel = ? AND offset >= ? ORDER BY offset LIMIT ${TRIM_ROWS + 1}`,
@@ -69,6 +68,8 @@ const SQL = {
  * old messages. The caller manages the transaction.
  */
 export class Writes {
+  readonly #jobSizes: RowSizes;
+  readonly #recordSizes: RowSizes;
   readonly #sql: Statements<typeof SQL>;
   #stamps: Stamps;
   #sessions: SessionWrites;
@@ -78,6 +79,8 @@ export class Writes {
     private readonly channels: StoredChannels,
     private readonly rows: PublishRows,
   ) {
+    this.#jobSizes = new RowSizes(database, JOBS);
+    this.#recordSizes = new RowSizes(database, RECORDS);
     this.#sql = prepareAll(database, SQL);
     this.#stamps = new Stamps(database, channels);
     this.#sessions = new SessionWrites(database, channels, {
@@ -176,13 +179,13 @@ export class Writes {
   }
 
   #removeJobs(channel: StoredChannel, first: Offset, last: Offset): number {
-    const jobs = this.#sql.selectJobSizes.all(channel.name, first, last) as unknown as SizedRow[];
-    if (jobs.length === 0) return 0;
-    this.#sql.deleteJobs.run(channel.name, first, last);
+    const { count, bytes } = this.#jobSizes.of(channel.name, first, last);
+    if (count === 0) return 0;
+    this.#sql.deleteJobs.get(channel.name, first, last);
     this.channels.touch(channel);
-    for (const job of jobs) channel.bytes -= storedSize(job);
-    channel.depth -= jobs.length;
-    return jobs.length;
+    channel.bytes -= bytes;
+    channel.depth -= count;
+    return count;
   }
 
   /** Returns the dead letter's offset, or undefined if the message is no longer in the queue. */
@@ -226,18 +229,17 @@ export class Writes {
     offsets: readonly Offset[],
     noted?: DeletionTime,
   ): { removed: number; freed: number } {
-    const select = noted ? this.#sql.selectDatedRecords : this.#sql.selectRecordSizes;
     const dated: Record<string, unknown>[] = [];
     let removed = 0;
     let freed = 0;
     let highest = 0;
     for (const [first, last] of runsOf(offsets.filter((offset) => offset >= channel.floor))) {
-      const rows = select.all(channel.name, first, last);
-      if (noted) dated.push(...rows);
+      const { count, bytes } = this.#recordSizes.of(channel.name, first, last);
+      if (noted) dated.push(...this.#sql.selectDatedRecords.all(channel.name, first, last));
       this.#sql.deleteRecords.run(channel.name, first, last);
-      removed += rows.length;
+      removed += count;
       highest = Math.max(highest, last);
-      for (const row of rows) freed += storedSize(row as unknown as SizedRow);
+      freed += bytes;
     }
     if (removed > 0) this.#raiseFloor(channel, removed, highest, freed);
     if (removed > 0 && noted) this.#noteTimes(channel, dated, noted);
