@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { intersects } from "../topics/filter.ts";
 import { tableFaults } from "./checks/alerts.ts";
 import type { ChannelConfiguration, Configuration } from "./configuration.ts";
-import { columnsOf, type IngestTable, type Rollup } from "./ingest/table.ts";
+import { columnsOf, type IngestTable, type Rollup, tablesByName } from "./ingest/table.ts";
 import { routedTables } from "./resolve/alerts.ts";
 import { Block, rulesIn, Settings } from "./settings.ts";
 
@@ -244,11 +244,12 @@ function takeIngest(
     return;
   }
   if (wanted.storage !== running.storage) return;
+  const wantedTables = tablesByName(wanted.tables);
   const held = new Set(
-    running.tables.filter((table) =>
-      room.heldTables?.has(table.name) || !wanted.tables.some((other) => growsInto(table, other))
-    )
-      .map(({ name }) => name),
+    running.tables.filter((table) => {
+      const other = wantedTables.get(table.name);
+      return room.heldTables?.has(table.name) || other === undefined || !growsInto(table, other);
+    }).map(({ name }) => name),
   );
   const isHeld = (route: Block) => held.has(route.text("table")!);
   const ingest = next.block("ingest");

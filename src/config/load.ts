@@ -1,3 +1,4 @@
+import { atOnce, type Steps } from "../platform/async/steps.ts";
 import { checkAlerts } from "./checks/alerts.ts";
 import { checkAmqp } from "./checks/amqp.ts";
 import { checkAuth } from "./checks/auth.ts";
@@ -13,7 +14,7 @@ import type { Configuration } from "./configuration.ts";
 import { NEEDS_LOGIN } from "./defaults/listeners.ts";
 import { joinEdits } from "./edits/join.ts";
 import { editsFileOf } from "./edits/saved.ts";
-import { readDocument } from "./yaml/document.ts";
+import { readingDocument } from "./yaml/document.ts";
 import { Findings } from "./yaml/finding.ts";
 import { NamedFiles } from "./named_files.ts";
 import { NO_FILE, NO_OVERRIDES } from "./defaults/overrides.ts";
@@ -49,6 +50,15 @@ export function loadConfiguration(
   options: LoadOptions = DEFAULT_LOAD_OPTIONS,
   openFiles = false,
 ): Loading {
+  return atOnce(loadingConfiguration(path, options, openFiles));
+}
+
+/** Like `loadConfiguration`, but in short steps, so that the broker can serve clients in between. */
+export function* loadingConfiguration(
+  path: string,
+  options: LoadOptions,
+  openFiles = false,
+): Steps<Loading> {
   const findings = new Findings();
   const sources = new Map<string, Uint8Array>();
   const readFile = (file: string) => {
@@ -63,12 +73,13 @@ export function loadConfiguration(
     findings.add(place, undefined, unreadable(error));
     return { findings: findings.report(path) };
   }
-  const root = readDocument(bytes, path, findings);
+  const root = yield* readingDocument(bytes, path, findings);
   if (root === undefined) return { findings: findings.report(path) };
   if (root.form !== "map" && root.form !== "empty") {
     findings.add(root.place, undefined, "is not a mapping of keys; write broker: first");
     return { findings: findings.report(path) };
   }
+  yield;
   const { overrides = NO_OVERRIDES } = options;
   const place = path === NO_FILE ? { file: path, line: 0, column: 0 } : root.place;
   const entries = root.form === "map" ? root.entries : [];
@@ -80,7 +91,10 @@ export function loadConfiguration(
   if (!prepared.complete && bytes.some((byte, i) => byte === CR && (bytes[i + 1] ?? LF) !== LF)) {
     findings.add(place, undefined, "ends a line with a carriage return alone; use Unix line ends");
   }
-  if (!joinEdits(prepared.root, readFile, findings)) return { findings: findings.report(path) };
+  if (!(yield* joinEdits(prepared.root, readFile, findings))) {
+    return { findings: findings.report(path) };
+  }
+  yield;
   const settings = walk(prepared.root, findings, { ...options, readFile });
   if (editsFileOf(settings) !== undefined) settings.sources = sources;
   settings.overrides = overrides;
@@ -89,6 +103,7 @@ export function loadConfiguration(
   settings.formerPlaces = prepared.formerPlaces;
   settings.emptyFile = root.form === "empty" && path !== NO_FILE;
   const report = () => settings.secrets.hide(findings.report(path));
+  yield;
   checkLimits(settings, findings);
   checkStorage(settings, findings, options.emptyDatabaseBytes);
   checkChannels(settings, findings);
@@ -103,6 +118,7 @@ export function loadConfiguration(
     if (openFiles) new NamedFiles(settings).check(options.readFile, findings);
     return { findings: report() };
   }
+  yield;
   const configuration = resolve(settings, path);
   checkPostgresqlNames(configuration, settings, findings);
   for (const listener of path === NO_FILE ? anonymousBeyondLoopback(configuration) : []) {

@@ -1,7 +1,7 @@
 import type { Context } from "../broker/context.ts";
 import type { Copies, Copying, Protocol, Rights, Sending } from "../broker/publishing/copies.ts";
 import type { IngestConfiguration, IngestRoute } from "../config/configuration.ts";
-import { type IngestTable, timeColumnOf } from "../config/ingest/table.ts";
+import { type IngestTable, tablesByName, timeColumnOf } from "../config/ingest/table.ts";
 import { appended } from "../platform/collections/appended.ts";
 import type { ProblemWarning } from "../platform/problem.ts";
 import type { Provider } from "../storage/contract.ts";
@@ -113,8 +113,9 @@ export class Ingest implements Copying {
   #retentionOf({ tables, routes }: IngestConfiguration): IngestRetention {
     this.queries.retentionPeriodsMs = tables.map((table) => table.retentionPeriodMs);
     const mayTrim = (table: number) => this.maintenance.mayTrim(table);
+    const byTable = Map.groupBy(routes, ({ table }) => table);
     const swept = tables.map((table) => {
-      const own = routes.filter((route) => route.table === table.name);
+      const own = byTable.get(table.name) ?? [];
       return { ...table, waitMs: Math.max(0, ...own.map(({ waitMs = 0 }) => waitMs)) };
     });
     const undated = new UndatedRetention(this.provider, this.context);
@@ -130,9 +131,10 @@ export class Ingest implements Copying {
   ): Promise<SubscriptionTree<OrderedRoute, number>> {
     const tree = new SubscriptionTree<OrderedRoute, number>();
     const byTable = Map.groupBy(routes, ({ table }) => table);
+    const indexes = new Map(this.store.tables.map(({ name }, i) => [name, i]));
     for (const [order, route] of routes.entries()) {
       const { filter, receivedAt, waitMs, table: name } = route;
-      const table = this.store.tables.findIndex((each) => each.name === name);
+      const table = indexes.get(name)!;
       const decoder = await this.#decoders.of(route, table, byTable.get(name)!);
       tree.add(filter, order, {
         order,
@@ -170,10 +172,10 @@ export class Ingest implements Copying {
    */
   async prepare(next: IngestConfiguration): Promise<() => void> {
     const routes = await this.#routesOf(next);
+    const configured = tablesByName(next.tables);
     // Rows name their table by its index, so the tables keep the order that the provider has.
     const tables = this.store.tables.map((table) =>
-      next.tables.find(({ name }) => name === table.name) ??
-        { ...table, retentionPeriodMs: undefined }
+      configured.get(table.name) ?? { ...table, retentionPeriodMs: undefined }
     );
     return () => {
       for (const [i, table] of tables.entries()) {
@@ -183,9 +185,9 @@ export class Ingest implements Copying {
       void this.waiting.commit();
       this.#use(routes, next);
       this.maintenance.reconfigure({ ...next, tables });
-      this.#retention.stop();
+      const earlier = this.#retention;
       this.#retention = this.#retentionOf({ ...next, tables });
-      this.#retention.start();
+      this.#retention.takeOver(earlier);
     };
   }
 

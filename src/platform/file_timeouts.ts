@@ -55,13 +55,13 @@ async function tryReading(path: string): Promise<void> {
  * have no effects.
  */
 export async function withFiles<T>(
-  work: (readFile: (path: string) => Uint8Array) => T,
+  work: (readFile: (path: string) => Uint8Array) => T | Promise<T>,
 ): Promise<T> {
   const asked = new Set<string>();
   for (;;) {
     const wanted = new Set<string>();
     try {
-      const result = work((path) => {
+      const result = await work((path) => {
         if (asked.has(path)) return readNamedFile(path);
         wanted.add(path);
         throw new Error("has not answered yet");

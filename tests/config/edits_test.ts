@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { parse } from "yaml";
 import { rewritten } from "../../src/config/edits/rewrite.ts";
+import { atOnce } from "../../src/platform/async/steps.ts";
 import { loadConfiguration } from "../../src/config/load.ts";
 import { writeOut } from "../../src/config/output.ts";
 import { providersInUse } from "../../src/config/providers_in_use.ts";
@@ -27,7 +28,7 @@ Deno.test("a missing edits file is empty, and a route can be saved in each kind 
     const text of ["", "# none\n", "---\n", "{}", "ingest:\n", "ingest: {routes: []}\nalerts:"]
   ) {
     const change = { change: "add-route", route: { filter: "#", table: "all" } };
-    const saved = load(rewritten(text, load(text).settings, change));
+    const saved = load(atOnce(rewritten(text, load(text).settings, change)));
     assert.deepEqual(saved.configuration?.ingest.routes, [change.route], saved.findings);
   }
 });
@@ -74,10 +75,10 @@ Deno.test("any text of a topic or value stays text, also through a later save an
   await fc.assert(
     fc.property(fc.string({ unit, minLength: 1, maxLength: 5 }), (text) => {
       const rule = { table: "all", topic: `a/${text}`, value: "state", equals: text };
-      const first = rewritten(ROUTE, settings, { change: "add-rule", name: "a", rule });
+      const first = atOnce(rewritten(ROUTE, settings, { change: "add-rule", name: "a", rule }));
       assert.equal(load(first).findings, undefined);
       const longer = { change: "set-retention", table: "all", retention_period: "9d" };
-      const second = rewritten(first, load(first).settings, longer);
+      const second = atOnce(rewritten(first, load(first).settings, longer));
       const loaded = load(second, writeOut(load(second).settings));
       const [saved] = loaded.settings.block("alerts").list("rules");
       assert.deepEqual(Object.fromEntries([...saved.settings].map(([k, s]) => [k, s.value])), rule);
@@ -134,7 +135,7 @@ const CHANGES = [
   },
 ];
 
-const changed = (text, change) => rewritten(text, load(text).settings, change);
+const changed = (text, change) => atOnce(rewritten(text, load(text).settings, change));
 
 Deno.test("a save keeps every comment once, wherever it stands and however lines end", async () => {
   const lines = WRITTEN.split("\n");

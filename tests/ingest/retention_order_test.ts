@@ -20,3 +20,30 @@ Deno.test("N24 N19 retention spares the rows that came while it waited for a slo
   retention.stop();
   assert.deepEqual(bounds, [START]);
 });
+
+Deno.test("a reload sweeps only new and changed tables, and postpones no other's turn", async () => {
+  const time = new ManualTime();
+  const swept = [];
+  const store = { trim: (table) => Promise.resolve(swept.push(table) && 0), scan: () => [] };
+  const context = { clock: time, timers: time, log: new RecordingLog() };
+  const retentionOf = (...periods) => {
+    const tables = periods.map((retentionPeriodMs, i) => ({ name: `t${i}`, retentionPeriodMs }));
+    return new IngestRetention(tables, store, context, () => Promise.resolve(true));
+  };
+  const sweptWithin = async (ms) => {
+    await quiet();
+    await time.pass(ms);
+    return swept.splice(0);
+  };
+  const first = retentionOf(100_000, 900_000);
+  first.start();
+  assert.deepEqual(await sweptWithin(6_000), [0, 1]);
+  const second = retentionOf(100_000, 500_000, 500_000);
+  second.takeOver(first);
+  assert.deepEqual(await sweptWithin(3_000), [1, 2]);
+  assert.deepEqual(await sweptWithin(2_000), [0, 1, 2]);
+  // A sweep that a reload interrupts is not left for the next turn.
+  second.start();
+  retentionOf(100_000, 500_000, 500_000).takeOver(second);
+  assert.deepEqual(await sweptWithin(1), [0, 1, 2]);
+});

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { memory } from "../../src/platform/memory/account.ts";
-import { ReadPool } from "../../src/storage/database/requests/read_pool.ts";
+import { IDLE_POOL_MS, ReadPool } from "../../src/storage/database/requests/read_pool.ts";
 import { ManualTime } from "../broker/rig.ts";
 
 /** A connection that answers every read with its name, unless it is stalled. */
@@ -85,4 +85,23 @@ Deno.test("the only read worker is replaced when it has ended, and the waiting r
   const [first, second] = [reads.read({} as never), reads.read({} as never)];
   await assert.rejects(first, /a read worker ended: gone/);
   assert.equal(await second, "second");
+});
+
+Deno.test("query workers end when nobody reads, and the next read starts one", async () => {
+  const timers = new ManualTime();
+  const ended = [];
+  const reads = new ReadPool({
+    most: 2,
+    writer: new Connection("writer"),
+    another: () => Promise.resolve(new Connection(`reader ${ended.length}`)),
+    endsIdle: { timers, end: ({ name }) => ended.push(name) },
+  });
+  for (let i = 0; i < 3; i++) {
+    assert.equal(await reads.read({}), "reader 0");
+    await timers.pass(IDLE_POOL_MS - 1);
+  }
+  await reads.askWriter({});
+  await timers.pass(1);
+  assert.deepEqual(ended, ["reader 0"]);
+  assert.equal(await reads.read({}), "reader 1");
 });

@@ -3,7 +3,9 @@
  * like the node. A rule that was paused with `#` must survive both.
  */
 import { isDeepStrictEqual } from "node:util";
-import { CST, Lexer, parseDocument } from "yaml";
+import { CST } from "yaml";
+import type { Steps } from "../../platform/async/steps.ts";
+import { lexing, parsing } from "./parsing.ts";
 
 interface YamlLine {
   /** The line without its comment. It is empty if the line has nothing else. */
@@ -15,15 +17,15 @@ interface YamlLine {
   text: string | undefined;
 }
 
-function linesOf(yaml: string): YamlLine[] {
+function* linesOf(yaml: string): Steps<YamlLine[]> {
   const comments = new Map<number, string>();
   let line = 0;
   let before = "";
-  for (const token of new Lexer().lex(yaml)) {
+  yield* lexing(yaml, (token) => {
     if (token.startsWith("#") && before !== CST.SCALAR) comments.set(line, token);
     line += token.split("\n").length - 1;
     before = token;
-  }
+  });
   let place = 0;
   return yaml.split("\n").map((text, i) => {
     const comment = comments.get(i);
@@ -33,8 +35,8 @@ function linesOf(yaml: string): YamlLine[] {
   });
 }
 
-function meaningOf(yaml: string): unknown {
-  const document = parseDocument(yaml, { schema: "failsafe" });
+function* meaningOf(yaml: string): Steps<unknown> {
+  const document = yield* parsing(yaml);
   return document.errors.length === 0 ? document.toJSON() : undefined;
 }
 
@@ -42,8 +44,10 @@ function meaningOf(yaml: string): unknown {
  * Returns `changed` with every comment of `written`. A dropped one stands where the change begins.
  * @param unchanged the file as the library prints it without the change
  */
-export function withComments(written: string, unchanged: string, changed: string): string {
-  const [original, printed, lines] = [written, unchanged, changed].map(linesOf);
+export function* withComments(written: string, unchanged: string, changed: string): Steps<string> {
+  const original = yield* linesOf(written);
+  const printed = yield* linesOf(unchanged);
+  const lines = yield* linesOf(changed);
   const [own, old, next] = [original, printed, lines].map((all) => all.filter(({ code }) => code));
   let start = 0;
   while (start < next.length && next[start].code === old[start]?.code) start++;
@@ -83,7 +87,8 @@ export function withComments(written: string, unchanged: string, changed: string
   const inPlace = lines.flatMap((line) => [...before.get(line) ?? [], line])
     .flatMap(({ text }) => text ?? []).join("\n");
   // Inside a text of several lines, a comment would become part of the value.
-  return inPlace === changed || isDeepStrictEqual(meaningOf(inPlace), meaningOf(changed))
+  return inPlace === changed ||
+      isDeepStrictEqual(yield* meaningOf(inPlace), yield* meaningOf(changed))
     ? inPlace
     : changed + dropped;
 }

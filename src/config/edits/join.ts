@@ -3,10 +3,11 @@
  * through the page and root reads it too, so it is joined only after variables and includes have been
  * expanded, and can set no other key.
  */
+import type { Steps } from "../../platform/async/steps.ts";
 import { lookUp, put } from "../defaults/draft.ts";
 import type { ReadFile } from "../named_files.ts";
 import { pathOf, unreadable } from "../walk.ts";
-import { type DocumentNode, type MapNode, readDocument } from "../yaml/document.ts";
+import { type DocumentNode, type MapNode, readingDocument } from "../yaml/document.ts";
 import type { Findings, Place } from "../yaml/finding.ts";
 import { EDITS_KEY } from "./saved.ts";
 
@@ -28,14 +29,15 @@ export function readEdits(file: string, readFile: ReadFile): Uint8Array {
 }
 
 /** Changes `root`. Returns false if the file is unusable, so that further errors would mislead. */
-export function joinEdits(root: MapNode, readFile: ReadFile, findings: Findings): boolean {
+export function* joinEdits(root: MapNode, readFile: ReadFile, findings: Findings): Steps<boolean> {
   const written = lookUp(root, ...EDITS_KEY.split("."));
   const file = written?.form === "scalar" ? pathOf({ of: "path" }, written) : "";
   // Validation reports a value that is no path.
   if (!file.startsWith("/") || file.includes("\0")) return true;
   const place = { file, line: 0, column: 0 };
   const before = findings.all.length;
-  const top = entriesOf(editsDocument(place, readFile, findings), ["ingest", "alerts"], findings);
+  const document = yield* editsDocument(place, readFile, findings);
+  const top = entriesOf(document, ["ingest", "alerts"], findings);
   const routes = entriesOf(top.get("ingest"), ["routes"], findings).get("routes");
   const rules = entriesOf(top.get("alerts"), ["rules"], findings).get("rules");
   if (routes !== undefined && routes.form !== "list") {
@@ -54,11 +56,11 @@ export function joinEdits(root: MapNode, readFile: ReadFile, findings: Findings)
   return true;
 }
 
-function editsDocument(
+function* editsDocument(
   place: Place,
   readFile: ReadFile,
   findings: Findings,
-): DocumentNode | undefined {
+): Steps<DocumentNode | undefined> {
   let bytes: Uint8Array;
   try {
     bytes = readEdits(place.file, readFile);
@@ -68,7 +70,7 @@ function editsDocument(
   if (bytes.length <= LARGEST_EDITS_BYTES) {
     // The parser ends no line at a lone CR, so the first comment would hide the whole file.
     const lines = bytes.map((byte, i) => byte === CR && bytes[i + 1] !== LF ? LF : byte);
-    return readDocument(lines, place.file, findings);
+    return yield* readingDocument(lines, place.file, findings);
   }
   const says = `is larger than ${LARGEST_EDITS_BYTES / 1024}KiB; ` +
     "remove routes or rules, or move some to the main file";

@@ -1,20 +1,12 @@
 /** Makes one change in the text of the edits file, and keeps the rest with its comments. */
 import { isDeepStrictEqual } from "node:util";
-import {
-  type Document,
-  isCollection,
-  isMap,
-  isScalar,
-  Pair,
-  parseDocument,
-  Scalar,
-  YAMLMap,
-  YAMLSeq,
-} from "yaml";
+import { type Document, isCollection, isMap, isScalar, Pair, Scalar, YAMLMap, YAMLSeq } from "yaml";
+import type { Steps } from "../../platform/async/steps.ts";
 import { rulesIn, type Settings } from "../settings.ts";
 import { ChangeRefused, type FileChange, writtenKeys } from "./change.ts";
 import { withComments } from "./comments.ts";
 import { nodeOf, under } from "./nodes.ts";
+import { parsing } from "./parsing.ts";
 import { isSaved } from "./saved.ts";
 import { routesTo, SavedRoutes } from "./saved_routes.ts";
 
@@ -27,11 +19,17 @@ class EditsDocument {
   readonly #root: YAMLMap;
   readonly #unchanged: string;
 
-  /** @param settings the valid configuration that was loaded with `text` as its edits file */
-  constructor(text: string, private readonly settings: Settings) {
-    this.#text = text.replace(/\r\n?/g, "\n") || HEADING;
-    // Like the loader, this schema takes every value for a text.
-    const document = this.#document = parseDocument(this.#text, { schema: "failsafe" }) as Document;
+  /** @param settings the valid configuration that was loaded with `written` as its edits file */
+  static *read(written: string, settings: Settings): Steps<EditsDocument> {
+    const text = written.replace(/\r\n?/g, "\n") || HEADING;
+    const document = new EditsDocument(text, yield* parsing(text), settings);
+    yield;
+    return document;
+  }
+
+  private constructor(text: string, document: Document, private readonly settings: Settings) {
+    this.#text = text;
+    this.#document = document;
     if (!isMap(document.contents)) document.contents = new YAMLMap();
     this.#root = document.contents as YAMLMap;
     this.#unchanged = this.#printed();
@@ -47,15 +45,15 @@ class EditsDocument {
   }
 
   /** @param other a document whose comments are kept too */
-  text(other?: EditsDocument): string {
+  *text(other?: EditsDocument): Steps<string> {
     // Below `rules: {}`, a paused rule could not be resumed by deleting its `#`.
     for (const path of [["ingest", "routes"], ["alerts", "rules"]]) {
       const list = this.#root.getIn(path);
       if (!isCollection(list) || list.items.length > 0) continue;
       this.#root.setIn(path, Object.assign(new Scalar(""), { type: Scalar.PLAIN }));
     }
-    const text = withComments(this.#text, this.#unchanged, this.#printed());
-    return other === undefined ? text : withComments(other.#text, text, text);
+    const text = yield* withComments(this.#text, this.#unchanged, this.#printed());
+    return other === undefined ? text : yield* withComments(other.#text, text, text);
   }
 
   #printed(): string {
@@ -71,23 +69,28 @@ class EditsDocument {
  * @param settings the valid configuration that was loaded with `text` as its edits file
  * @throws ChangeRefused
  */
-export function rewritten(text: string, settings: Settings, change: FileChange): string {
-  const document = new EditsDocument(text, settings);
+export function* rewritten(text: string, settings: Settings, change: FileChange): Steps<string> {
+  const document = yield* EditsDocument.read(text, settings);
   if ("name" in change) changeRules(document.rules(), settings, change);
   else if (change.change === "add-route") document.routes().add(change.route);
   else if (change.change === "remove-route") document.routes().remove(change.table, change.filter);
   else document.routes().setRetention(change.table, change.retention_period);
-  return document.text();
+  return yield* document.text();
 }
 
 /**
  * Adds the routes and rules of a lost file to what has been saved since.
  * @throws ChangeRefused
  */
-export function withCopy(text: string, settings: Settings, copy: string, ofCopy: Settings): string {
+export function* withCopy(
+  text: string,
+  settings: Settings,
+  copy: string,
+  ofCopy: Settings,
+): Steps<string> {
   if (text === "") return copy;
-  const document = new EditsDocument(text, settings);
-  const lost = new EditsDocument(copy, ofCopy);
+  const document = yield* EditsDocument.read(text, settings);
+  const lost = yield* EditsDocument.read(copy, ofCopy);
   document.routes().addAll(lost.routes());
   const rules = document.rules();
   for (const pair of lost.rules().items) {
@@ -101,7 +104,7 @@ export function withCopy(text: string, settings: Settings, copy: string, ofCopy:
       );
     }
   }
-  return document.text(lost);
+  return yield* document.text(lost);
 }
 
 /** @throws ChangeRefused if the change adds to a table or rule of the main file */

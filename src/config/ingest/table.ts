@@ -110,3 +110,9 @@ export function indexesOf({ name, index, unique }: IngestTable): TableIndex[] {
 export function beginsWith(index: readonly string[], columns: readonly string[]): boolean {
   return columns.every((column) => index.slice(0, columns.length).includes(column));
 }
+
+export function tablesByName<T extends Pick<IngestTable, "name">>(
+  tables: readonly T[] = [],
+): Map<string, T> {
+  return new Map(tables.map((table) => [table.name, table]));
+}

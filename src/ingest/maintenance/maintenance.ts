@@ -74,10 +74,9 @@ export class IngestMaintenance {
 
   /** Creates the new rollups, and updates the others' filters, values and retention periods. */
   #adopt({ tables, routes }: IngestConfiguration): void {
+    const byTable = Map.groupBy(routes, ({ table }) => table);
     for (const [i, table] of tables.entries()) {
-      const filters = routes.filter((route) => route.table === table.name).map(({ filter }) =>
-        filter
-      );
+      const filters = (byTable.get(table.name) ?? []).map(({ filter }) => filter);
       this.#idle.touch(i);
       this.#deleting[i] ??= new Serial();
       const serial = this.#serials[i] ??= new Serial();
@@ -250,11 +249,10 @@ export class IngestMaintenance {
   /** Returns the errors of the rollups that failed. */
   #rollUp(table: number): Promise<unknown[]> {
     return this.#serials[table].run(async () => {
-      const errors = [];
-      for (const kept of this.rollups[table]) {
-        const update = () => this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept));
-        errors.push(kept.waitsForColumn ? WAITS : await update());
-      }
+      const errors = await Promise.all(this.rollups[table].map((kept) => {
+        if (kept.waitsForColumn) return WAITS;
+        return this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept));
+      }));
       if (errors.some((error) => error !== undefined)) this.#idle.touch(table);
       return errors.filter((error) => error !== undefined);
     });

@@ -31,6 +31,9 @@ export class IngestRetention {
   readonly #everyMs: number;
   readonly #startedAt: number;
   #timer: Timer | undefined;
+  /** The tables whose last sweep is still running or has failed. */
+  readonly #unswept = new Set<SweptTable>();
+  #dueAt = Infinity;
   #stopped = false;
 
   constructor(
@@ -56,7 +59,20 @@ export class IngestRetention {
 
   /** The first run can take minutes if the retention period was shortened. */
   start(): void {
-    if (this.#swept.length > 0) void this.#begin();
+    this.#dueAt = Infinity;
+    if (this.#swept.length > 0) void this.#begin(this.#swept);
+  }
+
+  /** Replaces the retention from before a reload. An unchanged table waits for its usual turn. */
+  takeOver(earlier: IngestRetention): void {
+    earlier.stop();
+    const done = new Map(
+      earlier.#swept.filter((each) => !earlier.#unswept.has(each))
+        .map(({ table, periodMs }) => [table, periodMs]),
+    );
+    const changed = this.#swept.filter(({ table, periodMs }) => done.get(table) !== periodMs);
+    this.#dueAt = earlier.#dueAt;
+    if (this.#swept.length > 0) void this.#begin(changed);
   }
 
   stop(): void {
@@ -67,13 +83,16 @@ export class IngestRetention {
   #arm(): void {
     if (this.#stopped) return;
     this.#timer?.cancel();
-    this.#timer = this.context.timers.after(this.#everyMs, () => this.#begin());
+    const now = this.context.clock.monotonic();
+    this.#dueAt = Math.min(this.#dueAt, now + this.#everyMs);
+    this.#timer = this.context.timers.after(this.#dueAt - now, () => this.start());
   }
 
-  async #begin(): Promise<void> {
+  async #begin(tables: readonly SweptTable[]): Promise<void> {
+    for (const each of tables) this.#unswept.add(each);
     const due: SweptTable[] = [];
     const began = this.context.clock.monotonic();
-    for (const each of this.#swept) if (await this.mayTrim(each.table)) due.push(each);
+    for (const each of tables) if (await this.mayTrim(each.table)) due.push(each);
     await withoutStep(this.context.clock, () => this.#sweep(due, began)).finally(() => this.#arm());
   }
 
@@ -92,10 +111,11 @@ export class IngestRetention {
   }
 
   async #trim(
-    { name, table, periodMs }: SweptTable,
+    swept: SweptTable,
     before: number,
     after: number | undefined,
   ): Promise<void> {
+    const { name, table, periodMs } = swept;
     const dated = Math.min(before, toMilliseconds(datedFrom(this.context.clock.wall())));
     let removed = 0;
     try {
@@ -108,6 +128,7 @@ export class IngestRetention {
       const mayHaveUndated = await this.store.hasBefore?.(table, dated) ?? true;
       if (mayHaveUndated) removed += await this.#trimUndated(name, dated, periodMs);
       if (!this.#stopped) await this.forgetNotes?.(table, before);
+      this.#unswept.delete(swept);
     } catch (error) {
       // During shutdown the provider refuses the sweep, which needs no log line.
       if (this.#stopped) return;

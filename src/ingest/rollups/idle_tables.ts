@@ -25,8 +25,8 @@ export class IdleTables {
     const tables = [...this.#idle];
     if (tables.length === 0) return tables;
     // If the read fails, all tables are updated, and those that fail too are logged.
-    const ids = await this.store.lastIds(tables.map((table) => this.store.tables[table].name))
-      .catch((): undefined[] => []);
+    const names = tables.map((table) => this.store.tables[table].name);
+    const ids = await this.store.lastIds(names, true).catch((): undefined[] => []);
     return tables.filter((table, i) => {
       if (ids[i] !== undefined && ids[i] === this.#lastIds.get(table) && !isDue(table)) {
         return false;

@@ -99,7 +99,7 @@ export class KeptRollup {
     const { promise, resolve } = Promise.withResolvers<void>();
     await this.#writes.run(() => void this.#readers.add(promise));
     try {
-      return await read(await this.#known());
+      return await read(await this.#known(false));
     } finally {
       this.#readers.delete(promise);
       resolve();
@@ -138,7 +138,7 @@ export class KeptRollup {
   async catchUp(progress: (rows: number) => void): Promise<void> {
     await this.#fillNewValues(progress);
     const { upTo, since } = await this.#known();
-    const scan = this.#source.byId(upTo, undefined);
+    const scan = this.#source.byId(upTo, undefined, true);
     let tally = new Tally();
     let reached = upTo;
     let read = 0;
@@ -228,7 +228,8 @@ export class KeptRollup {
     // A cutoff in the future comes from a wrong clock. Reset it, or it would exclude all current
     // rows.
     if (to > since || since > now) await this.#change([], false, { upTo, since: to });
-    const removed = await removeChosen(this.store, { ...EVERY_ROW, table, time: BUCKET, to });
+    const expired = { ...EVERY_ROW, table, time: BUCKET, to, background: true };
+    const removed = await removeChosen(this.store, expired);
     this.#trimmedTo = to;
     return removed;
   }
@@ -342,8 +343,8 @@ export class KeptRollup {
     return tally;
   }
 
-  async #known(): Promise<RollupState> {
-    const state = this.#state ??= await this.store.rollupState(this.rollup.name);
+  async #known(background = true): Promise<RollupState> {
+    const state = this.#state ??= await this.store.rollupState(this.rollup.name, background);
     this.#upToAtStart ??= state.upTo;
     return state;
   }

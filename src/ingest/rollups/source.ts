@@ -27,8 +27,12 @@ export class RollupSource {
   }
 
   /** Scans the rows after the id `after`, up to the id `last`. The first cell of a row is its time. */
-  byId(after: number, last: number | undefined): AsyncIterable<readonly ScannedRow[]> {
-    const scan = { ...this.scanOf(after + 1, last && last + 1), time: "_id" };
+  byId(
+    after: number,
+    last: number | undefined,
+    background = false,
+  ): AsyncIterable<readonly ScannedRow[]> {
+    const scan = { ...this.scanOf(after + 1, last && last + 1), time: "_id", background };
     return this.store.scan(withPlace(this.table, this.rollup.time, scan));
   }
 

@@ -33,18 +33,25 @@ export interface Loss {
   readonly hasNoRoute?: boolean;
 }
 
+export interface LossScope {
+  /** False to pass over the tables without a route, which may be closed to the broker. */
+  readonly withRemoved?: boolean;
+  /** The names of tables to pass over. */
+  readonly except?: readonly string[];
+}
+
 /**
  * @param ranUntil the last time at which a broker ran. Rows that have expired since then are not
  *   lost through a change.
- * @param withRemoved false to pass over the tables without a route, which may be closed to the broker
  */
 export async function lossesOf(
   data: StoredData,
   tables: readonly IngestTableConfiguration[],
   ranUntil: () => number,
-  withRemoved = true,
+  { withRemoved = true, except }: LossScope = {},
 ): Promise<Loss[]> {
-  const found = await Promise.all((await storedTables(data)).map(async ({ name, rollups }) => {
+  const stored = await storedTables(data, except);
+  const found = await Promise.all(stored.map(async ({ name, rollups }) => {
     const table = tables.find((each) => data.isSameName(each.name, name));
     if (table === undefined && !withRemoved) return [];
     const search = new LossSearch(data, name, rollups);

@@ -1,6 +1,6 @@
 /** Compares the stored tables with a configuration, for the check, a start and a reload. */
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
-import { type Loss, lossesOf } from "./losses.ts";
+import { type Loss, lossesOf, type LossScope } from "./losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
 import { openStored } from "../../storage/opening/open_stored.ts";
 import { openInPlace } from "../../storage/sqlite/workers/connection/connection.ts";
@@ -9,12 +9,12 @@ import { openInPlace } from "../../storage/sqlite/workers/connection/connection.
 export async function lossesIn(
   provider: ProviderConfiguration,
   { ingest }: Configuration,
-  withRemoved = true,
+  scope?: LossScope,
 ): Promise<Loss[]> {
   if (provider.type === "memory") return [];
   await using data = await openStored(provider);
   const tables = ingest?.storage === provider.name ? ingest.tables : [];
-  return await lossesOf(data, tables, () => data.ranUntil, withRemoved);
+  return await lossesOf(data, tables, () => data.ranUntil, scope);
 }
 
 export function logLosses(losses: readonly Loss[], log: Log): void {

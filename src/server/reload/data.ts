@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Broker } from "../../broker/broker.ts";
 import type { AddedChannels } from "../../broker/lifecycle/added_channels.ts";
 import { growsInto, isSameTable } from "../../config/in_force.ts";
+import { tablesByName } from "../../config/ingest/table.ts";
 import type { IngestService } from "../services/ingest.ts";
 import { leavingChannels, logFormerChannels } from "../warnings/former_channels.ts";
 import type { Prepare } from "./reload.ts";
@@ -42,11 +43,13 @@ export function reloadIngest(
       if (next === undefined || isDeepStrictEqual(next, running?.configuration)) return;
       const provider = providers.get(next.storage)!;
       // A reload can open a table and then fail, so the provider may have more than is in force.
-      const known = hasTables || running !== undefined ? provider.ingest().tables : [];
-      const changed = next.tables.filter((table) => !known.some((old) => isSameTable(old, table)));
-      const clash = changed.find((table) =>
-        known.some((old) => old.name === table.name && !growsInto(old, table))
+      const known = tablesByName(
+        hasTables || running !== undefined ? provider.ingest().tables : [],
       );
+      const changed = next.tables.filter((table) =>
+        !known.has(table.name) || !isSameTable(known.get(table.name)!, table)
+      );
+      const clash = changed.find((table) => !growsInto(known.get(table.name) ?? table, table));
       if (clash !== undefined) {
         throw new Error(
           `an earlier reload created table ${clash.name} with other columns; restart`,

@@ -1,8 +1,9 @@
 /** What a reload learns about the whole new file, also about the parts that wait for a restart. */
+import { isDeepStrictEqual } from "node:util";
 import { providersInUse } from "../../config/providers_in_use.ts";
 import type { Configuration, ProviderConfiguration } from "../../config/configuration.ts";
 import type { ConfigurationPair } from "../../config/in_force.ts";
-import { timeColumnOf } from "../../config/ingest/table.ts";
+import { tablesByName, timeColumnOf } from "../../config/ingest/table.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../../config/walk.ts";
 import type { Loss } from "../dry_run/losses.ts";
 import { errorText, type Log } from "../../platform/log/log.ts";
@@ -43,8 +44,14 @@ async function newLosses(
   running: Configuration,
   now: Configuration,
 ): Promise<Loss[]> {
-  const losses = await lossesIn(provider, now);
-  const earlier = losses.length === 0 ? [] : await lossesIn(provider, running);
+  const isSameStorage = running.ingest?.storage === now.ingest?.storage;
+  const before = tablesByName(isSameStorage ? running.ingest?.tables : []);
+  const except = now.ingest?.tables.filter((table) =>
+    isDeepStrictEqual(table, before.get(table.name))
+  )
+    .map(({ name }) => name);
+  const losses = await lossesIn(provider, now, { except });
+  const earlier = losses.length === 0 ? [] : await lossesIn(provider, running, { except });
   return losses.filter(({ says }) => !earlier.some((loss) => loss.says === says));
 }
 

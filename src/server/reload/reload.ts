@@ -7,10 +7,11 @@ import type { PreparedReload } from "../../config/prepared_reload.ts";
 import { resolve } from "../../config/resolve/resolve.ts";
 import { retentionsOf } from "../../config/retention.ts";
 import type { Settings } from "../../config/settings.ts";
-import { loadConfiguration, type Loading } from "../../config/load.ts";
+import { type Loading, loadingConfiguration } from "../../config/load.ts";
 import { NamedFiles } from "../../config/named_files.ts";
 import { findingsIn } from "../../config/yaml/finding.ts";
 import type { MqttListener } from "../../mqtt/listeners/listener.ts";
+import { inSlices } from "../../platform/async/steps.ts";
 import { awaitFiles, withFiles } from "../../platform/file_timeouts.ts";
 import { errorText, type Log, type LogfmtLog } from "../../platform/log/log.ts";
 import { EMPTY_FILE_BYTES } from "../../storage/sqlite/file/page_size.ts";
@@ -57,7 +58,9 @@ export async function reload(
   };
   let loading: Loading;
   try {
-    loading = await withFiles((readFile) => loadConfiguration(file, { ...options, readFile }));
+    loading = await withFiles((readFile) =>
+      inSlices(loadingConfiguration(file, { ...options, readFile }))
+    );
     if ("settings" in loading) {
       running.inForce.settings.secrets.addAll(loading.settings.secrets);
       await awaitFiles(new NamedFiles(loading.settings).paths);

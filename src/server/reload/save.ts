@@ -8,7 +8,7 @@ import { LARGEST_EDITS_BYTES, readEdits } from "../../config/edits/join.ts";
 import { checkNameIsFree, rewritten, withCopy } from "../../config/edits/rewrite.ts";
 import { EDITS_KEY, editsFileOf } from "../../config/edits/saved.ts";
 import { type ConfigurationPair, editsInForce, type ReloadRoom } from "../../config/in_force.ts";
-import { loadConfiguration, type Loading } from "../../config/load.ts";
+import { type Loading, loadingConfiguration } from "../../config/load.ts";
 import type { ReadFile } from "../../config/named_files.ts";
 import type { PreparedReload } from "../../config/prepared_reload.ts";
 import { resolve } from "../../config/resolve/resolve.ts";
@@ -16,6 +16,7 @@ import { retentionsOf } from "../../config/retention.ts";
 import { routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import { writeDuration } from "../../config/values/units.ts";
 import { findingsIn } from "../../config/yaml/finding.ts";
+import { inSlices } from "../../platform/async/steps.ts";
 import { withFiles } from "../../platform/file_timeouts.ts";
 import type { Log } from "../../platform/log/log.ts";
 import { memory } from "../../platform/memory/account.ts";
@@ -91,17 +92,17 @@ async function changedFile(
   const { overrides, sources } = running.written;
   const main = running.inForce.configuration.file;
   const load = (edits: Uint8Array, readOther: ReadFile = (path) => sources.get(path)!) =>
-    loadConfiguration(main, {
+    inSlices(loadingConfiguration(main, {
       overrides,
       emptyDatabaseBytes: EMPTY_FILE_BYTES,
       readFile: (path) => path === file ? edits : readOther(path),
-    });
+    }));
 
   const old = await withFiles((read) => readEdits(file, read))
     .catch(failure(`${file} cannot be read`));
   const before = isDeepStrictEqual(old, sources.get(file))
     ? running.written
-    : valid(load(old), "conflict", ([fault]) =>
+    : valid(await load(old), "conflict", ([fault]) =>
       `${file} was changed by hand, and is invalid: ${fault}`).settings;
   const text = new TextDecoder().decode(old);
   const lost = change.change === "put-back" ? copy?.waitingBeside(text)?.text : "";
@@ -114,14 +115,14 @@ async function changedFile(
   for (const each of changes) checkNameIsFree(before, each);
   let bytes: Uint8Array;
   if (change.change === "put-back") {
-    const ofCopy = valid(load(encode(lost)), "invalid", ([fault]) =>
+    const ofCopy = valid(await load(encode(lost)), "invalid", ([fault]) =>
       `the copy does not fit the configuration: ${fault.replace(POSITION, "")}`).settings;
-    bytes = encode(withCopy(withoutMark(text), before, withoutMark(lost), ofCopy));
+    bytes = encode(await inSlices(withCopy(withoutMark(text), before, withoutMark(lost), ofCopy)));
   } else {
-    const changed = rewritten(text, before, change);
+    const changed = await inSlices(rewritten(text, before, change));
     bytes = encode(copy?.marked(text, changed) ?? changed);
   }
-  const now = valid(load(bytes), "invalid", (faults) => {
+  const now = valid(await load(bytes), "invalid", (faults) => {
     if (bytes.length > LARGEST_EDITS_BYTES) return `with this change, ${file} ${faults[0]}`;
     return inTermsOfForm(change, faults.map((fault) => fault.replace(POSITION, "")));
   }, file);
@@ -214,7 +215,8 @@ async function checkRowsStay(
   const added = new Set(after.keys()).difference(before);
   if (added.size > 0) {
     const { storage, ingest } = now.configuration;
-    const stored = await lossesIn(storage.providers.get(ingest!.storage)!, now.configuration, false)
+    const scope = { withRemoved: false, except: [...before.keys()] };
+    const stored = await lossesIn(storage.providers.get(ingest!.storage)!, now.configuration, scope)
       .catch(failure("the stored tables cannot be read"));
     for (const { table, says, deletes } of stored) {
       if (deletes && added.has(table)) losses.push(says);

@@ -59,8 +59,9 @@ export class IngestService {
 
   #logRoutes({ context }: Broker, logged: IngestConfiguration["routes"]): void {
     const { storage, routes } = this.configuration;
+    const known = new Set(logged.map(({ filter, table }) => `${table} ${filter}`));
     for (const { filter, table } of routes) {
-      if (logged.some((route) => route.filter === filter && route.table === table)) continue;
+      if (known.has(`${table} ${filter}`)) continue;
       context.log.info("publishes become rows of a table", { filter, table, storage });
     }
   }

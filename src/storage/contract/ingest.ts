@@ -132,6 +132,11 @@ export interface IngestScan extends RowChoice {
   readonly aggregated?: readonly string[];
   /** An optimization hint: the caller reads to the end, and writes nothing between the batches. */
   readonly readAhead?: boolean;
+  /**
+   * An optimization hint: nobody waits for the scan, and it usually finds few rows. It selects by
+   * `from` and `to` alone, in a column that has an index.
+   */
+  readonly background?: boolean;
   /** The TIMESTAMP column that `PLACED_AT` and `early` refer to. */
   readonly placed?: Column;
   /** If true, the scan skips rows in which `PLACED_AT` is NULL. */
@@ -211,9 +216,12 @@ export interface IngestStore {
   scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]>;
   /** Deletes rows of an ingest table or a rollup in one transaction, and returns how many. */
   remove(table: string, ids: readonly number[]): Promise<number>;
-  /** Returns a number for each of these ingest tables, which changes when a new row is committed. */
-  lastIds(tables: readonly string[]): Promise<number[]>;
-  rollupState(rollup: string): Promise<RollupState>;
+  /**
+   * Returns a number for each of these ingest tables, which changes when a new row is committed.
+   * @param background here and below, true if the read may wait for writes
+   */
+  lastIds(tables: readonly string[], background?: boolean): Promise<number[]>;
+  rollupState(rollup: string, background?: boolean): Promise<RollupState>;
   changeRollup(change: RollupChange): Promise<void>;
   /**
    * True while a column that was added to the configuration has not been filled in for all existing

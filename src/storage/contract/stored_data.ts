@@ -23,7 +23,7 @@ export interface StoredData extends AsyncDisposable {
   tables(): Promise<string[]>;
   /** Returns an empty list if there is no such table. */
   columns(table: string): Promise<string[]>;
-  ingestTables(): Promise<string[]>;
+  ingestTables(except?: readonly string[]): Promise<string[]>;
   /** Returns false for an ingest table that a user has created, copied or renamed. */
   isMadeByBroker(table: string): Promise<boolean>;
   /** Returns the users' views and other objects that need an ingest table, its view or its rollups. */

@@ -121,8 +121,9 @@ export class PostgresqlStoredData implements StoredData, Runner {
     return await this.#open() ? [...(await columnTypes(this.#reads, table)).keys()] : [];
   }
 
-  async ingestTables(): Promise<string[]> {
-    return await this.#open() ? await ingestTablesIn(this.#reads) : [];
+  async ingestTables(except: readonly string[] = []): Promise<string[]> {
+    const names = await this.#open() ? await ingestTablesIn(this.#reads) : [];
+    return [...new Set(names).difference(new Set(except))];
   }
 
   /** The broker adds its built-in indexes only to a table that it creates. */

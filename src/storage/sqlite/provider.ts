@@ -302,7 +302,7 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
     const { writer, writes, queryPool, ingest } = this.opened();
     const byName = [...ingest?.tables ?? [], ...wanted].map((each) => [each.name, each] as const);
     const tables = [...new Map(byName).values()];
-    await this.#threads.ask(writer, { ask: "setTables", tables });
+    await this.#threads.ask(writer, { ask: "setTables", tables, changed: wanted });
     if (!(ingest instanceof SqliteIngest)) {
       return new SqliteIngest(tables, writes, queryPool, this.options.clock);
     }
@@ -340,7 +340,11 @@ export class SqliteProvider extends DatabaseProvider<OpenSqlite> {
       writerFirst: { timers },
       waitsBeforeAnother: WAITS_BEFORE_ANOTHER,
     });
-    const queryPool = new ReadPool({ ...reading, most: QUERY_WORKERS });
+    const queryPool = new ReadPool({
+      ...reading,
+      most: QUERY_WORKERS,
+      endsIdle: { timers, end: (reader) => this.#threads.endReader(reader) },
+    });
     const resetLog = (answered: (answer: WorkerReply | undefined) => void) => {
       reads.pause();
       queryPool.pause();

@@ -78,11 +78,14 @@ export class SqliteStoredData implements StoredData {
     return Promise.resolve(storedColumns(this.#database, table));
   }
 
-  async ingestTables(): Promise<string[]> {
+  async ingestTables(except: readonly string[] = []): Promise<string[]> {
+    const leftOut = new Set(except.map((name) => name.toLowerCase()));
     const names = await this.select(
       "SELECT name FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%_received_at%'",
     );
-    return names.map(String).filter((name) => isIngestTable(this.#database, name));
+    return names.map(String).filter((name) =>
+      !leftOut.has(name.toLowerCase()) && isIngestTable(this.#database, name)
+    );
   }
 
   isMadeByBroker(table: string): Promise<boolean> {

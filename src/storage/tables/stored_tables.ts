@@ -14,12 +14,12 @@ export async function storedTables(
   data: StoredData,
   except: readonly string[] = [],
 ): Promise<StoredTable[]> {
+  const names = await data.ingestTables(except);
+  if (names.length === 0) return [];
   const hasRollups = (await data.columns("saguin_rollups")).length > 0;
   const rollups = hasRollups
     ? await data.select("SELECT name, definition FROM saguin_rollups")
     : [];
-  const names = (await data.ingestTables())
-    .filter((name) => !except.some((other) => data.isSameName(name, other)));
   const defined = rollups.map(([name, text]) => [`${name}`, readDefinition(`${text}`)] as const);
   return Promise.all(names.map(async (name) => {
     const own = new Map<string, RollupDefinition>();

@@ -50,8 +50,17 @@ export type TableRead =
     readonly columns?: readonly Column[];
   }
   | { readonly op: "documents"; readonly table: string; readonly ids: readonly number[] }
+  | { readonly op: "shortReads"; readonly reads: readonly ShortRead[] }
+  | RollupRead;
+
+export type RollupRead =
   | { readonly op: "lastIds"; readonly tables: readonly string[] }
   | { readonly op: "rollupState"; readonly rollup: string };
+
+export type RangeScan = Pick<IngestScan, "table" | "time" | "from" | "to" | "columns" | "placed">;
+
+/** A read that takes so little time that the writer may run it. */
+export type ShortRead = RollupRead | { readonly op: "fewRows" } & RangeScan;
 
 /** The bits of a packed row's `extra`, which stand for the fields of an `IngestRow`. */
 export const CONTINUES = 1;

@@ -3,7 +3,7 @@ import { errorOf } from "../writes/outcomes.ts";
 import { endsWithin } from "../../../platform/async/waiting.ts";
 import { Fifo } from "../../../platform/collections/fifo.ts";
 import { memory } from "../../../platform/memory/account.ts";
-import type { Timers } from "../../../platform/time/timers.ts";
+import type { Timer, Timers } from "../../../platform/time/timers.ts";
 import type { Link, Read, ReadRequest, WorkerReply } from "./messages.ts";
 
 /**
@@ -21,6 +21,9 @@ const STALLED_READ_MS = 5_000;
 const BUSY_WRITER_MS = 500;
 /** If the first read worker fails to start, the next attempt waits this long. */
 const START_AGAIN_MS = 10_000;
+
+/** A dashboard asks more often than this, so it does not wait for a worker to start. */
+export const IDLE_POOL_MS = 16 * 60_000;
 
 interface QueuedRead {
   readonly read: Read;
@@ -47,6 +50,8 @@ interface ReadPoolOptions {
    * rarely reads then saves the memory of a read worker.
    */
   readonly writerFirst?: { readonly timers: Timers };
+  /** If set, the workers end when they have had no read for `IDLE_POOL_MS`. */
+  readonly endsIdle?: { readonly timers: Timers; end(reader: Link<ReadRequest>): void };
   /** Called if a read worker fails to start. */
   notStarted?(error: unknown): void;
 }
@@ -71,6 +76,7 @@ export class ReadPool {
   #onWriter: QueuedRead | undefined;
   #recentWriterReads = 0;
   #overdueAsks = 0;
+  #idleEnd: Timer | undefined;
 
   constructor(private readonly options: ReadPoolOptions) {
     if (options.reader === undefined) return;
@@ -124,6 +130,7 @@ export class ReadPool {
   /** Rejects new and queued reads. Resolves when the running reads have finished. */
   drain(closed: StorageFailure): Promise<void> {
     this.#closed = closed;
+    this.#idleEnd?.cancel();
     for (let queued = this.#waiting.shift(); queued; queued = this.#waiting.shift()) {
       queued.reject(closed);
     }
@@ -141,10 +148,23 @@ export class ReadPool {
       this.#ask(reader, this.#waiting.shift()!, (hasEnded) => {
         if (hasEnded) this.#started--;
         else this.#idle.push(reader);
+        this.#endWhenIdle();
         this.#next();
       });
     }
     if (this.#waiting.length > 0 && this.#idle.length === 0) this.#startAnother();
+  }
+
+  #endWhenIdle(): void {
+    const { endsIdle } = this.options;
+    if (endsIdle === undefined || this.#closed !== undefined) return;
+    this.#idleEnd?.cancel();
+    this.#idleEnd = endsIdle.timers.after(IDLE_POOL_MS, () => {
+      // After a worker has failed to start, no other would take the place of these.
+      if (this.#starting) return;
+      this.#started -= this.#idle.length;
+      for (const reader of this.#idle.splice(0)) endsIdle.end(reader);
+    });
   }
 
   #nextOnWriter(timers: Timers): void {
@@ -164,7 +184,7 @@ export class ReadPool {
     if (this.#closed !== undefined) return;
     if (this.#starting || this.#started >= this.options.most) return;
     if (this.#started > 0 && this.#waits < (this.options.waitsBeforeAnother ?? 0)) return;
-    // A further worker only shortens waits, and its memory never comes back.
+    // A further worker only shortens waits, and keeps its memory for long.
     if (this.#started > 0 && memory.short) return;
     this.#starting = true;
     this.options.another().then((reader) => {

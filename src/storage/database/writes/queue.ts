@@ -27,7 +27,9 @@ import { WaitingEntries } from "./waiting_entries.ts";
 import type { Clock } from "../../../platform/time/clock.ts";
 
 const ENTRIES_PER_GROUP = 256;
-const JOB_WRITES_PER_GROUP = 64;
+const WRITES_PER_GROUP = 64;
+/** Changes of rollups share a transaction while they have at most so many rows together. */
+const ROLLUP_ROWS_PER_GROUP = 250;
 /**
  * Publishes that accept a commit interval can also wait for so many writes of sessions. If those gave
  * way, a busy broker would store one for each batch of publishes, and a returning fleet would time out.
@@ -40,12 +42,13 @@ const SESSION_WRITES_WITH_INTERVAL = 64;
  * - A `Priority` is for a write of session state.
  * - `"job"` is for updating or removing a job in a work queue. Several such writes share a
  *   transaction.
+ * - `"rollup"` is for changing a rollup. Small changes share a transaction.
  * - `"maintenance"` is for other work, such as deleting old messages. Each such write has its own
  *   transaction.
  *
- * The last two kinds take turns with the batches of publishes.
+ * The last three kinds take turns with the batches of publishes.
  */
-export type WriteClass = Priority | "job" | "maintenance";
+export type WriteClass = Priority | "job" | "rollup" | "maintenance";
 
 interface WriteQueueOptions {
   readonly clock: Clock;
@@ -107,7 +110,7 @@ interface WriteQueueOptions {
 export class WriteQueue {
   #publishes = new Fifo<PublishEntry>();
   readonly #deferred = new DeferredEntries();
-  #ungrouped = new Fifo<QueuedWrite & { readonly alone: boolean }>();
+  #ungrouped = new Fifo<QueuedWrite & { readonly place: WriteClass }>();
   readonly sessions = new SessionWriteQueue();
 
   #running = 0;
@@ -252,9 +255,10 @@ export class WriteQueue {
           reject(errorOf(outcome.failure));
         }
       };
-      const queued = { write, clientId, answered, alone: place === "maintenance" };
-      if (place === "job" || place === "maintenance") this.#ungrouped.push(queued);
-      else this.sessions.push(queued, place);
+      const queued = { write, clientId, answered, place };
+      if (place === "job" || place === "rollup" || place === "maintenance") {
+        this.#ungrouped.push(queued);
+      } else this.sessions.push(queued, place);
       this.#signal();
       this.#pumpSoon();
     });
@@ -402,8 +406,13 @@ export class WriteQueue {
 
   #takeUngrouped(): QueuedWrite[] {
     const group = [this.#ungrouped.shift()!];
-    if (group[0].alone) return group;
-    while (group.length < JOB_WRITES_PER_GROUP && this.#ungrouped.peek()?.alone === false) {
+    const [{ place, write }] = group;
+    if (place === "maintenance") return group;
+    for (let rows = rollupRowsOf(write); group.length < WRITES_PER_GROUP;) {
+      const next = this.#ungrouped.peek();
+      if (next?.place !== place) break;
+      rows += rollupRowsOf(next.write);
+      if (rows > ROLLUP_ROWS_PER_GROUP) break;
       group.push(this.#ungrouped.shift()!);
     }
     return group;
@@ -611,4 +620,8 @@ export class WriteQueue {
 
 function isRelease({ rows }: PublishEntry): boolean {
   return rows[0]?.kind === "release";
+}
+
+function rollupRowsOf(write: Write): number {
+  return write.op === "changeRollup" ? write.change.rows.length : 0;
 }

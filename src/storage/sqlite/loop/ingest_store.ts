@@ -17,9 +17,10 @@ import {
   type RollupState,
   type ScannedRow,
 } from "../../contract/ingest.ts";
-import type { IngestPiece } from "../../database/requests/ingest_messages.ts";
+import type { IngestPiece, RollupRead } from "../../database/requests/ingest_messages.ts";
 import type { ReadPool } from "../../database/requests/read_pool.ts";
 import type { WriteQueue } from "../../database/writes/queue.ts";
+import { BackgroundReads } from "./background_reads.ts";
 
 /** The maximum total length of the JSON payloads in one query result, in characters. */
 const MOST_CHARACTERS = 4 * 1024 * 1024;
@@ -47,6 +48,7 @@ const NO_INDEXES: ReadonlyMap<string, string> = new Map();
  */
 export class SqliteIngest implements IngestStore {
   readonly #lanes = Array.from({ length: LANES }, () => new Serial());
+  readonly #background: BackgroundReads;
   #queries = 0;
 
   constructor(
@@ -54,7 +56,9 @@ export class SqliteIngest implements IngestStore {
     private readonly writes: WriteQueue,
     private readonly reads: ReadPool,
     private readonly clock: Pick<Clock, "monotonic">,
-  ) {}
+  ) {
+    this.#background = new BackgroundReads(reads);
+  }
 
   trim(table: number, before: number, after?: number, from?: number): Promise<number> {
     return this.writes.write("maintenance", { op: "trimIngested", table, before, after, from });
@@ -68,16 +72,20 @@ export class SqliteIngest implements IngestStore {
     return this.writes.write("maintenance", { op: "removeIngested", table, ids });
   }
 
-  lastIds(tables: readonly string[]): Promise<number[]> {
-    return this.reads.read({ op: "lastIds", tables });
+  lastIds(tables: readonly string[], background = false): Promise<number[]> {
+    return this.#read({ op: "lastIds", tables }, background);
   }
 
-  rollupState(rollup: string): Promise<RollupState> {
-    return this.reads.read({ op: "rollupState", rollup });
+  rollupState(rollup: string, background = false): Promise<RollupState> {
+    return this.#read({ op: "rollupState", rollup }, background);
+  }
+
+  async #read<T>(read: RollupRead, background: boolean): Promise<T> {
+    return (background ? await this.#background.read<T>(read) : undefined) ?? this.reads.read(read);
   }
 
   changeRollup(change: RollupChange): Promise<void> {
-    return this.writes.write("maintenance", { op: "changeRollup", change });
+    return this.writes.write("rollup", { op: "changeRollup", change });
   }
 
   buildIndexes(): Promise<IndexProgress | undefined> {
@@ -86,6 +94,12 @@ export class SqliteIngest implements IngestStore {
 
   async *scan(scan: IngestScan): AsyncIterable<readonly ScannedRow[]> {
     const { table, time, among } = scan;
+    if (scan.background) {
+      const { from, to, columns, placed } = scan;
+      const read = { op: "fewRows", table, time, from, to, columns, placed } as const;
+      const rows = await this.#background.read<string>(read);
+      if (rows !== undefined) return yield JSON.parse(rows);
+    }
     const configured = this.tables.find(({ name }) => name === table);
     const columns = configured &&
       columnsOf(configured).filter(({ name }) =>

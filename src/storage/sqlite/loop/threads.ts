@@ -1,7 +1,7 @@
-import type { Log } from "../../../platform/log/log.ts";
+import { errorText, type Log } from "../../../platform/log/log.ts";
 import { StorageFailure } from "../../contract.ts";
 import { errorOf } from "../../database/writes/outcomes.ts";
-import type { WorkerReply } from "../../database/requests/messages.ts";
+import type { Link, ReadRequest, WorkerReply } from "../../database/requests/messages.ts";
 import type { CheckpointerRequest, ReaderRequest } from "../messaging/file_messages.ts";
 import { workerName, type WorkerRole } from "../messaging/worker_name.ts";
 import type { FileWatch } from "./file_watch.ts";
@@ -95,9 +95,22 @@ export class Threads {
     const started = this.#checkpointer;
     this.#checkpointer = undefined;
     const link = await started;
-    if (link === undefined || this.#closing) return;
+    if (link !== undefined) await this.#end(link as WorkerLink<unknown>);
+  }
+
+  /** Ends a read worker to free its memory. No read may be running. */
+  endReader(reader: Link<ReadRequest>): void {
+    const { name: provider, log } = this.options;
+    // If it fails, the thread stays unused until the stop, which closes it again.
+    this.#end(reader as WorkerLink<unknown>).catch((error) =>
+      log.debug("an idle read worker did not end", { provider, error: errorText(error) })
+    );
+  }
+
+  async #end(link: WorkerLink<ReaderRequest | CheckpointerRequest>): Promise<void> {
+    if (this.#closing) return;
     await this.ask(link, { ask: "close" });
-    this.#discard(link as WorkerLink<ReaderRequest | CheckpointerRequest>);
+    this.#discard(link);
   }
 
   /** Sends a request directly to a worker thread, without waiting in the read or write queue. */

@@ -71,6 +71,8 @@ interface AddStores {
 interface SetTables {
   readonly ask: "setTables";
   readonly tables: readonly IngestTable[];
+  /** The items of `tables` that are new or have another definition. */
+  readonly changed: readonly IngestTable[];
 }
 
 interface AddNames {

@@ -22,7 +22,7 @@ import {
 import { appendColumns, canAppend } from "./appended_columns.ts";
 import { storedType } from "./column_sql.ts";
 import { indexOn, isInSchema, Mismatch, tableSql } from "./index_list.ts";
-import { cached } from "../workers/connection/statements.ts";
+import { arraysOf, cached } from "../workers/connection/statements.ts";
 
 /** Throws if the rollup exists, and differs in more than its values. */
 export function createRollup(database: DatabaseSync, table: IngestTable, rollup: Rollup): void {
@@ -122,36 +122,56 @@ export function rollupState(database: DatabaseSync, name: string): RollupState {
   return stateOf(row.definition as string, row.up_to as number, row.since as number | null);
 }
 
-export function changeRollup(
-  database: DatabaseSync,
-  { name, by, values }: Rollup,
-  change: RollupChange,
-): void {
-  const { rows, state } = change;
+/** Changes one rollup. It keeps its statements, since many rollups would overflow the shared cache. */
+export class RollupRows {
+  #prepared: ReturnType<typeof statementsOf> | undefined;
+
+  constructor(private readonly database: DatabaseSync, private readonly rollup: Rollup) {}
+
+  change(change: RollupChange): void {
+    const { database, rollup: { name } } = this;
+    const { state } = change;
+    this.#writeRows(change);
+    const definition = definitionAfter(storedDefinition(database, name)!, change);
+    cached(
+      database,
+      "UPDATE saguin_rollups SET up_to = ?, since = ?, definition = ? WHERE name = ?",
+    )
+      .get(state.upTo, state.since ?? null, definition, name);
+  }
+
+  #writeRows(change: RollupChange): void {
+    const { database, rollup } = this;
+    const changed = changedColumns(rollup.values, change);
+    if (this.#prepared?.key !== `${changed}`) {
+      this.#prepared = statementsOf(database, rollup, changed);
+    }
+    const { columns, find, insert, update } = this.#prepared;
+    for (const row of change.rows) {
+      const { bucket, group } = row;
+      const [id, ...cells] = find.get(bucket, ...group) as unknown as number[] | undefined ?? [];
+      const figures = changedFigures(columns, cells, row, change);
+      if (!figures.some(Boolean)) {
+        cached(database, `DELETE FROM ${quoted(rollup.name)} WHERE _id = ?`).run(id ?? null);
+      } else if (id === undefined) insert.get(bucket, ...group, ...figureCells(figures));
+      else update.get(...figureCells(figures), id);
+    }
+  }
+}
+
+function statementsOf(database: DatabaseSync, { name, by }: Rollup, changed: string[]) {
   const table = quoted(name);
   const keys = [BUCKET, ...by].map(quoted);
-  const columns = changedColumns(values, change).map(quoted);
+  const columns = changed.map(quoted);
   const all = [...keys, ...columns];
-  const find = cached(
-    database,
-    `SELECT _id, ${columns} FROM ${table} WHERE ${keys.map((key) => `${key} IS ?`).join(" AND ")}`,
-    "arrays",
-  );
-  const insert = cached(database, `INSERT INTO ${table}(${all}) VALUES (${all.map(() => "?")})`);
-  const update = cached(
-    database,
-    `UPDATE ${table} SET ${columns.map((column) => `${column} = ?`)} WHERE _id = ?`,
-  );
-  for (const row of rows) {
-    const { bucket, group } = row;
-    const [id, ...cells] = find.get(bucket, ...group) as unknown as number[] | undefined ?? [];
-    const figures = changedFigures(columns, cells, row, change);
-    if (!figures.some(Boolean)) {
-      cached(database, `DELETE FROM ${table} WHERE _id = ?`).run(id ?? null);
-    } else if (id === undefined) insert.run(bucket, ...group, ...figureCells(figures));
-    else update.run(...figureCells(figures), id);
-  }
-  const definition = definitionAfter(storedDefinition(database, name)!, change);
-  cached(database, "UPDATE saguin_rollups SET up_to = ?, since = ?, definition = ? WHERE name = ?")
-    .run(state.upTo, state.since ?? null, definition, name);
+  const isRow = keys.map((key) => `${key} IS ?`).join(" AND ");
+  return {
+    key: `${changed}`,
+    columns,
+    find: arraysOf(database, `SELECT _id, ${columns} FROM ${table} WHERE ${isRow}`),
+    insert: database.prepare(`INSERT INTO ${table}(${all}) VALUES (${all.map(() => "?")})`),
+    update: database.prepare(
+      `UPDATE ${table} SET ${columns.map((column) => `${column} = ?`)} WHERE _id = ?`,
+    ),
+  };
 }

@@ -11,7 +11,7 @@ import {
 import { buildIndexes } from "./index_building.ts";
 import { isInSchema } from "./index_list.ts";
 import { keyRewriter } from "./indexed_keys.ts";
-import { changeRollup } from "./rollup_rows.ts";
+import { RollupRows } from "./rollup_rows.ts";
 import { epochOf } from "../../../platform/time/stepping_clock.ts";
 import { pragma } from "../workers/connection/connection.ts";
 import { quoted } from "../../../config/ingest/names.ts";
@@ -39,61 +39,62 @@ type IngestedMessage = Pick<
 >;
 type Values = [topic: string, receivedAt: number, messageId: string | null, doc: string];
 
+interface TableStatements {
+  readonly insert: StatementSync;
+  /** Prepared at its first use, which most tables never have. */
+  insertMany?: StatementSync;
+  readonly trim: StatementSync;
+  readonly rewrite: (doc: string) => string;
+}
+
 const NANOSECONDS_PER_MS = 1_000_000n;
 
 /** Performs all writes to the ingest tables. The caller manages the transaction. */
 export class IngestRows {
   readonly stamps: IngestStamps;
-  readonly #inserts: readonly StatementSync[];
-  readonly #batchInserts: readonly StatementSync[];
-  /** The rows that wait to be inserted, for each table. */
-  readonly #queued: readonly Values[][];
-  readonly #rewriters: readonly ((doc: string) => string)[];
+  #tables: readonly IngestTable[] = [];
+  readonly #statements: TableStatements[] = [];
+  readonly #rollups = new Map<string, RollupRows>();
+  /** The rows that wait to be inserted, by table. */
+  readonly #queued = new Map<number, Values[]>();
   #epoch: bigint | undefined;
   /**
    * The id of the first row of the message that is being inserted. One message can produce several
    * table rows.
    */
   #firstOfMessage: number | bigint = 0;
-  readonly #trims: readonly StatementSync[];
   /**
    * The statements that find duplicates depend on indexes, so they are prepared again after each
    * step of an index build.
    */
-  #repeats: readonly (StatementSync | undefined)[] | undefined;
+  readonly #repeats = new Map<number, StatementSync | undefined>();
 
-  constructor(
-    private readonly database: DatabaseSync,
-    private readonly tables: readonly IngestTable[],
-    /** The object that this one replaces when tables are added. */
-    earlier?: IngestRows,
-  ) {
-    this.stamps = new IngestStamps(database, tables, earlier?.stamps);
+  constructor(private readonly database: DatabaseSync, tables: readonly IngestTable[]) {
+    this.stamps = new IngestStamps(database);
     pragma(database, `cache_size=-${CACHE_KIB}`);
     // A multi-row statement saves a copy of each page that it changes. Keep those copies in memory,
     // not in a temporary file.
     pragma(database, "temp_store=MEMORY");
-    const into = (name: string) =>
-      `INSERT INTO ${quoted(name)} (_topic, _received_at, _message_id, doc)`;
-    const batch = new Array(ROWS_AT_ONCE).fill("(?, ?, ?, ?)");
-    this.#inserts = tables.map(({ name }) =>
-      database.prepare(`${into(name)} VALUES (?1, ?2, ?3, iif(?5, ?4, ${asJson("?4")}))`)
-    );
-    this.#batchInserts = tables.map(({ name }) =>
-      database.prepare(
-        `${into(name)} SELECT column1, column2, column3, ${
-          asJson("column4")
-        } FROM (VALUES ${batch})`,
-      )
-    );
-    this.#rewriters = tables.map(keyRewriter);
-    this.#queued = tables.map(() => []);
-    this.#trims = tables.map(({ name }) =>
-      database.prepare(
-        `DELETE FROM ${quoted(name)} WHERE _id IN (SELECT _id FROM ${quoted(name)} ` +
-          `WHERE _received_at >= ? AND _received_at < ? ORDER BY _received_at LIMIT ${TRIM_ROWS})`,
-      )
-    );
+    this.adopt(tables, tables);
+  }
+
+  /**
+   * Changes nothing if it throws.
+   * @param tables the known tables in their order, and then the new ones
+   * @param changed those of them that are new or have another definition
+   */
+  adopt(tables: readonly IngestTable[], changed: readonly IngestTable[]): void {
+    const prepared = new Map(changed.map((table) => [table, statementsOf(this.database, table)]));
+    this.stamps.add(tables.slice(this.#tables.length));
+    this.#tables = tables;
+    for (const [tag, table] of tables.entries()) {
+      if (!prepared.has(table)) continue;
+      this.#statements[tag] = prepared.get(table)!;
+      this.#repeats.delete(tag);
+      for (const rollup of table.rollups ?? []) {
+        this.#rollups.set(rollup.name, new RollupRows(this.database, rollup));
+      }
+    }
   }
 
   publish(row: IngestedMessage): void {
@@ -109,21 +110,28 @@ export class IngestRows {
   /** Queues a row for a batched insert. The caller must call `flush` before it commits. */
   queue(row: IngestedMessage): void {
     const { tag, payload } = row;
-    if (this.tables[tag].unique !== undefined) return this.publish(row);
-    const queued = this.#queued[tag];
+    if (this.#tables[tag].unique !== undefined) return this.publish(row);
     const { doc } = documentOf(payload, (row.extra & IS_DOCUMENT) !== 0);
-    if (queued.push(this.#valuesOf(row, doc)) < ROWS_AT_ONCE) return;
-    this.#batchInserts[tag].run(...([] as Values[number][]).concat(...queued.splice(0)));
+    const values = this.#valuesOf(row, doc);
+    const queued = this.#queued.getOrInsertComputed(tag, () => []);
+    if (queued.push(values) < ROWS_AT_ONCE) return;
+    const insert = this.#statements[tag].insertMany ??= this.database.prepare(
+      insertOfMany(this.#tables[tag]),
+    );
+    insert.run(...([] as Values[number][]).concat(...queued.splice(0)));
   }
 
   flush(): void {
-    for (const [tag, queued] of this.#queued.entries()) {
-      for (const values of queued.splice(0)) this.#insert(tag, values, false);
+    if (this.#queued.size === 0) return;
+    // A user's triggers can see the order of the tables.
+    for (const [tag, queued] of [...this.#queued].sort(([a], [b]) => a - b)) {
+      for (const values of queued) this.#insert(tag, values, false);
     }
+    this.drop();
   }
 
   drop(): void {
-    for (const queued of this.#queued) queued.length = 0;
+    this.#queued.clear();
   }
 
   #valuesOf({ tag, topic, timestamp, messageId }: IngestedMessage, doc: string): Values {
@@ -137,16 +145,16 @@ export class IngestRows {
       topic,
       Number(timestamp / NANOSECONDS_PER_MS),
       messageId || null,
-      this.#rewriters[tag](doc),
+      this.#statements[tag].rewrite(doc),
     ];
   }
 
   #insert(tag: number, values: Values, madeHere: boolean, continues = false): void {
-    const { lastInsertRowid } = this.#inserts[tag].run(...values, Number(madeHere));
-    this.#repeats ??= this.tables.map((table) => this.#repeatFinder(table));
+    const { lastInsertRowid } = this.#statements[tag].insert.run(...values, Number(madeHere));
+    if (!this.#repeats.has(tag)) this.#repeats.set(tag, this.#repeatFinder(this.#tables[tag]));
     if (!continues) this.#firstOfMessage = lastInsertRowid;
-    if (this.#repeats[tag]?.get(lastInsertRowid, this.#firstOfMessage)) {
-      this.#remove(this.tables[tag].name, [Number(lastInsertRowid)]);
+    if (this.#repeats.get(tag)?.get(lastInsertRowid, this.#firstOfMessage)) {
+      this.#remove(this.#tables[tag].name, [Number(lastInsertRowid)]);
     }
   }
 
@@ -174,17 +182,11 @@ export class IngestRows {
     switch (write.op) {
       case "removeIngested":
         return this.#remove(write.table, write.ids);
-      case "changeRollup": {
-        const rollups = this.tables.flatMap(({ rollups }) => rollups ?? []);
-        return changeRollup(
-          this.database,
-          rollups.find(({ name }) => name === write.change.rollup)!,
-          write.change,
-        );
-      }
+      case "changeRollup":
+        return this.#rollups.get(write.change.rollup)!.change(write.change);
       case "buildIndexes":
-        this.#repeats = undefined;
-        return buildIndexes(this.database, this.tables);
+        this.#repeats.clear();
+        return buildIndexes(this.database, this.#tables);
     }
   }
 
@@ -203,16 +205,38 @@ export class IngestRows {
    * @param after rows with a timestamp after this time count as wrongly dated
    */
   trim(table: number, before: number, after?: number, from = -Infinity): number {
-    const old = Number(this.#trims[table].run(from, before).changes);
+    const old = Number(this.#statements[table].trim.run(from, before).changes);
     return old > 0 || after === undefined ? old : this.stamps.trimFuture(table, after);
   }
 
   hasBefore(table: number, before: number): boolean {
     const select = `SELECT 1 FROM ${
-      quoted(this.tables[table].name)
+      quoted(this.#tables[table].name)
     } WHERE _received_at < ? LIMIT 1`;
     return this.database.prepare(select).all(before).length > 0;
   }
+}
+
+function statementsOf(database: DatabaseSync, table: IngestTable): TableStatements {
+  const name = quoted(table.name);
+  return {
+    insert: database.prepare(`${into(table)} VALUES (?1, ?2, ?3, iif(?5, ?4, ${asJson("?4")}))`),
+    trim: database.prepare(
+      `DELETE FROM ${name} WHERE _id IN (SELECT _id FROM ${name} ` +
+        `WHERE _received_at >= ? AND _received_at < ? ORDER BY _received_at LIMIT ${TRIM_ROWS})`,
+    ),
+    rewrite: keyRewriter(table),
+  };
+}
+
+function insertOfMany(table: IngestTable): string {
+  const cells = `column1, column2, column3, ${asJson("column4")}`;
+  const rows = new Array(ROWS_AT_ONCE).fill("(?, ?, ?, ?)");
+  return `${into(table)} SELECT ${cells} FROM (VALUES ${rows})`;
+}
+
+function into({ name }: IngestTable): string {
+  return `INSERT INTO ${quoted(name)} (_topic, _received_at, _message_id, doc)`;
 }
 
 /**

@@ -13,11 +13,12 @@ import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../config/ingest/names.ts";
 import type { Column } from "../../../config/ingest/table.ts";
 import { matches } from "../../../topics/filter.ts";
-import { DOCUMENT, type IngestScan, LONGEST_CELL, PLACED_AT } from "../../contract/ingest.ts";
+import { DOCUMENT, type IngestScan } from "../../contract/ingest.ts";
 import { SHORT_DOCUMENT_BYTES } from "../../tables/long_documents.ts";
 import { chosenLevels, newestByTopic, newestLevels } from "../../tables/newest_by.ts";
 import { definitionOf, jsonValueSql, placedSql } from "./column_sql.ts";
 import { storedIndexes } from "./index_list.ts";
+import { rowSql, storedTypes } from "./row_sql.ts";
 import { keyBatches, successorsIn } from "./scan_keys.ts";
 import { passesTopic, planOf, type ScanPlan } from "./scan_plan.ts";
 import { BETWEEN_DOCUMENTS, type RawCell } from "./scan_rows.ts";
@@ -131,32 +132,20 @@ function firstCursor(
   configured: readonly Column[],
 ): ScanCursor {
   const indexes = storedIndexes(database, scan.table);
-  const types = new Map(
-    cached(database, "SELECT name, type FROM pragma_table_xinfo(?)").all(scan.table)
-      .map(({ name, type }) => [name, type]),
-  );
+  const types = storedTypes(database, scan.table);
   const declared = withCurrentDefinition(database, scan, configured);
   const guess = (of: IngestScan) => planOf(of, indexes, (column) => types.get(column) === "TEXT");
   const guessed = guessWithLevels(database, scan, declared, guess);
   const plan = revisedPlan(database, scan, guessed, indexes, declared);
   const indexed = indexes.find(({ name }) => name === plan.index)?.columns ?? [];
   const raw: RawCell[] = [];
-  const cells = scan.columns.map((column, i) => {
-    if (column === PLACED_AT) return placedSql(scan.placed!);
-    if (column === DOCUMENT) return "octet_length(doc)";
+  const row = rowSql(scan, types, (column, at) => {
     const source = declared.find(({ name }) => name === column)?.source;
     const cheaper = source && !indexed.includes(column) && rawSql(scan, column, source);
-    if (cheaper) {
-      raw.push([2 + i, source]);
-      return cheaper;
-    }
-    const name = quoted(column);
-    if (column === "_topic" || types.get(column) === "REAL") return name;
-    if (types.get(column) === "TEXT") return `substr(${name},1,${LONGEST_CELL})`;
-    const safe = Number.MAX_SAFE_INTEGER;
-    return `iif(${name} BETWEEN -${safe} AND ${safe}, ${name}, ${name}||'')`;
+    if (!cheaper) return undefined;
+    raw.push([at, source]);
+    return cheaper;
   });
-  const row = `json_array(${["_id", quoted(scan.time), ...cells]})`;
   return { plan, row, raw, strand: [], ended: false };
 }
 

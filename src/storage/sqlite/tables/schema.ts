@@ -14,6 +14,7 @@ import { dropScaffolds } from "./index_building.ts";
 import { indexOn, isInSchema, Mismatch, storedIndexes, tableSql } from "./index_list.ts";
 import { releasedDefinition } from "./released_columns.ts";
 import { createRollup } from "./rollup_rows.ts";
+import { cached } from "../workers/connection/statements.ts";
 
 /** For a table with more rows, a new index is built in the background after the start. */
 const INDEXED_AT_ONCE = 10_000;
@@ -28,16 +29,21 @@ const INDEXED_AT_ONCE = 10_000;
  * Every payload must be storable, whatever it contains. So the tables are not STRICT, and payload
  * columns are never NOT NULL or UNIQUE.
  *
+ * @param changed those of the configured `tables` to look at
  * @throws Error if an existing table conflicts with the configuration. The caller adds the database
  *   path to the message.
  */
-export function createIngestTables(database: DatabaseSync, tables: readonly IngestTable[]): void {
+export function createIngestTables(
+  database: DatabaseSync,
+  tables: readonly IngestTable[],
+  changed = tables,
+): void {
   database.prepare("BEGIN IMMEDIATE").run();
   try {
     const wanted = tables.flatMap(indexesOf).map(({ name }) => name);
     dropScaffolds(database, (index) => wanted.includes(index));
-    upgradeColumns(database, tables);
-    const makers = tables.map((table) => new TableMaker(database, table));
+    upgradeColumns(database, changed);
+    const makers = changed.map((table) => new TableMaker(database, table));
     const additions = makers.flatMap((maker) => making(maker.table.name, () => maker.prepare()));
     appendColumns(database, additions);
     for (const maker of makers) {
@@ -52,6 +58,20 @@ export function createIngestTables(database: DatabaseSync, tables: readonly Inge
     if (database.isTransaction) database.prepare("ROLLBACK").run();
     throw error;
   }
+}
+
+/** Returns the tables of which somebody has dropped a part that the broker makes. */
+export function incompleteTables(
+  database: DatabaseSync,
+  tables: readonly IngestTable[],
+): IngestTable[] {
+  const { names } = cached(database, "SELECT json_group_array(name) AS names FROM sqlite_schema")
+    .get()!;
+  const stored = new Set(JSON.parse(`${names}`.toLowerCase()));
+  return tables.filter(({ name, rollups = [] }) =>
+    [name, topicIndex(name), timeIndex(name), documentView(name), ...rollups.map((it) => it.name)]
+      .some((part) => !stored.has(part.toLowerCase()))
+  );
 }
 
 function making<T>(table: string, make: () => T): T {
@@ -216,14 +236,16 @@ class TableMaker {
     const stale = this.#staleColumns();
     const isStale = ({ columns }: TableIndex) => columns.some((column) => stale.has(column));
     const begunInVain = this.#indexes.filter(isStale).map(({ name }) => name);
-    dropScaffolds(this.database, (index) => !begunInVain.includes(index));
+    if (begunInVain.length > 0) {
+      dropScaffolds(this.database, (index) => !begunInVain.includes(index));
+    }
     const wanted = this.#indexes.map((index) => indexOn(this.#name, index));
-    const written = this.database.prepare("SELECT 1 FROM sqlite_schema WHERE sql = ?");
+    const written = cached(this.database, "SELECT 1 FROM sqlite_schema WHERE sql = ?");
     for (const index of storedIndexes(this.database, this.#name)) {
       const statement = indexOn(this.#name, index);
       if (!index.name.startsWith(`${this.#name}__`)) continue;
-      if (written.get(`CREATE INDEX ${statement}`) === undefined) continue;
-      if (isStale(index) || !wanted.includes(statement)) {
+      if (!isStale(index) && wanted.includes(statement)) continue;
+      if (written.get(`CREATE INDEX ${statement}`) !== undefined) {
         this.#run(`DROP INDEX ${quoted(index.name)}`);
       }
     }

@@ -15,20 +15,17 @@ export class IngestStamps {
    * The highest row id of each table when the broker started. Rows up to this id are from earlier
    * runs.
    */
-  readonly #beforeRun: readonly number[];
-  readonly #beforeEpoch = new Map<bigint, readonly number[]>();
+  readonly #beforeRun: number[] = [];
+  readonly #beforeEpoch = new Map<bigint, number[]>();
+  readonly #names: string[] = [];
 
-  constructor(
-    private readonly database: DatabaseSync,
-    private readonly tables: readonly IngestTable[],
-    /** The object that this one replaces when tables are added. */
-    earlier?: IngestStamps,
-  ) {
-    const highest = this.#highestIds();
-    const extended = (ids: readonly number[]) => highest.map((id, table) => ids[table] ?? id);
-    this.#beforeRun = earlier === undefined ? highest : extended(earlier.#beforeRun);
-    if (earlier === undefined) return;
-    for (const [epoch, ids] of earlier.#beforeEpoch) this.#beforeEpoch.set(epoch, extended(ids));
+  constructor(private readonly database: DatabaseSync) {}
+
+  add(tables: readonly IngestTable[]): void {
+    const names = tables.map(({ name }) => name);
+    const highest = this.#highestIds(names);
+    this.#names.push(...names);
+    for (const ids of [this.#beforeRun, ...this.#beforeEpoch.values()]) ids.push(...highest);
   }
 
   /** Call this with the timestamp of a row that is about to be written. */
@@ -46,7 +43,7 @@ export class IngestStamps {
     const last = Math.min(end, after + RESTAMP_ROWS);
     cached(
       this.database,
-      `UPDATE ${quoted(this.tables[table].name)} SET _received_at = _received_at + ? ` +
+      `UPDATE ${quoted(this.#names[table])} SET _received_at = _received_at + ? ` +
         "WHERE _id > ? AND _id <= ? AND +_received_at >= ?",
     ).run(toMilliseconds(by), after, last, toMilliseconds(from));
     return last < end ? last : undefined;
@@ -58,7 +55,7 @@ export class IngestStamps {
    * written since the broker started are kept.
    */
   trimFuture(table: number, after: number): number {
-    const name = quoted(this.tables[table].name);
+    const name = quoted(this.#names[table]);
     const { changes } = cached(
       this.database,
       `DELETE FROM ${name} WHERE _id IN (SELECT _id FROM ${name} ` +
@@ -69,12 +66,12 @@ export class IngestStamps {
 
   #before(epoch: bigint): readonly number[] {
     let ids = this.#beforeEpoch.get(epoch);
-    if (ids === undefined) this.#beforeEpoch.set(epoch, ids = this.#highestIds());
+    if (ids === undefined) this.#beforeEpoch.set(epoch, ids = this.#highestIds(this.#names));
     return ids;
   }
 
-  #highestIds(): number[] {
-    return this.tables.map(({ name }) =>
+  #highestIds(names: readonly string[]): number[] {
+    return names.map((name) =>
       Number(cached(this.database, `SELECT max(_id) AS id FROM ${quoted(name)}`).get()!.id)
     );
   }

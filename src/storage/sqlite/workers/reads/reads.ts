@@ -14,6 +14,7 @@ import { unlessDamaged } from "../../errors/damage.ts";
 import { AmqpReads } from "./amqp.ts";
 import { prepareAll, type Statements } from "../connection/connection.ts";
 import { arraysOf, bigIntArraysOf, cached, iterate } from "../connection/statements.ts";
+import { ShortReads } from "../../tables/short_reads.ts";
 import { lastIds, rollupState } from "../../tables/rollup_rows.ts";
 import { readDocuments, readScan, type ScanCursor } from "../../tables/scan.ts";
 import { readIngested } from "../../tables/query.ts";
@@ -128,6 +129,7 @@ export class SqliteReads {
   readonly #values: ValueReads;
   readonly #valueOffsets: ValueOffsets;
   #amqp: AmqpReads | undefined;
+  #short: ShortReads | undefined;
   #storeCount = 0;
 
   constructor(
@@ -158,6 +160,10 @@ export class SqliteReads {
       case "scanIngested":
         return this.#inTransaction(() =>
           readScan(this.database, read.scan, read.cursor as ScanCursor | undefined, read.columns)
+        );
+      case "shortReads":
+        return this.#inTransaction(() =>
+          (this.#short ??= new ShortReads(this.database)).answer(read.reads)
         );
       case "documents":
         return readDocuments(this.database, read.table, read.ids);

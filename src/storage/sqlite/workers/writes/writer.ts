@@ -30,7 +30,7 @@ import {
 } from "../../../database/requests/messages.ts";
 import type { Opened, OpenWriter, Say, WriterRequest } from "../../messaging/file_messages.ts";
 import { IngestRows } from "../../tables/rows.ts";
-import { createIngestTables } from "../../tables/schema.ts";
+import { createIngestTables, incompleteTables } from "../../tables/schema.ts";
 import { LogRoom } from "../space/log_room.ts";
 import {
   addStores,
@@ -191,8 +191,12 @@ export class SqliteWriter {
         });
       case "setTables":
         return this.#attemptTwice(() => {
-          createIngestTables(this.#database, request.tables);
-          this.#rows.ingest = new IngestRows(this.#database, request.tables, this.#rows.ingest);
+          const { tables } = request;
+          const changed = [
+            ...new Set([...request.changed, ...incompleteTables(this.#database, tables)]),
+          ];
+          createIngestTables(this.#database, tables, changed);
+          (this.#rows.ingest ??= new IngestRows(this.#database, [])).adopt(tables, changed);
         });
       case "open":
         this.#filePath = request.filePath;
