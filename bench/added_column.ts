@@ -10,6 +10,7 @@ import { Server } from "../tests/interop/postgresql/support/server.ts";
 import { SavingSite } from "../tests/operations/saved/site.ts";
 import { sleep, until } from "../tests/support/wait.ts";
 import { WireClient } from "../tests/support/wire.ts";
+import { longestWait, SENSOR } from "./support/longest_wait.ts";
 
 const { values } = parseArgs({
   options: {
@@ -22,7 +23,6 @@ const rows = values.smoke ? 2_000 : Number(values.rows);
 
 const HOUR_MS = 3_600_000;
 const DEVICES = 50;
-const SENSOR = { temperature: 21.5, humidity: 48, battery: 90 };
 const PLUG = { power: 60, voltage: 230, current: 0.3, energy: 5, a: 1, b: 2, c: 3, d: 4 };
 
 /** Writes the history as another program would. Every tenth device is a plug. */
@@ -47,27 +47,6 @@ async function fill(site: SavingSite, isPostgresql: boolean): Promise<void> {
     SELECT ${now - now % HOUR_MS} - i / ${DEVICES} * ${HOUR_MS}, ${device}, 1, 21.5 FROM n`,
   );
   await site.sql(`UPDATE saguin_rollups SET up_to = ${rows}`);
-}
-
-async function longestWait(client: WireClient, during: Promise<unknown>): Promise<number> {
-  let isOver = false;
-  let longest = 0;
-  const publish = async () => {
-    while (!isOver) {
-      const began = performance.now();
-      await client.publish({
-        topic: "home/d1",
-        payload: JSON.stringify(SENSOR),
-        qos: 1,
-        packetId: 1,
-      });
-      assert.ok((await client.expect("puback")).reasonCode < 0x80);
-      longest = Math.max(longest, performance.now() - began);
-      await sleep(20);
-    }
-  };
-  await Promise.all([publish(), during.finally(() => isOver = true)]);
-  return Math.round(longest);
 }
 
 for (const provider of values.only.split(",")) {

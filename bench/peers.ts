@@ -1,12 +1,14 @@
 /**
- * Speed and memory beside other brokers, and the table of who stores before it answers. It takes about six
- * minutes and wants a quiet machine. `--write` puts the tables into RESULTS.md and draws its graph.
- * `--only` selects parts, and the comparisons are then not written. NEWER_MOSQUITTO names mosquitto 2.1.
+ * The headline figures: speed and memory beside other brokers. It takes about ten minutes and wants a
+ * quiet machine. `--write` puts them into RESULTS.md and the README, and draws the graph.
+ * NEWER_MOSQUITTO names another mosquitto than conda-forge's.
  *
- *     make bench BENCHES=bench/peers.ts ARGS=--write
- *     make bench BENCHES=bench/peers.ts ARGS='--only saturation'
+ *     make headline
+ *     make bench BENCHES=bench/peers.ts ARGS='--only jobs,house'
  */
 import { parseArgs } from "node:util";
+import { runToEnd } from "../tests/support/broker_process.ts";
+import { dayRows, deliveryRows } from "./peers/delivering.ts";
 import { idleRows } from "./peers/idle.ts";
 import { graph } from "./peers/graph.ts";
 import { Peers } from "./peers/contenders.ts";
@@ -19,7 +21,8 @@ import {
   type Storing,
   storingTable,
 } from "./peers/report.ts";
-import { saturationRows } from "./peers/saturation.ts";
+import { readmeFigures } from "./peers/readme.ts";
+import { addedTableRows, houseRows } from "./peers/tables.ts";
 import { amqpRows, jobRows, loginRows } from "./peers/workloads.ts";
 
 const { values: { only, rounds, smoke, write } } = parseArgs({
@@ -30,16 +33,23 @@ const { values: { only, rounds, smoke, write } } = parseArgs({
     write: { type: "boolean", default: false },
   },
 });
-if (smoke && write) throw new Error("a smoke run is too short for figures: leave out --write");
+const { stdout: build } = await runToEnd(["--version"]);
+if (write && (smoke || only !== undefined || !/portable|compiled/.test(build))) {
+  throw new Error("--write takes a whole run on a built executable: use make headline");
+}
 const plan: Plan = { rounds: smoke ? 1 : Number(rounds), smoke };
-const [busy] = Deno.loadavg();
+console.error(`The load average is ${Deno.loadavg()[0].toFixed(1)}.`);
 
 await using running = new AsyncDisposableStack();
 let started: Peers | undefined;
 const peers = async () => started ??= running.use(await Peers.start(plan));
 let storing: Storing[] | undefined;
 const PARTS: Record<string, () => Promise<Comparison[]>> = {
-  saturation: () => saturationRows(plan),
+  idle: () => idleRows(plan),
+  house: () => houseRows(plan),
+  many: () => addedTableRows(plan),
+  day: async () => dayRows(await peers(), plan),
+  delivery: async () => deliveryRows(await peers(), plan),
   async storing() {
     storing = await publishing(await peers(), plan);
     return [];
@@ -47,7 +57,6 @@ const PARTS: Record<string, () => Promise<Comparison[]>> = {
   jobs: async () => jobRows(await peers(), plan),
   amqp: async () => amqpRows(await peers(), plan),
   logins: () => loginRows(plan),
-  idle: () => idleRows(plan),
 };
 const parts = only?.split(",") ?? Object.keys(PARTS);
 const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));
@@ -61,23 +70,21 @@ for (const part of parts) {
 }
 
 const day = new Date().toISOString().slice(0, 10);
-const conditions =
-  `${plan.rounds > 1 ? `Medians of ${plan.rounds} alternating runs` : "One run"} on ${day}, ` +
-  `${navigator.hardwareConcurrency} cores (${Deno.build.arch}), load average ${
-    busy.toFixed(1)
-  } before.`;
+const conditions = `Measured with saguin ${build.split(" ")[1]} on ${day}, ` +
+  `on ${navigator.hardwareConcurrency} cores (${Deno.build.arch}).`;
 console.log(conditions);
 if (storing !== undefined) console.log(`\n${storingTable(storing)}`);
 console.log(`\n${comparisonsTable(comparisons)}`);
 
-function writeBlock(name: string, block: string): void {
-  const results = new URL("RESULTS.md", import.meta.url);
-  const text = replaceBlock(Deno.readTextFileSync(results), name, `${conditions}\n\n${block}`);
-  Deno.writeTextFileSync(results, text);
+function writeBlock(path: string, name: string, block: string): void {
+  const file = new URL(path, import.meta.url);
+  const text = replaceBlock(Deno.readTextFileSync(file), name, `${conditions}\n\n${block}`);
+  Deno.writeTextFileSync(file, text);
 }
 
-if (write && only === undefined) writeBlock("comparisons", comparisonsTable(comparisons));
 if (write && storing !== undefined) {
-  writeBlock("storing", storingTable(storing));
+  writeBlock("RESULTS.md", "comparisons", comparisonsTable(comparisons));
+  writeBlock("RESULTS.md", "storing", storingTable(storing));
+  writeBlock("../README.md", "headline", readmeFigures(storing, comparisons));
   Deno.writeTextFileSync(new URL("storing.svg", import.meta.url), graph(storing, conditions));
 }

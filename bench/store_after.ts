@@ -5,11 +5,12 @@
  *     SAGUIN_BIN=dist/.../saguin deno run -A bench/store_after.ts --rounds 5 --beside OLD/saguin
  */
 import { parseArgs } from "node:util";
-import { sleep, until } from "../tests/support/wait.ts";
+import { sleep } from "../tests/support/wait.ts";
 import { type Contender, plainSaguin } from "./support/brokers.ts";
 import { BenchClient } from "./support/client.ts";
 import { alternating, median, table, whole } from "./support/measure.ts";
-import { PublishRing, subscribePacket } from "./support/packets.ts";
+import { PublishRing } from "./support/packets.ts";
+import { subscribe, type Subscriber } from "./support/subscriber.ts";
 
 const { values } = parseArgs({
   options: {
@@ -22,15 +23,7 @@ const { values } = parseArgs({
 });
 const rounds = values.smoke ? 1 : Number(values.rounds);
 const seconds = values.smoke ? 0.2 : Number(values.seconds);
-const PUBLISH = 3, PUBACK = 4, SUBACK = 9;
-
-interface Subscriber {
-  readonly name: string;
-  /** How long its acknowledgements take. */
-  readonly delayMs?: number;
-  /** Like paho, it writes each acknowledgement alone, on a socket without `TCP_NODELAY`. */
-  readonly nagle?: true;
-}
+const PUBACK = 4;
 
 interface Load {
   readonly connections: number;
@@ -54,30 +47,6 @@ const LOADS: Load[] = [
 
 function titleOf({ connections, window, subscriber }: Load): string {
   return `${connections} x ${whole(window)} in flight, subscriber ${subscriber.name}`;
-}
-
-async function subscribe(port: number, { delayMs, nagle }: Subscriber): Promise<BenchClient> {
-  const client = await BenchClient.open(port, { level: 4, clientId: "app", expiry: 1, nagle });
-  let subscribed = false;
-  const due: number[][] = [];
-  const acknowledge = async (packets: number[][]) => {
-    for (const bytes of nagle ? packets : [packets.flat()]) {
-      await client.write(Uint8Array.from(bytes));
-    }
-  };
-  void client.run((first, bytes, at) => {
-    if (first >> 4 === SUBACK) subscribed = true;
-    if (first >> 4 !== PUBLISH) return;
-    const id = at + 2 + bytes[at + 1];
-    due.push([0x40, 2, bytes[id], bytes[id + 1]]);
-  }, () => {
-    const packets = due.splice(0);
-    if (delayMs === undefined) return acknowledge(packets);
-    setTimeout(acknowledge, delayMs, packets);
-  });
-  await client.write(subscribePacket(4, "site/#", 1));
-  await until("the SUBACK", () => subscribed);
-  return client;
 }
 
 /** Keeps a window of publishes in flight, and adds the time that each took to `waits`. */

@@ -1,6 +1,6 @@
 /**
- * Checks a release. The git tag, the version constant, deno.json and the changelog must have the
- * same version, and the changelog must give the release date.
+ * Checks a release. The git tag, the version constant, deno.json, the changelog and the headline
+ * figures must have the same version, and the changelog must give the release date.
  *
  *     deno run -A packaging/release_check.ts v0.1.0 [NOTES_FILE]
  *
@@ -18,7 +18,12 @@ export interface Stated {
   readonly manifest: string;
   /** The text of CHANGELOG.md. */
   readonly changelog: string;
+  /** The text of each of `HEADLINE_FILES`. */
+  readonly headlines: Readonly<Record<string, string>>;
 }
+
+const HEADLINE_FILES = ["README.md", "bench/RESULTS.md", "bench/storing.svg"];
+const MEASURED = /(?<=Measured with saguin )\S+/g;
 
 /** Semantic Versioning 2.0.0 without build metadata, which is not used in tags or file names. */
 const VERSION_FORM =
@@ -50,6 +55,11 @@ export function disagreements(stated: Stated): readonly string[] {
       `CHANGELOG.md says "${entry.says}" of ${version}; a release has its day, as 2026-01-31`,
     );
   } else if (entry.text === "") found.push(`CHANGELOG.md says nothing about ${version}`);
+  for (const [file, text] of Object.entries(stated.headlines)) {
+    const other = (text.match(MEASURED) ?? ["no version"]).find((each) => each !== constant);
+    if (other === undefined) continue;
+    found.push(`the headline figures in ${file} are of ${other}; run make headline`);
+  }
   return found;
 }
 
@@ -85,7 +95,8 @@ if (import.meta.main) {
   const read = (name: string) => Deno.readTextFileSync(new URL(`../${name}`, import.meta.url));
   const changelog = read("CHANGELOG.md");
   const manifest = (JSON.parse(read("deno.json")) as { version: string }).version;
-  const found = disagreements({ tag, constant: VERSION, manifest, changelog });
+  const headlines = Object.fromEntries(HEADLINE_FILES.map((file) => [file, read(file)]));
+  const found = disagreements({ tag, constant: VERSION, manifest, changelog, headlines });
   for (const sentence of found) console.error(`release refused: ${sentence}`);
   if (found.length > 0) Deno.exit(1);
   if (notes !== undefined) Deno.writeTextFileSync(notes, releaseNotes(changelog));

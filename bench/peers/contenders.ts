@@ -21,7 +21,7 @@ export class Peers extends AsyncDisposableStack {
   /** `committed` and `synced` have default settings otherwise. */
   committed!: Restartable;
   synced!: Restartable;
-  /** It has pages of 4096 bytes, a queue of jobs and AMQP. */
+  /** It has pages of 4096 bytes, and AMQP. */
   largePages!: Restartable;
   /** Debian's first. */
   readonly mosquittos: Restartable[] = [];
@@ -30,6 +30,11 @@ export class Peers extends AsyncDisposableStack {
   /** The ports beside MQTT's, of `largePages` and of `nats`. */
   readonly amqpPort = freePort();
   readonly natsPort = freePort();
+
+  /** One of each kind, on its MQTT port. */
+  get others(): Restartable[] {
+    return [this.mosquittos[1], this.nats, ...this.rabbit === undefined ? [] : [this.rabbit]];
+  }
 
   static async start(plan: Plan): Promise<Peers> {
     const peers = new Peers();
@@ -47,7 +52,7 @@ export class Peers extends AsyncDisposableStack {
     const broker =
       `amqp: {max_ready: 1000000, listen: {tcp: {address: "127.0.0.1:${this.amqpPort}"}}}`;
     const plain = (name: string, providerKeys?: string) =>
-      plainSaguin(name, { channels: APPEND, providerKeys }).start();
+      plainSaguin(name, { channels, providerKeys }).start();
     this.committed = this.use(await plain("saguin, committed"));
     this.synced = this.use(await plain("saguin, synced", "acknowledge: synced"));
     const large = { channels, broker, providerKeys: "page_size: 4096" };
@@ -80,7 +85,7 @@ export class Peers extends AsyncDisposableStack {
   }
 }
 
-export function startMosquitto(path: string): Promise<Restartable> {
+function startMosquitto(path: string): Promise<Restartable> {
   const port = freePort();
   const launch = () =>
     mosquittoWith(`listener ${port} 127.0.0.1\nallow_anonymous true\n`, port, 0, path);

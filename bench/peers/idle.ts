@@ -1,13 +1,16 @@
-/** The memory of idle connections. */
-import { contenders } from "../support/brokers.ts";
+/** The memory of an idle broker and of idle connections. */
+import { sleep } from "../../tests/support/wait.ts";
+import { contenders, plainSaguin } from "../support/brokers.ts";
 import { idleMemory } from "../support/idle_memory.ts";
-import { alternating, median, whole } from "../support/measure.ts";
-import type { Comparison, Plan } from "./report.ts";
+import { alternating, median, residentBytes, whole } from "../support/measure.ts";
+import { besideEach, type Comparison, type Plan } from "./report.ts";
+
+export const IDLE_MEMORY = "MiB when idle";
 
 export async function idleRows({ rounds, smoke }: Plan): Promise<Comparison[]> {
   const connections = smoke ? 100 : 10_000;
   const [ours, theirs] = await alternating(
-    rounds,
+    Math.min(rounds, 3),
     contenders(["committed", "mosquitto"]),
     async (contender) => {
       await using broker = await contender.start();
@@ -21,5 +24,14 @@ export async function idleRows({ rounds, smoke }: Plan): Promise<Comparison[]> {
   );
   const mib = (runs: typeof ours) => median(runs.map(({ idle }) => idle)) / 2 ** 20;
   const what = `MiB with ${whole(connections)} idle connections`;
-  return [{ what, ours: mib(ours), peer: "mosquitto", theirs: mib(theirs) }];
+  await using plain = await plainSaguin("saguin", {}).start();
+  await using mosquitto = await contenders(["mosquitto"])[0].start();
+  await sleep(smoke ? 0 : 10_000);
+  const empty = [plain, mosquitto];
+  return [...besideEach(IDLE_MEMORY, empty, empty.map(({ pid }) => residentBytes(pid) / 2 ** 20)), {
+    what,
+    ours: mib(ours),
+    peer: "mosquitto",
+    theirs: mib(theirs),
+  }];
 }

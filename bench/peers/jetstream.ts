@@ -19,20 +19,57 @@ export class JetStream implements Disposable {
     return client;
   }
 
-  /** Asks something about the one stream of the bench; the number of its messages, where the answer has it. */
+  /** Asks something about a stream; the number of its messages, where the answer has it. */
   static async stream(
     port: number,
     verb: "CREATE" | "PURGE" | "INFO",
+    name = "own",
   ): Promise<number | undefined> {
     using client = await JetStream.open(port);
     const body = verb === "CREATE" ? '{"name":"own","subjects":["own"],"storage":"file"}' : "";
-    await client.#write(Buffer.from(client.#request(`$JS.API.STREAM.${verb}.own`, body)));
+    await client.#write(Buffer.from(client.#request(`$JS.API.STREAM.${verb}.${name}`, body)));
     return JSON.parse((await client.#answers())[0]).state?.messages;
   }
 
+  static async createQueue(port: number): Promise<void> {
+    using client = await JetStream.open(port);
+    const worker = { durable_name: "workers", ack_policy: "explicit" };
+    const requests = {
+      "STREAM.CREATE.jobs": {
+        name: "jobs",
+        subjects: ["jobs"],
+        storage: "file",
+        retention: "workqueue",
+      },
+      "CONSUMER.DURABLE.CREATE.jobs.workers": { stream_name: "jobs", config: worker },
+    };
+    for (const [subject, body] of Object.entries(requests)) {
+      await client.#write(Buffer.from(client.#request(`$JS.API.${subject}`, JSON.stringify(body))));
+      await client.#answers();
+    }
+  }
+
+  /** Takes one job at a time while `goesOn`, which hears how many answers were confirmed. */
+  async work(goesOn: (done: number) => boolean): Promise<void> {
+    const pull = this.#request("$JS.API.CONSUMER.MSG.NEXT.jobs.workers", "1");
+    await this.#write(Buffer.from(pull));
+    for (let isWorking = true; isWorking;) {
+      const heads = (await this.#answers("MSG ")).map((line) => line.split(" "));
+      const job = heads.find(([, subject]) => subject === "jobs");
+      isWorking = goesOn(heads.length - (job ? 1 : 0)) || job === undefined;
+      if (job) {
+        await this.#write(Buffer.from(this.#request(job[3], "+ACK") + (isWorking ? pull : "")));
+      }
+    }
+  }
+
   /** Keeps `window` publishes under way while `goesOn`, which hears how many were answered, and awaits the rest. */
-  async publish(window: number, goesOn: (answered: number) => boolean): Promise<void> {
-    const one = this.#request("own", "x".repeat(PUBLISH_BYTES));
+  async publish(
+    window: number,
+    goesOn: (answered: number) => boolean,
+    subject = "own",
+  ): Promise<void> {
+    const one = this.#request(subject, "x".repeat(PUBLISH_BYTES));
     const all = Buffer.from(one.repeat(window));
     await this.#write(all);
     for (let out = window; out > 0;) {
@@ -46,7 +83,7 @@ export class JetStream implements Disposable {
     return `PUB ${subject} ${this.#inbox} ${body.length}\r\n${body}\r\n`;
   }
 
-  async #answers(): Promise<string[]> {
+  async #answers(start = "{"): Promise<string[]> {
     for (;;) {
       const count = await this.socket.read(this.#buffer);
       if (count === null) throw new Error("NATS closed the connection");
@@ -54,7 +91,7 @@ export class JetStream implements Disposable {
       if (/"error"|-ERR/.test(text)) throw new Error(`NATS refused: ${text}`);
       const lines = text.split("\r\n");
       this.#rest = lines.pop()!;
-      const answers = lines.filter((line) => line.startsWith("{"));
+      const answers = lines.filter((line) => line.startsWith(start));
       if (answers.length > 0) return answers;
     }
   }
@@ -89,4 +126,28 @@ export async function loadJetStream(port: number, { connections, window, warmup,
   }));
   await JetStream.stream(port, "PURGE");
   return { rate: answered / (last - from) * 1000, p50: median(waits) * 1000 };
+}
+
+/** Jobs a second, while a producer refills the queue as that of support/workers.ts does. */
+export async function workJetStream(port: number, workers: number, measure: number) {
+  const refill = 256;
+  using producer = await JetStream.open(port);
+  const produce = (count: number) => producer.publish(count, () => false, "jobs");
+  await produce(2_000);
+  const from = performance.now() + measure / 3;
+  let [taken, done, producing] = [0, 0, Promise.resolve()];
+  await Promise.all(Array.from({ length: workers }, async () => {
+    using worker = await JetStream.open(port);
+    await worker.work((count) => {
+      for (taken += count; taken >= refill; taken -= refill) {
+        producing = producing.then(() => produce(refill));
+      }
+      const spent = performance.now() - from;
+      if (spent >= 0 && spent < measure) done += count;
+      return spent < measure;
+    });
+  }));
+  await producing;
+  await JetStream.stream(port, "PURGE", "jobs");
+  return done / measure * 1000;
 }

@@ -37,8 +37,9 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
   };
   const rateOf = (runs: { rate: number }[]) => median(runs.map(({ rate }) => rate));
   const heavy = (await measured(all, timed(8, 64, 1_400))).map(rateOf);
+  const single = (await measured(all, timed(1, 20, 700), timed(1, 20, 2_500))).map(rateOf);
   // What runs once a commit is compiled only after some ten thousand of them.
-  const lone = (await measured(all, timed(1, 1, 1_000), timed(1, 1, 5_000))).map((runs) =>
+  const lone = (await measured(all, timed(1, 1, 400), timed(1, 1, 2_500))).map((runs) =>
     runs.map(({ p50 }) => p50! / 1000)
   );
 
@@ -48,6 +49,7 @@ export async function publishing(peers: Peers, { rounds, smoke }: Plan) {
     acknowledged: BEFORE_KILL,
     kept: kept[i][0],
     rate: heavy[i],
+    singleRate: single[i],
     loneMs: median(lone[i]),
   }));
 }

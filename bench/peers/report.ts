@@ -22,16 +22,35 @@ export interface Storing {
   readonly acknowledged: number;
   readonly kept: number;
   readonly rate: number;
+  readonly singleRate: number;
   readonly loneMs: number;
 }
 
+/** Compares the figure of the first broker with that of each other one. */
+export function besideEach(
+  what: string,
+  brokers: readonly { name: string }[],
+  [ours, ...theirs]: readonly number[],
+): Comparison[] {
+  return brokers.slice(1).map(({ name }, i) => ({ what, ours, peer: name, theirs: theirs[i] }));
+}
+
+export function figure(value: number): string {
+  return value >= 10 || value === 0 ? whole(value) : value.toPrecision(2);
+}
+
 export function comparisonsTable(rows: readonly Comparison[]): string {
-  const figure = (value: number) => value >= 10 ? whole(value) : value.toPrecision(2);
   return markdown(
-    ["What", "saguin", "Peer", "Its figure", "Ratio"],
+    ["What", "saguin", "Beside", "Its figure", "Ratio"],
     rows.map((
       { what, ours, peer, theirs },
-    ) => [what, figure(ours), peer, figure(theirs), figure(ours / theirs)]),
+      i,
+    ) => [
+      ...what === rows[i - 1]?.what ? ["", ""] : [what, figure(ours)],
+      peer,
+      figure(theirs),
+      theirs > 0 ? figure(ours / theirs) : "",
+    ]),
   );
 }
 
@@ -41,15 +60,16 @@ export function storingTable(rows: readonly Storing[]): string {
       "Broker",
       "Acknowledged and there after kill -9",
       "Publishes a second, 8 x 64",
+      "1 x 20",
       "Lone answer, ms",
     ],
     rows.map((
-      { name, kept, acknowledged, rate, loneMs },
-    ) => [name, `${kept} of ${acknowledged}`, whole(rate), loneMs.toFixed(2)]),
+      { name, kept, acknowledged, rate, singleRate, loneMs },
+    ) => [name, `${kept} of ${acknowledged}`, whole(rate), whole(singleRate), loneMs.toFixed(2)]),
   );
 }
 
-function markdown(heads: readonly string[], rows: readonly string[][]): string {
+export function markdown(heads: readonly string[], rows: readonly string[][]): string {
   return [heads, heads.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
 }
 

@@ -12,14 +12,17 @@ import type { LoadResult } from "../support/load.ts";
 import { alternating, median } from "../support/measure.ts";
 import type { WorkersResult } from "../support/workers.ts";
 import type { Peers } from "./contenders.ts";
-import type { Comparison, Plan } from "./report.ts";
+import { JetStream, workJetStream } from "./jetstream.ts";
+import { besideEach, type Comparison, type Plan } from "./report.ts";
 
 export async function jobRows(
-  { largePages: committed, mosquittos: [mosquitto] }: Peers,
+  { committed, others: [mosquitto], nats, natsPort }: Peers,
   { rounds, smoke }: Plan,
 ) {
   const rows: Comparison[] = [];
+  const own = { ...nats, name: nats.name.replace("MQTT", "own protocol") };
   const work = (workers: number, measure: number) => async (broker: Running) => {
+    if (broker === own) return await workJetStream(natsPort, workers, measure);
     const filter = broker === committed ? "$saguin/queue/jobs" : "$share/workers/jobs/#";
     const options = {
       workers,
@@ -32,15 +35,12 @@ export async function jobRows(
     };
     return (await load<WorkersResult>(broker, "workers.ts", options)).rate;
   };
-  if (!smoke) await work(8, 4_000)(committed);
-  for (const workers of smoke ? [8] : [1, 8, 64]) {
-    const [ours, theirs] = await alternating(
-      rounds,
-      [committed, mosquitto],
-      work(workers, smoke ? 30 : 750),
-    );
-    const what = `Jobs a second, ${workers} at a time`;
-    rows.push({ what, ours: median(ours), peer: mosquitto.name, theirs: median(theirs) });
+  const brokers = [committed, mosquitto, own];
+  await JetStream.createQueue(natsPort);
+  if (!smoke) await alternating(1, brokers, work(8, 3_000));
+  for (const workers of smoke ? [8] : [8, 1]) {
+    const rates = await alternating(rounds, brokers, work(workers, smoke ? 30 : 750));
+    rows.push(...besideEach(`Jobs a second, ${workers} at a time`, brokers, rates.map(median)));
   }
   return rows;
 }

@@ -86,6 +86,14 @@ export function threadMicros(pid: number): number[] {
   return sums;
 }
 
+/** The processor time and the written bytes of a process, for each of the `count` things that `run` does. */
+export async function costOf(pid: number, count: number, run: () => Promise<unknown>) {
+  const spent = () => threadMicros(pid).reduce((sum, each) => sum + each);
+  const [micros, bytes] = [spent(), writtenBytes(pid)];
+  await run();
+  return { micros: (spent() - micros) / count, bytes: (writtenBytes(pid) - bytes) / count };
+}
+
 /** Runs the subjects in turn, `rounds` times. For each subject, the results of its runs. */
 export async function alternating<Subject, Result>(
   rounds: number,

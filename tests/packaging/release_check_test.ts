@@ -22,6 +22,7 @@ const AGREED: Stated = {
   constant: "1.2.0-rc.1",
   manifest: "1.2.0-rc.1",
   changelog: CHANGELOG,
+  headlines: { "README.md": "Measured with saguin 1.2.0-rc.1 on 2026-11-30" },
 };
 
 function refused(change: Partial<Stated>): string {
@@ -65,4 +66,13 @@ Deno.test("01 7 a release is refused when its tag is no version", () => {
   for (const tag of ["1.2.0-rc.1", "v1.2", "v01.2.0", "v1.2.0-01", "v1.2.0+build", "release", ""]) {
     assert.match(refused({ tag }), /is no "v" and a semantic version/, tag);
   }
+});
+
+Deno.test("a release is refused when any headline figures are of another version, or name none", () => {
+  const mixed = `${AGREED.headlines["README.md"]}\nMeasured with saguin 1.2.0 on 2026-10-01`;
+  assert.equal(
+    refused({ headlines: { "bench/RESULTS.md": mixed, "README.md": "124,000 a second" } }),
+    "the headline figures in bench/RESULTS.md are of 1.2.0; run make headline\n" +
+      "the headline figures in README.md are of no version; run make headline",
+  );
 });
