@@ -3,14 +3,14 @@ import type { ReadPool } from "../../database/requests/read_pool.ts";
 
 const READS_A_REQUEST = 64;
 
-type WaitingRead = PromiseWithResolvers<unknown> & { readonly read: ShortRead };
+type CollectedRead = PromiseWithResolvers<unknown> & { readonly read: ShortRead };
 
 /**
  * Collects the small reads of all rollups and sends them to the writer together. A broker that
  * nobody queries then needs no query thread.
  */
 export class BackgroundReads {
-  readonly #waiting: WaitingRead[] = [];
+  readonly #waiting: CollectedRead[] = [];
 
   constructor(private readonly pool: Pick<ReadPool, "askWriter">) {}
 
