@@ -46,7 +46,7 @@ async function add(provider, tables, payload = '{"value":2}') {
 const sumIn = (database, table) =>
   database.prepare(`SELECT total(value_sum) AS n FROM ${table}`).get().n;
 
-Deno.test("rollups with few new rows share a commit, and start no query thread", async () => {
+Deno.test("rollups of different tables share their commits, and start no query thread", async () => {
   await using house = await openProvider({ ingest: TABLES });
   const { provider } = house;
   const update = rollupsOf(provider);
@@ -54,7 +54,7 @@ Deno.test("rollups with few new rows share a commit, and start no query thread",
   await add(provider, TABLES.keys());
   const { commits } = provider.deps.writes;
   await update();
-  assert.equal(provider.deps.writes.commits, commits + 1);
+  assert.equal(provider.deps.writes.commits, commits + TABLES[0].rollups.length);
   assert.equal(provider.measure().workers, 1);
   using database = openDatabase(house.filePath);
   for (const { name } of TABLES.flatMap(({ rollups }) => rollups)) {

@@ -249,10 +249,12 @@ export class IngestMaintenance {
   /** Returns the errors of the rollups that failed. */
   #rollUp(table: number): Promise<unknown[]> {
     return this.#serials[table].run(async () => {
-      const errors = await Promise.all(this.rollups[table].map((kept) => {
-        if (kept.waitsForColumn) return WAITS;
-        return this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept));
-      }));
+      const errors = [];
+      // One at a time, because several long fills at once would delay publishes.
+      for (const kept of this.rollups[table]) {
+        const update = () => this.#attempt(`rollup ${kept.rollup.name}`, () => this.#catchUp(kept));
+        errors.push(kept.waitsForColumn ? WAITS : await update());
+      }
       if (errors.some((error) => error !== undefined)) this.#idle.touch(table);
       return errors.filter((error) => error !== undefined);
     });
