@@ -33,7 +33,7 @@ import { Sessions } from "./lifecycle/sessions.ts";
 import { SeveralIdentifiers } from "./session/several_identifiers.ts";
 import { Shares } from "./share/shares.ts";
 import { Subscriptions } from "./subscribing/subscribe.ts";
-import { JOBS_BEFORE_CLIENTS, Sweeps } from "./lifecycle/sweeps.ts";
+import { Sweeps } from "./lifecycle/sweeps.ts";
 import { BridgeStatus } from "./lifecycle/bridge_status.ts";
 import { Wills } from "./lifecycle/wills.ts";
 import type { Channel } from "./channels/channel.ts";
@@ -296,7 +296,7 @@ export class Broker {
     for (const provider of this.#providers.values()) {
       await provider.sweepPositions(held, now, maxExpiry);
     }
-    await this.#sweeps.start(JOBS_BEFORE_CLIENTS);
+    await this.#sweeps.start();
     restoration.awaitReturns(willGraceMs);
   }
 

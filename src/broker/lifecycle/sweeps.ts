@@ -9,7 +9,7 @@ import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Context } from "../context.ts";
 import type { Channel } from "../channels/channel.ts";
 import { trimInSteps } from "../channels/append/retention.ts";
-import type { DeadLetterMoves } from "../channels/queue/dead_letter.ts";
+import type { QueueChannel } from "../channels/queue/channel.ts";
 import { firstKeptLetter } from "../channels/queue/dead_letter_age.ts";
 import type { Sessions } from "./sessions.ts";
 import { UndatedRetention } from "../undated.ts";
@@ -20,9 +20,6 @@ const SHORTEST_AGE_SWEEP_MS = 1_000;
 
 /** An expired message is never delivered, so this sweep only frees its space. */
 const RETAINED_EXPIRY_SWEEP_MS = 60_000;
-
-/** Moving so many expired jobs delays the first client by about a tenth of a second. */
-export const JOBS_BEFORE_CLIENTS = 256;
 
 interface SweptChannel {
   readonly name: string;
@@ -47,6 +44,10 @@ export class Sweeps {
   readonly #ageSweepMs: number;
   readonly #retainedPeriodMs: number | undefined;
   readonly #startedAt: number;
+  /** True if clients wait for `start`, and false after a reload. */
+  readonly #isFirst: boolean;
+  /** The `max_bytes` of each queue. */
+  readonly #queueBytes = new Map<string, number | undefined>();
   /**
    * The stores that still need a one-time scan for messages with timestamps in the future. Such
    * messages come from a wrong clock in an earlier run, and would outlive the store's retention
@@ -72,6 +73,7 @@ export class Sweeps {
     private readonly isKept?: (topic: string) => boolean,
   ) {
     this.#startedAt = earlier === undefined ? context.clock.monotonic() : earlier.#startedAt;
+    this.#isFirst = earlier === undefined;
     const firsts = new Map(
       earlier === undefined ? [] : earlier.#appends.map((each) => [each.channel, each.firstOfRun]),
     );
@@ -90,8 +92,9 @@ export class Sweeps {
         if (channel?.kind === "latest") this.#inherit(channel.store, retentionPeriodMs, channel);
         if (retentionPeriodMs !== undefined) deadlines.push(retentionPeriodMs);
         if (deletionRetentionPeriodMs !== undefined) deadlines.push(deletionRetentionPeriodMs);
-      } else if (settings.type === "queue" && settings.jobExpiresAfterMs !== undefined) {
-        deadlines.push(settings.jobExpiresAfterMs);
+      } else if (settings.type === "queue") {
+        this.#queueBytes.set(settings.name, settings.maxBytes);
+        if (settings.jobExpiresAfterMs !== undefined) deadlines.push(settings.jobExpiresAfterMs);
       }
     }
     this.#retainedPeriodMs = configuration.retained.retentionPeriodMs;
@@ -108,12 +111,17 @@ export class Sweeps {
     if (periodMs !== undefined && store.size() > 0) this.#inherited.set(store, { periodMs, of });
   }
 
-  /** @param mostJobs about so many expired jobs are moved before it resolves, and the rest later */
-  async start(mostJobs = Infinity): Promise<void> {
+  async start(): Promise<void> {
     await this.sizeSweep();
-    const unfinished = await withoutStep(this.context.clock, () => this.ageSweep(mostJobs));
+    const unfinished: QueueChannel[] = [];
+    const atStart = async (queue: QueueChannel, now: Nanoseconds) => {
+      if (await queue.moves.sweepAtStart(now, this.#queueBytes.get(queue.name))) {
+        unfinished.push(queue);
+      }
+    };
+    await withoutStep(this.context.clock, () => this.ageSweep(this.#isFirst ? atStart : undefined));
     if (this.#stopped) return;
-    for (const moves of unfinished) moves.moveBacklog();
+    for (const { moves } of unfinished) moves.moveBacklog();
     this.context.log.info("retention sweeps run", {
       size_sweep_ms: SIZE_SWEEP_MS,
       age_sweep_ms: this.#ageSweepMs,
@@ -132,7 +140,7 @@ export class Sweeps {
     for (const timer of this.#timers) timer.cancel();
   }
 
-  #repeat(periodMs: number, sweep: () => Promise<unknown>): void {
+  #repeat(periodMs: number, sweep: () => Promise<void>): void {
     const slot = this.#timers.length;
     const arm = () => {
       this.#timers[slot] = this.context.timers.after(periodMs, () => {
@@ -152,8 +160,9 @@ export class Sweeps {
     }
   }
 
-  /** Returns the queues that may have further expired jobs, beyond `mostJobs` in all. */
-  async ageSweep(mostJobs = Infinity): Promise<DeadLetterMoves[]> {
+  async ageSweep(
+    sweepQueue = (queue: QueueChannel, now: Nanoseconds) => queue.sweep(now),
+  ): Promise<void> {
     const { clock } = this.context;
     const now = clock.wall();
     const runMs = clock.monotonic() - this.#startedAt;
@@ -166,12 +175,9 @@ export class Sweeps {
         return went;
       });
     }
-    const unfinished: DeadLetterMoves[] = [];
     for (const channel of this.channels) {
       if (channel.kind === "latest") await this.#guard(channel.name, () => channel.sweep(now));
-      if (channel.kind !== "queue" || this.#stopped) continue;
-      mostJobs -= await channel.sweep(now, mostJobs);
-      if (mostJobs <= 0) unfinished.push(channel.moves);
+      if (channel.kind === "queue") await this.#guard(channel.name, () => sweepQueue(channel, now));
     }
     const periodMs = this.#retainedPeriodMs;
     const undated = new UndatedRetention(this.retainedProvider, this.context);
@@ -180,7 +186,6 @@ export class Sweeps {
       "age",
       () => undated.trimLatest(this.retained, "values", now, periodMs, this.isKept),
     );
-    return unfinished;
   }
 
   async #trimByAge(append: AppendRetention, now: Nanoseconds, runMs: number): Promise<void> {

@@ -86,11 +86,12 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   #returned = new ReturnedJobs();
   /**
    * The offset at which the search for the next job to deliver continues. Every job below this
-   * offset is being delivered, was requeued, has no attempts left or was deleted.
+   * offset is being delivered, was requeued, has no attempts left, is skipped or was deleted.
    */
   #scanFrom: Offset = 0;
   #epoch = 0;
   #maxAttempts = Infinity;
+  #isSkipped: ((message: Message) => boolean) | undefined;
   #backoff: Backoff = { kind: "none" };
   readonly #scans = new Serial();
   /**
@@ -130,6 +131,11 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
   setMaxAttempts(attempts: number): void {
     if (attempts > this.#maxAttempts) this.#scanFrom = 0;
     this.#maxAttempts = attempts;
+  }
+  skip(isSkipped?: (message: Message) => boolean): void {
+    this.#isSkipped = isSkipped;
+    this.#scanFrom = 0;
+    this.#available?.();
   }
   nextRetryAt(): number {
     return this.#returned.nextReadyAt;
@@ -221,7 +227,7 @@ export class QueueLeases<Rows extends JobRows = JobRows> implements QueueStore {
       this.#returned.remove(offset);
       redelivered = ready.redelivered === true;
     }
-    if (attempts >= this.#maxAttempts) return undefined;
+    if (attempts >= this.#maxAttempts || this.#isSkipped?.(job.message)) return undefined;
     const epoch = ++this.#epoch;
     this.#out.set(offset, {
       epoch,

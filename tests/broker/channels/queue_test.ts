@@ -665,6 +665,27 @@ Deno.test("D14.25 the sweep moves jobs too old, attempts made or none, without a
   assert.equal(rig.queue.store.depth(), 2);
 });
 
+Deno.test("a start frees half of a full queue, and a new job passes the expired ones that are left", async () => {
+  const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
+  for (let job = 0; job < 1_000; job++) rig.publish(`j${job}`);
+  await rig.time.pass(1_001);
+  const { moves, store } = rig.queue;
+  const full = store.bytes();
+  assert.equal(await moves.sweepAtStart(rig.time.wall(), full), true);
+  assert.ok(full / 3 < store.bytes() && store.bytes() <= full / 2);
+  const disk = Promise.withResolvers();
+  const move = store.deadLetter.bind(store);
+  store.deadLetter = (...values) => disk.promise.then(() => move(...values));
+  moves.moveBacklog();
+  const worker = rig.worker("w");
+  rig.publish("new");
+  await rig.time.pass(MOMENT);
+  assert.deepEqual(offered(worker), ["new"]);
+  disk.resolve();
+  await rig.time.pass(MOMENT);
+  assert.equal((await rig.deadLetters()).length, 1_000);
+});
+
 Deno.test("D14.25 a sweep moves more jobs than it reads at once", async () => {
   const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
   for (let job = 0; job < 100; job++) rig.publish(`j${job}`);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { BrokerProcess, configurationText } from "../../support/broker_process.ts";
 import { openDatabase } from "../../support/database.ts";
+import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
 const JOBS = 2_000;
@@ -31,6 +32,10 @@ Deno.test("a start moves thousands of expired jobs after it is ready, in order, 
   assert.equal((await worker.expect("publish")).topic, `jobs/${JOBS + 1}`);
 
   using database = openDatabase(broker.database);
+  await until(
+    "the last move",
+    () => database.prepare("SELECT count(*) AS n FROM queue_items").get().n === 1,
+  );
   const letters = database.prepare(
     "SELECT topic, headers FROM records WHERE channel = 'jobs__dlq' ORDER BY offset",
   ).all();

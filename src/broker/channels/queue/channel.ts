@@ -215,7 +215,6 @@ export class QueueChannel implements WorkerEvents {
    * @throws StorageFailure
    */
   async lend(worker: Worker): Promise<LeasedJob | undefined> {
-    if (this.moves.backlog !== undefined) await this.moves.backlog;
     while (!this.#dispatch.stopped) {
       const offer = await this.store.offer(this.context.clock.monotonic());
       if (offer === undefined) return undefined;
@@ -389,8 +388,8 @@ export class QueueChannel implements WorkerEvents {
     if (!worker.subscribed && worker.jobs.size === 0) this.#workers.forget(worker);
   }
 
-  sweep(now: Nanoseconds, enough?: number): Promise<number> {
-    return this.moves.sweep(now, enough);
+  async sweep(now: Nanoseconds): Promise<void> {
+    await this.moves.sweep(now);
   }
 
   // ------------------------------------------------------------------------------------------ stop

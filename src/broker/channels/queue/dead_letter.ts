@@ -21,6 +21,9 @@ type DeadLetterReason = "attempts_exhausted" | "expired";
 /** The payloads of one batch of jobs are all in memory at the same time. */
 const SWEEP_JOBS = 32;
 
+/** Moving so many expired jobs delays the first client by less than a tenth of a second. */
+const JOBS_BEFORE_CLIENTS = 256;
+
 interface JobFailure {
   readonly queue: string;
   readonly filter: string;
@@ -81,11 +84,8 @@ export class DeadLetterMoves {
    */
   expiredWaiting = 0;
   #sweep: Promise<number> | undefined;
-  /**
-   * Set while the jobs that expired before the start are being moved. No job is offered meanwhile,
-   * since the search for one would move them too, and out of order.
-   */
-  backlog: Promise<unknown> | undefined;
+  /** The move of the jobs that a start has left. */
+  #backlog: Promise<unknown> | undefined;
   #stopped = false;
   #retrying = false;
   /**
@@ -188,31 +188,41 @@ export class DeadLetterMoves {
   /**
    * Jobs that a worker is processing are not moved. Resolves to the number of jobs moved.
    * Overlapping calls share one run.
-   * @param enough the run ends once it has moved at least so many
    */
-  sweep(now: Nanoseconds, enough = Infinity): Promise<number> {
-    this.#sweep ??= this.#moveOverdue(now, enough).finally(() => this.#sweep = undefined);
+  sweep(now: Nanoseconds, isEnough?: (moved: number) => boolean): Promise<number> {
+    this.#sweep ??= this.#moveOverdue(now, isEnough).finally(() => this.#sweep = undefined);
     return this.#sweep;
   }
 
-  /** Moves the jobs that a start has left, while clients are served. */
+  /**
+   * Moves the first expired jobs, and as many more as it takes to free half of `maxBytes` for the
+   * producers that return. Returns true if some may be left for `moveBacklog`.
+   */
+  async sweepAtStart(now: Nanoseconds, maxBytes = Infinity): Promise<boolean> {
+    const isEnough = (moved: number) =>
+      moved >= JOBS_BEFORE_CLIENTS && this.store.bytes() <= maxBytes / 2;
+    return isEnough(await this.sweep(now, isEnough));
+  }
+
+  /** Moves the jobs that a start has left. Newer jobs do not wait behind them. */
   moveBacklog(): void {
     const { clock } = this.context;
-    this.backlog = withoutStep(clock, () => this.sweep(clock.wall()))
-      .finally(() => this.backlog = undefined);
+    this.store.skip((message) => this.isOverdue(message));
+    this.#backlog = withoutStep(clock, () => this.sweep(clock.wall()))
+      .finally(() => this.store.skip());
   }
 
   /** Ends a sweep after its current batch. The next start moves the rest. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.backlog;
+    await this.#backlog;
   }
 
-  async #moveOverdue(now: Nanoseconds, enough: number): Promise<number> {
+  async #moveOverdue(now: Nanoseconds, isEnough?: (moved: number) => boolean): Promise<number> {
     const cutoff = this.#cutoff(now);
     let total = 0;
     try {
-      while (total < enough && !this.#stopped) {
+      while (!isEnough?.(total) && !this.#stopped) {
         const jobs = await this.store.overdue(cutoff, SWEEP_JOBS);
         const outcomes = await Promise.allSettled(
           jobs.map(async (job) => {

@@ -56,10 +56,9 @@ export class JobDispatch {
   }
 
   async #serve(): Promise<void> {
-    const { moves, store, workers } = this.owner;
+    const { store, workers } = this.owner;
     this.#serving = true;
     try {
-      if (moves.backlog !== undefined) await moves.backlog;
       while (!this.stopped && !this.#resting && workers.next() !== undefined) {
         this.#woken = false;
         const offer = await store.offer(this.context.clock.monotonic());
