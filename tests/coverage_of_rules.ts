@@ -1,7 +1,7 @@
 /** Holds the rules of rfcs/rules/ against the names of tests, and keeps their ids out of comments. */
 import { type Check, comments, literals, search, type Tree } from "./checks/tree.ts";
 
-const ID = String.raw`(?:[A-Z]{1,2}|0[1-9][ab]? )[1-9]\d{0,2}(?:\.\d+)*`;
+export const ID = String.raw`(?:[A-Z]{1,2}|0[1-9][ab]? )[1-9]\d{0,2}(?:\.\d+)*`;
 const CITATION = new RegExp(String.raw`(?<![\w.:%-])(${ID})(?: to (${ID}))?(?![\w-])`, "g");
 /** Tests are declared through many helpers, so any sentence that begins with ids is a test's name. */
 const NAME = new RegExp(String.raw`^(?:\$\{.+?\}:? )?${ID}[ ,:].*[a-z]{3}`);
@@ -37,7 +37,7 @@ function leftToRelease(tree: Tree): (place: string) => boolean {
   return (place) => prefixes.some((prefix) => place.startsWith(prefix));
 }
 
-/** Every rule has a test in CI, and the id that begins a test's name belongs to an area of the rules. */
+/** Every rule has a test in CI, and every id in a test's name is that of a rule. */
 export const coverageOfRules: Check = (tree) => {
   const findings: string[] = [];
   const rules = readRules(tree);
@@ -50,7 +50,10 @@ export const coverageOfRules: Check = (tree) => {
   const proved = new Set<string>();
   const isLeftOut = leftToRelease(tree);
   const prove = (place: string, name: string) => {
-    if (!isLeftOut(place)) { for (const id of cited(name, prefixes)) proved.add(id); }
+    for (const id of cited(name, prefixes)) {
+      if (!ids.has(id)) findings.push(`${place} ${id} is the id of no rule in rfcs/rules/`);
+      if (!isLeftOut(place)) proved.add(id);
+    }
   };
   for (const { place, text } of literals(tree, TESTS)) {
     if (!NAME.test(text)) continue;
@@ -64,7 +67,7 @@ export const coverageOfRules: Check = (tree) => {
   for (const { id, place } of rules) {
     if (!proved.has(id)) findings.push(`${place} ${id} is in the name of no test that CI runs`);
   }
-  return findings;
+  return [...new Set(findings)];
 };
 
 /** A comment says its rule in words, so that the reader has nothing to look up. */

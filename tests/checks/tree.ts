@@ -53,7 +53,8 @@ const TEMPLATE = /`(?:\\[^]|\$\{(?:[^{}]|\{[^{}]*\})*\}|[^`\\])*`/;
 /** It is only stepped over, because it may hold quotes and slashes. */
 const REGULAR_EXPRESSION =
   /\/(?<=(?:[(,=:[!&|?>]|return)\s*\/)(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\[\n])+\//;
-const TOKEN = new RegExp(
+/** The first group is a comment, and the second a string or a template. */
+export const TOKEN = new RegExp(
   `(${COMMENT.source})|(${QUOTED.source}|${TEMPLATE.source})|${REGULAR_EXPRESSION.source}`,
   "g",
 );

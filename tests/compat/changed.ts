@@ -1,8 +1,9 @@
 /**
  * Finds the released tests that may ask for something that today's do not. Such a test has lost a line
- * since the release, uses code of its file that has, or reads the release's examples. Imports and
- * comments do not count, and neither do changes to helpers in other files.
+ * since the release, uses code of its file that has, or reads the release's examples. Imports, comments,
+ * names of tests and layout do not count, and neither do changes to helpers in other files.
  */
+import { withoutLayout, withoutNames } from "./spelling.ts";
 import { codesOf, DECLARATION, reachIn, Search } from "./statements.ts";
 
 const TESTS_EXAMPLES = /\/tests\/(manual|interop\/examples)\//;
@@ -14,6 +15,11 @@ function contains(today: string, released: string): boolean {
   const missing = released.split("\n").filter(Boolean);
   for (const line of today.split("\n")) if (line === missing[0]) missing.shift();
   return missing.length === 0;
+}
+
+function spellings(code: string) {
+  const written = withoutNames(code);
+  return { written, compact: withoutLayout(written) };
 }
 
 /** Returns the indexes of the statements that try the release's examples. */
@@ -33,13 +39,21 @@ export function exampleStatements(path: string): ReadonlySet<number> {
  */
 export function changedStatements(path: string, released: string, today: string): Set<number> {
   const codes = codesOf(Deno.readTextFileSync(path));
-  const [releasedCodes, todaysCodes] = [released, today].map(codesOf);
+  const [releasedCodes, todaysCodes] = [released, today].map((source) =>
+    codesOf(source).map(spellings)
+  );
   const all = new Set(codes.keys());
   if (codes.length !== releasedCodes.length) return all;
-  const isLost = codes.map((code, index) =>
-    !todaysCodes.includes(code) &&
-    !todaysCodes.some((todays) => contains(todays, releasedCodes[index]))
+  const edited = todaysCodes.filter((todays) =>
+    !releasedCodes.some(({ compact }) => compact === todays.compact)
   );
+  const isLost = releasedCodes.map(({ written, compact }, index) => {
+    const equals = [compact, spellings(codes[index]).compact];
+    return compact !== "" && !todaysCodes.some((todays) => equals.includes(todays.compact)) &&
+      !edited.some((todays) =>
+        contains(todays.written, written) || contains(todays.compact, compact)
+      );
+  });
   const changed = reachIn(codes, (_, index) => isLost[index]).reaching
     .union(exampleStatements(path));
   // A hook or a bare call may affect tests that do not name it.

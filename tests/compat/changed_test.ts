@@ -73,3 +73,29 @@ Deno.test("another spelling of a file's path makes no released test run, and ano
   assert.deepEqual(running(today, released), []);
   assert.deepEqual(running(today.replace('"a"', '"b"'), released), ["large"]);
 });
+
+Deno.test("another name makes no released test run, even if the formatter then joins its lines", () => {
+  const released = RELEASED + `Deno.test("long", (t) =>
+  t.step(
+    \`a step of \${SIZE} bytes\`,
+    () => start("a b", /c d/, [1, 2]),
+  ));`;
+  const today = RELEASED.replace("small", "little") +
+    'Deno.test("short", (t) => t.step("a step", () => start("a b", /c d/, [1, 2])));';
+  assert.deepEqual(running(today, released), []);
+  for (const [asked, other] of [["a b", "ab"], ["c d", "cd"], ["1, 2", "1, 3, 2"]]) {
+    assert.deepEqual(running(today.replace(asked, other), released), ["long"], other);
+  }
+});
+
+Deno.test("the ids before a name in a table do not count, but a value that looks like an id does", () => {
+  const withCase = (name: string) => RELEASED.replace("start(1)", `start({ "${name}": 1 })`);
+  assert.deepEqual(running(withCase("I1 it holds"), withCase("I1, I2 it holds")), []);
+  assert.deepEqual(running(withCase("it holds"), withCase("I2 it holds")), []);
+  assert.deepEqual(running(withCase("I1"), withCase("I2")), ["small"]);
+});
+
+Deno.test("a changed test runs although an unchanged one has all of its lines", () => {
+  const released = RELEASED + 'Deno.test("more", () => {\n  start(1);\n  kill();\n  check(2);\n});';
+  assert.deepEqual(running(released.replace("check(2)", "check(3)"), released), ["small"]);
+});

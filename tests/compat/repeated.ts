@@ -92,15 +92,15 @@ export class ReleasedTests {
     const forAll = bare.filter(({ code }) => !/Deno\.test(\.ignore)?\(/.test(code));
     return [...blackBox].map((index) => {
       const parts = [statements[index], ...forAll];
-      return { index, parts, code: parts.map(({ code }) => code).join("\n") };
+      return { index, parts, code: parts.map(({ compact }) => compact).join("\n") };
     });
   }
 }
 
 /** Returns the parts that have no equal among `others`. Code may move, but each equal counts once. */
 function without(parts: readonly Part[], others: readonly Part[]): Part[] {
-  const equals = Map.groupBy(others, ({ code }) => code);
-  return parts.filter(({ code }) => equals.get(code)?.pop() === undefined);
+  const equals = Map.groupBy(others, ({ compact }) => compact);
+  return parts.filter(({ compact }) => equals.get(compact)?.pop() === undefined);
 }
 
 /** The list speaks of the helpers as they were released, so it does not hold for one with an exception. */

@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { withoutLayout, withoutNames } from "./spelling.ts";
 import { codesOf, DECLARATION, RUNS_NOTHING, words } from "./statements.ts";
 
 const IMPORT = /^(?:import|export) (?!type )(?:([\w\s{},*]+) from )?"([^"]+)"/;
@@ -16,7 +17,6 @@ const PROGRAM = /[\w./]+\.ts(?=["`?])/g;
 /** Tests talk to their own PostgreSQL server with the release's client, as they would with a package. */
 const POSTGRESQL_CLIENT =
   /^src\/(storage\/postgresql\/(client\/)?(connection|statement)|config\/.*postgresql_url)\.ts$/;
-const TEST_NAME = /(?<=Deno\.test\(\s*)"(?:[^"\\]|\\.)*"/g;
 
 /** A top-level statement, or a member of a class. */
 export interface Part {
@@ -24,6 +24,8 @@ export interface Part {
   readonly path: string;
   /** It has no comments and no names of tests. */
   readonly code: string;
+  /** The code without its layout, by which parts are compared. */
+  readonly compact: string;
   readonly words: ReadonlySet<string>;
   /** A method counts only for a test whose code has this name. */
   readonly method?: string;
@@ -41,11 +43,18 @@ interface Module {
 }
 
 function part(path: string, code: string, members: Part[] = []): Part {
-  return { path, code, words: new Set(words(code)), method: METHOD.exec(code)?.[1], members };
+  return {
+    path,
+    code,
+    compact: withoutLayout(code),
+    words: new Set(words(code)),
+    method: METHOD.exec(code)?.[1],
+    members,
+  };
 }
 
 function statement(path: string, text: string): Part {
-  const code = text.replace(/^export /, "").replace(TEST_NAME, '""').replace(/\n+/g, "\n");
+  const code = withoutNames(text).replace(/^export /, "").replace(/\n+/g, "\n");
   if (!PLAIN_CLASS.test(code)) return part(path, code);
   const [head, ...members] = code.replace(/\}$/, "").split(MEMBER);
   return part(path, head, members.map((member) => part(path, member)));
