@@ -39,7 +39,7 @@ Deno.test("K3 a thaw within a backlog is told, a short one is not, and a replay 
   await site.expect("hot/zigbee/b firing 12", "hot/zigbee/b resolved 2");
 });
 
-Deno.test("K4 a bridge's unchanged retained value ends no silence on connecting, but does so later", async () => {
+Deno.test("a bridge's unchanged retained value ends no silence on connecting, but does so later", async () => {
   const rules = { hot: HOT, silent: { table: "zigbee", topic: "zigbee/a", silent_for: "1s" } };
   await using site = await AlertSite.start({ rules });
   const connect = async (...payloads: string[]) => {
@@ -80,7 +80,7 @@ Deno.test("K6 kills and changes of columns keep an alert, and a probe whose last
   assert.equal((await site.get("alerts")).alerts.length, 2);
 });
 
-Deno.test("K15 repeat_interval announces the current value again, unless the rule switches it off", async () => {
+Deno.test("repeat_interval announces the current value again, unless the rule switches it off", async () => {
   const rules = { hot: HOT, once: { ...HOT, repeat_interval: "0s" } };
   await using site = await AlertSite.start({ repeat_interval: "1s", rules });
   await site.publish(["zigbee/a", { temp: 9 }], ["zigbee/a", { temp: 12 }]);
@@ -95,7 +95,7 @@ Deno.test("K15 repeat_interval announces the current value again, unless the rul
   assert.deepEqual([hot.at(-1).value, hot.at(-1).since, once.length], [12, hot[0].since, 1]);
 });
 
-Deno.test("K16 the page names a rule that matches nothing and one that flaps, until they are corrected", async () => {
+Deno.test("the page names a rule that matches nothing and one that flaps, until they are corrected", async () => {
   const rules = { hot: { ...HOT }, typo: { ...HOT, value: "tmep", above: 50 } };
   await using site = await AlertSite.start({ rules });
   const listed = (expected: string) =>
@@ -119,7 +119,7 @@ Deno.test("K16 the page names a rule that matches nothing and one that flaps, un
   await listed("");
 });
 
-Deno.test("K4 the manual's rules find an unavailable device and a dead probe", async () => {
+Deno.test("the manual's rules find an unavailable device and a dead probe", async () => {
   const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/alerts.md", import.meta.url));
   const [, block] = /accidents_test.ts -->\n```yaml\n([^`]*)/.exec(manual)!;
   const { ingest, alerts } = YAML.parse(block.replaceAll(/for: \w+/g, "for: 1s"));
@@ -151,7 +151,7 @@ Deno.test("K1 a changed rule does not take an upload of old readings for a falle
 
 Deno.test("K1 stored readings change no alert, also after a kill", () => assertStoredReadings({}));
 
-Deno.test("K4 old records that a bridge sends at each connection end no silence", async () => {
+Deno.test("old records that a bridge sends at each connection end no silence", async () => {
   const rules = { silent: { table: "plant", silent_for: "2s" } };
   await using site = await AlertSite.start({ rules });
   const now = Date.now();
@@ -166,7 +166,7 @@ Deno.test("K4 old records that a bridge sends at each connection end no silence"
   }
 });
 
-Deno.test("K11 a stop right after storage has recovered stores the waiting changes", async () => {
+Deno.test("a stop right after storage has recovered stores the waiting changes", async () => {
   await using site = await AlertSite.start({ rules: { hot: HOT } });
   await site.publish(["zigbee/a", { temp: 9 }]);
   await site.expect("hot/zigbee/a firing 9");
@@ -182,7 +182,7 @@ Deno.test("K11 a stop right after storage has recovered stores the waiting chang
   await site.expect("hot/zigbee/a resolved 1", "hot/zigbee/a firing 10");
 });
 
-Deno.test("K4 a repeated batch ends no silence, nor does a repeat after a time column was added", async () => {
+Deno.test("a repeated batch ends no silence, nor does a repeat after a time column was added", async () => {
   const rules = {
     hot: HOT,
     single: { table: "zigbee", topic: "zigbee/a", silent_for: "1s" },

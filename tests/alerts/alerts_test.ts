@@ -78,7 +78,7 @@ Deno.test("K2 K3 K13 the manual's rules fire, and readings that change nothing w
   await site.expect("leak/zigbee2mqtt/test resolved 0");
 });
 
-Deno.test("K1 K4 K5 K8 devices are told apart, found in old rows, dismissed and deleted", async () => {
+Deno.test("K1 devices are told apart, found in old rows, dismissed and deleted", async () => {
   await using site = await AlertSite.start(undefined);
   await site.publish(
     ["plant/a/hub", { id: "x/1+", temp: 9 }],
@@ -152,7 +152,7 @@ Deno.test("K1 K4 K5 K8 devices are told apart, found in old rows, dismissed and 
   );
 });
 
-Deno.test("K6 K9 alerts reach only those who ask and may, and end when their block is removed", async () => {
+Deno.test("K6 alerts reach only those who ask and may, and end when their block is removed", async () => {
   using all = new Receiver();
   using phone = new Receiver();
   const hot = { table: "plant", value: "temp", above: 8 };
@@ -247,7 +247,7 @@ Deno.test("K1 a bridged reading that is older than the last changes nothing afte
   await site.expect("leak/zigbee/tub firing true");
 });
 
-Deno.test("K5 a dismissal that storage refuses is not confirmed, and is stored later", async () => {
+Deno.test("a dismissal that storage refuses is not confirmed, and is stored later", async () => {
   await using site = await AlertSite.start({ rules: { leak: LEAK } });
   await site.publish(["zigbee/sink", WET]);
   await site.expect("leak/zigbee/sink firing true");
@@ -260,7 +260,7 @@ Deno.test("K5 a dismissal that storage refuses is not confirmed, and is stored l
   await site.expect("leak/zigbee/sink resolved null");
 });
 
-Deno.test("K12 beyond 1,000 firing alerts of a rule, one says how many more there are", async () => {
+Deno.test("beyond 1,000 firing alerts of a rule, one says how many more there are", async () => {
   await using site = await AlertSite.start({ rules: { leak: LEAK } });
   const topics = Array.from({ length: 1_002 }, (_, i) => `zigbee/${i}`);
   await site.publish(...topics.slice(0, 1_000).map((topic) => [topic, WET] as const));

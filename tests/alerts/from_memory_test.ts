@@ -44,7 +44,7 @@ async function expectValues(receivers: (Receiver | Watcher)[], ...values: number
 }
 
 for (const type of [undefined, "append", "latest"]) {
-  Deno.test(`K11 changes reach everyone from memory, with ${type ?? "no"} channel for alerts`, async () => {
+  Deno.test(`changes reach everyone from memory, with ${type ?? "no"} channel for alerts`, async () => {
     using plain = new Receiver(), kept = new Receiver(), unkept = new Receiver();
     using down = new Receiver();
     await using centre = await AlertSite.start(undefined, { edit: (all) => delete all.ingest });
@@ -97,7 +97,7 @@ for (const type of [undefined, "append", "latest"]) {
   });
 }
 
-Deno.test("K11 a refused reading is judged once, however often it is sent again", async () => {
+Deno.test("a refused reading is judged once, however often it is sent again", async () => {
   using phone = new Receiver();
   await using peer = await AlertSite.start(undefined, { edit: (all) => delete all.ingest });
   await peer.broker.line(/the broker is running/);
@@ -132,7 +132,7 @@ Deno.test("K11 a refused reading is judged once, however often it is sent again"
   await expectValues([phone], 1, -2, 3, -4, 5, -6);
 });
 
-Deno.test("K11 changes get out of a provider that is at its max_bytes", async () => {
+Deno.test("changes get out of a provider that is at its max_bytes", async () => {
   using phone = new Receiver();
   await using site = await AlertSite.start(HOT, {
     providerKeys: "max_bytes: 4MiB",
@@ -151,7 +151,7 @@ Deno.test("K11 changes get out of a provider that is at its max_bytes", async ()
   await expectValues([phone, durable], ...values);
 });
 
-Deno.test("K11 a bridge that reconnects does not undo a change with the stored state", async () => {
+Deno.test("a bridge that reconnects does not undo a change with the stored state", async () => {
   await using centre = await AlertSite.start(undefined, { edit: (all) => delete all.ingest });
   await using site = await AlertSite.start(HOT, {
     edit(document) {

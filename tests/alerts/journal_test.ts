@@ -46,7 +46,7 @@ const RECEIVERS = [
 ];
 
 for (const { who, filter = ALL, options, channels } of RECEIVERS) {
-  Deno.test(`K11 no change from memory overtakes one that is being stored, for ${who}`, async () => {
+  Deno.test(`no change from memory overtakes one that is being stored, for ${who}`, async () => {
     await using server = await start(channels);
     using watcher = await Watcher.at(server.port, filter, options);
     const { journal, change, store } = await twoChanges(server);
@@ -60,7 +60,7 @@ for (const { who, filter = ALL, options, channels } of RECEIVERS) {
   });
 }
 
-Deno.test("K11 changes that have waited for a publish go out as soon as it is refused", async () => {
+Deno.test("changes that have waited for a publish go out as soon as it is refused", async () => {
   await using server = await start();
   using watcher = await Watcher.at(server.port, ALL);
   const { journal, refuse } = await twoChanges(server);
@@ -69,7 +69,7 @@ Deno.test("K11 changes that have waited for a publish go out as soon as it is re
   await expectValues(watcher, 1, 2);
 });
 
-Deno.test("K11 changes wait four seconds for a publish that gets no answer", async () => {
+Deno.test("changes wait four seconds for a publish that gets no answer", async () => {
   await using server = await start();
   using watcher = await Watcher.at(server.port, ALL);
   const { journal, refuse } = await twoChanges(server);
@@ -78,7 +78,7 @@ Deno.test("K11 changes wait four seconds for a publish that gets no answer", asy
   refuse();
 });
 
-Deno.test("K11 a stop sends the changes that wait for a publish", async () => {
+Deno.test("a stop sends the changes that wait for a publish", async () => {
   await using server = await start();
   using watcher = await Watcher.at(server.port, ALL);
   const { journal, refuse } = await twoChanges(server);

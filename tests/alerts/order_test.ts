@@ -377,14 +377,14 @@ Deno.test("K1 a fallen clock is watched after an upload, in batches, and if its 
   }
 });
 
-Deno.test("K4 every older reading of a device ends its silence, also a historical one", () => {
+Deno.test("every older reading of a device ends its silence, also a historical one", () => {
   for (const historical of [false, true]) {
     const all = [live(0, 1), { at: 2 * HOUR, time: -DAY, value: 2, historical }];
     assert.deepEqual(statesOf(all, -1, SILENT), ["firing", "resolved"]);
   }
 });
 
-Deno.test("K1 K4 a fallen clock is told from late readings and from a replay", () => {
+Deno.test("K1 a fallen clock is told from late readings and from a replay", () => {
   // Each row has the seconds of the fall, between two times and between two arrivals. Then comes the
   // first reading that counts for a value, and for silence if that is in doubt.
   const cases = [

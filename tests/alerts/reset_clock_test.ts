@@ -224,7 +224,7 @@ Deno.test("K1 historical values of long ago are no unset clock, but a node's liv
   assert.equal(await told(server), "firing 91, resolved 21");
 });
 
-Deno.test("K4 a bridge's one reading in 2000 ends a silence, unless it is resent or repeated", async () => {
+Deno.test("a bridge's one reading in 2000 ends a silence, unless it is resent or repeated", async () => {
   await using server = await serverWith({ quiet: { table: "t", value: "temp", silent_for: "1m" } });
   const passUntilTold = (count: number) =>
     until(`${count} messages of alerts`, async () => {

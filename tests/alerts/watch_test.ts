@@ -103,7 +103,7 @@ Deno.test("K13 checkpoints note a device once while it reports, and once when it
   assert.deepEqual(heardAt, [undefined, 5 * CHECKPOINT_MS]);
 });
 
-Deno.test("K15 repeats leave room for changes while storage takes nothing", () => {
+Deno.test("repeats leave room for changes while storage takes nothing", () => {
   let now = 0;
   const time = new RunningTime({ monotonic: () => now, wall: () => 0n });
   const journal = {

@@ -16,7 +16,7 @@ async function count(client: AmqpClient, name: string, wanted: number): Promise<
   for (let seen = 0; seen < wanted;) if ((await client.next(20_000)).name === name) seen++;
 }
 
-Deno.test("A18 who asks for more messages than it reads waits, and has lost none", async () => {
+Deno.test("who asks for more messages than it reads waits, and has lost none", async () => {
   await using house = await AmqpHouse.open({ amqp: "outbound_high_water: 64KiB" });
   using client = await house.client();
   const messages = 200;
@@ -42,7 +42,7 @@ Deno.test("A18 who asks for more messages than it reads waits, and has lost none
   assert.equal(queue.unackedCount, messages);
 });
 
-Deno.test("A18, A14 who is returned more than it reads is read no further; what it takes is life enough", async () => {
+Deno.test("who is returned more than it reads is read no further; what it takes is life enough", async () => {
   await using house = await AmqpHouse.open({ amqp: "outbound_high_water: 64KiB" });
   using client = await house.client({ heartbeat: 10 });
   const messages = 400;
@@ -92,7 +92,7 @@ Deno.test("methods that wait for the store are bounded like publishes", async ()
   await writing;
 });
 
-Deno.test("A19 every number a channel can have, all at once, and none left behind", async () => {
+Deno.test("every number a channel can have, all at once, and none left behind", async () => {
   await using house = await AmqpHouse.open({ amqp: "channel_max: 65535" });
   using client = await house.client({ channels: 0 });
   const numbers = Array.from({ length: 65_535 }, (_, i) => i + 1);
@@ -129,7 +129,7 @@ Deno.test("a connection has so many consumers and no more, whatever channels the
   assert.equal(house.amqp.host.queues.get("q")!.consumerCount, 0);
 });
 
-Deno.test("A50, A55 as many deliveries as a channel may hold, given back one by one from the last", async () => {
+Deno.test("as many deliveries as a channel may hold, given back one by one from the last", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_unacked: 8000\nmax_ready: 100000" });
   using client = await house.client();
   await client.declare("q");
@@ -148,7 +148,7 @@ Deno.test("A50, A55 as many deliveries as a channel may hold, given back one by 
   for (let i = 0; i < 20; i++) assert.equal(text(await client.get("q", true)), String(i));
 });
 
-Deno.test("A47 no delivery follows cancel-ok, and what was not delivered is still there", async () => {
+Deno.test("no delivery follows cancel-ok, and what was not delivered is still there", async () => {
   const random = seeded("amqp cancel");
   await using house = await AmqpHouse.open();
   using consumer = await house.client();
@@ -227,7 +227,7 @@ function session(): Uint8Array[] {
   ];
 }
 
-Deno.test("A47, A37, A38 a connection cut behind and inside every frame of a session leaves nothing of its own", async () => {
+Deno.test("a connection cut behind and inside every frame of a session leaves nothing of its own", async () => {
   const random = seeded("amqp cut");
   await using house = await AmqpHouse.open();
   const frames = session();

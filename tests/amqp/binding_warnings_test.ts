@@ -15,7 +15,7 @@ function aclText(rules: string): string {
     device: [{topic: x, allow: [write]}]}\nusers: {ann: [erp], bob: [erp], press: [device]}`;
 }
 
-Deno.test("A78 the rules that a role lacks are named, and adding them ends the warning", async () => {
+Deno.test("the rules that a role lacks are named, and adding them ends the warning", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   const { configuration } = house.house;
   const named = (rules: string) =>
@@ -46,7 +46,7 @@ Deno.test("A78 the rules that a role lacks are named, and adding them ends the w
   }
 });
 
-Deno.test("A78 --check-config prints the warning where topics cross, and still succeeds", async () => {
+Deno.test("--check-config prints the warning where topics cross, and still succeeds", async () => {
   const place = temporaryPlace();
   const { directory } = place;
   Deno.writeTextFileSync(

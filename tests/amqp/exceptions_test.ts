@@ -313,7 +313,7 @@ async function judge(client: AmqpClient, { code, scope, names, what }: Case): Pr
   await client.openChannel(1);
 }
 
-Deno.test("section 5, A20, A21 every row of the table: code, scope and method, by itself", async () => {
+Deno.test("every row of the table: code, scope and method, by itself", async () => {
   await using house = await AmqpHouse.open();
   using _ = await furnish(house);
   for (const each of CASES) {
@@ -328,7 +328,7 @@ Deno.test("section 5, A20, A21 every row of the table: code, scope and method, b
   assert.ok(said.every(({ level }) => level === "warn"));
 });
 
-Deno.test("section 5, A8 every row of the table, one byte at a time", async () => {
+Deno.test("every row of the table, one byte at a time", async () => {
   await using house = await AmqpHouse.open();
   using _ = await furnish(house);
   for (const each of CASES) {
@@ -343,7 +343,7 @@ Deno.test("section 5, A8 every row of the table, one byte at a time", async () =
   }
 });
 
-Deno.test("section 5, A8, A20 every row of the table, among many frames in one read", async () => {
+Deno.test("every row of the table, among many frames in one read", async () => {
   await using house = await AmqpHouse.open();
   using _ = await furnish(house);
   const greeting = [
@@ -371,7 +371,7 @@ Deno.test("section 5, A8, A20 every row of the table, among many frames in one r
   assert.ok(!house.amqp.host.queues.has("unheard"));
 });
 
-Deno.test("section 5 the rows of logins and of opening: 403, 502, 503, 504, 530, and whom they name", async () => {
+Deno.test("the rows of logins and of opening: 403, 502, 503, 504, 530, and whom they name", async () => {
   await using house = await AmqpHouse.open({ amqp: "channel_max: 10\nframe_max: 64KiB" });
   const startOk = [10, 11] as const;
   const tuneOk = [10, 31] as const;
@@ -401,7 +401,7 @@ Deno.test("section 5 the rows of logins and of opening: 403, 502, 503, 504, 530,
   }
 });
 
-Deno.test("section 5 the rows of storage and of bounds: 506 and 541, and whom they name", async () => {
+Deno.test("the rows of storage and of bounds: 506 and 541, and whom they name", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_objects: 2" });
   using owner = await house.client({ properties: {} });
   await owner.declare("q", { durable: true });

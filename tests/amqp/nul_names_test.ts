@@ -5,7 +5,7 @@ import { persistent, withQueues } from "./support/shortcuts.ts";
 
 const durable = { durable: true };
 
-Deno.test("M36 a NUL is refused in the name of a durable queue or exchange, and in no other", async () => {
+Deno.test("a NUL is refused in the name of a durable queue or exchange, and in no other", async () => {
   await using house = await AmqpHouse.open({ provider: "sqlite" });
   for (
     const declare of [
@@ -22,7 +22,7 @@ Deno.test("M36 a NUL is refused in the name of a durable queue or exchange, and 
   }
 });
 
-Deno.test("M36 routing keys and binding keys keep a NUL over a restart", async () => {
+Deno.test("routing keys and binding keys keep a NUL over a restart", async () => {
   await using house = await AmqpHouse.open({ provider: "sqlite" });
   const send = (key) => amqp.publish(1, "amq.direct", key, key, { properties: amqp.PERSISTENT });
   using before = await withQueues(house, { orders: {} });
@@ -35,7 +35,7 @@ Deno.test("M36 routing keys and binding keys keep a NUL over a restart", async (
   assert.deepEqual(await after.drain("orders"), ["é\0b"]);
 });
 
-Deno.test("M36 a queue that was stored with a NUL has its cut name, unless that is taken", async () => {
+Deno.test("a queue that was stored with a NUL has its cut name, unless that is taken", async () => {
   await using house = await AmqpHouse.open({ provider: "sqlite" });
   const names = ["orders!", "jobs", "jobs!"];
   using before = await withQueues(house, Object.fromEntries(names.map((name) => [name, {}])));

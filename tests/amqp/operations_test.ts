@@ -16,7 +16,7 @@ import { cheapHash } from "../auth/support.ts";
 import { AmqpHouse } from "./support/house.ts";
 import { persistent, withQueues } from "./support/shortcuts.ts";
 
-Deno.test("C1 --check-config lists the listeners, and what it finds wrong of AMQP and ingest at once", async () => {
+Deno.test("--check-config lists the listeners, and what it finds wrong of AMQP and ingest at once", async () => {
   const place = temporaryPlace();
   const file = `${place.directory}/saguin.yaml`;
   const check = async (amqpKeys: string, route: string) => {
@@ -40,7 +40,7 @@ Deno.test("C1 --check-config lists the listeners, and what it finds wrong of AMQ
   }
 });
 
-Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics say what is there", async () => {
+Deno.test("the start says what it found and how it acknowledges; metrics say what is there", async () => {
   const port = freePort();
   const operations = freePort();
   await using broker = await BrokerProcess.start((place) =>
@@ -142,7 +142,7 @@ Deno.test("C5, C6 the start says what it found and how it acknowledges; metrics 
   await broker.line(/AMQP recovered what is stored.* queues=1 messages=2/);
 });
 
-Deno.test("A69 the check and the start say what an ACL file grants by silence, and the line to write", async () => {
+Deno.test("the check and the start say what an ACL file grants by silence, and the line to write", async () => {
   const rule = '{amqp: "*", allow: [configure, write, read]}, {topic: "#", allow: [read]}';
   const write = (directory: string, more: string) =>
     Deno.writeTextFileSync(
@@ -181,7 +181,7 @@ Deno.test("--check-storage finds AMQP rows that no broker writes", async () => {
   );
 });
 
-Deno.test("A7 a message that its provider could never hold is refused at its header", async () => {
+Deno.test("a message that its provider could never hold is refused at its header", async () => {
   await using house = await AmqpHouse.open({ providerKeys: "max_bytes: 32MiB" });
   using client = await house.client();
   await client.send(amqp.publishMethod(1, "", "q"), amqp.contentHeader(1, 2 ** 25 + 1));

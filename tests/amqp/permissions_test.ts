@@ -69,7 +69,7 @@ async function publishByMqtt(house: AmqpHouse, ...topics: string[]): Promise<voi
   }
 }
 
-Deno.test("A68 a binding to amq.topic is asked as a subscription, and each message as a delivery", async () => {
+Deno.test("a binding to amq.topic is asked as a subscription, and each message as a delivery", async () => {
   await using house = await AmqpHouse.open();
   grant(house, { ann: [MINE] });
   using ann = await house.client({ user: "ann" });
@@ -89,7 +89,7 @@ Deno.test("A68 a binding to amq.topic is asked as a subscription, and each messa
   assert.deepEqual(await ann.drain("q"), ["mine/a"]);
 });
 
-Deno.test("A69 each verb grants its methods and no others", async () => {
+Deno.test("each verb grants its methods and no others", async () => {
   await using house = await AmqpHouse.open();
   const expected = { write: "-++----", read: "-+-+++-", configure: "++----+" };
   for (const [verb, said] of Object.entries(expected)) {
@@ -105,7 +105,7 @@ Deno.test("A69 each verb grants its methods and no others", async () => {
   }
 });
 
-Deno.test("A69 without a rule a login has what it declared, after a crash too, and no way into the rest", async () => {
+Deno.test("without a rule a login has what it declared, after a crash too, and no way into the rest", async () => {
   await using before = await AmqpHouse.open({ channels: "jobs: {type: queue, filter: jobs}" });
   using ann = await before.client({ user: "ann" });
   await declareAll(ann, { hers: {} });
@@ -148,7 +148,7 @@ Deno.test("A69 without a rule a login has what it declared, after a crash too, a
   assert.deepEqual(await bob.drain(queue), ["m"]);
 });
 
-Deno.test("A69 a file without any amqp rule grants every name; a regular expression is no rule", async () => {
+Deno.test("a file without any amqp rule grants every name; a regular expression is no rule", async () => {
   await using house = await AmqpHouse.open();
   grant(house, { ann: [], bob: [] });
   using ann = await house.client({ user: "ann" });
@@ -165,7 +165,7 @@ Deno.test("A69 a file without any amqp rule grants every name; a regular express
   );
 });
 
-Deno.test("A70 a reload cancels a consumer that lost its right, and suspends a binding until it is back", async () => {
+Deno.test("a reload cancels a consumer that lost its right, and suspends a binding until it is back", async () => {
   await using house = await AmqpHouse.open();
   const root = [`{amqp: "*", allow: ${ALL}}`];
   grant(house, { root, ann: [...root, MINE] });
@@ -190,7 +190,7 @@ Deno.test("A70 a reload cancels a consumer that lost its right, and suspends a b
   assert.deepEqual(await arrivals(), ["mine/a", "fanout"]);
 });
 
-Deno.test("A68 a login that may only connect binds every topic, until the file says more or drops it", async () => {
+Deno.test("a login that may only connect binds every topic, until the file says more or drops it", async () => {
   await using house = await AmqpHouse.open();
   using ann = await house.client({ user: "ann" });
   await ann.declare("q");
@@ -206,7 +206,7 @@ Deno.test("A68 a login that may only connect binds every topic, until the file s
   }
 });
 
-Deno.test("A69 a name that was free when it was named is no way into what another user declares", async () => {
+Deno.test("a name that was free when it was named is no way into what another user declares", async () => {
   await using house = await AmqpHouse.open();
   grant(house, { ann: [], eve: [], bob: [`{amqp: "%u-*", allow: ${ALL}}`] });
   using eve = await house.client({ user: "eve" });

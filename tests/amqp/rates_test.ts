@@ -5,7 +5,7 @@ import * as amqp from "./support/amqp_bytes.ts";
 import { AmqpHouse } from "./support/house.ts";
 
 for (const limits of ["publish_rate: 2", "publish_bytes: 100"]) {
-  Deno.test(`02a 13.5 ${limits} is one budget over MQTT and AMQP`, async () => {
+  Deno.test(`${limits} is one budget over MQTT and AMQP`, async () => {
     await using both = await AmqpHouse.open({ limits });
     const { house } = both;
     const slowed = (count: number) =>

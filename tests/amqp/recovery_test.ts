@@ -127,7 +127,7 @@ Deno.test("A58 a garbled stop mark is ignored", async () => {
   assert.deepEqual((await all(other, "q")).map((each) => each.redelivered), [true, true]);
 });
 
-Deno.test("A42 a smaller bound costs nothing that is stored", async () => {
+Deno.test("a smaller bound costs nothing that is stored", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
@@ -146,7 +146,7 @@ Deno.test("A42 a smaller bound costs nothing that is stored", async () => {
   );
 });
 
-Deno.test("T8 positions go on where they were", async () => {
+Deno.test("positions go on where they were", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });

@@ -30,7 +30,7 @@ const TWO_LISTENERS = [
   "    - {name: mixed, address: 127.0.0.1:1885, allow_anonymous: true}",
 ];
 
-Deno.test("02b 6 each listener has the file in force, and a shared one is read once", () => {
+Deno.test("each listener has the file in force, and a shared one is read once", () => {
   const { credentials, read, report } = loaded(TWO_LISTENERS, {
     "/shared": ALICE,
     "/own": `bob:${HASH}\n`,
@@ -47,7 +47,7 @@ Deno.test("02b 6 each listener has the file in force, and a shared one is read o
   assert.equal(credentials.acl, undefined);
 });
 
-Deno.test("02b 6 with no file named everybody comes in, and nothing is read", () => {
+Deno.test("with no file named everybody comes in, and nothing is read", () => {
   const { credentials, read } = loaded(["min_protocol_version: 5"], {});
   assert.deepEqual(read, []);
   assert.deepEqual(credentials.listeners.get("tcp"), {
@@ -56,7 +56,7 @@ Deno.test("02b 6 with no file named everybody comes in, and nothing is read", ()
   });
 });
 
-Deno.test("02b 16 every unreadable file is told at once, at every key that names it", () => {
+Deno.test("every unreadable file is told at once, at every key that names it", () => {
   const lines = TWO_LISTENERS.map((line) =>
     line.replace("/own}", "/shared}").replace(", allow_anonymous: true", "")
   );
@@ -78,7 +78,7 @@ broker.mqtt.listen.tcp[last].password_file "/own" ${says}
   );
 });
 
-Deno.test("02b 6 a file of no users is refused where its listener admits nobody else", () => {
+Deno.test("a file of no users is refused where its listener admits nobody else", () => {
   const { report } = loaded(TWO_LISTENERS, { "/shared": "# nobody\n", "/own": ALICE });
   assert.ok(
     report.includes(
@@ -89,7 +89,7 @@ Deno.test("02b 6 a file of no users is refused where its listener admits nobody 
   );
 });
 
-Deno.test("02b 6 the users of an AMQP listener are read with the others and refused like them", () => {
+Deno.test("the users of an AMQP listener are read with the others and refused like them", () => {
   const amqp = ["amqp:", "  listen: {tcp: {address: ':5672', password_file: /amqp}}"];
   const text = broker(...amqp);
   const configuration = accepted(load(text));
@@ -111,7 +111,7 @@ Deno.test("02b 6 the users of an AMQP listener are read with the others and refu
   assert.equal(credentials.listeners.get("tcp")?.passwords, undefined);
 });
 
-Deno.test("02b 6 a file of no users is no fault where certificates or nameless clients come in", () => {
+Deno.test("a file of no users is no fault where certificates or nameless clients come in", () => {
   const { report } = loaded([
     "password_file: /empty",
     "listen:",
@@ -130,7 +130,7 @@ Deno.test("a faulty file is told for its faults, not for having no users", () =>
   assert.match(report, /1:1 user "alice" has no hash where one belongs/);
 });
 
-Deno.test("02b 7 the ACL file is read against the channels of the configuration", () => {
+Deno.test("the ACL file is read against the channels of the configuration", () => {
   const files = {
     "/shared": ALICE,
     "/acl": "roles: {r: [{channel: x, allow: [read]}]}\nusers: {}\n",
@@ -153,7 +153,7 @@ function unidentified(...lines: readonly string[]): string[] {
   return listenersWithoutIdentity(accepted(load(text))).map(({ name }) => name);
 }
 
-Deno.test("02b 7.1 beside an ACL file a listener that asks nobody who they are is told", () => {
+Deno.test("beside an ACL file a listener that asks nobody who they are is told", () => {
   const tls = "{cert_file: /c, key_file: /k, client_ca_file: /ca";
   const listeners = [
     "listen:",

@@ -40,7 +40,7 @@ function fault(text: string): string {
 }
 
 for (const { password, hash } of FROM_MOSQUITTO) {
-  Deno.test(`02b 6 mosquitto's ${hash.slice(0, 3)} hash admits its password and no other`, async () => {
+  Deno.test(`mosquitto's ${hash.slice(0, 3)} hash admits its password and no other`, async () => {
     assert.equal(await isPassword(good(hash), utf8(password)), true);
     for (const other of ["", `${password} `, password.slice(1), password.toUpperCase()]) {
       assert.equal(await isPassword(good(hash), utf8(other)), false, other);
@@ -50,7 +50,7 @@ for (const { password, hash } of FROM_MOSQUITTO) {
 }
 
 for (const length of [12, 64]) {
-  Deno.test(`02b 6 a salt of ${length} bytes is read in both forms`, async () => {
+  Deno.test(`a salt of ${length} bytes is read in both forms`, async () => {
     const salt = crypto.getRandomValues(new Uint8Array(length));
     const text = (bytes: Uint8Array) => btoa(String.fromCharCode(...bytes));
     const once = createHash("sha512").update("pw").update(salt).digest();
@@ -67,7 +67,7 @@ for (const length of [12, 64]) {
   });
 }
 
-Deno.test("02b 16 a new hash is $7$ with 1000 iterations and a salt of its own", async () => {
+Deno.test("a new hash is $7$ with 1000 iterations and a salt of its own", async () => {
   const [one, two] = [await hashPassword(utf8("pw")), await hashPassword(utf8("pw"))];
   assert.match(writeHash(one), /^\$7\$1000\$[A-Za-z0-9+/]{16}\$[A-Za-z0-9+/]{86}==$/);
   assert.equal(NEW_ITERATIONS, 1_000);
@@ -117,7 +117,7 @@ const REFUSED: readonly (readonly [text: string, says: string])[] = [
 ];
 
 for (const [text, says] of REFUSED) {
-  Deno.test(`02b 6 ${JSON.stringify(text).slice(0, 40)} is no hash, and no word of it is repeated`, () => {
+  Deno.test(`${JSON.stringify(text).slice(0, 40)} is no hash, and no word of it is repeated`, () => {
     const said = fault(text);
     assert.equal(said, `${says}; set the password again with saguin --passwd add`);
     for (const part of text.split("$")) {
@@ -126,7 +126,7 @@ for (const [text, says] of REFUSED) {
   });
 }
 
-Deno.test("02b 6 a hash just inside the bound on iterations is read", () => {
+Deno.test("a hash just inside the bound on iterations is read", () => {
   assert.equal(good(`$7$${MOST_ITERATIONS}$${SALT}$${DIGEST}`).iterations, MOST_ITERATIONS);
   assert.equal(good(`$7$1$${SALT}$${DIGEST}`).iterations, 1);
 });

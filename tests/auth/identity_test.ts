@@ -74,7 +74,7 @@ const CASES: readonly Case[] = [
     mixed: { user: "" },
     open: { user: "" },
   }],
-  ["02b 4.4 a proved name stands, whatever the CONNECT says", {
+  ["a proved name stands, whatever the CONNECT says", {
     proved: "cn=1 é",
     user: "alice",
     password: "wrong",
@@ -84,16 +84,16 @@ const CASES: readonly Case[] = [
     open: { user: "cn=1 é" },
     certificates: { user: "cn=1 é" },
   }],
-  ["02b 4.4 a proved name with a control character is refused", { proved: "a\x7fb" }, {
+  ["a proved name with a control character is refused", { proved: "a\x7fb" }, {
     closed: bad("the name holds a control character"),
     mixed: bad("the name holds a control character"),
     open: bad("the name holds a control character"),
   }],
-  ["02b 4.4 so is an offered one", { user: "a\x01", password: "pw" }, {
+  ["so is an offered one", { user: "a\x01", password: "pw" }, {
     closed: bad("the name holds a control character"),
     open: bad("the name holds a control character"),
   }],
-  ["02b 4.4 and one with NUL", { proved: "\0" }, {
+  ["and one with NUL", { proved: "\0" }, {
     open: bad("the name holds a control character"),
   }],
   ["an empty name without a password is anonymous", { user: "" }, {
@@ -115,14 +115,14 @@ const LISTENERS = { closed: CLOSED, mixed: MIXED, open: OPEN, certificates: CERT
 
 for (const [rule, claim, outcomes] of CASES) {
   for (const [listener, outcome] of Object.entries(outcomes)) {
-    Deno.test(`02b 6 ${rule}: ${listener}`, async () => {
+    Deno.test(`${rule}: ${listener}`, async () => {
       const access = LISTENERS[listener as keyof typeof LISTENERS];
       assert.deepEqual(await identify(claimed(claim), access, new PasswordChecker()), outcome);
     });
   }
 }
 
-Deno.test("02a 10 a full queue of checks is busy, which is no word about the credentials", async () => {
+Deno.test("a full queue of checks is busy, which is no word about the credentials", async () => {
   const checker = new PasswordChecker({ checks: 0 });
   assert.deepEqual(await identify(claimed({ user: "alice", password: "pw" }), CLOSED, checker), {
     refused: "server busy",

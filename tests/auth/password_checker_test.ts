@@ -42,7 +42,7 @@ class Held {
   }
 }
 
-Deno.test("02b 6 right, wrong and unknown are told apart", async () => {
+Deno.test("right, wrong and unknown are told apart", async () => {
   const checker = new PasswordChecker();
   const verdicts: [string, string, PasswordVerdict][] = [
     ["alice", "pw", "right"],

@@ -30,7 +30,7 @@ Deno.test("a user is removed with its line, and with all of its lines", () => {
   assert.equal(text(removeUser("a:1", "a")), "");
 });
 
-Deno.test("05 4.1 scope replaces the whole list, and nothing clears it", () => {
+Deno.test("scope replaces the whole list, and nothing clears it", () => {
   assert.equal(
     text(setScope(BEFORE, "bob", "/v1/operations,/metrics")),
     BEFORE.replace(":/metrics", ":/v1/operations,/metrics"),

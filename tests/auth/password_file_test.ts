@@ -21,7 +21,7 @@ function read(content: string | Uint8Array, kind: PasswordFileKind = "clients") 
   return { file, report, bullets };
 }
 
-Deno.test("02b 6 one user a line; blank lines and comments say nothing", () => {
+Deno.test("one user a line; blank lines and comments say nothing", () => {
   const { file, report } = read(
     `# all of them\n\nalice:${HASH}\n  \n bob : ${HASH} \r\nc d@é:${HASH}`,
   );
@@ -32,12 +32,12 @@ Deno.test("02b 6 one user a line; blank lines and comments say nothing", () => {
   assert.equal(file.file, FILE);
 });
 
-Deno.test("02b 6 a name that is a word of this language is a name", () => {
+Deno.test("a name that is a word of this language is a name", () => {
   const { file } = read(`__proto__:${HASH}\nconstructor:${HASH}\n`);
   assert.deepEqual(file.users, ["__proto__", "constructor"]);
 });
 
-Deno.test("02b 6 an argon2id hash is refused with file and line", () => {
+Deno.test("an argon2id hash is refused with file and line", () => {
   const { report } = read(`alice:${HASH}\nbob:$argon2id$v=19$m=47104,t=1,p=1$c2FsdHNhbHQ$aGFzaA\n`);
   assert.equal(
     report,
@@ -46,12 +46,12 @@ Deno.test("02b 6 an argon2id hash is refused with file and line", () => {
   );
 });
 
-Deno.test("02b 6 a user on two lines is refused naming both", () => {
+Deno.test("a user on two lines is refused naming both", () => {
   const { bullets } = read(`alice:${HASH}\nbob:${HASH}\nalice:${cheapHash("other")}\n`);
   assert.deepEqual(bullets, ['3:1 user "alice" is a user of line 1 too; keep one of the lines']);
 });
 
-Deno.test("02b 6 a third field is refused in a file of clients", () => {
+Deno.test("a third field is refused in a file of clients", () => {
   const { bullets } = read(`alice:${HASH}:/metrics\nbob:${HASH}:\n`);
   assert.deepEqual(bullets, [
     '1:1 user "alice" has a third field, which only an operations file has; write user:hash',
@@ -59,7 +59,7 @@ Deno.test("02b 6 a third field is refused in a file of clients", () => {
   ]);
 });
 
-Deno.test("05 4.1 a third field of an operations file is a scope of served routes", () => {
+Deno.test("a third field of an operations file is a scope of served routes", () => {
   const { file, report } = read(
     `all:${HASH}\none:${HASH}:/v1/operations/config\n` +
       `many:${HASH}:/metrics,/v1/operations,/v1/operations/queues/welds\n` +
@@ -77,7 +77,7 @@ Deno.test("05 4.1 a third field of an operations file is a scope of served route
   assert.deepEqual(file.credentials.get("table")?.scopes, ["/v1/operations/ingest/readings"]);
 });
 
-Deno.test("05 2 a scope that names no served route is refused", () => {
+Deno.test("a scope that names no served route is refused", () => {
   for (
     const scope of [
       "/v1/operation",
@@ -104,7 +104,7 @@ Deno.test("05 2 a scope that names no served route is refused", () => {
   assert.match(bullets[1], /^2:1 user "b" has an empty scope; /);
 });
 
-Deno.test("05 4.1 a scope ends where a level of the path does", () => {
+Deno.test("a scope ends where a level of the path does", () => {
   assert.ok(scopeCovers("/v1/operations", "/v1/operations/consumers"));
   assert.ok(scopeCovers("/v1/operations/config", "/v1/operations/config"));
   assert.ok(!scopeCovers("/v1/operations", "/v1/operationsx"));

@@ -13,7 +13,7 @@ function pbkdf2(algorithm: string, bytes: number): string {
   return `PBKDF2$${algorithm}$50$${btoa("sixteen bytes ..")}$${digest.toString("base64")}`;
 }
 
-Deno.test("G4.1 the hashes of mosquitto-go-auth admit their password and no other", async () => {
+Deno.test("the hashes of mosquitto-go-auth admit their password and no other", async () => {
   for (const text of [ARGON2, pbkdf2("sha512", 64), pbkdf2("sha512", 32), pbkdf2("sha256", 32)]) {
     const hash = readHash(text);
     assert.ok(!("fault" in hash), text);
@@ -23,7 +23,7 @@ Deno.test("G4.1 the hashes of mosquitto-go-auth admit their password and no othe
   }
 });
 
-Deno.test("G4.1 a plugin's hash is refused if it is too short or too costly to check", () => {
+Deno.test("a plugin's hash is refused if it is too short or too costly to check", () => {
   for (
     const text of [
       pbkdf2("sha512", 8),

@@ -24,13 +24,13 @@ function rates(messagesPerSecond?: number, bytesPerSecond?: number): PublishRate
   return { messagesPerSecond, bytesPerSecond };
 }
 
-Deno.test("02a 13.5 without a bound nothing is counted", () => {
+Deno.test("without a bound nothing is counted", () => {
   using of = budgets();
   for (let i = 0; i < 1_000; i++) assert.ok(of.take("a", rates(), 1e9));
   assert.equal(of.budgets.size, 0);
 });
 
-Deno.test("02b 3.5 a quiet client may publish a second's worth at once, then what comes in", () => {
+Deno.test("a quiet client may publish a second's worth at once, then what comes in", () => {
   using of = budgets();
   const ten = rates(10);
   for (let i = 0; i < 10; i++) assert.ok(of.take("a", ten, 1), `message ${i}`);
@@ -45,7 +45,7 @@ Deno.test("02b 3.5 a quiet client may publish a second's worth at once, then wha
   assert.ok(!of.take("a", ten, 1));
 });
 
-Deno.test("02a 13.5 both figures are counted, and the first that is used up says how long to wait", () => {
+Deno.test("both figures are counted, and the first that is used up says how long to wait", () => {
   using of = budgets();
   const both = rates(3, 1_000);
   assert.ok(of.take("a", both, 900));
@@ -56,7 +56,7 @@ Deno.test("02a 13.5 both figures are counted, and the first that is used up says
   assert.deepEqual(over(0), { limit: "publish_rate", perSecond: 3, waitMs: 334 });
 });
 
-Deno.test("02a 13.5 a message above all bytes passes, and is paid off before the next", () => {
+Deno.test("a message above all bytes passes, and is paid off before the next", () => {
   using of = budgets();
   const small = rates(undefined, 100);
   assert.ok(of.take("a", small, 450));
@@ -72,7 +72,7 @@ Deno.test("02a 13.5 a message above all bytes passes, and is paid off before the
   assert.ok(of.take("a", small, 101), "also while only some bytes are left");
 });
 
-Deno.test("02a 13.5 the budget is the client id's: it outlives connections, the figures do not", () => {
+Deno.test("the budget is the client id's: it outlives connections, the figures do not", () => {
   using of = budgets();
   for (let i = 0; i < 5; i++) assert.ok(of.take("id", rates(5), 1));
   assert.ok(!of.take("id", rates(5), 1));
@@ -82,7 +82,7 @@ Deno.test("02a 13.5 the budget is the client id's: it outlives connections, the 
   assert.ok(of.take("id", rates(), 1), "a user without a bound");
 });
 
-Deno.test("02a 13.5 a budget that is whole again is forgotten", () => {
+Deno.test("a budget that is whole again is forgotten", () => {
   using of = budgets();
   assert.ok(of.take("a", rates(10), 1));
   assert.ok(of.take("b", rates(undefined, 100), 500));

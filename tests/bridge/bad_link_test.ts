@@ -38,7 +38,7 @@ async function load(site: Site, root: string, lands: string, over: AbortSignal):
   return acknowledged;
 }
 
-Deno.test("D18.8 D18.12 every acknowledged record arrives, in order, with few repeats", async () => {
+Deno.test("every acknowledged record arrives, in order, with few repeats", async () => {
   const random = seeded("bad link");
   await using central = await Site.start();
   using link = new BadLink(central);

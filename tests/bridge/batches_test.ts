@@ -52,7 +52,7 @@ function connected(): PacketWriter {
   return packets;
 }
 
-Deno.test("D18.4 a batch unpacks into the packets that it stands for, in their order", async () => {
+Deno.test("a batch unpacks into the packets that it stands for, in their order", async () => {
   await fc.assert(
     fc.property(fc.array(fc.oneof(RECORD, RECORD, fc.constant("other"))), (steps) => {
       const [plain, batched] = [connected(), connected()];
@@ -76,7 +76,7 @@ Deno.test("D18.4 a batch unpacks into the packets that it stands for, in their o
   );
 });
 
-Deno.test("D18.4 a damaged batch, or one that unpacks beyond the bound, is a malformed packet", async () => {
+Deno.test("a damaged batch, or one that unpacks beyond the bound, is a malformed packet", async () => {
   const read = (payload: Uint8Array) => {
     const reader = new BatchReader(false);
     for (reader.open(payload); reader.pending;) reader.next();
@@ -95,7 +95,7 @@ Deno.test("D18.4 a damaged batch, or one that unpacks beyond the bound, is a mal
   );
 });
 
-Deno.test("D18.6 an oversized message is read without its payload, in pieces of any size", () => {
+Deno.test("an oversized message is read without its payload, in pieces of any size", () => {
   for (const piece of [1, 7, 100_000]) {
     const packets = connected();
     for (const [id, size] of [[1, 70_000], [2, 101], [3, 100]]) {

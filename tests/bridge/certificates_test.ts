@@ -6,7 +6,7 @@ import { recordingServer } from "../support/tls_server.ts";
 import { until } from "../support/wait.ts";
 import { rule, Site } from "./sites.ts";
 
-Deno.test("R20 a bridge logs in only at a verified peer, whatever the environment says", async (t) => {
+Deno.test("a bridge logs in only at a verified peer, whatever the environment says", async (t) => {
   await using stack = new AsyncDisposableStack();
   const place = temporaryPlace();
   const cases = serverCases();

@@ -108,7 +108,7 @@ class MockService extends ScriptedPeer {
   }
 }
 
-Deno.test("D18.15 each cloud recipe of the manual carries data and commands within the service's limits", async () => {
+Deno.test("each cloud recipe of the manual carries data and commands within the service's limits", async () => {
   using stack = new DisposableStack();
   const place = temporaryPlace();
   const authority = Certified.authority("cloud");

@@ -7,7 +7,7 @@ import { Certified } from "../support/certificates.ts";
 import { listening, relay, ScriptedPeer } from "./peers.ts";
 import { Ear, publish, rule, Site, to } from "./sites.ts";
 
-Deno.test("D18.15 a bridge reaches a cloud", async (t) => {
+Deno.test("a bridge reaches a cloud", async (t) => {
   const place = temporaryPlace();
   const file = (name: string, text: string) => {
     Deno.writeTextFileSync(`${place.directory}/${name}`, text);

@@ -23,7 +23,7 @@ const report = (site: Site, value: string, ...ways: string[]) =>
   publish(site, ...lines(value, ...ways).map(retained));
 
 for (const way of ["pushed", "pulled"] as const) {
-  Deno.test(`D18.10 a ${way} record is stored once across a kill, wherever it is kept`, () =>
+  Deno.test(`a ${way} record is stored once across a kill, wherever it is kept`, () =>
     storeOnce(way, {}));
 }
 
@@ -45,7 +45,7 @@ async function forward(
   await published(bridge, topic, payload, { retain: true, properties: { userProperties } });
 }
 
-Deno.test("D18.10 a resent message fills a provider that a kill left out, and adds no row", async () => {
+Deno.test("a resent message fills a provider that a kill left out, and adds no row", async () => {
   await using site = await Site.start({
     ingest,
     otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
@@ -62,7 +62,7 @@ Deno.test("D18.10 a resent message fills a provider that a kill left out, and ad
 
 for (const earlier of [[], ["kept/a/door=ajar"]]) {
   const when = earlier.length === 0 ? "first" : "second";
-  Deno.test(`D18.10 a session gets each message once if a resent one is the ${when} after a kill`, async () => {
+  Deno.test(`a session gets each message once if a resent one is the ${when} after a kill`, async () => {
     await using site = await Site.start({
       otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
       broker: "retained: {storage: ram}",
@@ -110,7 +110,7 @@ Deno.test("D18.24 a full provider takes a bridged deletion that it has no room t
   await forward(site, "kept/small=", crypto.randomUUID(), Date.now());
 });
 
-Deno.test("D18.10 what a restarted broker queues for an offline bridge has an id", async () => {
+Deno.test("what a restarted broker queues for an offline bridge has an id", async () => {
   await using centre = await Site.start();
   const properties = {
     sessionExpiry: 3_600,

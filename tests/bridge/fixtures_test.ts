@@ -44,7 +44,7 @@ Deno.test("the pair of the manual works, on other ports and in other folders", a
   assert.deepEqual(await onNewCard.upTo(["orders/pump=on"]), ["orders/pump=on"]);
 });
 
-Deno.test("D18.15 --check-config and --route say what the rules carry", async () => {
+Deno.test("--check-config and --route say what the rules carry", async () => {
   const { stdout } = await runToEnd(["--check-config", GATEWAY]);
   assert.ok(stdout.includes(example("rfcs/manual/bridges.md", "Rules", "text")), stdout);
   const out = await runToEnd(["--route", GATEWAY, "readings/a"]);

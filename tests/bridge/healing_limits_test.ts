@@ -87,7 +87,7 @@ Deno.test("D18.20 a deletion is recorded when storage is more than half full", a
   assert.deepEqual((await peer.got("publish", 3)).slice(2).map(lineOf), ["kept/badge="]);
 });
 
-Deno.test("D18.9 a new value does not overtake an outage buffer that has filled its half", async () => {
+Deno.test("a new value does not overtake an outage buffer that has filled its half", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   peer.connack = { properties: { receiveMaximum: 1 } };
@@ -112,7 +112,7 @@ Deno.test("D18.9 a new value does not overtake an outage buffer that has filled 
   assert.ok(heard.indexOf(newest) > heard.indexOf(backlog.at(-1)!));
 });
 
-Deno.test("D18.9 the outage buffer takes the first message after a full disk has room again", async () => {
+Deno.test("the outage buffer takes the first message after a full disk has room again", async () => {
   await using disk = await SmallDisk.mount("8m");
   using peer = new ScriptedPeer();
   peer.open = false;

@@ -140,7 +140,7 @@ Deno.test("D18.20 a conflict with another broker ends with one value on both sid
   assert.deepEqual(await storedAt(site, "kept"), ["kept/a=later"]);
 });
 
-Deno.test("D18.22 D18.23 a reload adds, widens and removes bridges, and a rule can be moved", async () => {
+Deno.test("a reload adds, widens and removes bridges, and a rule can be moved", async () => {
   using far = new ScriptedPeer();
   using source = new ScriptedPeer();
   far.open = false;
@@ -201,7 +201,7 @@ Deno.test("D18.22 D18.23 a reload adds, widens and removes bridges, and a rule c
   await far.got("disconnect", 1);
 });
 
-Deno.test("D18.22 a bridge forwards the channels that a reload adds, and keeps its outage buffer", async () => {
+Deno.test("a bridge forwards the channels that a reload adds, and keeps its outage buffer", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   const bridges = { up: to(peer, each("out", "#")) };
@@ -228,7 +228,7 @@ Deno.test("D18.22 a bridge forwards the channels that a reload adds, and keeps i
   assert.deepEqual(await storedAt(site, "state"), ["state/b=1"]);
 });
 
-Deno.test("D18.9 the default outage buffer never makes the broker refuse a publish", async () => {
+Deno.test("the default outage buffer never makes the broker refuse a publish", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   await using site = await Site.start({
@@ -246,7 +246,7 @@ Deno.test("D18.9 the default outage buffer never makes the broker refuse a publi
   assert.equal(lag_records + unsent.broadcast_refused, 60);
 });
 
-Deno.test("D18.9 the default outage buffer uses freed space again, and leaves room for channels", async () => {
+Deno.test("the default outage buffer uses freed space again, and leaves room for channels", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   // Publishes can use only 5 MiB, because the provider reserves the room for one largest message.

@@ -4,7 +4,7 @@ import { acl } from "../support/guarded.ts";
 import { ScriptedPeer } from "./peers.ts";
 import { Ear, publish, rule, Site, to } from "./sites.ts";
 
-Deno.test("D18.6 a full channel holds acknowledgements back, and nothing overtakes", async () => {
+Deno.test("a full channel holds acknowledgements back, and nothing overtakes", async () => {
   using peer = new ScriptedPeer();
   await using site = await Site.start({
     limits: "max_message_size: 4KiB\nmax_header_bytes: 1KiB",
@@ -41,7 +41,7 @@ Deno.test("D18.6 a full channel holds acknowledgements back, and nothing overtak
   assert.deepEqual((await peer.got("puback", 2)).map(({ messageId }) => messageId), [1, 2]);
 });
 
-Deno.test("D18.6 D18.12 a repeat is stored once, and what cannot land is counted", async () => {
+Deno.test("a repeat is stored once, and what cannot land is counted", async () => {
   using peer = new ScriptedPeer();
   const rules = [rule("in", "far/#", { topic: "$#" })];
   await using site = await Site.start({ bridges: { up: to(peer, rules) } });
@@ -81,7 +81,7 @@ Deno.test("D18.6 D18.12 a repeat is stored once, and what cannot land is counted
   await until("its PUBACK", () => peer.all("puback").some(({ messageId }) => messageId === 11));
 });
 
-Deno.test("D18.6 with local_user the ACL file judges what comes in", async () => {
+Deno.test("with local_user the ACL file judges what comes in", async () => {
   using peer = new ScriptedPeer();
   await using site = await Site.start({
     users: ["far"],

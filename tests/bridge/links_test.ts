@@ -9,7 +9,7 @@ import { crosses } from "./cargo.ts";
 import { ScriptedPeer } from "./peers.ts";
 import { Ear, publish, rule, Site, to } from "./sites.ts";
 
-Deno.test("D18.13 every transport carries, and every failure has its one line", async (t) => {
+Deno.test("every transport carries, and every failure has its one line", async (t) => {
   const place = temporaryPlace();
   const file = (name: string, text: string) => {
     Deno.writeTextFileSync(`${place.directory}/${name}`, text);
@@ -100,7 +100,7 @@ Deno.test("D18.13 every transport carries, and every failure has its one line", 
   });
 });
 
-Deno.test("D18.13 a bridge to its own broker stays down, and keeps its records for the right peer", async () => {
+Deno.test("a bridge to its own broker stays down, and keeps its records for the right peer", async () => {
   const place = temporaryPlace();
   const towards = (peer: { port: number }) => ({
     bridges: { up: to(peer, [rule("out", "log/#")]) },
@@ -114,7 +114,7 @@ Deno.test("D18.13 a bridge to its own broker stays down, and keeps its records f
   assert.deepEqual(await ear.upTo(["log/a=1"]), ["log/a=1"]);
 });
 
-Deno.test("D18.13 a link that is silent, or swallows a message, is ended and made again", async () => {
+Deno.test("a link that is silent, or swallows a message, is ended and made again", async () => {
   using peer = new ScriptedPeer();
   peer.answersPings = false;
   peer.connack = { properties: { serverKeepAlive: 1 } };
@@ -128,7 +128,7 @@ Deno.test("D18.13 a link that is silent, or swallows a message, is ended and mad
   await site.bridge(({ sent }) => sent === 1);
 });
 
-Deno.test("D18.13 the wait doubles up to its bound, and no two are alike", () => {
+Deno.test("the wait doubles up to its bound, and no two are alike", () => {
   const waits: number[] = [];
   let due = () => {};
   const after = (ms: number, fire: () => void) => {

@@ -8,7 +8,7 @@ import { until } from "../support/wait.ts";
 import { ScriptedPeer } from "./peers.ts";
 import { lineOf, publish, rule, Site, to } from "./sites.ts";
 
-Deno.test("D18.26 a clean session is asked for, and what went into a dead link is not resent", async () => {
+Deno.test("a clean session is asked for, and what went into a dead link is not resent", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
   peer.onPublish = () => undefined;
@@ -30,7 +30,7 @@ Deno.test("D18.26 a clean session is asked for, and what went into a dead link i
   assert.ok(!site.broker.lines.some((line) => line.includes("lost its session")));
 });
 
-Deno.test("D18.27 a rule's max_qos limits both directions, and a 3.1.1 session follows its removal", async () => {
+Deno.test("a rule's max_qos limits both directions, and a 3.1.1 session follows its removal", async () => {
   using peer = new ScriptedPeer();
   const plan = (limit: object) => {
     const topics = [
@@ -55,7 +55,7 @@ Deno.test("D18.27 a rule's max_qos limits both directions, and a 3.1.1 session f
   assert.equal((await asked(3))[2], "in/# 2");
 });
 
-Deno.test("R20 verify_host_name: false accepts another name, and no other fault", async () => {
+Deno.test("verify_host_name: false accepts another name, and no other fault", async () => {
   await using stack = new AsyncDisposableStack();
   const place = temporaryPlace();
   const isOfName = ({ refused }: { refused?: RegExp }) => refused?.source === "does not match";

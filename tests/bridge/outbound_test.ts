@@ -5,7 +5,7 @@ import { openDatabase } from "../support/database.ts";
 
 const EVERYTHING = [rule("out", "#")];
 
-Deno.test("D18.8 serial for each topic, parallel across topics, within the peer's window", async () => {
+Deno.test("serial for each topic, parallel across topics, within the peer's window", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { properties: { receiveMaximum: 3 } };
   peer.onPublish = () => undefined;
@@ -23,7 +23,7 @@ Deno.test("D18.8 serial for each topic, parallel across topics, within the peer'
   );
 });
 
-Deno.test("D18.8 towards a saguin one topic fills the window, and nothing passes a refused record", async () => {
+Deno.test("towards a saguin one topic fills the window, and nothing passes a refused record", async () => {
   await using central = await Site.start({ channels: "log: {type: append, max_bytes: 2MiB}" });
   using link = new BadLink(central);
   await using site = await Site.start({ bridges: { up: to(link, EVERYTHING) } });
@@ -44,7 +44,7 @@ Deno.test("D18.8 towards a saguin one topic fills the window, and nothing passes
   assert.deepEqual(await ear.upTo(lines), lines);
 });
 
-Deno.test("D18.8 a crash repeats one window at most, a stop nothing; other positions stay", async () => {
+Deno.test("a crash repeats one window at most, a stop nothing; other positions stay", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   await using site = await Site.start({
@@ -96,7 +96,7 @@ for (const how of ["a reason code", "hanging up"]) {
   });
 }
 
-Deno.test("D18.5 D18.11 the peer's terms are kept, and what can never cross is counted", async () => {
+Deno.test("D18.11 the peer's terms are kept, and what can never cross is counted", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { properties: { retainAvailable: false, maximumQoS: 1, maximumPacketSize: 300 } };
   peer.onPublish = ({ topic }) => topic === "invalid" ? 0x90 : 0;
@@ -120,7 +120,7 @@ Deno.test("D18.5 D18.11 the peer's terms are kept, and what can never cross is c
   assert.equal(await site.said(/retains nothing/), 1);
 });
 
-Deno.test("D18.8 no QoS 2 identifier is used that the peer may hold from before a crash", async () => {
+Deno.test("no QoS 2 identifier is used that the peer may hold from before a crash", async () => {
   using peer = new ScriptedPeer();
   await using site = await Site.start({ bridges: { up: to(peer, EVERYTHING) } });
   await publish(site, { topic: "log/a", payload: "x", qos: 2 });
@@ -130,7 +130,7 @@ Deno.test("D18.8 no QoS 2 identifier is used that the peer may hold from before 
   assert.deepEqual(exchange.map(({ cmd }) => cmd), ["pubrel", "publish", "pubrel"]);
 });
 
-Deno.test("D18.9 what keep and retention remove unsent is counted, and the newest crosses", async () => {
+Deno.test("what keep and retention remove unsent is counted, and the newest crosses", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   await using site = await Site.start({

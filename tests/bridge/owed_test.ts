@@ -4,7 +4,7 @@ import { until } from "../support/wait.ts";
 import { Receiver } from "./receiver.ts";
 import { Ear, numbered, publish, rule, Site, to } from "./sites.ts";
 
-Deno.test("D4.14 an expiry of 0 crosses a connected bridge both ways, and reaches a webhook", async () => {
+Deno.test("an expiry of 0 crosses a connected bridge both ways, and reaches a webhook", async () => {
   using receiver = new Receiver();
   await using centre = await Site.start();
   const up = to(centre, [

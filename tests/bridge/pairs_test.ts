@@ -7,7 +7,7 @@ import { crosses } from "./cargo.ts";
 import { BadLink } from "./peers.ts";
 import { Ear, numbered, publish, rule, Site, to } from "./sites.ts";
 
-Deno.test("D18.4 every kind of message crosses both ways, once and unchanged", async () => {
+Deno.test("every kind of message crosses both ways, once and unchanged", async () => {
   await using central = await Site.start();
   const rules = [rule("both", "kept/#", { keep: "1MiB" }), rule("both", "#")];
   await using gateway = await Site.start({ bridges: { up: to(central, rules) } });
@@ -26,7 +26,7 @@ Deno.test("D18.4 every kind of message crosses both ways, once and unchanged", a
   await ear.upTo(["live/answer=a", "live/answer=b"]);
 });
 
-Deno.test("D18.1 D18.2 D18.9 D18.14 what waits outlives an outage and two crashes", async () => {
+Deno.test("what waits outlives an outage and two crashes", async () => {
   await using central = await Site.start();
   using link = new BadLink(central);
   using ear = await Ear.at(central);
@@ -85,7 +85,7 @@ const SHAPES: Record<string, readonly (number | undefined)[]> = {
 };
 
 for (const [shape, peers] of Object.entries(SHAPES)) {
-  Deno.test(`D18.3 D18.10 three brokers in a ${shape}: no loop, no duplicate`, async () => {
+  Deno.test(`three brokers in a ${shape}: no loop, no duplicate`, async () => {
     const directions = shape === "ring" ? ["out", "in", "both"] : ["both"];
     const roots = directions.flatMap((way) => ["log", "state", "live"].map((at) => `${at}/${way}`));
     const rules = directions.map((way) =>

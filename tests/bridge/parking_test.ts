@@ -107,7 +107,7 @@ Deno.test("D18.11 whatever the peer refuses for a while, each topic arrives whol
   for (const topic of topics) assert.deepEqual(on(topic, new Set(accepted)), on(topic, lines));
 });
 
-Deno.test("D18.8 under MQTT 3.1.1 one topic fills the window, and a skipped record starts it again", async () => {
+Deno.test("under MQTT 3.1.1 one topic fills the window, and a skipped record starts it again", async () => {
   using peer = new ScriptedPeer();
   peer.highestLevel = 4;
   peer.open = false;
@@ -131,7 +131,7 @@ Deno.test("D18.8 under MQTT 3.1.1 one topic fills the window, and a skipped reco
   assert.equal((await site.bridge(hasTenWaiting)).in_flight, 1);
 });
 
-Deno.test("D18.4 another maker's broker gets Topic Aliases, both labels, and the time of expiry", async () => {
+Deno.test("another maker's broker gets Topic Aliases, both labels, and the time of expiry", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { properties: { topicAliasMaximum: 1 } };
   let refusals = 1;
@@ -159,7 +159,7 @@ Deno.test("D18.11 topics are parked, skipped and retried in a memory provider", 
     .finally(() => Deno.removeSync(snapshotDir, { recursive: true }));
 });
 
-Deno.test("D18.8 under MQTT 5 a skipped record starts its topic again, one record at a time", async () => {
+Deno.test("under MQTT 5 a skipped record starts its topic again, one record at a time", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
   const lines = numbered(10, (n) => `log/a=${n}`);
@@ -201,7 +201,7 @@ Deno.test("D18.50 a ping asks for the acknowledgement that holds up the Sparkplu
   assert.equal(peer.all("pingreq").length, 1);
 });
 
-Deno.test("D18.8 a written inflight_per_topic does not slow down topics without keep", async () => {
+Deno.test("a written inflight_per_topic does not slow down topics without keep", async () => {
   using peer = new ScriptedPeer();
   peer.onPublish = () => undefined;
   await using site = await Site.start({
@@ -212,7 +212,7 @@ Deno.test("D18.8 a written inflight_per_topic does not slow down topics without 
   assert.equal((await site.bridge(({ in_flight }) => in_flight === 10)).in_flight, 10);
 });
 
-Deno.test("D18.8 the log and the page name the line that speeds up a slow backlog", async () => {
+Deno.test("the log and the page name the line that speeds up a slow backlog", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { properties: { receiveMaximum: 20 } };
   using link = new BadLink(peer, 100);

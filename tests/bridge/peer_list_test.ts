@@ -11,7 +11,7 @@ function plan(peers: { port: number }[], topics: object[], more = {}) {
   return { bridges: { up: to(peers[0], topics, { peer: peers.map(address), ...more }) } };
 }
 
-Deno.test("D18.40 a round passes every kind of bad address without a pause, and keeps the backlog", async () => {
+Deno.test("a round passes every kind of bad address without a pause, and keeps the backlog", async () => {
   const [closed, ws] = [{ port: freePort() }, freePort()];
   const place = temporaryPlace();
   const { port } = place;
@@ -41,7 +41,7 @@ Deno.test("D18.40 a round passes every kind of bad address without a pause, and 
   assert.deepEqual([report.peer, report.protocol], [peer[4], "5"]);
 });
 
-Deno.test("D18.40 an old session at the next address gets the subscriptions and the unfinished QoS 2", async () => {
+Deno.test("an old session at the next address gets the subscriptions and the unfinished QoS 2", async () => {
   using one = new ScriptedPeer();
   using two = new ScriptedPeer();
   const rules = [rule("out", "log/#"), rule("in", "orders/#")];
@@ -60,7 +60,7 @@ Deno.test("D18.40 an old session at the next address gets the subscriptions and 
   assert.deepEqual([...kinds], ["connect", "subscribe", "pubrel", "publish"]);
 });
 
-Deno.test("D18.40 another broker's records at the same offsets are no repeats", async () => {
+Deno.test("another broker's records at the same offsets are no repeats", async () => {
   await using one = await Site.start();
   await using two = await Site.start();
   const rules = [rule("in", "orders/#")];
@@ -77,7 +77,7 @@ Deno.test("D18.40 another broker's records at the same offsets are no repeats", 
   assert.equal((await ear.upTo(["orders/b=1"])).length, 3);
 });
 
-Deno.test("D18.40 a list is checked and printed, and its errors quote no secret", async () => {
+Deno.test("a list is checked and printed, and its errors quote no secret", async () => {
   const directory = Deno.makeTempDirSync();
   using _ = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
   const check = async (peers: string[], ...flags: string[]) => {

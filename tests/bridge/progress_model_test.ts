@@ -166,7 +166,7 @@ Deno.test("D18.32 cuts, kills and refusals of either end are no loss, and double
     assert.equal(fleet.gateway.losses, 0);
   }));
 
-Deno.test("D18.30 a centre that goes back gets exactly what it lacks", () =>
+Deno.test("a centre that goes back gets exactly what it lacks", () =>
   afterDays(withoutDoubt(CENTRE_LOSSES), eachOnce));
 
 Deno.test("D18.53 a gateway that loses its position, or its note too, doubles nothing", () =>
@@ -193,14 +193,14 @@ Deno.test("D18.53 a lost position does not cut a seek short", () =>
     (fleet) => assert.deepEqual(missing(fleet), []),
   ));
 
-Deno.test("D18.30 a rule that has taken topics over refills them, or says where it cannot", () =>
+Deno.test("a rule that has taken topics over refills them, or says where it cannot", () =>
   afterDays({ ...CENTRE_LOSSES, mergeRules }, (fleet) => {
     const { progress, disk: { log } } = fleet.gateway;
     const doubted = log.slice(1, progress.notices.unknownBelow ?? 1).map(({ id }) => id);
     assert.deepEqual(missing(fleet).filter(({ id }) => !doubted.includes(id)), []);
   }));
 
-Deno.test("D18.30 a rule that takes topics over during a refill sends them all", () => {
+Deno.test("a rule that takes topics over during a refill sends them all", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   for (const topic of ["other", "a"]) fleet.publish(topic);
   fleet.run();
@@ -211,7 +211,7 @@ Deno.test("D18.30 a rule that takes topics over during a refill sends them all",
   assert.deepEqual(missing(fleet), []);
 });
 
-Deno.test("D18.30 a backup from after a merge of rules with nothing unsent raises no doubt", () => {
+Deno.test("a backup from after a merge of rules with nothing unsent raises no doubt", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   fleet.publish("a");
   fleet.run();
@@ -225,7 +225,7 @@ Deno.test("D18.30 a backup from after a merge of rules with nothing unsent raise
   assert.equal(fleet.gateway.progress.notices.unknownBelow, undefined);
 });
 
-Deno.test("D18.30 a centre that starts empty and is then restored gets what its backup owed", () => {
+Deno.test("a centre that starts empty and is then restored gets what its backup owed", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: false });
   const { centre } = fleet;
   centre.refused.add("b");
@@ -245,7 +245,7 @@ Deno.test("D18.30 a centre that starts empty and is then restored gets what its 
 Deno.test("D18.53 a rule that takes topics over does not count what it has passed as sent", () =>
   afterDays({ mergeRules, ...LOST_POSITIONS }, (fleet) => assert.deepEqual(missing(fleet), [])));
 
-Deno.test("D18.31 only what retention has deleted stays missing", () =>
+Deno.test("only what retention has deleted stays missing", () =>
   afterDays({ ...CENTRE_LOSSES, retain }, (fleet) => {
     const { log, floor } = fleet.gateway.disk;
     const deleted = new Set(log.slice(1, floor).map(({ id }) => id));
@@ -259,7 +259,7 @@ function sendEach(fleet, ...topics) {
   }
 }
 
-Deno.test("D18.30 a parked topic that has caught up since the backup is refilled", () => {
+Deno.test("a parked topic that has caught up since the backup is refilled", () => {
   for (const parkedAtBackup of [true, false]) {
     for (const laterTopic of "ab") {
       const fleet = new Fleet({ databases: 1, resendsLost: false });
@@ -283,7 +283,7 @@ Deno.test("D18.30 a parked topic that has caught up since the backup is refilled
   }
 });
 
-Deno.test("D18.30 a refusal during the refill of one database doubles nothing in the other", () => {
+Deno.test("a refusal during the refill of one database doubles nothing in the other", () => {
   const fleet = new Fleet({ databases: 2, resendsLost: true });
   // The first database stores its last note while a record that it does not need is on its way.
   for (const topic of ["second", "both", "second", "both"]) fleet.publish(topic);
@@ -297,7 +297,7 @@ Deno.test("D18.30 a refusal during the refill of one database doubles nothing in
   eachOnce(fleet);
 });
 
-Deno.test("D18.30 a refill that ends after a restart leaves no loss in the note", () => {
+Deno.test("a refill that ends after a restart leaves no loss in the note", () => {
   for (const resendsLost of [true, false]) {
     const fleet = new Fleet({ databases: 1, resendsLost });
     const { gateway } = fleet;
@@ -317,7 +317,7 @@ Deno.test("D18.30 a refill that ends after a restart leaves no loss in the note"
   }
 });
 
-Deno.test("D18.31 lost records that retention has deleted are counted", () => {
+Deno.test("lost records that retention has deleted are counted", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: true });
   sendEach(fleet, "a", "a", "a", "a", "a");
   fleet.gateway.disk.floor = 4;
@@ -345,7 +345,7 @@ Deno.test("D18.54 lone readings need no report", () => {
   eachOnce(fleet);
 });
 
-Deno.test("D18.31 a seek before the loss is known refills in order, without a second one", () => {
+Deno.test("a seek before the loss is known refills in order, without a second one", () => {
   const fleet = new Fleet({ databases: 1, resendsLost: false });
   sendEach(fleet, "a");
   const day = { centres: [structuredClone(fleet.centre.disks)] };

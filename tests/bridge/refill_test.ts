@@ -69,10 +69,9 @@ async function lossesAt(gateway: Site): Promise<string> {
     .map(({ severity, text }) => `${severity} ${text}`).join("\n");
 }
 
-Deno.test("D18.30 a restored or empty centre gets exactly what it lacks", () =>
-  refillRows(sqliteDisk()));
+Deno.test("a restored or empty centre gets exactly what it lacks", () => refillRows(sqliteDisk()));
 
-Deno.test("D18.30 only the provider that was restored is filled", async () => {
+Deno.test("only the provider that was restored is filled", async () => {
   await using centre = await Site.start({
     ...ONLY_ROWS,
     otherProviders: ({ directory }) => `other: {type: sqlite, file_path: ${directory}/other.db}`,
@@ -98,7 +97,7 @@ Deno.test("D18.30 only the provider that was restored is filled", async () => {
   }
 });
 
-Deno.test("D18.30 topics that were or are parked fill again", async () => {
+Deno.test("topics that were or are parked fill again", async () => {
   const refusing = (level: string): Plan => ({
     ...ONLY_ROWS,
     users: ["north"],
@@ -145,7 +144,7 @@ async function followRemedy(gateway: Site): Promise<string> {
   return seek.to;
 }
 
-Deno.test("D18.31 without the key a loss is a problem until the seek that it names", async () => {
+Deno.test("without the key a loss is a problem until the seek that it names", async () => {
   await using centre = await Site.start(ONLY_ROWS);
   await using gateway = await Site.start({
     actions: true,
@@ -168,7 +167,7 @@ Deno.test("D18.31 without the key a loss is a problem until the seek that it nam
   assert.equal(await lossesAt(gateway), "");
 });
 
-Deno.test("D18.31 lost records that retention has deleted are reported", async () => {
+Deno.test("lost records that retention has deleted are reported", async () => {
   await using centre = await Site.start(ONLY_ROWS);
   const bridges = { up: to(centre, [rule("out", "log/#", RESEND)]) };
   await using gateway = await Site.start({ bridges });

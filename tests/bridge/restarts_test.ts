@@ -59,7 +59,7 @@ Deno.test("D18.20 a wiped centre gets its own values back, although its first CO
   assert.deepEqual(await storedAt(centre, "state"), ["state/older=than the rule"]);
 });
 
-Deno.test("D18.10 a restarted centre stores a resent record once", async () => {
+Deno.test("a restarted centre stores a resent record once", async () => {
   await using centre = await Site.start();
   using link = new BadLink(centre);
   const rules = [rule("out", "log/#"), rule("out", "orders/#")];
@@ -74,7 +74,7 @@ Deno.test("D18.10 a restarted centre stores a resent record once", async () => {
   assert.deepEqual((await storedAt(centre, "orders")).sort(), records[1].sort());
 });
 
-Deno.test("D18.10 a log that cannot be read for duplicate detection does not prevent a start", async () => {
+Deno.test("a log that cannot be read for duplicate detection does not prevent a start", async () => {
   const damaged = {
     floor: () => 1,
     next: () => 2,

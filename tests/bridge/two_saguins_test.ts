@@ -8,7 +8,7 @@ import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
 import { numbered, publish, rule, Site, to } from "./sites.ts";
 
-Deno.test("D18.4 a backlog is small, keeps its times, and meets the ACL record by record", async () => {
+Deno.test("a backlog is small, keeps its times, and meets the ACL record by record", async () => {
   const grants = ['{channel: log, filter: "log/yes/#", allow: [write, read]}'];
   await using central = await Site.start({
     users: ["north"],

@@ -6,7 +6,7 @@ import { Receiver } from "./receiver.ts";
 import { numbered, publish, Site } from "./sites.ts";
 import { BatchLimit } from "../../src/bridge/webhook/batches.ts";
 
-Deno.test("H3.14 a backlog drains into receivers that are slow, hang, or are behind a proxy", async () => {
+Deno.test("a backlog drains into receivers that are slow, hang, or are behind a proxy", async () => {
   const random = seeded("webhook backlog");
   await using stack = new AsyncDisposableStack();
   const names = ["slow", "proxied", "hanging", "gateway", "stalled"];
@@ -85,7 +85,7 @@ Deno.test("H3.14 a backlog drains into receivers that are slow, hang, or are beh
   }
 });
 
-Deno.test("H3.14 an operator can skip a record while its retry hangs", async () => {
+Deno.test("an operator can skip a record while its retry hangs", async () => {
   using receiver = new Receiver();
   const up = receiver.webhook(["log/#"], { publish_timeout: "1h" });
   await using site = await Site.start({ bridges: { up }, actions: true });
@@ -98,7 +98,7 @@ Deno.test("H3.14 an operator can skip a record while its retry hangs", async () 
   assert.deepEqual(await receiver.upTo("log/a=good"), ["log/a=good"]);
 });
 
-Deno.test("H3.14 several records that hang are retried one at a time", async () => {
+Deno.test("several records that hang are retried one at a time", async () => {
   using receiver = new Receiver();
   const up = receiver.webhook(["log/#"], { publish_timeout: "1h" });
   await using site = await Site.start({ bridges: { up }, actions: true });
@@ -121,7 +121,7 @@ Deno.test("H3.14 several records that hang are retried one at a time", async () 
   await receiver.upTo("log/d=good");
 });
 
-Deno.test("H3.14 a receiver that stays slow gets few batches that time out", () => {
+Deno.test("a receiver that stays slow gets few batches that time out", () => {
   const limit = new BatchLimit(100);
   const drain = (backlog: number, msPerRecord: number) => {
     let timeOuts = 0;

@@ -10,7 +10,7 @@ const KILLS = 5;
 /** Records of an `append` channel, and ordinary topics that wait in the default buffer. */
 const TOPICS = ["log/a", "log/b", "log/c", "log/d", "plain/a", "plain/b", "plain/c"];
 
-Deno.test("H3.1 10,000 records reach a receiver that fails at random, in order by topic, through kills", async () => {
+Deno.test("10,000 records reach a receiver that fails at random, in order by topic, through kills", async () => {
   const random = seeded("webhook kills");
   const topicOf = Array.from({ length: RECORDS }, () => random.pick(TOPICS));
   /** How often the receiver still refuses each of these records. Three refusals park a topic. */

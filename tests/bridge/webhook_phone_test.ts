@@ -8,7 +8,7 @@ import { numbered, publish, Site } from "./sites.ts";
 
 const EXISTING = { send_existing_values: true };
 
-Deno.test("H3.15 a webhook begins with the firing alerts that its rules allow", async () => {
+Deno.test("a webhook begins with the firing alerts that its rules allow", async () => {
   using phone = new Receiver();
   const leak = { table: "zigbee", value: "wet", equals: true };
   await using site = await AlertSite.start({ rules: { leak, other: leak } });
@@ -50,7 +50,7 @@ Deno.test("H3.15 a webhook begins with the firing alerts that its rules allow", 
   await expect("a", "c", "d");
 });
 
-Deno.test("H3.15 stored values go only to a webhook that asks, and never follow a change", async () => {
+Deno.test("stored values go only to a webhook that asks, and never follow a change", async () => {
   using asking = new Receiver();
   using plain = new Receiver();
   await using site = await Site.start({});
@@ -70,7 +70,7 @@ Deno.test("H3.15 stored values go only to a webhook that asks, and never follow 
   assert.equal((await plain.upTo(...changed.map((it) => `${it}=new`))).length, changed.length);
 });
 
-Deno.test("H3.16 H3.17 a 429 slows later requests, and each refusal is quoted", async () => {
+Deno.test("H3.16 a 429 slows later requests, and each refusal is quoted", async () => {
   using phone = new Receiver();
   const keys = { format: "raw", retry_min: "200ms", retry_max: "200ms" };
   const hook = phone.webhook(["log/#"], { ...keys, headers: { "x-key": "Bearer tk_hush1" } });
@@ -92,7 +92,7 @@ Deno.test("H3.16 H3.17 a 429 slows later requests, and each refusal is quoted", 
   assert.doesNotMatch(shown + lines, /hush/);
 });
 
-Deno.test("H3.17 an excerpt is one short line, however the answer repeats a secret", () => {
+Deno.test("an excerpt is one short line, however the answer repeats a secret", () => {
   const url = new URL("https://me:hush%2F1@a.example/bot12345678:hush-2/hüsh?key=hush+3&hush4==");
   const excerpt = (text: string) => excerptOf(new TextEncoder().encode(text), url, ["hush5"]);
   const echoes = [

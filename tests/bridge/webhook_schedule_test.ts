@@ -37,7 +37,7 @@ function withLargeRecord() {
   return { deps, batches, clock, untilTimer };
 }
 
-Deno.test("H3.8 a short lack of memory delays a large record only briefly", () => {
+Deno.test("a short lack of memory delays a large record only briefly", () => {
   const { deps, batches, clock, untilTimer } = withLargeRecord();
   const { hasRoom } = memory;
   using _ = { [Symbol.dispose]: () => void (memory.hasRoom = hasRoom) };
@@ -52,7 +52,7 @@ Deno.test("H3.8 a short lack of memory delays a large record only briefly", () =
   assert.ok(clock.now > MINUTE && clock.now < 3 * MINUTE, `sent after ${clock.now} ms`);
 });
 
-Deno.test("H3.13 a webhook that is down tries even a large held record after each pause", () => {
+Deno.test("a webhook that is down tries even a large held record after each pause", () => {
   const { deps, batches, clock, untilTimer } = withLargeRecord();
   deps.probing = true;
   for (let tries = 0; tries < 20; tries++) {

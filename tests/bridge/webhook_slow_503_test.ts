@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Receiver } from "./receiver.ts";
 import { numbered, publish, Site } from "./sites.ts";
 
-Deno.test("H3.14 a batch shrinks when the receiver gives up on it with a late 503", async () => {
+Deno.test("a batch shrinks when the receiver gives up on it with a late 503", async () => {
   using receiver = new Receiver();
   receiver.answer = () => 503;
   await using site = await Site.start({ bridges: { hook: receiver.webhook(["t/#"]) } });

@@ -127,7 +127,7 @@ Deno.test("a broker with webhooks", async (t) => {
     userProperties: [["Host", "elsewhere"], ["Host", 'é"']],
   };
 
-  await t.step("H3.12 an idle webhook is connected only if it could connect", async () => {
+  await t.step("an idle webhook is connected only if it could connect", async () => {
     const down = await report("mistyped", ({ state }) => state !== "connecting");
     assert.deepEqual([down.state, down.connected], ["down", false]);
     assert.match(down.reason, /refused/i);
@@ -179,7 +179,7 @@ Deno.test("a broker with webhooks", async (t) => {
     );
   });
 
-  await t.step("H3.3 requests are signed with each secret, and never sent unsigned", async () => {
+  await t.step("requests are signed with each secret, and never sent unsigned", async () => {
     verify(first, batch.posts.at(-1));
     assert.throws(() => verify(second, batch.posts.at(-1)));
     write(place, "signing", "half written");
@@ -193,7 +193,7 @@ Deno.test("a broker with webhooks", async (t) => {
     for (const secret of [first, second]) verify(secret, batch.posts.at(-1));
   });
 
-  await t.step("H3.4 no topic or property of a bare message adds a header", async () => {
+  await t.step("no topic or property of a bare message adds a header", async () => {
     const topic = "raw/../@é?#".replace("#", "\r\nX-Added: 1");
     await publish(
       site,
@@ -252,7 +252,7 @@ Deno.test("a broker with webhooks", async (t) => {
     },
   );
 
-  await t.step("H3.6 Retry-After delays the next try, and 410 stops until a reload", async () => {
+  await t.step("Retry-After delays the next try, and 410 stops until a reload", async () => {
     failing.posts.length = 0;
     failing.answer = (_, response) => {
       response.setHeader("retry-after", "1");
@@ -268,7 +268,7 @@ Deno.test("a broker with webhooks", async (t) => {
     await failing.upTo("log/failing/a=1", "log/failing/a=2");
   });
 
-  await t.step("H3.7 a seek withdraws a failed request, and sends records again", async () => {
+  await t.step("a seek withdraws a failed request, and sends records again", async () => {
     failing.answer = () => 503;
     await publish(site, "log/failing/a=3");
     await report("failing", ({ state }) => state === "down");
@@ -284,7 +284,7 @@ Deno.test("a broker with webhooks", async (t) => {
     assert.deepEqual(await failing.upTo(...lines), lines);
   });
 
-  await t.step("H3.8 only the topic of a refused record is parked, until a skip", async () => {
+  await t.step("only the topic of a refused record is parked, until a skip", async () => {
     picky.answer = () => 503;
     const lines = numbered(30, (n) => `log/picky/${n % 3}=${n}`);
     await publish(site, ...lines);
@@ -301,7 +301,7 @@ Deno.test("a broker with webhooks", async (t) => {
   });
 
   for (const kind of ["log/", "state/", ""]) {
-    await t.step(`H3.13 other topics pass a record of ${kind}# that causes a crash`, async () => {
+    await t.step(`other topics pass a record of ${kind}# that causes a crash`, async () => {
       const [a, b] = ["a", "b"].map((name) => `${kind}fragile/${name}`);
       const crash = (response) => kind === "state/" ? void response.destroy() : kind ? 502 : 500;
       const skip = () => site.act("skip-parked", { bridge: "fragile", topic: a });
@@ -329,7 +329,7 @@ Deno.test("a broker with webhooks", async (t) => {
     });
   }
 
-  await t.step("H3.13 a long time of 500s and 502s parks, drops and reorders nothing", async () => {
+  await t.step("a long time of 500s and 502s parks, drops and reorders nothing", async () => {
     fragile.accepted.length = 0;
     fragile.answer = () => fragile.posts.length % 2 ? 500 : 502;
     const topics = ["log/fragile/a", "log/fragile/b", "fragile/a", "fragile/b"];
@@ -348,7 +348,7 @@ Deno.test("a broker with webhooks", async (t) => {
     }
   });
 
-  await t.step("H3.8 batches are bounded, and 413 makes them smaller", async () => {
+  await t.step("batches are bounded, and 413 makes them smaller", async () => {
     small.answer = () => 503;
     const lines = numbered(60, (n) => `log/small/a=${n < 20 ? n : `${n}`.repeat(400)}`);
     await publish(site, ...lines);
@@ -361,7 +361,7 @@ Deno.test("a broker with webhooks", async (t) => {
   });
 
   await t.step(
-    "H3.9 the ACL of local_user bounds what leaves, also what waits at a reload",
+    "the ACL of local_user bounds what leaves, also what waits at a reload",
     async () => {
       const round = (n) =>
         ["log/", "state/", ""].flatMap((kind) =>
@@ -389,7 +389,7 @@ Deno.test("a broker with webhooks", async (t) => {
     },
   );
 
-  await t.step("H3.9 what an ACL denies by mistake waits, also through a kill", async () => {
+  await t.step("what an ACL denies by mistake waits, also through a kill", async () => {
     // A stop stores the positions. Otherwise the kill below could bring back what was skipped above.
     await site.broker.stop();
     await site.broker.startAgain();
@@ -411,7 +411,7 @@ Deno.test("a broker with webhooks", async (t) => {
     await report("guarded", (it) => it.lag_records === 0 && !it.held);
   });
 
-  await t.step("H3.7 a webhook uses its proxy, and a reload gives it another URL", async () => {
+  await t.step("a webhook uses its proxy, and a reload gives it another URL", async () => {
     await publish(site, "far/a=1");
     await report("far", ({ sent }) => sent === 1);
     assert.deepEqual([...new Set(tunnels)], ["CONNECT receiver.invalid:80 HTTP/1.1"]);
@@ -423,14 +423,14 @@ Deno.test("a broker with webhooks", async (t) => {
   });
 
   await t.step(
-    "H3.8 a 413 is heard from a receiver that hangs up without reading the body",
+    "a 413 is heard from a receiver that hangs up without reading the body",
     async () => {
       await publish(site, { topic: "log/abrupt", payload: new Uint8Array(30_000) });
       await site.said(/rule is held.* bridge=abrupt .*413/);
     },
   );
 
-  await t.step("H3.7 what came over a bridge goes on, with a client certificate", async () => {
+  await t.step("what came over a bridge goes on, with a client certificate", async () => {
     await using other = await Site.start({ provider: "memory" });
     bridges.up = to(other, [rule("in", "secure/#")]);
     await site.reload(plan("b"));
@@ -440,7 +440,7 @@ Deno.test("a broker with webhooks", async (t) => {
     assert.deepEqual([...new Set(names)], ["gateway"]);
   });
 
-  await t.step("H3.10 no log line, report or metric shows a secret", async () => {
+  await t.step("no log line, report or metric shows a secret", async () => {
     const paths = ["/metrics", "/v1/operations/bridges", "/v1/operations/config"];
     for (
       const shown of [
@@ -457,7 +457,7 @@ Deno.test("a broker with webhooks", async (t) => {
   });
 });
 
-Deno.test("H3.6 Retry-After is read in seconds and as a date, up to an hour", () => {
+Deno.test("Retry-After is read in seconds and as a date, up to an hour", () => {
   const now = Date.UTC(2031, 10, 6, 8, 49, 7);
   const pause = (text, date = "") => {
     const headers = new Map([["retry-after", text], ["date", date]]);
@@ -474,7 +474,7 @@ Deno.test("H3.6 Retry-After is read in seconds and as a date, up to an hour", ()
   }
 });
 
-Deno.test("H3.11 a webhook posts only to a verified receiver, whatever the environment says", async () => {
+Deno.test("a webhook posts only to a verified receiver, whatever the environment says", async () => {
   await using stack = new AsyncDisposableStack();
   const place = temporaryPlace();
   Deno.env.set("NODE_TLS_REJECT_UNAUTHORIZED", "0");

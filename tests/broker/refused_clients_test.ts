@@ -3,7 +3,7 @@ import { PositionLosses } from "../../src/broker/diagnostics/losses.ts";
 import { Reason, refusalName } from "../../src/broker/refusals/reason.ts";
 import { cutToBytes, RefusedClients } from "../../src/broker/refusals/refused_clients.ts";
 
-Deno.test("05 7.6 a client has one row: refusals add up, the rest is of the latest", () => {
+Deno.test("a client has one row: refusals add up, the rest is of the latest", () => {
   const refused = new RefusedClients();
   refused.add("c", "ada", "quota exceeded", 1n, 100);
   refused.add("c", "", "not authorized", 2n, 100);
@@ -15,7 +15,7 @@ Deno.test("05 7.6 a client has one row: refusals add up, the rest is of the late
   assert.equal(refused.untracked, 0);
 });
 
-Deno.test("05 7.6 a full record takes a newcomer in place of one refused once, and counts what it lost", () => {
+Deno.test("a full record takes a newcomer in place of one refused once, and counts what it lost", () => {
   const refused = new RefusedClients(3);
   const add = (id: string) => refused.add(id, "", "not authorized", 1n, 100);
   for (const id of ["a", "b", "c", "b"]) add(id);
@@ -27,7 +27,7 @@ Deno.test("05 7.6 a full record takes a newcomer in place of one refused once, a
   assert.equal(refused.untracked, 2, "nobody was refused only once, so the newcomer is not kept");
 });
 
-Deno.test("05 7.6 names are cut to the bytes given, at a whole character", () => {
+Deno.test("names are cut to the bytes given, at a whole character", () => {
   assert.equal(cutToBytes("abcdef", 4), "abcd");
   assert.equal(cutToBytes("aééé", 4), "aé");
   assert.equal(cutToBytes("a\u{1f600}", 4), "a");
@@ -52,7 +52,7 @@ const passing = (reader: string, position: number, floor: number, reported = tru
   at: 1n,
 });
 
-Deno.test("05 7.4 a reader has one row a channel: losses add up, the rest is of the latest passing", () => {
+Deno.test("a reader has one row a channel: losses add up, the rest is of the latest passing", () => {
   const losses = new PositionLosses();
   losses.add(passing("mqtt:a", 5, 9), 100);
   losses.add({ ...passing("mqtt:a", 9, 10, false), kind: "consumer", at: 7n }, 100);
@@ -73,7 +73,7 @@ Deno.test("05 7.4 a reader has one row a channel: losses add up, the rest is of 
   assert.equal(second.reported, true);
 });
 
-Deno.test("05 7.4 a full record takes a newcomer that lost more than whoever lost least", () => {
+Deno.test("a full record takes a newcomer that lost more than whoever lost least", () => {
   const losses = new PositionLosses(2);
   losses.add(passing("a", 1, 11), 100);
   losses.add(passing("b", 1, 6), 100);
@@ -84,7 +84,7 @@ Deno.test("05 7.4 a full record takes a newcomer that lost more than whoever los
   assert.equal(losses.untracked, 2);
 });
 
-Deno.test("05 10.3 every code of refusal has a name, in lower case", () => {
+Deno.test("every code of refusal has a name, in lower case", () => {
   for (const [name, code] of Object.entries(Reason)) {
     if (code < 0x80) continue;
     const words = refusalName({ code });

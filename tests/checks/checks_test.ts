@@ -28,7 +28,7 @@ const SOUND: Readonly<Record<string, string>> = {
   [RULES]: "- **D1.1** A.\n- **D1.2** B.\n- **D1.3** C.\n- **05 4.3** D.\n- **D3.1** F.",
   "tests/slow/b_test.ts": 'Deno.test("D3.1 holds", run);',
   [LOG]: "# The log\n| `disk is full` | Free it. |",
-  [TEST]: 'Deno.test("D1.1 to D1.4 all hold on V8", run); Deno.test("so does 05 4.3", run);',
+  [TEST]: 'Deno.test("D1.1 to D1.3 all hold on V8", run); Deno.test("so does 05 4.3", run);',
   "main.ts": 'import "./src/broker/broker.ts"; import type { A } from "./src/http/a.ts";\n' +
     'await import("./src/auth/jwt/a.ts");',
   "src/broker/broker.ts": 'import "./high/a.ts";',
@@ -41,6 +41,9 @@ const SOUND: Readonly<Record<string, string>> = {
 const MISTAKES: readonly (readonly [Check, path: string, added: string, says: string])[] = [
   [coverageOfRules, TEST, 'rules({ "Q2 holds"() {} });', "Q2 is in no area"],
   [coverageOfRules, TEST, 'Deno.test("Q1 holds", run);', "Q1 is in no area"],
+  [coverageOfRules, TEST, 'Deno.test("D1.1 D1.9 holds", run);', "D1.9 is the id of no rule"],
+  [coverageOfRules, TEST, 'Deno.test("D1.1 to D1.4 hold", run);', "D1.4 is the id of no rule"],
+  [coverageOfRules, TEST, "overBoth(`${name}: 05 9 holds`, run);", "05 9 is the id of no rule"],
   [coverageOfRules, RULES, "- **D2.1** E.", "D2.1 is in the name of no test"],
   [coverageOfRules, "tests/release_tests.txt", "tests/slow/%", "D3.1 is in the name of no test"],
   [coverageOfRules, RULES, "- **D1.1** E.", "D1.1 is the id of two rules"],

@@ -64,7 +64,7 @@ async function run({ user, clientId, json = false, input, files = {} }: Options)
   return { code, ...outcome };
 }
 
-Deno.test("02b 16 one user with a client id: entry, shadowed ones, limits, every grant", async () => {
+Deno.test("one user with a client id: entry, shadowed ones, limits, every grant", async () => {
   const outcome = await run({ user: "m-7", clientId: "m-7-x" });
   assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
   assert.equal(
@@ -85,7 +85,7 @@ note: a client chooses its own id, so rules with %c keep clients from accidents,
   );
 });
 
-Deno.test("02b 16 without a client id a rule with %c cannot be told, and a withheld one is named", async () => {
+Deno.test("without a client id a rule with %c cannot be told, and a withheld one is named", async () => {
   const outcome = await run({ user: "m-+" });
   assert.match(outcome.stdout, /^client ids: "%u-\*"$/m);
   assert.ok(
@@ -101,7 +101,7 @@ rules that grant nothing here:
   );
 });
 
-Deno.test("02b 16 a client id that is refused, a user without roles, a user of no pattern", async () => {
+Deno.test("a client id that is refused, a user without roles, a user of no pattern", async () => {
   const refused = await run({ user: "m-7", clientId: "x" });
   assert.match(
     refused.stdout,
@@ -126,14 +126,14 @@ grants: none
   );
 });
 
-Deno.test("02b 16 only files that use %c get the note about client ids", async () => {
+Deno.test("only files that use %c get the note about client ids", async () => {
   const files = { "/acl.yaml": ACL.replace("%c", "x") };
   const outcome = await run({ user: "anna", files });
   assert.doesNotMatch(outcome.stdout, /chooses its own id/);
   assert.match((await run({ user: "anna" })).stdout, /chooses its own id/);
 });
 
-Deno.test("02b 16 users on standard input: a row for each rule of each role, or one of dashes", async () => {
+Deno.test("users on standard input: a row for each rule of each role, or one of dashes", async () => {
   const outcome = await run({
     input: ["# all of them", "", "m-7\tm-7-x", "  ", "anna c1", "n-1", "a b\tc", "#"],
   });
@@ -159,7 +159,7 @@ Deno.test("02b 16 users on standard input: a row for each rule of each role, or 
   assert.equal(outcome.stderr, "");
 });
 
-Deno.test("02b 16 a line without the client id that its rules need is told on standard error", async () => {
+Deno.test("a line without the client id that its rules need is told on standard error", async () => {
   const outcome = await run({ input: ["m-7"] });
   assert.equal(
     outcome.stderr,
@@ -169,7 +169,7 @@ Deno.test("02b 16 a line without the client id that its rules need is told on st
   assert.equal(outcome.stdout.split("\n").length, 5);
 });
 
-Deno.test("02b 16 users on standard input in JSON: one object a line, null for what is not there", async () => {
+Deno.test("users on standard input in JSON: one object a line, null for what is not there", async () => {
   const outcome = await run({ json: true, input: ["m-7 m-7-x", "n-1", "anna"] });
   const rows = outcome.stdout.trimEnd().split("\n").map((line) => JSON.parse(line));
   assert.deepEqual(rows[3], {
@@ -196,7 +196,7 @@ Deno.test("02b 16 users on standard input in JSON: one object a line, null for w
   assert.equal(rows.length, 7);
 });
 
-Deno.test("02b 16 one user in JSON has every key, whatever there is to say", async () => {
+Deno.test("one user in JSON has every key, whatever there is to say", async () => {
   const keys = [
     "user",
     "acl_file",
@@ -218,7 +218,7 @@ Deno.test("02b 16 one user in JSON has every key, whatever there is to say", asy
   assert.equal(body.client_id_allowed, false);
 });
 
-Deno.test("02b 16 without an ACL file one sentence, and no user is read", async () => {
+Deno.test("without an ACL file one sentence, and no user is read", async () => {
   const files = { "/c.yaml": CONFIGURATION.replace(", acl_file: /acl.yaml", "") };
   for (const user of [undefined, "anna"]) {
     const outcome = await run({ user, files });
@@ -232,7 +232,7 @@ Deno.test("02b 16 without an ACL file one sentence, and no user is read", async 
   }
 });
 
-Deno.test("02b 16 what is wrong with either file is told in full, and nothing else is printed", async () => {
+Deno.test("what is wrong with either file is told in full, and nothing else is printed", async () => {
   const cases: readonly (readonly [Readonly<Record<string, string>>, RegExp])[] = [
     [{ "/c.yaml": "broker: []\n" }, /^configuration is invalid:\n\/c\.yaml:\n/],
     [

@@ -7,7 +7,7 @@ function refusal(...argv: readonly string[]): string {
   return "refusal" in command ? command.refusal : "accepted";
 }
 
-Deno.test("02b 16 each command is read, with one dash as with two", () => {
+Deno.test("each command is read, with one dash as with two", () => {
   for (const dash of ["-", "--"]) {
     assert.deepEqual(readArguments([`${dash}config`, "a.yaml"]), {
       kind: "config",
@@ -66,7 +66,7 @@ Deno.test("what is no command line is refused in one sentence", () => {
   );
 });
 
-Deno.test("02b 16 --acl takes a user and a client id, and goes with --json", () => {
+Deno.test("--acl takes a user and a client id, and goes with --json", () => {
   const acl = { kind: "acl", file: "c.yaml", user: undefined, clientId: undefined, json: false };
   assert.deepEqual(readArguments(["--acl", "c.yaml"]), acl);
   assert.deepEqual(readArguments(["-acl", "c.yaml", "anna"]), { ...acl, user: "anna" });
@@ -84,7 +84,7 @@ Deno.test("02b 16 --acl takes a user and a client id, and goes with --json", () 
   );
 });
 
-Deno.test("02b 16 --passwd takes a verb, a file and what the verb needs", () => {
+Deno.test("--passwd takes a verb, a file and what the verb needs", () => {
   const passwd = (...operands: readonly string[]) => readArguments(["--passwd", ...operands]);
   assert.deepEqual(passwd("list", "f"), { kind: "passwd", verb: "list", file: "f" });
   assert.deepEqual(passwd("add", "f", "u"), {
@@ -153,7 +153,7 @@ Deno.test("a password may look like a flag, and no refusal of --passwd shows an 
   assert.equal(refusal("--passwd", "list"), "--passwd list takes FILE");
 });
 
-Deno.test("02b 16 --output is refused without --check-config", () => {
+Deno.test("--output is refused without --check-config", () => {
   assert.equal(refusal("--output"), "--output goes with --check-config or --from-mosquitto only");
   assert.equal(
     refusal("--output", "--config", "a"),

@@ -32,7 +32,7 @@ Deno.test("--backup and --restore", async (t) => {
   using client = await WireClient.connected(broker.port);
   for (let n = 0; n < 40; n++) await published(client, "log/a", "x".repeat(500_000));
 
-  await t.step("S172 a copy finishes although the source changes after each step", async () => {
+  await t.step("a copy finishes although the source changes after each step", async () => {
     using writer = new DatabaseSync(database, { timeout: 5_000 });
     let steps = 0;
     await backUp(database, `${directory}/steps.db`, {
@@ -46,7 +46,7 @@ Deno.test("--backup and --restore", async (t) => {
   });
 
   await t.step(
-    "S230 an unfinished copy has another name, and a failed one is removed",
+    "an unfinished copy has another name, and a failed one is removed",
     async () => {
       const fail = () => {
         assert.ok(!namesLike(directory, "copy").includes("copy.db"));
@@ -65,7 +65,7 @@ Deno.test("--backup and --restore", async (t) => {
     },
   );
 
-  await t.step("S172 the command's copy is private, and holds what was acknowledged", async () => {
+  await t.step("the command's copy is private, and holds what was acknowledged", async () => {
     let done = false;
     const outcome = runToEnd(["--backup", database, copy]).finally(() => done = true);
     while (!done) await published(client, "log/b", "meanwhile");
@@ -76,7 +76,7 @@ Deno.test("--backup and --restore", async (t) => {
     await refused(/no backup was made: .*broker.db exists/, "--backup", copy, database);
   });
 
-  await t.step("S231 a restore refuses a running broker, and a damaged or empty file", async () => {
+  await t.step("a restore refuses a running broker, and a damaged or empty file", async () => {
     await refused(/nothing was restored: .*held by another broker/, "--restore", copy, database);
     await published(client, "log/c", "after the backup");
     await broker.kill();
@@ -92,7 +92,7 @@ Deno.test("--backup and --restore", async (t) => {
     assert.deepEqual(namesLike(directory, "broker.db.before"), []);
   });
 
-  await t.step("S231 a restore keeps the old database with its write-ahead log", async () => {
+  await t.step("a restore keeps the old database with its write-ahead log", async () => {
     const before = records(database);
     const { stdout } = await runToEnd(["--restore", copy, database]);
     const [, old] = /the old files are in (.*)/.exec(stdout);

@@ -10,7 +10,7 @@ import { openDatabase } from "../support/database.ts";
 import { check } from "../support/forecast.ts";
 import { command } from "./checked.ts";
 
-Deno.test("S90 a plain check tries a silent server once, and says nothing of it", async () => {
+Deno.test("a plain check tries a silent server once, and says nothing of it", async () => {
   const place = temporaryPlace();
   const server = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const connections = Array.fromAsync(server);
@@ -32,7 +32,7 @@ Deno.test("S90 a plain check tries a silent server once, and says nothing of it"
   assert.ok((await connections).length <= 2);
 });
 
-Deno.test("S250 a reload keeps the lock of snapshots that the file names by another path", async () => {
+Deno.test("a reload keeps the lock of snapshots that the file names by another path", async () => {
   const file = (folder: string) => (place: Place) =>
     configurationText(place, { provider: "memory", snapshotDir: `${place.directory}/${folder}` });
   await using broker = await BrokerProcess.start(file("snapshots"));
@@ -48,7 +48,7 @@ Deno.test("S250 a reload keeps the lock of snapshots that the file names by anot
   assert.match(Deno.readTextFileSync("/proc/locks"), new RegExp(`WRITE .*:${ino} `));
 });
 
-Deno.test("S90 the check of a large closed database leaves nothing beside it", async () => {
+Deno.test("the check of a large closed database leaves nothing beside it", async () => {
   await using broker = await BrokerProcess.start((place) => configurationText(place, {}));
   await broker.stop();
   {

@@ -19,7 +19,7 @@ function lockedFiles({ pid, database }: BrokerProcess): string[] {
   );
 }
 
-Deno.test("S280 the database keeps its locks", async (t) => {
+Deno.test("the database keeps its locks", async (t) => {
   await using broker = await BrokerProcess.start((place) => configurationText(place, OPTIONS));
   const { database, directory } = broker;
   const keepsLocks = () => assert.deepEqual(lockedFiles(broker), ["", "-shm", ".lock"]);

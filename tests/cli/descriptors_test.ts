@@ -11,7 +11,7 @@ function after(script: string): string[] {
 }
 
 for (const [connections, warned] of [[1_000, true], [100, false]]) {
-  Deno.test(`F10 512 descriptors for ${connections} connections: ${warned ? "a" : "no"} warning`, async () => {
+  Deno.test(`512 descriptors for ${connections} connections: ${warned ? "a" : "no"} warning`, async () => {
     await using broker = await BrokerProcess.start(
       (place) => configurationText(place, { limits: `max_connections: ${connections}` }),
       undefined,
@@ -24,7 +24,7 @@ for (const [connections, warned] of [[1_000, true], [100, false]]) {
   });
 }
 
-Deno.test("F10 an executable that is started alone finds its limit, and names the remedy for its kind", async () => {
+Deno.test("an executable that is started alone finds its limit, and names the remedy for its kind", async () => {
   await using broker = await BrokerProcess.start(
     (place) => configurationText(place, { limits: "max_connections: 1000" }),
     undefined,
@@ -47,7 +47,7 @@ Deno.test("a start tries no files if the launcher's limit is high enough", async
   assert.ok(Number(size) <= 256, `the table has room for ${size} descriptors`);
 });
 
-Deno.test("F10 only a compiled file asks for a higher soft limit", () => {
+Deno.test("only a compiled file asks for a higher soft limit", () => {
   assert.match(descriptorRemedy("compiled", 1160), /ulimit -Sn 1160/);
   assert.match(descriptorRemedy("portable", 1160), /^Raise the hard limit/);
 });

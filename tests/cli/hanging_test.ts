@@ -57,7 +57,7 @@ b: {type: latest, storage: well}`,
   });
 
   await t.step(
-    "M34 a backup holds no lock on its copy, which NFS would hold against SQLite",
+    "a backup holds no lock on its copy, which NFS would hold against SQLite",
     async () => {
       const target = `${directory}/free.db`;
       const { made } = backUp(target, () => {
@@ -68,7 +68,7 @@ b: {type: latest, storage: well}`,
     },
   );
 
-  await t.step("M34 a backup that hangs fails, and ends its transaction", async () => {
+  await t.step("a backup that hangs fails, and ends its transaction", async () => {
     const partial = `${directory}/hung.db.partial`;
     const pipe = `${directory}/pipe`;
     execFileSync("mkfifo", [pipe]);
@@ -90,7 +90,7 @@ b: {type: latest, storage: well}`,
   });
 
   await t.step(
-    "M34 a backup beside commits and checkpoints has all that came before it",
+    "a backup beside commits and checkpoints has all that came before it",
     async () => {
       let count = 3;
       const publish = () => published(client, "log/1", "x".repeat(200_000)).then(() => count++);

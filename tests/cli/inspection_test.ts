@@ -12,7 +12,7 @@ function contents(directory: string): string[] {
 
 const read = (path: string) => Deno.readTextFileSync(path);
 
-Deno.test("02b 16 commands that inspect work while a broker runs, and create, write and bind nothing", async () => {
+Deno.test("commands that inspect work while a broker runs, and create, write and bind nothing", async () => {
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {
       channels: "log: {type: append, filter: l/#}",

@@ -56,7 +56,7 @@ Deno.test("--version prints the one version", async () => {
   assert.equal(version, VERSION);
 });
 
-Deno.test("02b 16 --licenses prints the notices", async () => {
+Deno.test("--licenses prints the notices", async () => {
   assert.deepEqual(await run(["--licenses"]), {
     code: 0,
     stdout: NOTICES,
@@ -120,7 +120,7 @@ Deno.test("--check-config says how long a queue's attempts last at the least", a
   ]);
 });
 
-Deno.test("02b 16 --check-config lists the channels and starts nothing", async () => {
+Deno.test("--check-config lists the channels and starts nothing", async () => {
   const text = `${LEAST}channels:\n  q: {type: queue}\n  a: {type: append}\n`;
   const outcome = await run(["--check-config", "c.yaml"], text);
   assert.equal(outcome.code, 0);
@@ -132,7 +132,7 @@ Deno.test("02b 16 --check-config lists the channels and starts nothing", async (
   assert.equal(outcome.started, undefined);
 });
 
-Deno.test("C1 --check-config lists AMQP listeners and ingest routes", async () => {
+Deno.test("--check-config lists AMQP listeners and ingest routes", async () => {
   const text =
     `${LEAST.replace("storage:", "amqp: {listen: {tcp: {address: 127.0.0.1:5672}}}\n  storage:")}` +
     "ingest:\n  routes: ['plant/#:readings', {filter: a/+, table: other}]\n";
@@ -145,7 +145,7 @@ Deno.test("C1 --check-config lists AMQP listeners and ingest routes", async () =
   );
 });
 
-Deno.test("02b 16 --check-config and a start refuse identically, on standard error", async () => {
+Deno.test("--check-config and a start refuse identically, on standard error", async () => {
   const checked = await run(["--check-config", "c.yaml"], BROKEN);
   const started = await run(["--config", "c.yaml"], BROKEN);
   assert.deepEqual(checked, { ...started, stdout: "" });
@@ -161,7 +161,7 @@ Deno.test("02b 16 --check-config and a start refuse identically, on standard err
   );
 });
 
-Deno.test("02b 16 --output puts the document alone on standard output", async () => {
+Deno.test("--output puts the document alone on standard output", async () => {
   const outcome = await run(["--check-config", "c.yaml", "--output"]);
   assert.deepEqual([outcome.code, outcome.stderr], [0, OPEN + "c.yaml: ok\n"]);
   assert.match(outcome.stdout, /^broker:\n {2}id: b\n/);
@@ -209,7 +209,7 @@ Deno.test("a refused command line reads no file and exits 1", async () => {
   }
 });
 
-Deno.test("02b 16 files that the configuration names are opened by a check and by a start alike", async () => {
+Deno.test("files that the configuration names are opened by a check and by a start alike", async () => {
   const text = broker("mqtt: {password_file: /p}");
   const refuse = () => assert.fail("a broker was started");
   const checked = await run(["--check-config", "c.yaml"], text, refuse);
@@ -230,7 +230,7 @@ Deno.test("02b 16 files that the configuration names are opened by a check and b
   assert.match(output.stdout, /password_file: \/p/, "still printed");
 });
 
-Deno.test("02b 16 a missing file is told together with everything else, also of keys that are not used", async () => {
+Deno.test("a missing file is told together with everything else, also of keys that are not used", async () => {
   const text = broker(
     "log_level: loud",
     "mqtt:",

@@ -16,7 +16,7 @@ async function run(flag: Flag, from: string, into: string) {
   return { code, ...outcome };
 }
 
-Deno.test("S161 the migrations take two paths and nothing else, a configuration least of all", () => {
+Deno.test("the migrations take two paths and nothing else, a configuration least of all", () => {
   assert.deepEqual(readArguments(["--snapshots-to-sqlite", "/a", "/b.db"]), {
     kind: "migrate",
     flag: "snapshots-to-sqlite",
@@ -48,7 +48,7 @@ Deno.test("S161 the migrations take two paths and nothing else, a configuration 
   );
 });
 
-Deno.test("S160 a migration lists what it moved on standard output and ends with 0", () =>
+Deno.test("a migration lists what it moved on standard output and ends with 0", () =>
   inDirectory(async (path) => {
     const state = drawState(new Dice(1), 1);
     const events = state.channels.find(({ name }) => name === "events")!;
@@ -71,7 +71,7 @@ Deno.test("S160 a migration lists what it moved on standard output and ends with
     });
   }));
 
-Deno.test("S160 a migration of sessions alone lists them and ends with 0", () =>
+Deno.test("a migration of sessions alone lists them and ends with 0", () =>
   inDirectory(async (path) => {
     const state = drawState(new Dice(1), 1);
     const log = state.channels.find(({ name }) => name === "$saguin/broadcast")!;
@@ -92,7 +92,7 @@ Deno.test("S160 a migration of sessions alone lists them and ends with 0", () =>
     }
   }));
 
-Deno.test("S162 S165 S166 what is refused, fails or is not there ends with 1 and one sentence each", () =>
+Deno.test("what is refused, fails or is not there ends with 1 and one sentence each", () =>
   inDirectory(async (path) => {
     await Deno.mkdir(`${path}/empty`);
     assert.deepEqual(await run("snapshots-to-sqlite", `${path}/empty`, `${path}/a.db`), {

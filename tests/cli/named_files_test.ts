@@ -34,7 +34,7 @@ async function shell(script: string, ...args: readonly string[]) {
   return { code, out, err };
 }
 
-Deno.test("02b 16 a configuration that is a FIFO, a device or a directory is refused by name, in no time", async () => {
+Deno.test("a configuration that is a FIFO, a device or a directory is refused by name, in no time", async () => {
   const { directory } = temporaryPlace();
   const cases = [
     [fifo(`${directory}/fifo`), "a FIFO"],
@@ -58,7 +58,7 @@ Deno.test("02b 16 a configuration that is a FIFO, a device or a directory is ref
   ]);
 });
 
-Deno.test("02b 16 --check-config tells of every named file that is none, at its key", async () => {
+Deno.test("--check-config tells of every named file that is none, at its key", async () => {
   const { directory } = temporaryPlace();
   const waits = fifo(`${directory}/fifo`);
   const listeners = `  mqtt:
@@ -93,7 +93,7 @@ Deno.test("02b 16 --check-config tells of every named file that is none, at its 
   );
 });
 
-Deno.test("02b 16 what a shell pipes into a command is read as a configuration", async () => {
+Deno.test("what a shell pipes into a command is read as a configuration", async () => {
   const { directory } = temporaryPlace();
   const file = `${directory}/saguin.yaml`;
   Deno.writeTextFileSync(file, `${LEAST}  mqtt: {allow_anonymous: true}\n`);

@@ -55,7 +55,7 @@ function hashOf(file: string, user: string) {
 const mode = (file: string) => Deno.statSync(file).mode! & 0o777;
 const utf8 = (text: string) => new TextEncoder().encode(text);
 
-Deno.test("02b 16 add makes a file for its owner alone, with a $7$ hash of 1000 iterations", () =>
+Deno.test("add makes a file for its owner alone, with a $7$ hash of 1000 iterations", () =>
   inDirectory(async (file) => {
     const outcome = await run(command("add", file, "alice", SECRET));
     assert.deepEqual([outcome.code, outcome.stdout, outcome.stderr], [0, "", ""]);
@@ -68,7 +68,7 @@ Deno.test("02b 16 add makes a file for its owner alone, with a $7$ hash of 1000 
     ]);
   }));
 
-Deno.test("02b 16 add changes one line of a file that is there, and keeps its mode", () =>
+Deno.test("add changes one line of a file that is there, and keeps its mode", () =>
   inDirectory(async (file) => {
     const before = `# staff\nbob:${cheapHash("b")}\nalice:${cheapHash("a")}:/metrics\n`;
     Deno.writeTextFileSync(file, before);
@@ -82,7 +82,7 @@ Deno.test("02b 16 add changes one line of a file that is there, and keeps its mo
     assert.equal(mode(file), 0o644);
   }));
 
-Deno.test("02b 16 an existing file keeps its owner, also behind a symbolic link", async () => {
+Deno.test("an existing file keeps its owner, also behind a symbolic link", async () => {
   // Only root gives a file away; anybody else keeps one.
   const root = Deno.uid() === 0;
   const owner = root ? [65_534, 65_533] as const : [Deno.uid()!, Deno.gid()!] as const;
@@ -99,7 +99,7 @@ Deno.test("02b 16 an existing file keeps its owner, also behind a symbolic link"
   });
 });
 
-Deno.test("02b 16 without a password operand it is asked for twice", () =>
+Deno.test("without a password operand it is asked for twice", () =>
   inDirectory(async (file) => {
     const outcome = await run(command("add", file, "alice"), [SECRET, SECRET]);
     assert.equal(outcome.code, 0);
@@ -133,7 +133,7 @@ Deno.test("a name that cannot be written is refused before a password is asked f
     }
   }));
 
-Deno.test("02b 16 list names the users, with their scopes, and no hashes", () =>
+Deno.test("list names the users, with their scopes, and no hashes", () =>
   inDirectory(async (file) => {
     const hash = cheapHash("x");
     Deno.writeTextFileSync(file, `# a\nbob:${hash}\nalice:${hash}:/metrics,/v1/operations\n`);
@@ -155,7 +155,7 @@ Deno.test("list of a file with lines that a broker refuses names the rest and ex
     assert.match(outcome.stderr, /: line 2 has no colon after the user name\n/);
   }));
 
-Deno.test("02b 16 delete takes the user out, and says so when there is none", () =>
+Deno.test("delete takes the user out, and says so when there is none", () =>
   inDirectory(async (file) => {
     Deno.writeTextFileSync(file, `bob:${cheapHash("b")}\nalice:${cheapHash("a")}\n`);
     assert.equal((await run(command("delete", file, "bob"))).code, 0);
@@ -167,7 +167,7 @@ Deno.test("02b 16 delete takes the user out, and says so when there is none", ()
     ]);
   }));
 
-Deno.test("02b 16 scope sets the whole list of routes, and all clears it", () =>
+Deno.test("scope sets the whole list of routes, and all clears it", () =>
   inDirectory(async (file) => {
     const hash = cheapHash("b");
     Deno.writeTextFileSync(file, `bob:${hash}\n`);

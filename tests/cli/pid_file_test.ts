@@ -10,7 +10,7 @@ function inDirectory(test: (directory: string) => void): void {
   }
 }
 
-Deno.test("02a 12.1 the pid file holds the process id and goes at a clean stop", () =>
+Deno.test("the pid file holds the process id and goes at a clean stop", () =>
   inDirectory((directory) => {
     const path = `${directory}/saguin.pid`;
     writePidFile(path);

@@ -36,7 +36,7 @@ async function assertKept(broker: BrokerProcess): Promise<void> {
   await taken(client, "log/a", "kept");
 }
 
-Deno.test("M3 further signals while snapshots are written lose nothing, and are told how far the stop is", async () => {
+Deno.test("further signals while snapshots are written lose nothing, and are told how far the stop is", async () => {
   await using broker = await BrokerProcess.start(inMemory(`${LOG}\nslow: {type: append}`));
   await store(broker);
   // The broker cannot open this file before somebody reads it, so the stop stands still there.
@@ -75,7 +75,7 @@ Deno.test("M4 a database behind a link is served, and is locked under both names
   assert.match(moved.stderr, /held by another broker/);
 });
 
-Deno.test("M5 missing folders are named by a check and made by a start", async () => {
+Deno.test("missing folders are named by a check and made by a start", async () => {
   const place = temporaryPlace();
   const at = place.directory;
   // A socket's path has about a hundred bytes at most.

@@ -38,7 +38,7 @@ const DISK = "disk: {type: sqlite, file_path: /data/b.db}";
 const LOST = "ram: {type: memory, snapshot_dir: none}";
 const KEPT = "kept: {type: memory, snapshot_dir: /data/snapshots}";
 
-Deno.test("S3 a configuration that keeps nothing anywhere is warned of, in one line", () => {
+Deno.test("a configuration that keeps nothing anywhere is warned of, in one line", () => {
   const only = (providers: readonly string[], more = "") =>
     said(providers, more).lines.filter(({ msg }) => msg === NOTHING);
   assert.equal(only([LOST]).length, 1);
@@ -49,7 +49,7 @@ Deno.test("S3 a configuration that keeps nothing anywhere is warned of, in one l
   assert.equal(only([DISK]).length, 0);
 });
 
-Deno.test("S4 a provider that nothing names is not made, and is mentioned once", () => {
+Deno.test("a provider that nothing names is not made, and is mentioned once", () => {
   const { lines, made } = said([KEPT, DISK, LOST]);
   assert.deepEqual(made, ["kept"]);
   assert.deepEqual(
@@ -61,7 +61,7 @@ Deno.test("S4 a provider that nothing names is not made, and is mentioned once",
   assert.deepEqual(used.made, ["kept", "disk"]);
 });
 
-Deno.test("02b 3.3 the bounds of memory providers are stated as one sum", () => {
+Deno.test("the bounds of memory providers are stated as one sum", () => {
   const sum = (providers: readonly string[], more: string) =>
     said(providers, more).lines.filter(({ msg }) => msg.includes("together"))
       .map(({ fields }) => fields);

@@ -67,7 +67,7 @@ Deno.test("a refused start: the port is in use, and no database is created", asy
   assertRefused(outcome, `127.0.0.1:${place.port}`, "broker.mqtt.listen.tcp");
 });
 
-Deno.test("S89 a refused start: the database is of another user_version", async () => {
+Deno.test("a refused start: the database is of another user_version", async () => {
   const place = temporaryPlace();
   const database = openDatabase(place.database);
   database.exec("CREATE TABLE records(x); PRAGMA user_version = 19;");
@@ -95,7 +95,7 @@ Deno.test("a refused start: no permission to write where the database goes", asy
   assertRefused(await refusedStart(place, text), database);
 });
 
-Deno.test("S153 a second broker on one file is refused, naming the provider and the lock", async () => {
+Deno.test("a second broker on one file is refused, naming the provider and the lock", async () => {
   await using first = await BrokerProcess.start((place) =>
     configurationText(place, { channels: CHANNELS })
   );
@@ -116,7 +116,7 @@ Deno.test("a refused start: files where the runtime lets no program go, said wit
   }
 });
 
-Deno.test("02a 12.1 a refused start: the pid file cannot be written, and the database is closed again", async () => {
+Deno.test("a refused start: the pid file cannot be written, and the database is closed again", async () => {
   const place = temporaryPlace();
   const taken = `${place.directory}/saguin.pid`;
   Deno.mkdirSync(taken);

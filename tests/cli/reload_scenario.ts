@@ -64,7 +64,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
   let sent = 0;
   const all = () => Array.from({ length: sent }, (_, n) => n);
 
-  await t.step("02b 17.1 subscribers get each publish once while a channel is added", async () => {
+  await t.step("subscribers get each publish once while a channel is added", async () => {
     using publisher = await WireClient.connected(broker.port);
     using live = await WireClient.connected(broker.port);
     using member = await durable("member");
@@ -99,7 +99,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
   });
 
   if (hasTables) {
-    await t.step("02b 17.1 AMQP sees a new queue channel, and keeps its own queues", async () => {
+    await t.step("AMQP sees a new queue channel, and keeps its own queues", async () => {
       using client = await AmqpClient.connected(amqpPort);
       assert.deepEqual(await client.drain("jobs"), ["job"]);
       await client.declare("taken");
@@ -110,7 +110,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
       assert.deepEqual(await client.drain("taken"), ["mine"]);
     });
 
-    await t.step("02b 17.1 a first ingest route, and then a route in front of it", async () => {
+    await t.step("a first ingest route, and then a route in front of it", async () => {
       using publisher = await WireClient.connected(broker.port);
       routes.push("{filter: m/#, table: first}");
       await reloaded(broker, file);
@@ -123,7 +123,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
     });
   }
 
-  await t.step("02b 17.2 retention changes, though another key needs a restart", async () => {
+  await t.step("retention changes, though another key needs a restart", async () => {
     using publisher = await WireClient.connected(broker.port);
     for (let n = 0; n < 5; n++) await published(publisher, "old/a", "x".repeat(1_000));
     channels[0] = "old: {type: append, filter: old/#, retention_bytes: 2KiB, start: tail}";
@@ -131,7 +131,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
     await broker.line(/retention removed records" channel=old by=size/);
   });
 
-  await t.step("02b 17.1 absent sessions get everything, also after a kill", async () => {
+  await t.step("absent sessions get everything, also after a kill", async () => {
     await restart();
     for (const clientId of ["away", "away-since-start"]) {
       using client = await durable(clientId);
@@ -139,7 +139,7 @@ export async function reloadScenario(t: Deno.TestContext, provider: BrokerOption
     }
   });
 
-  await t.step("02b 17.1 a channel that is added again has its records and its type", async () => {
+  await t.step("a channel that is added again has its records and its type", async () => {
     const [, , state] = channels.splice(0, 4, channels[0]);
     broker.configure(file);
     await restart();

@@ -11,7 +11,7 @@ for (const provider of ["sqlite", "memory"] as const) {
   Deno.test(`a reload adds to a broker on ${provider}`, (t) => reloadScenario(t, { provider }));
 }
 
-Deno.test("02b 17.3 a first password file closes its listeners, and no others", async () => {
+Deno.test("a first password file closes its listeners, and no others", async () => {
   const [open, amqp] = [freePort(), freePort()];
   const file = (guarded: boolean) => (place: Place) => {
     const users = guarded ? `, password_file: ${place.directory}/users` : "";
@@ -42,7 +42,7 @@ Deno.test("02b 17.3 a first password file closes its listeners, and no others", 
   await late.expectConnack(0x86);
 });
 
-Deno.test("02b 17.3 a first password file closes AMQP too, and a reload opens nothing early", async () => {
+Deno.test("a first password file closes AMQP too, and a reload opens nothing early", async () => {
   const [closed, amqp] = [freePort(), freePort()];
   const file = (mqtt: object, listener: object, anonymousAmqp: boolean) => (place: Place) => {
     const users = `${place.directory}/users`;

@@ -29,7 +29,7 @@ async function route(...more: string[]) {
   return await runToEnd(["--route", configured(), ...more]);
 }
 
-Deno.test("02a 1.1 --route answers for every topic of the worked example", async () => {
+Deno.test("--route answers for every topic of the worked example", async () => {
   const expected: [string, string | null, string, string | null][] = [
     ["plant/pump/p9/state", "pump-state", "latest", "plant/pump/+/state/#"],
     ["plant/pump/p9/state/mode", "pump-state", "latest", "plant/pump/+/state/#"],
@@ -49,7 +49,7 @@ Deno.test("02a 1.1 --route answers for every topic of the worked example", async
   }
 });
 
-Deno.test("02a 2 --route tells what a filter is served from, a queue left out", async () => {
+Deno.test("--route tells what a filter is served from, a queue left out", async () => {
   const { code, stdout } = await route("--json", "#");
   assert.equal(code, 0);
   const answer = JSON.parse(stdout);
@@ -70,14 +70,14 @@ Deno.test("02a 2 --route tells what a filter is served from, a queue left out", 
   assert.deepEqual(tank.filters, ["plant/tank/+/level", "plant/tank/+/alarm"]);
 });
 
-Deno.test("02b 16 --route for a person ends with the routing table, braces expanded", async () => {
+Deno.test("--route for a person ends with the routing table, braces expanded", async () => {
   const { code, stdout } = await route("plant/tank/t3/level");
   assert.equal(code, 0);
   assert.match(stdout, /tank-log \(append\), claimed by plant\/tank\/\+\/level\n/);
   assert.match(stdout, /channels:\n[^]*plant\/tank\/\+\/alarm {2}tank-log \(append\)/);
 });
 
-Deno.test("02b 16 --route refuses what is neither topic nor filter, and a second operand", async () => {
+Deno.test("--route refuses what is neither topic nor filter, and a second operand", async () => {
   assert.equal((await route("plant/#/x")).code, 1);
   assert.equal((await route("a", "b")).code, 1);
 });
@@ -96,7 +96,7 @@ Deno.test("--route does not call broadcast what the broker refuses or answers by
   assert.match(stderr, /\nsaguin: \$share\/g\/plant\/#: .* ask for the filter inside it\n$/);
 });
 
-Deno.test("N3, N4 --route tells a person which ingest tables a publish is a row of", async () => {
+Deno.test("--route tells a person which ingest tables a publish is a row of", async () => {
   const file = temporaryPlace().directory + "/saguin.yaml";
   const disk = "providers:\n      disk: {type: sqlite, file_path: /nowhere/b.db}\n";
   Deno.writeTextFileSync(
@@ -151,7 +151,7 @@ const PIPED = [
   "  shop/s1/weld  ",
 ];
 
-Deno.test("02b 16 --route without an operand answers each line of standard input in columns", async () => {
+Deno.test("--route without an operand answers each line of standard input in columns", async () => {
   const { code, stdout, stderr } = await piped(PIPED);
   assert.deepEqual([code, stderr], [0, ""]);
   assert.equal(
@@ -173,7 +173,7 @@ Deno.test("02b 16 --route without an operand answers each line of standard input
   );
 });
 
-Deno.test("02b 16 --route --json without an operand is one object a line, null for what is not there", async () => {
+Deno.test("--route --json without an operand is one object a line, null for what is not there", async () => {
   const { code, stdout } = await piped(["nobody/claims", "shop/#", "#not a filter"], "--json");
   assert.equal(code, 0);
   assert.deepEqual(stdout.trimEnd().split("\n").map((line) => JSON.parse(line)), [
@@ -183,7 +183,7 @@ Deno.test("02b 16 --route --json without an operand is one object a line, null f
   ]);
 });
 
-Deno.test("02b 16 a line that is neither topic nor filter is told, and the others are answered", async () => {
+Deno.test("a line that is neither topic nor filter is told, and the others are answered", async () => {
   const { code, stdout, stderr } = await piped(["a/#/b", "shop/s1/weld"]);
   assert.equal(code, 1);
   assert.match(stderr, /^saguin: a\/#\/b: /);

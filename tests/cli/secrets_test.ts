@@ -145,7 +145,7 @@ const PATHS = ["/", "/health", "/metrics"].concat(
     .concat(["sessions", "users", "nothing"]).map((name) => `/v1/operations/${name}`),
 );
 
-Deno.test("02b 2, 05 14 no secret that a running broker was given is in its log or its answers", async () => {
+Deno.test("no secret that a running broker was given is in its log or its answers", async () => {
   const ports = [freePort(), freePort(), freePort(), freePort()];
   const [tls, ws, amqp, operations] = ports;
   await using broker = await BrokerProcess.start((place) => guarded(place, ports));
@@ -245,7 +245,7 @@ async function* lines(): AsyncIterable<string> {
   yield "#";
 }
 
-Deno.test("02b 16 no secret comes out of a check, an explanation or a start that is refused", async () => {
+Deno.test("no secret comes out of a check, an explanation or a start that is refused", async () => {
   const place = temporaryPlace();
   const ports = [freePort(), freePort(), freePort(), freePort()];
   const good = guarded(place, ports);
@@ -302,7 +302,7 @@ Deno.test("02b 16 no secret comes out of a check, an explanation or a start that
   Deno.removeSync(place.directory, { recursive: true });
 });
 
-Deno.test("02b 16 --passwd shows no password and no hash, whatever goes wrong", async () => {
+Deno.test("--passwd shows no password and no hash, whatever goes wrong", async () => {
   const place = temporaryPlace();
   const path = `${place.directory}/users`;
   let said = "";

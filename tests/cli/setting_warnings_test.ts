@@ -39,7 +39,7 @@ function folderWith(...files: string[]) {
 
 const providers = (text: string, keys = "") => `broker: {storage: {${keys}providers: {${text}}}}`;
 
-Deno.test("S240 the check names the data that an empty provider leaves behind", async () => {
+Deno.test("the check names the data that an empty provider leaves behind", async () => {
   const cases = [
     ["saguin-data/saguin.db", providers("shared: {file_path: shared.db}")],
     ["saguin-data/saguin.db", providers("renamed: {}")],
@@ -61,7 +61,7 @@ Deno.test("S240 the check names the data that an empty provider leaves behind", 
   }
 });
 
-Deno.test("S240 other files, a link to the database and a provider without snapshots are no finding", async () => {
+Deno.test("other files, a link to the database and a provider without snapshots are no finding", async () => {
   using folder = folderWith("var/another-program.db", "saguin-data/notes.txt", "old.db");
   assert.equal(await folder.check(providers("disk: {file_path: var/new.db}")), "");
   Deno.symlinkSync(`${folder.directory}/old.db`, `${folder.directory}/saguin-data/saguin.db`);
@@ -72,7 +72,7 @@ Deno.test("S240 other files, a link to the database and a provider without snaps
   assert.doesNotMatch(await moved.check(both + channel), /lies unused/);
 });
 
-Deno.test("S241 a provider that stores nothing is warned of if it has more than a place", async () => {
+Deno.test("a provider that stores nothing is warned of if it has more than a place", async () => {
   using folder = folderWith();
   const spare = (keys: string) => folder.check(providers(`a: {}, b: {${keys}}`, "default: a, "));
   assert.equal(await spare(""), "");
@@ -90,7 +90,7 @@ Deno.test("S241 a provider that stores nothing is warned of if it has more than 
   }
 });
 
-Deno.test("S240, S241 the start and the page warn too, until the new provider has data", async () => {
+Deno.test("the start and the page warn too, until the new provider has data", async () => {
   await using start = await ShortStart.open();
   const { broker } = start;
   const retain = async () => {
@@ -126,7 +126,7 @@ const COMPLETE = (more: string, provider = "") =>
     providers: {a: {type: sqlite, file_path: a.db}, ${provider}}
   ${more}`;
 
-Deno.test("05 17.40 a link that only a block brings is warned of, unless the file chooses", async () => {
+Deno.test("a link that only a block brings is warned of, unless the file chooses", async () => {
   using folder = folderWith();
   for (const block of ["http: {}", "http: true", "amqp: {}", "operations: {}"]) {
     assert.match(
@@ -142,7 +142,7 @@ Deno.test("05 17.40 a link that only a block brings is warned of, unless the fil
   assert.equal(await folder.check("broker: {id: a, http: {}}"), "");
 });
 
-Deno.test("05 17.40 start_link decides on the link and on the page that comes with it", () => {
+Deno.test("start_link decides on the link and on the page that comes with it", () => {
   const granted = (more: string) => {
     const loading = load(COMPLETE(more));
     return [accepted(loading).operations !== undefined, hasStartLink(loading.settings)];
@@ -153,7 +153,7 @@ Deno.test("05 17.40 start_link decides on the link and on the page that comes wi
   assert.deepEqual(granted("start_link: true"), [true, true]);
 });
 
-Deno.test("05 17.40 no shipped file gets the link because of a block", () => {
+Deno.test("no shipped file gets the link because of a block", () => {
   const root = fileURLToPath(new URL("../../", import.meta.url));
   const variables = { SAGUIN_BROKER__HTTP__LISTEN__TCP__ADDRESS: "127.0.0.1:9999" };
   const fixtures = [...Deno.readDirSync(`${root}fixtures`)].map(({ name }) => `fixtures/${name}`);
@@ -169,7 +169,7 @@ Deno.test("05 17.40 no shipped file gets the link because of a block", () => {
   }
 });
 
-Deno.test("G3.13 roles: [] without an ACL file is warned of everywhere, until the roles are chosen", async () => {
+Deno.test("roles: [] without an ACL file is warned of everywhere, until the roles are chosen", async () => {
   await using start = await ShortStart.open("auth: {users: {}}");
   const { broker } = start;
   const post = async (verb: string, body: object) =>

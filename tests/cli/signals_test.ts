@@ -161,7 +161,7 @@ function all(state: string): Record<string, string> {
   return Object.fromEntries(config.map((part) => [part, state]));
 }
 
-Deno.test("02b 17 SIGHUP takes everything over, and with any one file bad nothing of it", async () => {
+Deno.test("SIGHUP takes everything over, and with any one file bad nothing of it", async () => {
   await using reloaded = await Reloaded.start();
   const { broker, first, second } = reloaded;
   assert.deepEqual(await reloaded.state(), all("first"));
@@ -219,7 +219,7 @@ Deno.test("02b 17 SIGHUP takes everything over, and with any one file bad nothin
   assert.deepEqual(broker.lines.slice(before), [], "the level is error now");
 });
 
-Deno.test("02b 17 a first SIGTERM or SIGINT stops in order, and a second one does not cut that short", async () => {
+Deno.test("a first SIGTERM or SIGINT stops in order, and a second one does not cut that short", async () => {
   for (const [signal, again] of [["SIGTERM", "SIGINT"], ["SIGINT", "SIGINT"]] as const) {
     const amqp = freePort();
     await using broker = await BrokerProcess.start((place) =>
@@ -241,7 +241,7 @@ Deno.test("02b 17 a first SIGTERM or SIGINT stops in order, and a second one doe
   }
 });
 
-Deno.test("02b 17 SIGUSR1 changes nothing but says what does", async () => {
+Deno.test("SIGUSR1 changes nothing but says what does", async () => {
   await using reloaded = await Reloaded.start();
   reloaded.write(reloaded.second);
   reloaded.broker.signal("SIGUSR1");
@@ -262,7 +262,7 @@ async function opened(port: number): Promise<void> {
   });
 }
 
-Deno.test("02b 17 signals that come while the broker starts are obeyed once it runs, and kill nothing", async () => {
+Deno.test("signals that come while the broker starts are obeyed once it runs, and kill nothing", async () => {
   await using broker = await BrokerProcess.start((place) => configurationText(place));
   assert.equal((await broker.stop()).code, 0);
   const before = broker.lines.length;

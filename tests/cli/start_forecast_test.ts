@@ -17,7 +17,7 @@ function traces({ directory, database }: BrokerProcess): unknown[] {
   return [names, ...[directory, database].map((path) => Deno.statSync(path).mtime)];
 }
 
-Deno.test("S90 S250 the check gives the start's reason beside the broker, after a kill and after a stop", async () => {
+Deno.test("the check gives the start's reason beside the broker, after a kill and after a stop", async () => {
   const ingest = (every: string) =>
     route("t: REAL", `{table: hourly, every: ${every}, values: [t]}`);
   await using plant = await Plant.start({ ingest: ingest("1h") });
@@ -45,7 +45,7 @@ Deno.test("S90 S250 the check gives the start's reason beside the broker, after 
   await assertSame();
 });
 
-Deno.test("S250 the check foretells other refusals of a SQLite file", async (t) => {
+Deno.test("the check foretells other refusals of a SQLite file", async (t) => {
   await using plant = await Plant.start({ channels: "jobs: {type: queue}" });
   const { broker } = plant;
   await broker.stop();
@@ -70,7 +70,7 @@ Deno.test("S250 the check foretells other refusals of a SQLite file", async (t) 
   await foretold("no database", () => Deno.writeTextFileSync(broker.database, "text".repeat(999)));
 });
 
-Deno.test("S250 the check and a reload foretell the refusal of a snapshot", async () => {
+Deno.test("the check and a reload foretell the refusal of a snapshot", async () => {
   const file = (type: string) => (place: Place) =>
     configurationText(place, {
       provider: "memory",
@@ -86,7 +86,7 @@ Deno.test("S250 the check and a reload foretell the refusal of a snapshot", asyn
   await assertRefused(broker, await check(broker));
 });
 
-Deno.test("S250 the check foretells a default virtual host whose name is taken", async () => {
+Deno.test("the check foretells a default virtual host whose name is taken", async () => {
   const port = freePort();
   const file = (keys: string) => (place: Place) =>
     configurationText(place, {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { addressFault, clash, isLoopback, parseAddress } from "../../src/config/values/address.ts";
 
-Deno.test("02b 4.1 an address is host and port, with IPv6 in brackets", () => {
+Deno.test("an address is host and port, with IPv6 in brackets", () => {
   const read = (text: string) => {
     const { host, port } = parseAddress(text);
     return [host, port];
@@ -15,12 +15,12 @@ Deno.test("02b 4.1 an address is host and port, with IPv6 in brackets", () => {
   assert.deepEqual(read("localhost:secure-mqtt"), ["localhost", 8883]);
 });
 
-Deno.test("02b 4.1 ports are compared and read as numbers", () => {
+Deno.test("ports are compared and read as numbers", () => {
   assert.equal(parseAddress(":032010").port, 32010);
   assert.equal(parseAddress(":+32010").port, 32010);
 });
 
-Deno.test("02a 16.1 what is no address is refused with what to write", () => {
+Deno.test("what is no address is refused with what to write", () => {
   const faults: readonly (readonly [string, RegExp])[] = [
     ["1883", /has no port/],
     ["127.0.0.1", /has no port/],
@@ -48,7 +48,7 @@ Deno.test("02a 16.1 what is no address is refused with what to write", () => {
   for (const [text, says] of faults) assert.match(addressFault(text) ?? "accepted", says, text);
 });
 
-Deno.test("02b 4.1 two listeners clash on one port with equal hosts or a wildcard", () => {
+Deno.test("two listeners clash on one port with equal hosts or a wildcard", () => {
   const clashes = (a: string, b: string) => {
     const one = clash(parseAddress(a), parseAddress(b));
     assert.equal(clash(parseAddress(b), parseAddress(a)), one, "clashing is mutual");
@@ -73,7 +73,7 @@ Deno.test("02b 4.1 two listeners clash on one port with equal hosts or a wildcar
   assert.ok(!clashes("localhost:1883", "127.0.0.1:1883"));
 });
 
-Deno.test("02b 9 loopback is what only this machine reaches", () => {
+Deno.test("loopback is what only this machine reaches", () => {
   for (
     const text of ["127.0.0.1:1", "127.9.9.9:1", "[::1]:1", "localhost:1", "[::ffff:127.0.0.1]:1"]
   ) {

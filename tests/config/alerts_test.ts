@@ -16,7 +16,7 @@ ${more}`;
   return "findings" in loading ? loading.findings : loading.harmless ?? "";
 }
 
-Deno.test("K7 a wrong rule is named with its line", () => {
+Deno.test("a wrong rule is named with its line", () => {
   const wrong = [
     ["r: {table: tped, silent_for: 1h}", /table "tped" is no table .*write typed or bare/],
     ["r: {table: typed, value: lat, above: 1}", /value "lat" is no column .*pos_lat, mode or v/],
@@ -42,7 +42,7 @@ Deno.test("K7 a wrong rule is named with its line", () => {
   }
 });
 
-Deno.test("K8 a rule takes the names that a query takes, and a channel may take the alerts", () => {
+Deno.test("a rule takes the names that a query takes, and a channel may take the alerts", () => {
   for (const value of ["pos.lat", "pos_lat", '"x[0]"', "doc.pos.lat", "received_at"]) {
     assert.equal(findingsOf(`r: {table: typed, value: ${value}, above: 8, below: -2.5}`), "");
   }

@@ -10,7 +10,7 @@ function amqp(...lines: readonly string[]): string {
   return broker("amqp:", ...lines.map((line) => `  ${line}`));
 }
 
-Deno.test("C1 a listener alone gives AMQP every default of the table", () => {
+Deno.test("a listener alone gives AMQP every default of the table", () => {
   assert.equal(accepted(load(broker())).amqp, undefined);
   assert.deepEqual(accepted(load(broker(...LISTENER))).amqp, {
     listeners: [{
@@ -46,7 +46,7 @@ Deno.test("C1 a listener alone gives AMQP every default of the table", () => {
   });
 });
 
-Deno.test("C1 every key of AMQP reaches the broker", () => {
+Deno.test("every key of AMQP reaches the broker", () => {
   const { amqp } = accepted(load(broker(
     ...LISTENER,
     "  vhost: plant",
@@ -94,7 +94,7 @@ Deno.test("C1 every key of AMQP reaches the broker", () => {
   });
 });
 
-Deno.test("C2 an address that others reach needs a password file or a written allow_anonymous", () => {
+Deno.test("an address that others reach needs a password file or a written allow_anonymous", () => {
   const says = "can be reached from other machines and asks nobody who they are";
   for (const address of [":5672", "0.0.0.0:5672", "192.0.2.1:5672"]) {
     const listener = (...keys: string[]) =>

@@ -19,7 +19,7 @@ function inbound(filter: string, topic?: string, more = {}) {
   return { topics: [{ filter, topic, direction: "in", ...more }] };
 }
 
-Deno.test("D18.15 what a bridge cannot honour is one finding", () => {
+Deno.test("what a bridge cannot honour is one finding", () => {
   const cases: [string, string][] = [
     [text({ peer: "tcp://far.example:70000" }), "a host and a port"],
     [text({ peer: "tls://far.example:1/mqtt" }), "has a path"],
@@ -57,7 +57,7 @@ Deno.test("D18.15 what a bridge cannot honour is one finding", () => {
   accepted(load(text(inbound("$SYS/#", "jobs/$#"), { peer: "wss://[::1]:443/a?b" })));
 });
 
-Deno.test("D18.15 a template puts in what the wildcards matched", () => {
+Deno.test("a template puts in what the wildcards matched", () => {
   const cases: [string, string, string, string?][] = [
     ["fleet/+/telemetry/#", "r/t/$1/$#", "fleet/v7/telemetry/a/b", "r/t/v7/a/b"],
     ["+/+", "$2-x/$1$1", "a/b", "b-x/aa"],
@@ -79,7 +79,7 @@ Deno.test("D18.15 a template puts in what the wildcards matched", () => {
   }
 });
 
-Deno.test("D18.15 the template of a filter gives each matching topic unchanged", async () => {
+Deno.test("the template of a filter gives each matching topic unchanged", async () => {
   const level = fc.constantFrom("a", "", "$", "$1", "$$", "$aws", "x$", "$.ct=1", "+");
   await fc.assert(
     fc.property(fc.array(level, { minLength: 2, maxLength: 5 }), fc.boolean(), (levels, tail) => {
@@ -92,7 +92,7 @@ Deno.test("D18.15 the template of a filter gives each matching topic unchanged",
   );
 });
 
-Deno.test("D18.15 the summary warns of merged topics, of queues and of rules that never match", () => {
+Deno.test("the summary warns of merged topics, of queues and of rules that never match", () => {
   const topics = [...inbound("a/+", "state/all").topics, { ...BOTH, filter: "#" }, BOTH];
   const summary = new BridgeRoutes(accepted(load(text({ topics })))).summary();
   assert.match(

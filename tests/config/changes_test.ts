@@ -16,7 +16,7 @@ function waiting(started: string, now: string): string[] {
   return waitingForRestart(settings(started), settings(now));
 }
 
-Deno.test("02b 17 nothing waits for a restart where the file says the same in other words", () => {
+Deno.test("nothing waits for a restart where the file says the same in other words", () => {
   assert.deepEqual(waiting(LEAST, LEAST), []);
   assert.deepEqual(
     waiting(LEAST, `# a comment\n${broker("limits: {max_subscriptions: 10000}")}`),
@@ -24,7 +24,7 @@ Deno.test("02b 17 nothing waits for a restart where the file says the same in ot
   );
 });
 
-Deno.test("02b 17 what a reload takes over does not wait for a restart", () => {
+Deno.test("what a reload takes over does not wait for a restart", () => {
   const listener = (origins: string) =>
     `mqtt: {listen: {ws: {address: ":8083", same_origin: false, allowed_origins: [${origins}]}}}`;
   assert.deepEqual(
@@ -36,7 +36,7 @@ Deno.test("02b 17 what a reload takes over does not wait for a restart", () => {
   );
 });
 
-Deno.test("02b 17 keys that are new, changed or gone are named by their full paths", () => {
+Deno.test("keys that are new, changed or gone are named by their full paths", () => {
   const listen = (address: string) =>
     `mqtt: {listen: {tcp: [{name: plain, address: "${address}"}, {name: other, address: ":1884"}]}}`;
   assert.deepEqual(

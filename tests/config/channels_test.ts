@@ -7,7 +7,7 @@ function one(line: string): string[] {
   return findings(load(channels(line)));
 }
 
-Deno.test("02a 1.3, S61 a channel name is one level of letters, digits, - _ and .", () => {
+Deno.test("a channel name is one level of letters, digits, - _ and .", () => {
   for (const name of ["a", "A-Z_0.9", "x".repeat(128), "..a", "a..", "__dlq_", "0"]) {
     assert.equal(nameFault(name), undefined, name);
   }
@@ -30,7 +30,7 @@ Deno.test("02a 1.3, S61 a channel name is one level of letters, digits, - _ and 
   for (const [name, says] of faults) assert.match(nameFault(name) ?? "accepted", says, name);
 });
 
-Deno.test("S61 the longest file name that still fits is accepted", () => {
+Deno.test("the longest file name that still fits is accepted", () => {
   // 82 dots of three characters and nine for the ending.
   assert.equal(nameFault(".".repeat(82)), undefined);
   assert.match(nameFault(".".repeat(83)) ?? "accepted", /258 characters/);
@@ -42,13 +42,13 @@ Deno.test("a refused name is refused once, at the name", () => {
   ]);
 });
 
-Deno.test("02a 1.1 without a filter a channel claims what lies under its name", () => {
+Deno.test("without a filter a channel claims what lies under its name", () => {
   const [channel] = accepted(load(channels("orders: {type: append}"))).channels;
   assert.equal(channel.filter, "orders/#");
   assert.deepEqual(channel.filters, ["orders/#"]);
 });
 
-Deno.test("02a 1.2 braces stand for every combination, and the written form is kept", () => {
+Deno.test("braces stand for every combination, and the written form is kept", () => {
   const [channel] = accepted(
     load(channels('c: {type: append, filter: "a/{b,c}/+/{d,e}/#"}')),
   ).channels;
@@ -56,7 +56,7 @@ Deno.test("02a 1.2 braces stand for every combination, and the written form is k
   assert.deepEqual(channel.filters, ["a/b/+/d/#", "a/b/+/e/#", "a/c/+/d/#", "a/c/+/e/#"]);
 });
 
-Deno.test("02b 3.6 what is no channel filter is refused where it is written", () => {
+Deno.test("what is no channel filter is refused where it is written", () => {
   const refused: readonly (readonly [string, RegExp])[] = [
     ['"#"', /^11:29 channels\.c\.filter "#" begins with a wildcard; write the first level out$/],
     ["+/a", / begins with a wildcard; write /],
@@ -82,7 +82,7 @@ Deno.test("02b 3.6 what is no channel filter is refused where it is written", ()
   }
 });
 
-Deno.test("02a 1.2 a queue's filter holds no braces", () => {
+Deno.test("a queue's filter holds no braces", () => {
   assert.deepEqual(one('q: {type: queue, filter: "a/{b,c}"}'), [
     '11:28 channels.q.filter "a/{b,c}" holds braces, which a queue\'s filter cannot; write one queue for each spelling',
   ]);
@@ -103,7 +103,7 @@ Deno.test("02a 1.4 two equal filters are refused, whatever expansion or name the
   accepted(load(channels("a: {type: append, filter: x/+}", 'b: {type: append, filter: "x/#"}')));
 });
 
-Deno.test("02a 13.7 a filter deeper than max_topic_levels is refused", () => {
+Deno.test("a filter deeper than max_topic_levels is refused", () => {
   const text = channels("a: {type: append, filter: a/b/c}", "b: {type: append, filter: a/b/c/d}")
     .replace("  storage:", "  limits: {max_topic_levels: 3}\n  storage:");
   assert.deepEqual(findings(load(text)), [
@@ -113,7 +113,7 @@ Deno.test("02a 13.7 a filter deeper than max_topic_levels is refused", () => {
   assert.deepEqual(findings(load(broker("limits: {max_topic_levels: 1}"))), []);
 });
 
-Deno.test("02b 3.5 a filter that no topic of max_topic_length fits is refused", () => {
+Deno.test("a filter that no topic of max_topic_length fits is refused", () => {
   const text = channels(
     "a: {type: append, filter: größe/+}",
     'b: {type: append, filter: "grösse/#"}',
@@ -128,7 +128,7 @@ Deno.test("02b 3.5 a filter that no topic of max_topic_length fits is refused", 
   assert.deepEqual(findings(load(broker("limits: {max_topic_length: 1}"))), []);
 });
 
-Deno.test("02b 3.6 an append channel has these keys and defaults", () => {
+Deno.test("an append channel has these keys and defaults", () => {
   const [least, full] = accepted(load(channels(
     "a: {type: append}",
     "b: {type: append, filter: b/x, storage: ram, start: tail, retention_period: 7d, retention_bytes: 1GiB, max_bytes: 2GiB}",
@@ -163,7 +163,7 @@ Deno.test("02b 3.6 an append channel has these keys and defaults", () => {
   });
 });
 
-Deno.test("02b 3.6 a latest channel keeps deletions for a day, or as long as it lives", () => {
+Deno.test("a latest channel keeps deletions for a day, or as long as it lives", () => {
   const [least, full] = accepted(load(channels(
     "a: {type: latest}",
     "b: {type: latest, retention_period: 1h, deletion_retention_period: none}",
@@ -174,7 +174,7 @@ Deno.test("02b 3.6 a latest channel keeps deletions for a day, or as long as it 
   assert.equal(full.retentionPeriodMs, 3_600_000);
 });
 
-Deno.test("02a 9 a queue brings its dead-letter channel, on its provider, under its filter", () => {
+Deno.test("a queue brings its dead-letter channel, on its provider, under its filter", () => {
   const [queue, deadLetters, ...more] = accepted(load(channels(
     "welds: {type: queue, filter: shop/+/weld, storage: ram, max_bytes: 1MiB, " +
       "visibility_timeout: 1m, job_expires_after: 6h, " +
@@ -215,14 +215,14 @@ Deno.test("02a 9 a queue brings its dead-letter channel, on its provider, under 
   assert.deepEqual(more, []);
 });
 
-Deno.test("02a 9 the dead-letter level stands where the queue's filter has its #", () => {
+Deno.test("the dead-letter level stands where the queue's filter has its #", () => {
   const filters = accepted(load(channels("welds: {type: queue}"))).channels.map(({ filter }) =>
     filter
   );
   assert.deepEqual(filters, ["welds/#", "welds/__dlq/#"]);
 });
 
-Deno.test("02b 3.6 a queue without further keys takes the defaults", () => {
+Deno.test("a queue without further keys takes the defaults", () => {
   const [queue] = accepted(load(channels("q: {type: queue}"))).channels;
   assert.ok(queue.type === "queue");
   assert.equal(queue.visibilityTimeoutMs, 30_000);
@@ -231,7 +231,7 @@ Deno.test("02b 3.6 a queue without further keys takes the defaults", () => {
   assert.deepEqual(queue.backoff, { kind: "none" });
 });
 
-Deno.test("02b 3.3 channels take the broker's retention unless they write none themselves", () => {
+Deno.test("channels take the broker's retention unless they write none themselves", () => {
   const text = channels(
     "a: {type: append}",
     "b: {type: append, retention_period: none, retention_bytes: none}",
@@ -252,7 +252,7 @@ Deno.test("02b 3.3 channels take the broker's retention unless they write none t
   ]);
 });
 
-Deno.test("02b 3.6 a job must outlive its visibility timeout", () => {
+Deno.test("a job must outlive its visibility timeout", () => {
   accepted(load(channels("q: {type: queue, job_expires_after: 31s}")));
   accepted(load(channels("q: {type: queue, visibility_timeout: 1s, job_expires_after: 2s}")));
   assert.deepEqual(one("q: {type: queue, job_expires_after: 30s}"), [
@@ -264,7 +264,7 @@ Deno.test("02b 3.6 a job must outlive its visibility timeout", () => {
   );
 });
 
-Deno.test("02b 19 backoff and its base are written together or not at all", () => {
+Deno.test("backoff and its base are written together or not at all", () => {
   accepted(load(channels("q: {type: queue, retry: {backoff: none, backoff_base: 1s}}")));
   const says = (key: string, value: string, missing: string) =>
     `channels.q.retry.${key} "${value}" stands without ${missing}; write both or neither`;
@@ -277,7 +277,7 @@ Deno.test("02b 19 backoff and its base are written together or not at all", () =
   assert.equal(one("q: {type: queue, retry: {backoff: cubic, backoff_base: 1s}}").length, 1);
 });
 
-Deno.test("02a 1.1 there is no type broadcast, and a channel without a type is refused", () => {
+Deno.test("there is no type broadcast, and a channel without a type is refused", () => {
   assert.deepEqual(one("a: {type: broadcast}"), [
     '11:13 channels.a.type "broadcast" is not a channel type; write append, latest or queue',
   ]);

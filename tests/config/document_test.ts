@@ -4,7 +4,7 @@ import { LARGEST_FILE_BYTES, readDocument } from "../../src/config/yaml/document
 import { Findings } from "../../src/config/yaml/finding.ts";
 import { channels, FILE, findings, LEAST, load } from "./support.ts";
 
-Deno.test("02a 12 the report is a header, the file, and one bullet a finding by line", () => {
+Deno.test("the report is a header, the file, and one bullet a finding by line", () => {
   const loading = load("broker:\n  id: b\n  log_level: loud\nchanels: {}\n");
   assert.ok("findings" in loading);
   assert.deepEqual(loading.findings.split("\n"), [

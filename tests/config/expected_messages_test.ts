@@ -73,13 +73,13 @@ function isOf(key: Key, path: string): boolean {
 }
 
 for (const key of SCHEMA) {
-  Deno.test(`02b 3 ${key.path}: its default, both ends of its range, and what is said outside`, () => {
+  Deno.test(`${key.path}: its default, both ends of its range, and what is said outside`, () => {
     const lines = EXPECTED.get(row(key.path));
     assert.ok(lines !== undefined, `${row(key.path)} is not in the file`);
     for (const { written, says } of lines) assert.equal(said(key, written), says, written);
   });
 
-  Deno.test(`02b 3 ${key.path}: the file tries all that its kind asks for`, () => {
+  Deno.test(`${key.path}: the file tries all that its kind asks for`, () => {
     const lines = EXPECTED.get(row(key.path)) ?? [];
     const taken = lines.filter(({ says }) => says === "ok").length;
     const refused = lines.filter(({ says }) => says !== "ok" && !says.startsWith("= ")).length;
@@ -98,7 +98,7 @@ for (const key of SCHEMA) {
   });
 }
 
-Deno.test("02b 3 the file of expectations names no key that the table lacks", () => {
+Deno.test("the file of expectations names no key that the table lacks", () => {
   const rows = new Set(SCHEMA.map(({ path }) => row(path)));
   assert.deepEqual([...EXPECTED.keys()].filter((name) => !rows.has(name)), []);
 });

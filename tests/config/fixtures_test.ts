@@ -28,7 +28,7 @@ function* written(block: Block): Generator<Setting> {
   }
 }
 
-Deno.test("01 8 the quickstart loads and holds one channel of each type", () => {
+Deno.test("the quickstart loads and holds one channel of each type", () => {
   const path = fileURLToPath(new URL("../../fixtures/quickstart.yaml", import.meta.url));
   const configuration = accepted(loadConfiguration(path));
   assert.deepEqual(configuration.channels.map(({ name, type, filter }) => [name, type, filter]), [

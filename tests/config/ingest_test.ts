@@ -20,7 +20,7 @@ function assertRefused(route: string, says: RegExp): void {
   assert.match(found[0], says);
 }
 
-Deno.test("C1 a route alone gives ingest every default of the table", () => {
+Deno.test("a route alone gives ingest every default of the table", () => {
   assert.equal(accepted(load(LEAST)).ingest, undefined);
   assert.deepEqual(accepted(load(routes("- plant/#:readings"))).ingest, {
     storage: "disk",
@@ -35,7 +35,7 @@ Deno.test("C1 a route alone gives ingest every default of the table", () => {
   });
 });
 
-Deno.test("C1 every key of ingest reaches the broker", () => {
+Deno.test("every key of ingest reaches the broker", () => {
   const text = LEAST.replace("default_retention_period: none", "default_retention_period: 7d") +
     "ingest:\n  storage: disk\n  include_amqp: true\n  routes:\n" +
     "    - filter: plant/#\n      table: readings\n      retention_period: 90d\n" +
@@ -64,7 +64,7 @@ Deno.test("C1 every key of ingest reaches the broker", () => {
   });
 });
 
-Deno.test("N1 a route in one string is split at its last colon, blanks around both parts aside", () => {
+Deno.test("a route in one string is split at its last colon, blanks around both parts aside", () => {
   const { ingest } = accepted(load(routes('- "trucks/+/gps:v1 : fixes "', "- '#:everything'")));
   assert.deepEqual(ingest!.routes, [
     { filter: "trucks/+/gps:v1", table: "fixes" },
@@ -72,7 +72,7 @@ Deno.test("N1 a route in one string is split at its last colon, blanks around bo
   ]);
 });
 
-Deno.test("N2 a route without a filter or a table is refused", () => {
+Deno.test("a route without a filter or a table is refused", () => {
   assertRefused("- plant/#", /^ingest\.routes\[1\]\.table is missing; write /);
   assertRefused("- 'plant/#:'", /^ingest\.routes\[1\]\.table "" is empty; write /);
   assertRefused("- ':readings'", /^ingest\.routes\[1\]\.filter "" is empty; write /);
@@ -80,26 +80,26 @@ Deno.test("N2 a route without a filter or a table is refused", () => {
   assertRefused("- {filter: plant/#}", /^ingest\.routes\[1\]\.table is missing; write /);
 });
 
-Deno.test("N2 wildcards stand alone in their level, # in the last; braces are refused", () => {
+Deno.test("wildcards stand alone in their level, # in the last; braces are refused", () => {
   for (const filter of ["a/#/b", "a#", "a/b#", "a+/b", "a/+b"]) {
     assertRefused(`- ${filter}:t`, /filter ".*" is no topic filter: .*; write whole levels/);
   }
   assertRefused("- 'plant/{a,b}:t'", /filter "plant\/\{a,b\}" holds braces; write one route for/);
 });
 
-Deno.test("N2 ingest without a route is refused", () => {
+Deno.test("ingest without a route is refused", () => {
   assert.match(refusals(`${LEAST}ingest: {}\n`)[0], /^ingest\.routes is missing; write a list/);
   assert.match(refusals(`${LEAST}ingest: {routes: []}\n`)[0], /^ingest\.routes is empty; write /);
 });
 
-Deno.test("N2 the list of the broker's tables is that of its schema", () => {
+Deno.test("the list of the broker's tables is that of its schema", () => {
   assert.deepEqual(
     [...BROKER_TABLES].sort(),
     TABLE_NAMES.filter((name) => !name.startsWith("saguin_")).sort(),
   );
 });
 
-Deno.test("N2 a table has a name that nobody else has a claim to", () => {
+Deno.test("a table has a name that nobody else has a claim to", () => {
   const refused = (table: string, says: RegExp) =>
     assertRefused(`- {filter: a, table: ${table}}`, says);
   for (const name of ["1st", "_t", "a-b", "a b", "ö", "a.b", "a".repeat(64), `'a"b'`]) {
@@ -114,7 +114,7 @@ Deno.test("N2 a table has a name that nobody else has a claim to", () => {
   assert.deepEqual(refusals(routes(`- a:${"a".repeat(63)}`, "- a:r2_D2")), []);
 });
 
-Deno.test("N2 a table is spelled one way, and its names are not those of another", () => {
+Deno.test("a table is spelled one way, and its names are not those of another", () => {
   assert.match(
     refusals(routes("- a:Fixes", "- b:fixes"))[0],
     /routes\[2\]\.table "fixes" is table "Fixes" at .*:12 in other letters, and SQLite takes both/,
@@ -129,7 +129,7 @@ Deno.test("N2 a table is spelled one way, and its names are not those of another
   }
 });
 
-Deno.test("N2 a column key is dotted identifiers, and makes a column that is not there yet", () => {
+Deno.test("a column key is dotted identifiers, and makes a column that is not there yet", () => {
   const columns = (text: string, says: RegExp) =>
     assertRefused(`- {filter: a, table: t, columns: {${text}}}`, says);
   for (const key of ["a b", "a..b", ".a", "a.", "1a", "a-b", `"a'b"`, "ä", '""', `"a[0]"`]) {
@@ -146,7 +146,7 @@ Deno.test("N2 a column key is dotted identifiers, and makes a column that is not
   );
 });
 
-Deno.test("N2 an index is of a column of the table, once", () => {
+Deno.test("an index is of a column of the table, once", () => {
   const index = (text: string, says: RegExp) =>
     assertRefused(`- {filter: a, table: t, columns: {v: REAL, p.x: REAL}, index: [${text}]}`, says);
   index("w", /index "w" is no column of the table; write v or p\.x, or add the column/);
@@ -158,7 +158,7 @@ Deno.test("N2 an index is of a column of the table, once", () => {
   );
 });
 
-Deno.test("N2 two routes into one table agree on what it is, whichever of them says it", () => {
+Deno.test("two routes into one table agree on what it is, whichever of them says it", () => {
   const { ingest } = accepted(load(routes(
     "- a:t",
     "- {filter: b, table: t, columns: {v: REAL}, index: [v], retention_period: 1h}",
@@ -199,7 +199,7 @@ Deno.test("C3 a memory provider under ingest is refused", () => {
   assert.match(says, /^ingest\.storage "ram" is a memory provider/);
 });
 
-Deno.test("C1 every fault of ingest is found at once", () => {
+Deno.test("every fault of ingest is found at once", () => {
   const found = findings(load(
     `${LEAST}ingest:\n  storage: ram\n  speed: 3\n  include_amqp: maybe\n  routes:\n` +
       "    - a#:records\n    - b\n    - {filter: c, table: t, columns: {doc: X}, index: [y]}\n",

@@ -16,7 +16,7 @@ function listeners(text: string): readonly MqttListenerConfiguration[] {
   return accepted(load(text)).mqtt.listeners;
 }
 
-Deno.test("02b 4.1 one listener is a mapping or a list of one, named after its kind", () => {
+Deno.test("one listener is a mapping or a list of one, named after its kind", () => {
   for (const tcp of ["tcp: {address: 127.0.0.1:1}", "tcp: [{address: 127.0.0.1:1}]"]) {
     const configuration = accepted(load(mqtt("listen:", `  ${tcp}`)));
     assert.deepEqual(configuration.mqtt.listeners, [{
@@ -31,7 +31,7 @@ Deno.test("02b 4.1 one listener is a mapping or a list of one, named after its k
   }
 });
 
-Deno.test("02b 4.1 several listeners of a kind are a list, each with its name", () => {
+Deno.test("several listeners of a kind are a list, each with its name", () => {
   const configuration = accepted(load(mqtt(
     "listen:",
     "  tcp:",
@@ -44,7 +44,7 @@ Deno.test("02b 4.1 several listeners of a kind are a list, each with its name", 
   ]);
 });
 
-Deno.test("02a 16.1 a listener without a name among several, and a name twice, are refused", () => {
+Deno.test("a listener without a name among several, and a name twice, are refused", () => {
   assert.deepEqual(
     findings(load(mqtt(
       "listen:",
@@ -66,7 +66,7 @@ Deno.test("02a 16.1 a listener without a name among several, and a name twice, a
   );
 });
 
-Deno.test("02b 4.1 MQTT and operations names are separate", () => {
+Deno.test("MQTT and operations names are separate", () => {
   assert.deepEqual(
     found(broker(
       "mqtt: {listen: {tcp: {address: 127.0.0.1:1}}}",
@@ -76,7 +76,7 @@ Deno.test("02b 4.1 MQTT and operations names are separate", () => {
   );
 });
 
-Deno.test("02b 4.1 a block without an address listens on loopback", () => {
+Deno.test("a block without an address listens on loopback", () => {
   const [listener] = accepted(load(mqtt("listen:", "  tcp:"))).mqtt.listeners;
   assert.equal(listener.address.text, "127.0.0.1:1883");
   assert.deepEqual(
@@ -88,7 +88,7 @@ Deno.test("02b 4.1 a block without an address listens on loopback", () => {
   ]);
 });
 
-Deno.test("02b 4.1 two listeners on one port are refused, quoting both", () => {
+Deno.test("two listeners on one port are refused, quoting both", () => {
   assert.deepEqual(
     findings(load(mqtt(
       "listen:",
@@ -103,7 +103,7 @@ Deno.test("02b 4.1 two listeners on one port are refused, quoting both", () => {
   );
 });
 
-Deno.test("02b 4.1 ports clash across kinds, with operations, and with the default listener", () => {
+Deno.test("ports clash across kinds, with operations, and with the default listener", () => {
   assert.deepEqual(
     found(broker(
       "mqtt: {listen: {ws: {address: 127.0.0.1:9883}}}",
@@ -124,7 +124,7 @@ Deno.test("02b 4.1 ports clash across kinds, with operations, and with the defau
   );
 });
 
-Deno.test("02a 16.1 two sockets on one cleaned path are refused, a directory too", () => {
+Deno.test("two sockets on one cleaned path are refused, a directory too", () => {
   assert.deepEqual(
     found(broker(
       "mqtt: {listen: {unix: {path: /run/a.sock}}}",
@@ -168,7 +168,7 @@ Deno.test("keys of another kind of listener are refused with where they belong",
   );
 });
 
-Deno.test("02a 16.3 a TLS block resolves, and a rule without its authority is refused", () => {
+Deno.test("a TLS block resolves, and a rule without its authority is refused", () => {
   const [plain, mutual, lax] = listeners(mqtt(
     "listen:",
     "  tcp:",
@@ -208,7 +208,7 @@ Deno.test("02a 16.3 a TLS block resolves, and a rule without its authority is re
   );
 });
 
-Deno.test("02a 16.2 an origin is scheme, host and port and nothing else", () => {
+Deno.test("an origin is scheme, host and port and nothing else", () => {
   const origins = (...list: readonly string[]) =>
     mqtt(
       "listen:",
@@ -243,7 +243,7 @@ Deno.test("02a 16.2 an origin is scheme, host and port and nothing else", () => 
   }
 });
 
-Deno.test("02b 6 the file in force decides who may come in, unless it is written", () => {
+Deno.test("the file in force decides who may come in, unless it is written", () => {
   const admits = (keys: string, listener: string) => {
     const [it] = listeners(mqtt(keys, "listen:", `  tcp: {address: :1${listener}}`));
     return [it.passwordFile, it.allowAnonymous];
@@ -255,7 +255,7 @@ Deno.test("02b 6 the file in force decides who may come in, unless it is written
   assert.deepEqual(admits("password_file: /p", ", password_file: /own"), ["/own", false]);
 });
 
-Deno.test("02b 6 a listener with a file of its own does not inherit allow_anonymous", () => {
+Deno.test("a listener with a file of its own does not inherit allow_anonymous", () => {
   const [own, inherits, written] = listeners(mqtt(
     "password_file: /p",
     "allow_anonymous: true",
@@ -270,7 +270,7 @@ Deno.test("02b 6 a listener with a file of its own does not inherit allow_anonym
   assert.deepEqual([written.passwordFile, written.allowAnonymous], ["/own", true]);
 });
 
-Deno.test("02b 6, 19 allow_anonymous false where nobody can be known is refused", () => {
+Deno.test("allow_anonymous false where nobody can be known is refused", () => {
   const says = '"false" admits nobody: there is no password_file to know anybody by; ' +
     "write a password_file, or leave the key out";
   assert.deepEqual(findings(load(mqtt("allow_anonymous: false"))), [
@@ -296,7 +296,7 @@ Deno.test("02b 6, 19 allow_anonymous false where nobody can be known is refused"
   );
 });
 
-Deno.test("02b 7.1 an ACL file needs names, or anonymous clients that are asked for", () => {
+Deno.test("an ACL file needs names, or anonymous clients that are asked for", () => {
   assert.match(
     found(mqtt("acl_file: /acl"))[0],
     /^11:15 broker\.mqtt\.acl_file "\/acl" grants by user name, and no listener proves one; write /,
@@ -309,7 +309,7 @@ Deno.test("02b 7.1 an ACL file needs names, or anonymous clients that are asked 
   assert.deepEqual(found(mqtt("acl_file: /acl", "allow_anonymous: true")), []);
 });
 
-Deno.test("02b 9 operations beyond this machine must authenticate", () => {
+Deno.test("operations beyond this machine must authenticate", () => {
   const operations = (...lines: readonly string[]) =>
     found(broker("operations:", ...lines.map((line) => `  ${line}`)));
   assert.deepEqual(operations("listen: {tcp: {address: 127.0.0.1:9883}}"), []);
@@ -332,7 +332,7 @@ Deno.test("02b 9 operations beyond this machine must authenticate", () => {
   );
 });
 
-Deno.test("02b 9 operations listeners come resolved: the block's file, or the listener's own", () => {
+Deno.test("operations listeners come resolved: the block's file, or the listener's own", () => {
   const { operations } = accepted(load(
     broker(
       "operations:",

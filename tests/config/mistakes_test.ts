@@ -19,11 +19,11 @@ function report(): string {
   return "findings" in loading ? loading.findings : "accepted";
 }
 
-Deno.test("02b 2 every mistake is told at once, each once, with its place and what to write", () => {
+Deno.test("every mistake is told at once, each once, with its place and what to write", () => {
   assert.equal(report(), Deno.readTextFileSync(new URL("mistakes.txt", HERE)));
 });
 
-Deno.test("02b 2 every finding begins with line, column and key, and ends with what to do", () => {
+Deno.test("every finding begins with line, column and key, and ends with what to do", () => {
   const [header, file, ...bullets] = report().trimEnd().split("\n");
   assert.deepEqual([header, file], ["configuration is invalid:", `${FILE}:`]);
   const remedy =

@@ -22,7 +22,7 @@ function table(count: number, type: string, unique = false): BrokerOptions {
   return { url: URL, ingest: `routes: [${JSON.stringify(route)}]` };
 }
 
-Deno.test("Q11 a URL names several hosts, addresses and socket folders", () => {
+Deno.test("a URL names several hosts, addresses and socket folders", () => {
   assert.deepEqual(readUrl("postgres://a%40b:p%2Fw@one,[::1]:6432,%2Frun%2Fpg/d?sslmode=require"), {
     servers: [{ host: "one", port: 5432 }, { host: "::1", port: 6432 }, {
       host: "/run/pg",
@@ -35,7 +35,7 @@ Deno.test("Q11 a URL names several hosts, addresses and socket folders", () => {
   });
 });
 
-Deno.test("Q11 the parameters of a URL replace its parts, as in libpq", () => {
+Deno.test("the parameters of a URL replace its parts, as in libpq", () => {
   const meanings = [
     ["?host=a,b&port=1,2&dbname=d&user=me@site", "me@site  a:1,b:2 d"],
     ["u:p?w#@h/first?dbname=second&sslmode=", "u p?w# h:5432 second"],
@@ -51,7 +51,7 @@ Deno.test("Q11 the parameters of a URL replace its parts, as in libpq", () => {
   }
 });
 
-Deno.test("Q11 a password is not printed, whether its URL is right or wrong", () => {
+Deno.test("a password is not printed, whether its URL is right or wrong", () => {
   const urls = [
     "postgresql://u:hush@h/d",
     "postgresql://u:a@hush/hush?hush@h/d",
@@ -70,7 +70,7 @@ Deno.test("Q11 a password is not printed, whether its URL is right or wrong", ()
   }
 });
 
-Deno.test("Q11 what PostgreSQL cannot honour is refused by name", () => {
+Deno.test("what PostgreSQL cannot honour is refused by name", () => {
   const refusals: [BrokerOptions, RegExp][] = [
     [{ url: `${URL}?sslmode=requir` }, /has a sslmode that cannot be used/],
     [{ url: `${URL}?target_session_attrs=standby` }, /since a broker writes/],
@@ -95,7 +95,7 @@ Deno.test("Q11 what PostgreSQL cannot honour is refused by name", () => {
   assert.match(printed({ url: URL }), /acknowledge: synced/);
 });
 
-Deno.test("Q11 --check-config accepts a table whose full row is too large, with a warning", async () => {
+Deno.test("--check-config accepts a table whose full row is too large, with a warning", async () => {
   const directory = Deno.makeTempDirSync();
   using _ = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
   const [file, place] = [`${directory}/saguin.yaml`, { directory, port: 1883, database: "" }];

@@ -78,7 +78,7 @@ Deno.test("a relative path starts at the file that has it, and at the working di
   assert.equal(database(text, moved, {}, others), `${Deno.cwd()}/y.db`);
 });
 
-Deno.test("02b 20.2 flags outrank __ variables, which outrank the file, which outranks short names", () => {
+Deno.test("flags outrank __ variables, which outrank the file, which outranks short names", () => {
   const text = broker("mqtt: {listen: {tcp: {address: 127.0.0.1:1}}}");
   const short = { SAGUIN_MQTT_PORT: "2", SAGUIN_BIND: "::1", SAGUIN_DATA: "/short" };
   const long = { ...short, SAGUIN_BROKER__MQTT__LISTEN__TCP__ADDRESS: "127.0.0.3:3" };
@@ -95,7 +95,7 @@ Deno.test("02b 20.2 flags outrank __ variables, which outrank the file, which ou
   assert.equal(database(text, short, { data: "/flag/" }), "/flag/b.db");
 });
 
-Deno.test("02b 20.3 SAGUIN_BIND opens listeners only with a login or a choice of anonymous access", () => {
+Deno.test("SAGUIN_BIND opens listeners only with a login or a choice of anonymous access", () => {
   const open = { SAGUIN_BIND: "0.0.0.0", SAGUIN_AMQP_PORT: "5672" };
   for (const text of [undefined, "channels:"]) {
     assert.match(refusal(text, open), /SAGUIN_BIND:\n.*no login; set SAGUIN_USER/);
@@ -183,7 +183,7 @@ Deno.test("__ variables reach named sections, items of lists and lists", () => {
   assert.match(refusal(text, { [`${tcp}ADDRESS`]: ":3" }), /fits 2 items/);
 });
 
-Deno.test("H4.8 the variable that switches presence on or off keeps its other keys", () => {
+Deno.test("the variable that switches presence on or off keeps its other keys", () => {
   const presence = (...what) => {
     const { enabled, node } = accepted(given(...what)).presence;
     return [enabled, node];

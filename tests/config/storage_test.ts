@@ -15,7 +15,7 @@ function sqlite(text: string): SqliteProviderConfiguration {
   return provider;
 }
 
-Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table", () => {
+Deno.test("the least configuration has every default of the table", () => {
   const configuration = accepted(load(LEAST));
   const { files, secrets, ...rest } = configuration;
   assert.equal(secrets.hide(LEAST), LEAST);
@@ -122,7 +122,7 @@ Deno.test("02b 3.3 to 3.5 the least configuration has every default of the table
   });
 });
 
-Deno.test("02b 3.5 every limit reaches the configuration under its own name", () => {
+Deno.test("every limit reaches the configuration under its own name", () => {
   const { limits } = accepted(load(broker(
     "limits:",
     "  memory: 64MiB",
@@ -170,7 +170,7 @@ Deno.test("02b 3.5 every limit reaches the configuration under its own name", ()
   });
 });
 
-Deno.test("02b 3.4 stores take their own provider and their own figures", () => {
+Deno.test("stores take their own provider and their own figures", () => {
   const configuration = accepted(load(broker(
     "retained: {storage: ram, retention_period: 1d}",
     "qos2: {max_inflight_per_client: 1, expires_after: 1s}",
@@ -196,7 +196,7 @@ Deno.test("02b 3.4 stores take their own provider and their own figures", () => 
   assert.equal(configuration.mqtt.minProtocolVersion, 5);
 });
 
-Deno.test("02b 3.1 the protocol version may be quoted or bare", () => {
+Deno.test("the protocol version may be quoted or bare", () => {
   for (const written of ["5", '"5"', "'5'"]) {
     const { mqtt } = accepted(load(broker(`mqtt: {min_protocol_version: ${written}}`)));
     assert.equal(mqtt.minProtocolVersion, 5);
@@ -207,14 +207,14 @@ Deno.test("02b 3.1 the protocol version may be quoted or bare", () => {
   }
 });
 
-Deno.test("02a 13 sizes that follow max_message_size follow it both ways", () => {
+Deno.test("sizes that follow max_message_size follow it both ways", () => {
   const small = accepted(load(broker("limits: {max_message_size: 10KiB}"))).limits;
   assert.deepEqual([small.maxConnectSize, small.sessionQueueBytes], [10_240, 1_048_576]);
   const large = accepted(load(broker("limits: {max_message_size: 4MiB}"))).limits;
   assert.deepEqual([large.maxConnectSize, large.sessionQueueBytes], [102_400, 4_194_304]);
 });
 
-Deno.test("02b 3.5 a CONNECT above and a session queue below max_message_size are refused", () => {
+Deno.test("a CONNECT above and a session queue below max_message_size are refused", () => {
   assert.deepEqual(
     findings(
       load(broker("limits:", "  max_connect_size: 1025KiB", "  session_queue_bytes: 1048575")),
@@ -229,7 +229,7 @@ Deno.test("02b 3.5 a CONNECT above and a session queue below max_message_size ar
   accepted(load(broker("limits: {max_message_size: 1, session_queue_bytes: 1}")));
 });
 
-Deno.test("02b 3.3 max_bytes below twice the reserve is refused, naming both limits", () => {
+Deno.test("max_bytes below twice the reserve is refused, naming both limits", () => {
   const ram = (bound: string) =>
     findings(load(LEAST.replace("snapshot_dir: none", `snapshot_dir: none, max_bytes: ${bound}`)));
   // 2 x (1MiB + 8KiB)
@@ -241,7 +241,7 @@ Deno.test("02b 3.3 max_bytes below twice the reserve is refused, naming both lim
   ]);
 });
 
-Deno.test("02b 3.3, S92 on sqlite max_bytes must exceed an empty database beside the reserve", () => {
+Deno.test("on sqlite max_bytes must exceed an empty database beside the reserve", () => {
   const bound = (bytes: number, empty: number) =>
     findings(load(disk(`max_bytes: ${bytes}`), {}, { emptyDatabaseBytes: empty }));
   assert.deepEqual(bound(2_113_536 + 4_097, 4_096), []);
@@ -254,12 +254,12 @@ Deno.test("02b 3.3, S92 on sqlite max_bytes must exceed an empty database beside
   assert.equal(bound(2_113_536 + 4_097, 8_192).length, 1);
 });
 
-Deno.test("02b 3.3 the larger of the two limits is the one to lower", () => {
+Deno.test("the larger of the two limits is the one to lower", () => {
   const text = disk("max_bytes: 1KiB", "limits: {max_message_size: 1KiB, max_header_bytes: 8KiB}");
   assert.match(findings(load(text))[0], /lower limits\.max_header_bytes$/);
 });
 
-Deno.test("02a 15 the commit policy follows from the two keys", () => {
+Deno.test("the commit policy follows from the two keys", () => {
   assert.deepEqual(sqlite(LEAST).publishCommit, { kind: "collecting" });
   assert.deepEqual(sqlite(disk("publish_commit_interval: none")).publishCommit, { kind: "each" });
   assert.deepEqual(
@@ -268,7 +268,7 @@ Deno.test("02a 15 the commit policy follows from the two keys", () => {
   );
 });
 
-Deno.test("02a 15 an interval without a count, and a count without an interval, are refused", () => {
+Deno.test("an interval without a count, and a count without an interval, are refused", () => {
   assert.deepEqual(findings(load(disk("publish_commit_interval: 2ms"))), [
     "8:76 broker.storage.providers.disk.publish_commit_max_records is missing beside publish_commit_interval; write how many records end the wait",
   ]);
@@ -281,7 +281,7 @@ Deno.test("02a 15 an interval without a count, and a count without an interval, 
   );
 });
 
-Deno.test("02a 15 the count may reach max_connections and no further", () => {
+Deno.test("the count may reach max_connections and no further", () => {
   const keys = (count: number) =>
     `publish_commit_interval: 2ms, publish_commit_max_records: ${count}`;
   assert.deepEqual(findings(load(disk(keys(50), "limits: {max_connections: 50}"))), []);
@@ -297,7 +297,7 @@ Deno.test("a refused interval says nothing more about the count", () => {
   );
 });
 
-Deno.test("02b 3.3 acknowledge, reads and flushes reach the provider", () => {
+Deno.test("acknowledge, reads and flushes reach the provider", () => {
   const provider = sqlite(
     disk("acknowledge: synced, read_connections: 0, flush_interval: 1s, max_bytes: 8GiB"),
   );
@@ -312,7 +312,7 @@ Deno.test("a file path is cleaned, so that one file has one name", () => {
   assert.equal(sqlite(text).filePath, "/data/b.db");
 });
 
-Deno.test("02a 14 two providers in one place are refused as cleaned paths", () => {
+Deno.test("two providers in one place are refused as cleaned paths", () => {
   assert.deepEqual(
     findings(load(LEAST.replace(
       "ram: {type: memory, snapshot_dir: none}",
@@ -374,7 +374,7 @@ Deno.test("names that JavaScript objects know are ordinary names", () => {
   );
 });
 
-Deno.test("02b 3.4 there is no switch and no bound in the blocks of stores", () => {
+Deno.test("there is no switch and no bound in the blocks of stores", () => {
   assert.deepEqual(
     findings(load(broker(
       "qos2: false",

@@ -39,7 +39,7 @@ const CASES: Record<string, readonly [text: string, finding: RegExp]> = {
 };
 
 for (const [name, [text, finding]] of Object.entries(CASES)) {
-  Deno.test(`M8 one finding names the cause: ${name}`, () => {
+  Deno.test(`one finding names the cause: ${name}`, () => {
     const [first, ...further] = findings(load(text));
     assert.match(first, finding);
     assert.deepEqual(further, []);

@@ -10,7 +10,7 @@ function text(keys: object): string {
   return `${channels("log: {type: append}")}bridges: ${JSON.stringify({ hook })}\n`;
 }
 
-Deno.test("H3.10 what a webhook cannot honour is one finding, which shows no secret", () => {
+Deno.test("what a webhook cannot honour is one finding, which shows no secret", () => {
   const mqtt = { peer: "tcp://far.example:1", client_id: "c", topics: [{ ...OUT, topic: "b" }] };
   const cases: [object, string][] = [
     [{ topics: [{ ...OUT, direction: "in" }] }, "a webhook only sends"],
@@ -53,7 +53,7 @@ Deno.test("H3.10 what a webhook cannot honour is one finding, which shows no sec
   }
 });
 
-Deno.test("H3.10 --output hides a webhook's secrets, and prints only keys that it takes", () => {
+Deno.test("--output hides a webhook's secrets, and prints only keys that it takes", () => {
   const printed = (keys: object) => writeOut(load(text(keys)).settings);
   const peer = "https://hush:hush@receiver.example/hush?hush";
   const hidden = printed({ peer, signing_secret: SIGNING, headers: { a: "hush" } });
@@ -61,7 +61,7 @@ Deno.test("H3.10 --output hides a webhook's secrets, and prints only keys that i
   assert.deepEqual(accepted(load(printed({}))).bridges, accepted(load(text({}))).bridges);
 });
 
-Deno.test("H3.10 a webhook may publish to its own broker, but not to a topic that it sends", () => {
+Deno.test("a webhook may publish to its own broker, but not to a topic that it sends", () => {
   const found = (address: string, peer: string, filter = "a/#") => {
     const http = { listen: { tcp: { address, allow_anonymous: true } } };
     const hook = { peer, topics: [{ ...OUT, filter }] };

@@ -208,7 +208,7 @@ function willDue(database: string, client: string): number {
   }
 }
 
-Deno.test("P9 a Will that fell due between a kill -9 and the next start is in its queue", async () => {
+Deno.test("a Will that fell due between a kill -9 and the next start is in its queue", async () => {
   const port = freePort();
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {

@@ -39,7 +39,7 @@ const WAYS: Record<string, (from: string, into: string) => Promise<void>> = {
 };
 
 for (const [way, copy] of Object.entries(WAYS)) {
-  Deno.test(`S168 S169 S170 a copy by ${way} while publishers run is restored whole, positions and attempts with it`, async () => {
+  Deno.test(`a copy by ${way} while publishers run is restored whole, positions and attempts with it`, async () => {
     const channels = `${CHANNELS}\ncrash:\n  type: append`;
     await using broker = await BrokerProcess.start((place) =>
       configurationText(place, { channels, ingest: "routes: ['crash/#:readings']" })

@@ -57,13 +57,13 @@ Deno.test("the reports of a bad sector", { ignore: !canFailReads }, async (test)
     assert.match(await errorsOf("--backup", database, copy), new RegExp(`read at byte ${at}:`));
   });
 
-  await test.step("S292 a bad first block of the log may hide run-time users", async () => {
+  await test.step("a bad first block of the log may hide run-time users", async () => {
     await given([stopped, log.subarray(0, BLOCK)], { at: 0 }, USERS);
     await assert.rejects(broker.startAgain(), /is not salvaged.*run-time users/);
     assert.deepEqual(foldersIn(directory), []);
   });
 
-  await test.step("S292 a salvage names a later bad block, and warns of the users", async () => {
+  await test.step("a salvage names a later bad block, and warns of the users", async () => {
     await given([stopped, log], { at: log.length - 2 * BLOCK }, USERS);
     await broker.startAgain();
     assert.match(logged(), /was salvaged.*check the run-time users/);

@@ -18,7 +18,7 @@ const LARGEST_WINDOW = 32;
 const LONGEST_LOAD_MS = 200;
 const EARLY_KILLS = 0.2;
 
-Deno.test("D8.7 D8.10 D9.2 acknowledged broadcasts reach every durable subscriber over kill -9, at QoS 2 once", async () => {
+Deno.test("D8.10 acknowledged broadcasts reach every durable subscriber over kill -9, at QoS 2 once", async () => {
   const random = seeded("broadcast crash");
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {

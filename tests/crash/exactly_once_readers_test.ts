@@ -19,7 +19,7 @@ function twoDatabases(place: Place): string {
 }
 
 for (const configuration of [oneDatabase, twoDatabases]) {
-  Deno.test(`D11.15 D11.22 QoS 2 arrives once over SIGKILL and SIGTERM, with ${configuration.name}`, async () => {
+  Deno.test(`D11.22 QoS 2 arrives once over SIGKILL and SIGTERM, with ${configuration.name}`, async () => {
     await using broker = await BrokerProcess.start(configuration);
     const scenario = new ExactlyOnceScenario();
     for (const end of ["kill", "stop"] as const) {

@@ -157,7 +157,7 @@ Deno.test("S342 an unreadable database is set aside, unless it kept users", asyn
   assert.deepEqual(topicsIn(database, "records", "events"), []);
 });
 
-Deno.test("S290 a sound copy in the place of a damaged file is used as it is", async () => {
+Deno.test("a sound copy in the place of a damaged file is used as it is", async () => {
   await using broker = await BrokerProcess.start(salvaging());
   await fill(broker, "events");
   await broker.stop();

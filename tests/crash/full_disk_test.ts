@@ -26,7 +26,7 @@ async function publish(client: WireClient, count: number, first: number): Promis
   return codes;
 }
 
-Deno.test("S178 S85 a full disk refuses publishes, loses nothing that was acknowledged, and needs no restart", async () => {
+Deno.test("a full disk refuses publishes, loses nothing that was acknowledged, and needs no restart", async () => {
   const operations = freePort();
   await using broker = await BrokerProcess.start(
     (place) =>

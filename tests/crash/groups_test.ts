@@ -119,7 +119,7 @@ class Team {
   }
 }
 
-Deno.test("D9.17 D9.21 D9.23 a group that grows, shrinks and is killed misses no record and repeats none that is stored as done", async () => {
+Deno.test("D9.21 a group that grows, shrinks and is killed misses no record and repeats none that is stored as done", async () => {
   const random = seeded("groups under kills");
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, { logLevel: "error", channels: "log:\n  type: append" })

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Gateway } from "../http/gateway.ts";
 import { until } from "../support/wait.ts";
 
-Deno.test("H1.1 an answered HTTP publish survives SIGKILL, at the offset that it was told", async () => {
+Deno.test("an answered HTTP publish survives SIGKILL, at the offset that it was told", async () => {
   // Commits wait, so that an answer which left before its commit would be lost by the kill.
   await using gateway = await Gateway.start({}, {
     provider: "sqlite",

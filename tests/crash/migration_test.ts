@@ -38,7 +38,7 @@ async function migrated(flag: string, from: string, into: string): Promise<void>
 }
 
 for (const kind of ["memory", "sqlite"] as const) {
-  Deno.test(`S160 S167 what a broker on ${kind} kept goes on in the other provider, and back again`, () =>
+  Deno.test(`what a broker on ${kind} kept goes on in the other provider, and back again`, () =>
     withPlace(async (place) => {
       const [there, back] = kind === "memory"
         ? ["--snapshots-to-sqlite", "--sqlite-to-snapshots"]
@@ -73,7 +73,7 @@ for (const kind of ["memory", "sqlite"] as const) {
     }));
 }
 
-Deno.test("Z2 S157 a directory copied after a kill starts elsewhere, lock files and all", () =>
+Deno.test("Z2 a directory copied after a kill starts elsewhere, lock files and all", () =>
   withPlace(async (place) => {
     const kept = `${place.directory}/kept`;
     Deno.mkdirSync(kept);

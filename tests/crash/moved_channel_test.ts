@@ -51,7 +51,7 @@ function stored(path: string): { readonly channels: string[]; readonly plant: st
   }
 }
 
-Deno.test("S1 S4 S117 S159 a channel lives in one provider: pointed at another it begins anew, pointed back it goes on", async () => {
+Deno.test("a channel lives in one provider: pointed at another it begins anew, pointed back it goes on", async () => {
   await using broker = await BrokerProcess.start(twoProviders("store"));
   const other = `${broker.directory}/other.db`;
   await publish(broker, "a", "b");
@@ -73,7 +73,7 @@ Deno.test("S1 S4 S117 S159 a channel lives in one provider: pointed at another i
   assert.deepEqual(stored(other).plant, ["1:c"]);
 });
 
-Deno.test("S82 S90 a configuration is judged without its databases, and has no say in how they sync", async () => {
+Deno.test("a configuration is judged without its databases, and has no say in how they sync", async () => {
   const place = temporaryPlace();
   try {
     const checked = async (providerKeys?: string) => {

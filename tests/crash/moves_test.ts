@@ -25,7 +25,7 @@ async function thereAndBack(source: Storage, directory: string): Promise<Storage
 }
 
 for (const [kind, end] of [["memory", "stop"], ["sqlite", "stop"], ["sqlite", "kill"]] as const) {
-  Deno.test(`S160 clients see a migration from ${kind} after a ${end}, and back, as a restart`, async () => {
+  Deno.test(`clients see a migration from ${kind} after a ${end}, and back, as a restart`, async () => {
     const place = temporaryPlace();
     const snapshotDir = `${place.directory}/snapshots`;
     Deno.mkdirSync(snapshotDir);
@@ -37,7 +37,7 @@ for (const [kind, end] of [["memory", "stop"], ["sqlite", "stop"], ["sqlite", "k
   });
 }
 
-Deno.test("S160 a reader that had no record for longer than its session expiry keeps its position", async () => {
+Deno.test("a reader that had no record for longer than its session expiry keeps its position", async () => {
   const place = temporaryPlace();
   const source = { database: place.database };
   await using broker = await BrokerProcess.start(configuration(source), place);

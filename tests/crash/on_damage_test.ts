@@ -20,7 +20,7 @@ async function problemsAt(port: number): Promise<string> {
   return JSON.stringify((await answer.json()).problems);
 }
 
-Deno.test("S290 the centre gets the alert, and all of a damaged backlog but the named records", async () => {
+Deno.test("the centre gets the alert, and all of a damaged backlog but the named records", async () => {
   const channels = "events: {type: append}\nalarms: {type: append}";
   await using centre = await BrokerProcess.start((place) => configurationText(place, { channels }));
   await centre.stop();
@@ -57,7 +57,7 @@ Deno.test("S290 the centre gets the alert, and all of a damaged backlog but the 
   assert.deepEqual(arrived(), owed);
 });
 
-Deno.test("S290 a start salvages behind a link, keeps each damaged file, and tells of each", async () => {
+Deno.test("a start salvages behind a link, keeps each damaged file, and tells of each", async () => {
   await using broker = await BrokerProcess.start(salvaging());
   await fill(broker, "jobs");
   await broker.stop();
@@ -92,7 +92,7 @@ Deno.test("S290 a start salvages behind a link, keeps each damaged file, and tel
   assert.ok(topicsIn(real, "queue_items", "jobs").length > COUNT / 2);
 });
 
-Deno.test("S290 damaged sessions cost one start, and a file of zeros is never replaced", async () => {
+Deno.test("damaged sessions cost one start, and a file of zeros is never replaced", async () => {
   await using broker = await BrokerProcess.start(salvaging());
   const options = { clientId: "a", properties: { sessionExpiry: 3_600 } };
   await left(await WireClient.connected(broker.port, options));
@@ -113,7 +113,7 @@ Deno.test("S290 damaged sessions cost one start, and a file of zeros is never re
   assert.deepEqual(foldersIn(broker.directory), ["broker.db.damaged-1"]);
 });
 
-Deno.test("S293 damage that only a backup finds names the command, and is salvaged with the key", async () => {
+Deno.test("damage that only a backup finds names the command, and is salvaged with the key", async () => {
   const port = freePort();
   await using broker = await BrokerProcess.start(salvaging());
   await fill(broker, "events");
@@ -147,7 +147,7 @@ Deno.test("S293 damage that only a backup finds names the command, and is salvag
   await broker.line(/made a backup/);
 });
 
-Deno.test("S292 with lost users a running broker goes on, and no start replaces the file", async () => {
+Deno.test("with lost users a running broker goes on, and no start replaces the file", async () => {
   const users = "auth: {users: {}}";
   await using broker = await BrokerProcess.start((place) =>
     salvaging({ broker: users, providerKeys: `on_damage: salvage\n${BACKUPS(place.directory)}` })(
@@ -174,7 +174,7 @@ Deno.test("S292 with lost users a running broker goes on, and no start replaces 
   assert.deepEqual(foldersIn(broker.directory), []);
 });
 
-Deno.test("S292 a failed start does not hide a damaged -wal from the salvage", async () => {
+Deno.test("a failed start does not hide a damaged -wal from the salvage", async () => {
   await using broker = await BrokerProcess.start(salvaging());
   await fill(broker, "jobs");
   await broker.stop();
@@ -196,7 +196,7 @@ Deno.test("S292 a failed start does not hide a damaged -wal from the salvage", a
   assert.deepEqual(Deno.readFileSync(`${broker.database}.damaged-1/broker.db.damaged-wal`), log);
 });
 
-Deno.test("S290 a damaged -wal beside a sound database is reported, and a mere kill is not", async () => {
+Deno.test("a damaged -wal beside a sound database is reported, and a mere kill is not", async () => {
   await using broker = await BrokerProcess.start(salvaging());
   const warning = /the last commits of a -wal file are lost/;
   async function restart(damage: boolean): Promise<void> {

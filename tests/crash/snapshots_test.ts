@@ -47,7 +47,7 @@ function contents(path: string): Map<string, string> {
   }));
 }
 
-Deno.test("Y11 S2 S5 a graceful stop keeps channels, retained values, sessions and what they are owed", async () => {
+Deno.test("Y11 a graceful stop keeps channels, retained values, sessions and what they are owed", async () => {
   await using broker = await started();
   await live(broker.port);
   for (let stop = 0; stop < 2; stop++) {
@@ -172,7 +172,7 @@ Deno.test("Y15 Y3 Y4 Y5 SIGKILL while a stop writes leaves every channel whole, 
   assert.ok(mixed > 0, "no kill came while the files were being written");
 });
 
-Deno.test("Y12 S76 a damaged file refuses the start by name, and nothing is changed", async () => {
+Deno.test("Y12 a damaged file refuses the start by name, and nothing is changed", async () => {
   await using broker = await started();
   await live(broker.port);
   await broker.stop();
@@ -227,7 +227,7 @@ Deno.test("a start that another provider refuses writes no snapshot over the one
   await checkSessions(broker.port);
 });
 
-Deno.test("Y10 S71 a file that cannot be written is reported by the stop, which fails, and the rest is kept", async () => {
+Deno.test("Y10 a file that cannot be written is reported by the stop, which fails, and the rest is kept", async () => {
   await using broker = await started();
   await live(broker.port);
   await broker.stop();
@@ -261,7 +261,7 @@ Deno.test("Y10 S71 a file that cannot be written is reported by the stop, which 
   await viewer.expectPublish("state/replaced", "kept");
 });
 
-Deno.test("S153 a second broker on the directory is refused naming provider and lock", async () => {
+Deno.test("a second broker on the directory is refused naming provider and lock", async () => {
   await using broker = await started();
   const other = temporaryPlace();
   await using second = await BrokerProcess.start(

@@ -65,7 +65,7 @@ async function metrics(operations: number): Promise<Metrics> {
   return Metrics.parse(await (await fetch(`http://127.0.0.1:${operations}/metrics`)).text());
 }
 
-Deno.test("S6 S85 a database taken away is noticed without a publish: 0x83, one line, and all is well when it is back", async () => {
+Deno.test("a database taken away is noticed without a publish: 0x83, one line, and all is well when it is back", async () => {
   await using rig = await start("committed");
   const { broker, operations } = rig;
   using client = await Client.connected(broker.port);
@@ -96,7 +96,7 @@ Deno.test("S6 S85 a database taken away is noticed without a publish: 0x83, one 
   );
 });
 
-Deno.test("S6 a database that another file replaced is not written, and the stop says that it kept nothing", async () => {
+Deno.test("a database that another file replaced is not written, and the stop says that it kept nothing", async () => {
   await using rig = await start("committed");
   const { broker } = rig;
   using client = await Client.connected(broker.port);
@@ -113,7 +113,7 @@ Deno.test("S6 a database that another file replaced is not written, and the stop
   assert.deepEqual(Deno.readFileSync(broker.database), other);
 });
 
-Deno.test("S6 S197 with acknowledge synced the first publish after the log was deleted is refused", async () => {
+Deno.test("with acknowledge synced the first publish after the log was deleted is refused", async () => {
   await using rig = await start("synced");
   const { broker } = rig;
   using client = await Client.connected(broker.port);

@@ -21,7 +21,7 @@ import { askAt, Gateway, headOf } from "./gateway.ts";
 const PAGE = "rfcs/manual/http.md";
 const LOCAL = "mqtt: {listen: {tcp: {}}}";
 
-Deno.test("H1.10 the listener is off by default, and then on loopback", () => {
+Deno.test("the listener is off by default, and then on loopback", () => {
   const where = (text: string) =>
     accepted(load(text)).http?.listeners.map((it) =>
       it.kind === "tcp" && [it.name, it.address.text]
@@ -34,7 +34,7 @@ Deno.test("H1.10 the listener is off by default, and then on loopback", () => {
   assert.deepEqual(where("broker:\n  http:\n"), [["http", "127.0.0.1:9884"]]);
 });
 
-Deno.test("H1.10 a listener that is open by accident, or admits nobody, is an error", () => {
+Deno.test("a listener that is open by accident, or admits nobody, is an error", () => {
   const tcp = (keys: string) => `${LOCAL}, http: {listen: {tcp: {${keys}}}}`;
   for (
     const [keys, finding] of [
@@ -50,7 +50,7 @@ Deno.test("H1.10 a listener that is open by accident, or admits nobody, is an er
   accepted(load(`broker: {${tcp('address: ":9884", allow_anonymous: true')}}`));
 });
 
-Deno.test("H1.1 the manual's commands print what it says", async () => {
+Deno.test("the manual's commands print what it says", async () => {
   const channels = example(PAGE, "HTTP for applications", "yaml").split("channels:")[1];
   await using gateway = await Gateway.start({}, { channels });
   const lines = example(PAGE, "HTTP for applications", "console").trim().split("\n");
@@ -103,7 +103,7 @@ http:
   const post = (topic: string, headers: Readonly<Record<string, string>>) =>
     askAt(plain, "POST", `/v1/topics/${topic}`, { headers, body: "x" });
 
-  await test.step("H1.10 a client certificate names the user", async () => {
+  await test.step("a client certificate names the user", async () => {
     const status = (topic: string, { cert, key }: Certified) =>
       new Promise<number | "refused">((resolve) => {
         const where = { host: "127.0.0.1", servername: "localhost", port: secure, agent: false };
@@ -120,7 +120,7 @@ http:
     assert.equal(await status("own/press-7", others.issue({ commonName: "press-7" })), "refused");
   });
 
-  await test.step("H1.10 a reload renews the certificate, and keeps a listener that it lacks", async () => {
+  await test.step("a reload renews the certificate, and keeps a listener that it lacks", async () => {
     const renewed = servers.issue({ commonName: "renewed", dns: ["localhost"] });
     Deno.writeTextFileSync(`${broker.directory}/ecdsa.crt`, renewed.cert);
     Deno.writeTextFileSync(`${broker.directory}/ecdsa.key`, renewed.key);
@@ -145,7 +145,7 @@ http:
     assert.equal((await post("a", {})).status, 401);
   });
 
-  await test.step("H1.10 a Unix socket serves, and a trusted proxy gives the address", async () => {
+  await test.step("a Unix socket serves, and a trusted proxy gives the address", async () => {
     const socket = { transport: "unix", path: `${broker.directory}/made/http.sock` } as const;
     assert.equal((await ask(socket, "/v1/topics/a", basic("ann", SECRET), "POST")).status, 202);
     using http = await RawHttp.open({ hostname: "127.0.0.1", port: proxied });
@@ -155,7 +155,7 @@ http:
     await broker.line(/refused an HTTP request.* listener=proxied address=192.0.2.7:4711/);
   });
 
-  await test.step("H1.1 a publish reaches AMQP queues and bridges", async () => {
+  await test.step("a publish reaches AMQP queues and bridges", async () => {
     using client = await AmqpClient.connected(amqp, { user: "ann", password: SECRET });
     await client.send(...boundQueue("q", "out.#"));
     await client.expect("queue.declare-ok");
@@ -189,7 +189,7 @@ http:
     assert.equal((await post("a", bearer({ exp: brief, roles: ["all"] }))).status, 401);
   });
 
-  await test.step("H1.4 a back end decides its user's topics, and its failure is no denial", async () => {
+  await test.step("a back end decides its user's topics, and its failure is no denial", async () => {
     const headers = basic("remote", "any");
     const read = (topic: string) => askAt(plain, "GET", `/v1/topics/${topic}`, { headers });
     assert.equal((await post("asked/yes?retain=true", headers)).status, 200);

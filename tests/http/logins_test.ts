@@ -57,7 +57,7 @@ Deno.test("callers of a listener with users", async (test) => {
     guarded.assertDiscreet();
   });
 
-  await test.step("H1.4 client_id fills %c, within client_ids and not another user's", async () => {
+  await test.step("client_id fills %c, within client_ids and not another user's", async () => {
     assert.equal(await status("dev/dev-1/a?client_id=dev-1", "dev"), 202);
     assert.equal(await status("dev/dev-2/a?client_id=dev-1", "dev"), 403);
     assert.equal(await status("dev/other/a?client_id=other", "dev"), 401);
@@ -75,7 +75,7 @@ Deno.test("callers of a listener with users", async (test) => {
     assert.equal(await status("dev/dev-1/a?client_id=dev-1", "dev"), 202);
   });
 
-  await test.step("H1.4 denied features are denied", async () => {
+  await test.step("denied features are denied", async () => {
     assert.equal(await status("a", "plain"), 202);
     assert.equal(await status("a?retain=true", "plain"), 403);
     assert.equal(await status("a?qos=2", "plain"), 403);
@@ -91,7 +91,7 @@ Deno.test("callers of a listener with users", async (test) => {
     assert.equal(await status("log/s", "ann"), 200);
   });
 
-  await test.step("H1.6 a page of another origin is refused unless it is listed", async () => {
+  await test.step("a page of another origin is refused unless it is listed", async () => {
     const form = { "Content-Type": "application/x-www-form-urlencoded" };
     for (const Origin of ["https://other.example.com", "null", "file://", `${PANEL}:444`]) {
       for (const method of ["POST", "GET", "OPTIONS"]) {
@@ -120,7 +120,7 @@ Deno.test("callers of a listener with users", async (test) => {
     ]);
   });
 
-  await test.step("H1.10 a reload changes origins, and the ACL file's entry for the listener", async () => {
+  await test.step("a reload changes origins, and the ACL file's entry for the listener", async () => {
     const { broker } = guarded;
     const file = `${broker.directory}/saguin.yaml`;
     Deno.writeTextFileSync(file, Deno.readTextFileSync(file).replace(PANEL, "http://new"));
@@ -157,7 +157,7 @@ Deno.test("callers of a listener without users", async (test) => {
   });
   const post = (headers = {}) => headOf("POST", "/v1/topics/log/a", { headers });
 
-  await test.step("H1.6 an anonymous caller cannot come by a website's name", async () => {
+  await test.step("an anonymous caller cannot come by a website's name", async () => {
     const status = async (Host: string) => {
       const headers = { Host, Origin: `http://${Host}` };
       return (await gateway.ask("POST", "/v1/topics/log/a", { headers })).status;
@@ -177,7 +177,7 @@ Deno.test("callers of a listener without users", async (test) => {
     return http;
   };
 
-  await test.step("H1.10 at max_connections an idle connection makes room, and a busy one not", async () => {
+  await test.step("at max_connections an idle connection makes room, and a busy one not", async () => {
     using idle = await gateway.open();
     await idle.write(post());
     await idle.answer();
@@ -191,7 +191,7 @@ Deno.test("callers of a listener without users", async (test) => {
     assert.equal((await events.last()).error, "unavailable");
   });
 
-  await test.step("H1.10 connections without a request give way to MQTT clients", async () => {
+  await test.step("connections without a request give way to MQTT clients", async () => {
     await until("no connection", async () => !await gateway.holds("http_connections"));
     using silent = await gateway.open();
     using unfinished = await gateway.open();
@@ -202,7 +202,7 @@ Deno.test("callers of a listener without users", async (test) => {
     assert.deepEqual([await silent.closed(), await unfinished.closed()], ["", ""]);
   });
 
-  await test.step("H1.10 a stop answers the request in progress", async () => {
+  await test.step("a stop answers the request in progress", async () => {
     await until("room", async () => (await gateway.get("/v1/topics/none")).status === 404);
     using http = await waiting();
     using idle = await gateway.open();
@@ -216,7 +216,7 @@ Deno.test("callers of a listener without users", async (test) => {
   });
 });
 
-Deno.test("H1.10 a connection that stays silent is closed at connect_timeout", async () => {
+Deno.test("a connection that stays silent is closed at connect_timeout", async () => {
   await using gateway = await Gateway.start({}, { limits: "connect_timeout: 1s" });
   using silent = await gateway.open();
   assert.equal(await silent.closed(), "");
@@ -247,7 +247,7 @@ Deno.test("H1.3 a login is remembered for a minute, within a bound", async () =>
   assert.deepEqual([cache.get("0"), cache.get("199")], [undefined, 199]);
 });
 
-Deno.test("H1.8 a bulk request holds a run-time user to its client id", async () => {
+Deno.test("a bulk request holds a run-time user to its client id", async () => {
   await using site = await Site.open();
   await site.add("pump", "sensor");
   const status = async (...ids: string[]) => {

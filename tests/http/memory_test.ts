@@ -41,7 +41,7 @@ Deno.test("large messages of many callers", async (test) => {
     return { status, retryAfter: headers.get("retry-after") };
   };
 
-  await test.step("H1.9 some uploads succeed, and the others are told to try again", async () => {
+  await test.step("some uploads succeed, and the others are told to try again", async () => {
     const headers = { "Content-Length": `${LARGE.length}` };
     const connections = await together(() => gateway.open());
     // All uploads have begun before the first one ends.
@@ -60,21 +60,21 @@ Deno.test("large messages of many callers", async (test) => {
     assertWithinLimit();
   });
 
-  await test.step("H1.8 a large message gets through EMQX's route too", async () => {
+  await test.step("a large message gets through EMQX's route too", async () => {
     const body = JSON.stringify({ topic: "state/e", qos: 1, payload: "x".repeat(LARGE.length) });
     await until("room", async () => (await gateway.post("/api/v5/publish", body)).status === 200);
     assertWithinLimit();
   });
 
   for (const channel of ["state", "log"]) {
-    await test.step(`H1.7 large values of the channel ${channel} are read within the limit`, async () => {
+    await test.step(`large values of the channel ${channel} are read within the limit`, async () => {
       for (const topic of [0, 1, 2]) await store(`${channel}/${topic}`);
       assertServedOrPutOff(await together((i) => get(`${channel}/${i % 3}`)));
       assertWithinLimit();
     });
   }
 
-  await test.step("H1.7 readers of large records take turns, and each gets an answer", async () => {
+  await test.step("readers of large records take turns, and each gets an answer", async () => {
     for (let topic = 3; topic < 6; topic++) await store(`log/${topic}`);
     const page = async (offset: number) => {
       const { status, headers, body } = await fetch(
@@ -86,7 +86,7 @@ Deno.test("large messages of many callers", async (test) => {
     assertServedOrPutOff(await Promise.all(Array.from({ length: 6 }, (_, i) => page(1 + i))));
   });
 
-  await test.step("H1.7 a value's memory is released when its callers have it", async () => {
+  await test.step("a value's memory is released when its callers have it", async () => {
     await until("no value to be held", async () => {
       return !await gateway.holds("http_values");
     });
@@ -113,7 +113,7 @@ Deno.test("a password whose hash is costly", async (test) => {
   Deno.writeTextFileSync(`${guarded.broker.directory}/passwords`, `ann:${await argon2(65_536)}\n`);
   await guarded.reload({});
 
-  await test.step("H1.8 a bulk request checks it once, whatever client ids it names", async () => {
+  await test.step("a bulk request checks it once, whatever client ids it names", async () => {
     // A check for each of these would take minutes.
     const messages = Array.from({ length: 3_000 }, (_, i) => {
       return { topic: "nobody", payload: "", clientid: `device-${i}` };
@@ -122,7 +122,7 @@ Deno.test("a password whose hash is costly", async (test) => {
     assert.deepEqual([answer.status, answer.json.length], [202, messages.length]);
   });
 
-  await test.step("G4.1 checks of Argon2id count against the memory limit, and take turns", async () => {
+  await test.step("checks of Argon2id count against the memory limit, and take turns", async () => {
     const logIn = async (clientId: string) => {
       using _client = await guarded.client("ann", { clientId });
     };
@@ -137,7 +137,7 @@ Deno.test("a password whose hash is costly", async (test) => {
   });
 });
 
-Deno.test("G4.1 a hash that does not fit into the memory limit is not checked", async () => {
+Deno.test("a hash that does not fit into the memory limit is not checked", async () => {
   await using guarded = await Guarded.start({ users: ["ann"] }, { limits: "memory: 96MiB" });
   Deno.writeTextFileSync(`${guarded.broker.directory}/passwords`, `ann:${await argon2(65_536)}\n`);
   await guarded.reload({});

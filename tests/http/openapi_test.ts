@@ -44,7 +44,7 @@ Deno.test("the OpenAPI files", async (test) => {
   const forApplications = await Described.read("src/http/openapi.json");
   const forOperators = await Described.read("rfcs/manual/operations.openapi.yaml");
 
-  await test.step("H1.11 the file for applications has the router's routes and parameters", async () => {
+  await test.step("the file for applications has the router's routes and parameters", async () => {
     const routes = APPLICATION_ROUTES.map(({ method, path }) => `${method} ${path}`);
     assert.deepEqual(forApplications.operations, [...routes, "GET /openapi.json"].sort());
     for (const [i, { query }] of APPLICATION_ROUTES.entries()) {
@@ -55,7 +55,7 @@ Deno.test("the OpenAPI files", async (test) => {
     assert.deepEqual(Object.keys(served.paths), Object.keys(forApplications.file.paths));
   });
 
-  await test.step("H1.11 the answers to applications fit their file", async () => {
+  await test.step("the answers to applications fit their file", async () => {
     const message = {
       topic: "log/a",
       payload: '{"t":1}',
@@ -103,7 +103,7 @@ Deno.test("the OpenAPI files", async (test) => {
     assert.deepEqual([...forApplications.succeeded].sort(), forApplications.operations);
   });
 
-  await test.step("H1.11 the file for operators has the router's routes", async () => {
+  await test.step("the file for operators has the router's routes", async () => {
     // The answer to an unknown path lists the paths, and that to an unknown method the methods.
     const listed = await (await send(operations, "plain", "GET", "/none")).text();
     const routed = managementRoutes({ hosts: {} } as Amqp, "", () => false)
@@ -124,7 +124,7 @@ Deno.test("the OpenAPI files", async (test) => {
     }
   });
 
-  await test.step("H1.11 the answers to operators fit their file", async () => {
+  await test.step("the answers to operators fit their file", async () => {
     using client = await WireClient.connected(broker.port, {
       clientId: "x",
       userName: "ann",

@@ -14,7 +14,7 @@ Deno.test("devices and apps", async (t) => {
   };
 
   await t.step(
-    "H1.9 HTTP/1.0 without a length neither loses a body nor deletes a value",
+    "HTTP/1.0 without a length neither loses a body nor deletes a value",
     async () => {
       for (const target of ["state/tank", "plain?retain=true"]) {
         const value = async () => (await gateway.get(`/v1/topics/${target.split("?")[0]}`)).body;
@@ -29,7 +29,7 @@ Deno.test("devices and apps", async (t) => {
     },
   );
 
-  await t.step("H1.6 the origin of an app can be listed", async () => {
+  await t.step("the origin of an app can be listed", async () => {
     const from = (Origin: string) =>
       gateway.ask("POST", "/v1/topics/log/a", { headers: { Origin }, body: "x" });
     const { status, headers } = await from(APP);

@@ -23,7 +23,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
   const emqx = (body: unknown, route = "") =>
     gateway.post(`/api/v5/publish${route}`, JSON.stringify(body));
 
-  await test.step("H1.1 a publish reaches channels of all kinds, and gets its offset", async () => {
+  await test.step("a publish reaches channels of all kinds, and gets its offset", async () => {
     for (const [channel, offset] of [["log", 1], ["log", 2], ["state", 1], ["jobs", 1]] as const) {
       const { status, json } = await gateway.post(`/v1/topics/${channel}/a`, `at ${offset}`);
       assert.deepEqual([status, json.channel, json.offset], [200, channel, offset]);
@@ -37,12 +37,12 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     await worker.expectPublish("jobs/a", "at 1");
   });
 
-  await test.step("H1.1 a table has the row when the publish is answered", async () => {
+  await test.step("a table has the row when the publish is answered", async () => {
     assert.equal((await gateway.post("/v1/topics/rows/a", '{"t": 21.5}')).status, 200);
     assert.match((await gateway.operations("/v1/operations/ingest/readings")).body, /21\.5/);
   });
 
-  await test.step("H1.1 a full channel refuses with 507", async () => {
+  await test.step("a full channel refuses with 507", async () => {
     const statuses = [];
     for (let i = 0; i < 4; i++) {
       statuses.push((await gateway.post("/v1/topics/small/a", "x".repeat(50_000))).status);
@@ -50,12 +50,12 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     assert.deepEqual(statuses, [200, 200, 507, 507]);
   });
 
-  await test.step("H1.1 a publish that nobody takes gets 202", async () => {
+  await test.step("a publish that nobody takes gets 202", async () => {
     const { status, json } = await gateway.post("/v1/topics/nobody", "x");
     assert.deepEqual([status, json.reason_code], [202, 16]);
   });
 
-  await test.step("H1.1 parameters become the QoS and the properties of MQTT 5", async () => {
+  await test.step("parameters become the QoS and the properties of MQTT 5", async () => {
     using client = await guarded.client("properties");
     await guarded.subscribe(client, "live", 2, 2);
     const query = "qos=2&response_topic=re%2Fply&correlation_data_base64=AP8%3D" +
@@ -132,7 +132,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     assert.equal((await gateway.ask("POST", "/v1/topics/a", zipped)).status, 415);
   });
 
-  await test.step("H1.4 the largest message is the largest that MQTT 5 takes", async () => {
+  await test.step("the largest message is the largest that MQTT 5 takes", async () => {
     const packet = { topic: "state/big", qos: 1, packetId: 1 };
     const around = encodePublish({ ...packet, payload: new Uint8Array(60_000) }).length - 60_000;
     const payload = new Uint8Array(LARGEST - around).fill(7);
@@ -144,7 +144,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     }
   });
 
-  await test.step("H1.7 a topic's value is its retained message, value or newest record", async () => {
+  await test.step("a topic's value is its retained message, value or newest record", async () => {
     await gateway.post("/v1/topics/kept?retain=true&user_property=a:b", "retained");
     await gateway.post("/v1/topics/log/b", "another topic");
     for (const [topic, value] of [["kept", "retained"], ["state/a", "at 1"], ["log/a", "at 2"]]) {
@@ -168,7 +168,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     await until("its expiry", async () => (await gateway.get("/v1/topics/brief")).status === 404);
   });
 
-  await test.step("H1.6 a value never runs as a page, and a property adds no header", async () => {
+  await test.step("a value never runs as a page, and a property adds no header", async () => {
     for (
       const [type, sent] of [
         ["text/html", "application/octet-stream"],
@@ -189,7 +189,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     }
   });
 
-  await test.step("H1.8 EMQX's route takes its fields and gives its answers", async () => {
+  await test.step("EMQX's route takes its fields and gives its answers", async () => {
     using client = await guarded.client("emqx");
     await guarded.subscribe(client, "e");
     const properties = { correlation_data: "c", user_properties: { a: "b" }, content_type: "t" };
@@ -220,7 +220,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     }
   });
 
-  await test.step("H1.8 a bulk request keeps its order, and a refusal shows in its status", async () => {
+  await test.step("a bulk request keeps its order, and a refusal shows in its status", async () => {
     const messages = Array.from({ length: 300 }, (_, i) => ({ topic: "log/n", payload: `${i}` }));
     assert.equal((await emqx([...messages, { topic: "#", payload: "" }], "/bulk")).status, 400);
     const all = await emqx(messages, "/bulk");
@@ -242,7 +242,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     ]);
   });
 
-  await test.step("H1.9 bodies come in chunks or after 100 Continue, on one connection", async () => {
+  await test.step("bodies come in chunks or after 100 Continue, on one connection", async () => {
     using http = await gateway.open();
     const post = (headers: Record<string, string>) =>
       headOf("POST", "/v1/topics/state/c", { headers });
@@ -262,7 +262,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     assert.equal((await http.answer()).status, 413);
   });
 
-  await test.step("H1.9 a line break after a body, as println sends it, is no request", async () => {
+  await test.step("a line break after a body, as println sends it, is no request", async () => {
     using http = await gateway.open();
     const post = headOf("POST", "/v1/topics/state/line", { headers: { "Content-Length": "1" } });
     for (const body of ["a", "b"]) {
@@ -271,7 +271,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     }
   });
 
-  await test.step("H1.9 a body that is badly framed or cut off publishes nothing", async () => {
+  await test.step("a body that is badly framed or cut off publishes nothing", async () => {
     const chunked = { "Transfer-Encoding": "chunked" };
     for (
       const [headers, body, status] of [
@@ -301,7 +301,7 @@ small: {type: append, max_bytes: ${2 * LARGEST}}`,
     assert.equal((await gateway.get("/v1/topics/state/c")).body, "f");
   });
 
-  await test.step("H1.1 requests are counted by route and status", async () => {
+  await test.step("requests are counted by route and status", async () => {
     const { body } = await gateway.operations("/metrics");
     assert.match(
       body,

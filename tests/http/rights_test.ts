@@ -35,7 +35,7 @@ const RULES: Rule[] = [
   { channel: "jobs", allow: ["write"] },
 ];
 
-Deno.test("H1.4 the same ACL gives the same answer over HTTP as over MQTT", async () => {
+Deno.test("the same ACL gives the same answer over HTTP as over MQTT", async () => {
   await using site = await Site.start({ root: ROOT, ann: [] }, { channels: CHANNELS });
   const seen = new Set<string>();
 

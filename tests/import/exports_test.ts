@@ -16,7 +16,7 @@ const ROWS = [
   ["2025-11-02T12:00:00Z", 20, "Tür"],
 ] as const;
 
-Deno.test("N42 each CSV export of a table's rows is imported as the same rows", async () => {
+Deno.test("each CSV export of a table's rows is imported as the same rows", async () => {
   await using site = await siteWith(
     Object.keys(TABLES).map((table) => `
   - {filter: home/+, table: ${table}, retention_period: none,

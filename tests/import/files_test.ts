@@ -13,7 +13,7 @@ const ROUTES = `
 const NOON = Date.parse("2025-07-01T12:00:00Z");
 const HOUR = 3_600_000;
 
-Deno.test("N42 files are read as people save them", async (t) => {
+Deno.test("files are read as people save them", async (t) => {
   await using site = await siteWith(ROUTES);
   await site.broker.stop();
   /** Returns the rows that were added since the last call. */

@@ -5,10 +5,10 @@ import { assertChangesAreForetold } from "./changes.ts";
 import { ON_A_FILE, reloaded, route } from "./growing.ts";
 import { Plant } from "./plant.ts";
 
-Deno.test("S250 N33 after a check that passed, the broker starts and loses no figure unsaid", () =>
+Deno.test("after a check that passed, the broker starts and loses no figure unsaid", () =>
   assertChangesAreForetold(ON_A_FILE));
 
-Deno.test("N33 a first time column that the stored payloads lack waits for a restart", async () => {
+Deno.test("a first time column that the stored payloads lack waits for a restart", async () => {
   const table = (columns: string) => ({
     ingest: `routes: [{filter: plant/#, table: readings, columns: {${columns}}}]`,
   });

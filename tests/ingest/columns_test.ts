@@ -39,7 +39,7 @@ function held(keys: string, document: unknown, topic = "a/b/c"): unknown {
   return x;
 }
 
-Deno.test("N13 a column comes from any key, an item of an array, or a level of the topic", () => {
+Deno.test("a column comes from any key, an item of an array, or a level of the topic", () => {
   const document = { "Größe": { "a-b": [1, { "c.d": 2 }] }, "it's 1/2": 3, payload: [4] };
   const paths = {
     "Größe.a-b[0]": 1,
@@ -69,7 +69,7 @@ Deno.test("N13 a column comes from any key, an item of an array, or a level of t
   ) assert.match(findings(route(keys)).join(), says);
 });
 
-Deno.test("N14 numbers and times have one form, and what is neither is NULL", () => {
+Deno.test("numbers and times have one form, and what is neither is NULL", () => {
   const numbers = ["30,90", "30.9", 30.9, "1.234,5", "1,2,3", [1, 2], ","];
   assert.deepEqual(numbers.map((x) => held("columns: {x: {type: REAL, decimal: comma}}", { x })), [
     30.9,
@@ -115,7 +115,7 @@ Deno.test("N14 numbers and times have one form, and what is neither is NULL", ()
   }
 });
 
-Deno.test("N14, N15 binary, text, CBOR and Sparkplug B become documents, and misfits are counted", async () => {
+Deno.test("binary, text, CBOR and Sparkplug B become documents, and misfits are counted", async () => {
   await using plant = await Plant.start({
     ingest: "routes:\n" + ["binary", "text", "cbor"].map((kind) =>
       `- {filter: ${kind}, table: t, payload: ${kind}}\n`
@@ -168,7 +168,7 @@ Deno.test("N14, N15 binary, text, CBOR and Sparkplug B become documents, and mis
   ]);
 });
 
-Deno.test("N15 the packed arrays of Sparkplug B become arrays", () => {
+Deno.test("the packed arrays of Sparkplug B become arrays", () => {
   const payload = hex(
     "120c 0a0169 2017 820104ffff0200  120d 0a0162 2020 82010503000000a0  120c 0a0173 2021 82010461006200",
   );

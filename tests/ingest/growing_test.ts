@@ -1,7 +1,7 @@
 import { assertFillsAcrossKills, assertGrows, ON_A_FILE } from "./growing.ts";
 
-Deno.test("N32 a reload adds columns and changes values, and every figure stays", () =>
+Deno.test("a reload adds columns and changes values, and every figure stays", () =>
   assertGrows(ON_A_FILE));
 
-Deno.test("N32 a new value counts each stored row once, across a kill", () =>
+Deno.test("a new value counts each stored row once, across a kill", () =>
   assertFillsAcrossKills(ON_A_FILE));

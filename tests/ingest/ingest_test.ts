@@ -34,7 +34,7 @@ function rows(house: House, table = "readings"): [topic: string, doc: string][] 
     .map(({ _topic, doc }) => [_topic as string, doc as string]);
 }
 
-Deno.test("N1, N3 a publish is a row of every table that a route leads to, one each", async () => {
+Deno.test("a publish is a row of every table that a route leads to, one each", async () => {
   await using house = await House.open({
     ingest: "routes:\n" +
       "  - plant/#:readings\n  - plant/kiln/+:readings\n" +
@@ -61,7 +61,7 @@ Deno.test("N1, N3 a publish is a row of every table that a route leads to, one e
   assert.deepEqual(topics("empties"), ["/empty"]);
 });
 
-Deno.test("N3 wildcards skip topics that begin with $", async () => {
+Deno.test("wildcards skip topics that begin with $", async () => {
   await using house = await House.open({
     ingest: "routes: ['#:everything', '+/x:firsts', '$other/#:dollars']",
   });
@@ -73,7 +73,7 @@ Deno.test("N3 wildcards skip topics that begin with $", async () => {
   assert.deepEqual(rows(house, "dollars"), [["$other/x", '{"payload":1}']]);
 });
 
-Deno.test("N4 publishes of every QoS are rows, on broadcast, append and latest topics", async () => {
+Deno.test("publishes of every QoS are rows, on broadcast, append and latest topics", async () => {
   await using house = await House.open({ channels: CHANNELS, ingest: ROUTES });
   using client = await house.client();
   const expected: [string, string][] = [];
@@ -87,7 +87,7 @@ Deno.test("N4 publishes of every QoS are rows, on broadcast, append and latest t
   assert.deepEqual(rows(house), expected);
 });
 
-Deno.test("N4 jobs and dead letters are no rows of a route over all topics", async () => {
+Deno.test("jobs and dead letters are no rows of a route over all topics", async () => {
   await using house = await House.open({
     channels: CHANNELS.replace("jobs/#\n", "jobs/#\n  retry: {max_attempts: 1}\n"),
     ingest: "routes: ['#:everything']",
@@ -115,7 +115,7 @@ Deno.test("N4 jobs and dead letters are no rows of a route over all topics", asy
   assert.deepEqual(rows(house, "everything"), []);
 });
 
-Deno.test("N4 a retained value's removal is no row, another empty payload is", async () => {
+Deno.test("a retained value's removal is no row, another empty payload is", async () => {
   await using house = await House.open({ channels: CHANNELS, ingest: ROUTES });
   using client = await house.client();
   for (const topic of ["plant/other", "plant/state/a"]) {
@@ -135,7 +135,7 @@ Deno.test("N4 a retained value's removal is no row, another empty payload is", a
   ]);
 });
 
-Deno.test("N4 a QoS 1 publish sent again is another row, a QoS 2 one is not", async () => {
+Deno.test("a QoS 1 publish sent again is another row, a QoS 2 one is not", async () => {
   await using house = await House.open({ ingest: ROUTES });
   using client = await house.client();
   for (const dup of [false, true]) {
@@ -152,7 +152,7 @@ Deno.test("N4 a QoS 1 publish sent again is another row, a QoS 2 one is not", as
   assert.deepEqual(rows(house).map(([topic]) => topic), ["plant/a", "plant/a", "plant/b"]);
 });
 
-Deno.test("N4, P9 a Will is a row, also one that falls due while the broker is down", async () => {
+Deno.test("a Will is a row, also one that falls due while the broker is down", async () => {
   await using house = await House.open({ ingest: ROUTES });
   const will = (topic: string, delay: number) => ({
     topic,
@@ -209,7 +209,7 @@ Deno.test("N6 a row has the topic as published, one receipt time, and the Messag
   }
 });
 
-Deno.test("N7 11.2 payloads cross the wire into documents byte for byte", async () => {
+Deno.test("payloads cross the wire into documents byte for byte", async () => {
   await using house = await House.open({ ingest: ROUTES });
   using client = await house.client();
   const cases: [string | Uint8Array, string][] = [
@@ -224,7 +224,7 @@ Deno.test("N7 11.2 payloads cross the wire into documents byte for byte", async 
   assert.deepEqual(rows(house).map(([, doc]) => doc), cases.map(([, doc]) => doc));
 });
 
-Deno.test("N5 retention deletes rows by the time they were received, at the start and while it runs", async () => {
+Deno.test("retention deletes rows by the time they were received, at the start and while it runs", async () => {
   await using house = await House.open({
     ingest: "routes:\n  - {filter: plant/#, table: readings, retention_period: 1h}\n" +
       "  - {filter: plant/#, table: kept}\n",
@@ -247,7 +247,7 @@ Deno.test("N5 retention deletes rows by the time they were received, at the star
   assert.deepEqual(docs("kept"), ['{"payload":1}', '{"payload":2}']);
 });
 
-Deno.test("N8, N9, T4 a row that fails refuses the publish, and nothing else of it is kept", async () => {
+Deno.test("N9, T4 a row that fails refuses the publish, and nothing else of it is kept", async () => {
   await using house = await House.open({ channels: CHANNELS, ingest: ROUTES });
   await house.stop();
   {
@@ -284,7 +284,7 @@ Deno.test("N8, N9, T4 a row that fails refuses the publish, and nothing else of 
   assert.equal(house.rows("SELECT 1 FROM records WHERE channel = 'readings'").length, 1);
 });
 
-Deno.test("N5, T4 a full provider refuses the publish: 0x97, and the row is not there", async () => {
+Deno.test("T4 a full provider refuses the publish: 0x97, and the row is not there", async () => {
   await using house = await House.open({
     ingest: ROUTES,
     providerKeys: "max_bytes: 1MiB",
@@ -303,7 +303,7 @@ Deno.test("N5, T4 a full provider refuses the publish: 0x97, and the row is not 
   assert.equal(rows(house).length, stored);
 });
 
-Deno.test("P2 where no route leads, a publish costs no row and no transaction", async () => {
+Deno.test("where no route leads, a publish costs no row and no transaction", async () => {
   await using house = await House.open({ ingest: ROUTES });
   using client = await house.client();
   const [provider] = house.providers.values();

@@ -3,7 +3,7 @@ import { WireClient } from "../support/wire.ts";
 import { Plant, readings } from "./plant.ts";
 import { openDatabase } from "../support/database.ts";
 
-Deno.test("N21, N22 a deletion and a publish outlast a write lock of 20 s, and the deletion answers 202", async () => {
+Deno.test("a deletion and a publish outlast a write lock of 20 s, and the deletion answers 202", async () => {
   await using plant = await Plant.start({ ingest: readings() });
   await plant.publish([["plant/a/gone", "1"]]);
   using client = await WireClient.connected(plant.broker.port, { keepAlive: 0 });

@@ -11,7 +11,7 @@ import { WireClient } from "../support/wire.ts";
 import { Plant, type Reading, readings } from "./plant.ts";
 import { openDatabase } from "../support/database.ts";
 
-Deno.test("N16 an index that is built in pieces is whole, whatever is written or undone between them", () => {
+Deno.test("an index that is built in pieces is whole, whatever is written or undone between them", () => {
   const random = seeded("index");
   const place = temporaryPlace();
   using stack = new DisposableStack();
@@ -61,7 +61,7 @@ Deno.test("N16 an index that is built in pieces is whole, whatever is written or
   assert.deepEqual(names, ["sqlite_sequence", "t", "t__a__b", "t__b", "t__t", "t__tt", "t_doc"]);
 });
 
-Deno.test("N16 a build begins again when another table has taken the place of its own", () => {
+Deno.test("a build begins again when another table has taken the place of its own", () => {
   using database = new DatabaseSync(":memory:");
   const table: IngestTable = { name: "t", columns: new Map([["a", "REAL"]]), index: [] };
   createIngestTables(database, [table, { ...table, name: "restored" }]);
@@ -78,7 +78,7 @@ Deno.test("N16 a build begins again when another table has taken the place of it
   assert.equal(database.prepare("PRAGMA integrity_check(1)").get()!.integrity_check, "ok");
 });
 
-Deno.test("N11, N16 the broker serves while it builds an index, goes on after a kill, and SQLite chooses it", async () => {
+Deno.test("N11 the broker serves while it builds an index, goes on after a kill, and SQLite chooses it", async () => {
   await using plant = await Plant.start({ ingest: readings() });
   const { broker } = plant;
   await broker.stop();
@@ -107,7 +107,7 @@ Deno.test("N11, N16 the broker serves while it builds an index, goes on after a 
 });
 
 for (const provider of ["sqlite", "memory"] as const) {
-  Deno.test(`N21 a device's records and values are deleted, and readers keep their place (${provider})`, async () => {
+  Deno.test(`a device's records and values are deleted, and readers keep their place (${provider})`, async () => {
     const place = temporaryPlace();
     using stack = new DisposableStack();
     stack.defer(() => Deno.removeSync(place.directory, { recursive: true }));
@@ -158,7 +158,7 @@ for (const provider of ["sqlite", "memory"] as const) {
   });
 }
 
-Deno.test("N21 a device's rows go with their part of the figures, for an operator who may act", async () => {
+Deno.test("a device's rows go with their part of the figures, for an operator who may act", async () => {
   const rollups = ["site", "device"].map((by) => `{table: by_${by}, by: [${by}], values: [value]}`);
   await using plant = await Plant.start({ ingest: readings(`rollups: [${rollups}]`) });
   plant.fill(6_000);
@@ -187,7 +187,7 @@ Deno.test("N21 a device's rows go with their part of the figures, for an operato
   }
 });
 
-Deno.test("N22 publishes wait out another program's write lock, and questions are answered meanwhile", async () => {
+Deno.test("publishes wait out another program's write lock, and questions are answered meanwhile", async () => {
   await using plant = await Plant.start({ ingest: readings() });
   using client = await WireClient.connected(plant.broker.port, { keepAlive: 0 });
   using other = openDatabase(plant.broker.database);

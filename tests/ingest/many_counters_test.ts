@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Increases } from "../../src/ingest/queries/increases.ts";
 
-Deno.test("05 17.60 an increase refuses more counters than it can keep in memory", () => {
+Deno.test("an increase refuses more counters than it can keep in memory", () => {
   const increases = new Increases(
     ["_topic"],
     ["increase"],

@@ -22,7 +22,7 @@ Deno.test("N27 a megabyte of empty items is decoded in a heap of 48 MiB", async 
   });
 });
 
-Deno.test("N15 a repeated CBOR key keeps its place and gets its last value", () => {
+Deno.test("a repeated CBOR key keeps its place and gets its last value", () => {
   const decoded = (hex: string) => cborAsJson(Uint8Array.from(Buffer.from(hex, "hex")));
   const [tooDeep, unnamed] = [`${"81".repeat(201)}00`, "a18000"];
   assert.throws(() => decoded(tooDeep), /nested deeper than 200/);

@@ -38,7 +38,7 @@ const times = (count: number, v: unknown) => Array(count).fill({ v });
 const REAL = { columns: { v: "REAL" } };
 const TIME = { columns: { v: "TIMESTAMP" } };
 
-Deno.test("N60 a setting needs most of the recent values, and no value that it would change", () => {
+Deno.test("a setting needs most of the recent values, and no value that it would change", () => {
   const cases: [route: object, payloads: unknown[], ...offered: string[]][] = [
     [REAL, times(3, "ON"), "type: TEXT"],
     [REAL, [...times(29, 21.5), { v: "E17" }]],
@@ -71,7 +71,7 @@ Deno.test("N60 a setting needs most of the recent values, and no value that it w
   assert.deepEqual(advice(REAL, [{ v: "21,5" }]).logged, ["decimal: comma"]);
 });
 
-Deno.test("N60 an offered setting is valid, and keeps the rollups and the values that fit", async () => {
+Deno.test("an offered setting is valid, and keeps the rollups and the values that fit", async () => {
   const column = fc.constantFrom<object>(
     ...["REAL", "INTEGER", "TIMESTAMP"].map((type) => ({ type })),
     { type: "REAL", decimal: "comma" },
@@ -108,7 +108,7 @@ Deno.test("N60 an offered setting is valid, and keeps the rollups and the values
   assert.ok(tried > 30, `${tried}`);
 });
 
-Deno.test("N60 a route that has an each is offered no second one", async () => {
+Deno.test("a route that has an each is offered no second one", async () => {
   await using plant = await Plant.start({
     ingest: "routes: [{filter: a, table: t, each: items, columns: {v: REAL}}]",
   });
@@ -119,7 +119,7 @@ Deno.test("N60 a route that has an each is offered no second one", async () => {
   assert.deepEqual([kind, setting], ["array", null]);
 });
 
-Deno.test("N60 the values from before a restart count too", async () => {
+Deno.test("the values from before a restart count too", async () => {
   await using plant = await Plant.start({
     ingest: "routes: [{filter: a, table: t, columns: {v: REAL, state: REAL}}]",
   });

@@ -7,12 +7,12 @@ import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
 import { openDatabase } from "../support/database.ts";
 import { assertIdleRollupsRest, longTable, TABLES } from "./old_tables.ts";
 
-Deno.test("N70 idle rollups share one read, and wake for new rows and expired buckets", async () => {
+Deno.test("idle rollups share one read, and wake for new rows and expired buckets", async () => {
   await using house = await openProvider({ ingest: TABLES });
   await assertIdleRollupsRest(house.provider);
 });
 
-Deno.test("N71 the last values by a level need few pages", async () => {
+Deno.test("the last values by a level need few pages", async () => {
   await using house = await openProvider({ ingest: TABLES });
   const assertLastValues = await longTable(house.provider, 20_000);
   using database = openDatabase(house.filePath, { readOnly: true });
@@ -28,7 +28,7 @@ Deno.test("N71 the last values by a level need few pages", async () => {
   assert.ok(bytes < size / 4, `${bytes} of ${size} bytes were read`);
 });
 
-Deno.test("N71 a table with a topic for each row is read in its own order", async () => {
+Deno.test("a table with a topic for each row is read in its own order", async () => {
   await using house = await openProvider({ ingest: TABLES });
   using database = openDatabase(house.filePath);
   database.exec(`WITH n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 999)

@@ -8,7 +8,7 @@ import { openDatabase } from "../support/database.ts";
 import { longTable, TABLES } from "./old_tables.ts";
 import { Plant } from "./plant.ts";
 
-Deno.test("05 17.62 the deletion of one row reads few pages of a long table", async () => {
+Deno.test("the deletion of one row reads few pages of a long table", async () => {
   await using house = await openProvider({ ingest: TABLES });
   await longTable(house.provider, 20_000);
   using database = openDatabase(house.filePath, { readOnly: true });
@@ -30,7 +30,7 @@ Deno.test("05 17.62 the deletion of one row reads few pages of a long table", as
   assert.ok(bytes < size / 10, `${bytes} of ${size} bytes were read`);
 });
 
-Deno.test("05 17.62 a row's id is not taken for an _id in the payloads", async () => {
+Deno.test("a row's id is not taken for an _id in the payloads", async () => {
   await using plant = await Plant.start({
     ingest: "routes:\n- {filter: plant/#, table: readings, " +
       "columns: {sensor: {type: INTEGER, from: _id}}}",

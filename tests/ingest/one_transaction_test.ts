@@ -42,7 +42,7 @@ async function bound(house: AmqpHouse) {
   return worker;
 }
 
-Deno.test("N9, P1 a channel record, a durable AMQP copy and ingest rows are one transaction, before the PUBACK", async () => {
+Deno.test("N9 a channel record, a durable AMQP copy and ingest rows are one transaction, before the PUBACK", async () => {
   await using house = await AmqpHouse.open(CONFIG);
   using _worker = await bound(house);
   using client = await house.house.client();
@@ -106,7 +106,7 @@ Deno.test("N9, T4 what one of the tables refuses, none of them keeps", async () 
 });
 
 for (const included of [false, true]) {
-  Deno.test(`N4 what crosses over from AMQP is a row with include_amqp only: ${included}`, async () => {
+  Deno.test(`what crosses over from AMQP is a row with include_amqp only: ${included}`, async () => {
     await using house = await AmqpHouse.open({
       ...CONFIG,
       ingest: `include_amqp: ${included}\n${CONFIG.ingest}`,

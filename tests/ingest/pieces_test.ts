@@ -30,13 +30,13 @@ function scanInSteps(database) {
   };
 }
 
-Deno.test("N24 a scan gives each row once, whatever is written between its steps", async () => {
+Deno.test("a scan gives each row once, whatever is written between its steps", async () => {
   await using house = await openProvider({ ingest: [TABLE] });
   using database = openDatabase(house.filePath, { readOnly: true });
   await assertScansMissNoRow(house.provider, scanInSteps(database));
 });
 
-Deno.test("N24 N19 a rollup counts each row, whatever is written between its steps", async () => {
+Deno.test("N19 a rollup counts each row, whatever is written between its steps", async () => {
   await using house = await openProvider({ ingest: [TABLE] });
   using database = openDatabase(house.filePath, { readOnly: true });
   await assertRollupCountsEachRow(house.provider, scanInSteps(database));
@@ -50,7 +50,7 @@ for (
   ]
 ) {
   const kind = [column, ...Object.keys(more)].join(", ");
-  Deno.test(`N24 what a scan copies between threads grows no faster than its list: ${kind}`, async () => {
+  Deno.test(`what a scan copies between threads grows no faster than its list: ${kind}`, async () => {
     await using house = await openProvider({ ingest: [TABLE] });
     using database = openDatabase(house.filePath);
     database.exec(`WITH n(i) AS (SELECT 1000 UNION ALL SELECT i + 1 FROM n WHERE i < 1999)
@@ -79,7 +79,7 @@ for (
 }
 
 for (const stepMs of [1_000, 3_000]) {
-  Deno.test(`N24 N12 a query whose pieces take ${stepMs} ms gives each row once`, async () => {
+  Deno.test(`a query whose pieces take ${stepMs} ms gives each row once`, async () => {
     await using house = await openProvider({ ingest: [TABLE] });
     using database = openDatabase(house.filePath, { readOnly: true });
     await addRows(house.provider, 1_500);
@@ -105,7 +105,7 @@ for (const stepMs of [1_000, 3_000]) {
   });
 }
 
-Deno.test("N24 N16 an index is whole, whatever is written between the steps of its build", async () => {
+Deno.test("an index is whole, whatever is written between the steps of its build", async () => {
   await using house = await openProvider({ ingest: [{ ...TABLE, index: [] }] });
   await addRows(house.provider, 3_000);
   await house.close();
@@ -121,7 +121,7 @@ Deno.test("N24 N16 an index is whole, whatever is written between the steps of i
   assert.equal(database.prepare("PRAGMA integrity_check").get().integrity_check, "ok");
 });
 
-Deno.test("N25 the check warns of a rollup that counts too few rows, and its advice repairs it", async () => {
+Deno.test("the check warns of a rollup that counts too few rows, and its advice repairs it", async () => {
   await using house = await openProvider({ ingest: [TABLE] });
   await assertCheckNamesShortRollup({
     get provider() {

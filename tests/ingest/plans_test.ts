@@ -16,7 +16,7 @@ function nameOf({ index = "table", levels }): string {
   return levels === undefined ? index : `${index} by level`;
 }
 
-Deno.test("N17 N24 each plan gives the figures of the rows, while rows come and go", async () => {
+Deno.test("each plan gives the figures of the rows, while rows come and go", async () => {
   await using house = await openProvider({ ingest: TABLES });
   using database = openDatabase(house.filePath, { readOnly: true });
   const plans = new Set();
@@ -39,7 +39,7 @@ Deno.test("N17 N24 each plan gives the figures of the rows, while rows come and 
   assert.deepEqual(wanted.filter((plan) => !plans.has(plan)), []);
 });
 
-Deno.test("N17 the plan depends on how much of the table is asked for", async () => {
+Deno.test("the plan depends on how much of the table is asked for", async () => {
   await using house = await openProvider({ ingest: TABLES });
   using database = openDatabase(house.filePath);
   const planOf = (scan) => {
@@ -71,7 +71,7 @@ Deno.test("N17 the plan depends on how much of the table is asked for", async ()
   assert.equal(planOf({ from: 5_000, to: 5_030 }), timeIndex("declared"));
 });
 
-Deno.test("N17 a document that another program has broken spoils no other row", async () => {
+Deno.test("a document that another program has broken spoils no other row", async () => {
   await using house = await openProvider({ ingest: TABLES });
   using database = openDatabase(house.filePath);
   const insert = database.prepare("INSERT INTO plain (_topic, _received_at, doc) VALUES (?, 1, ?)");

@@ -12,7 +12,7 @@ async function publish(broker: BrokerProcess, topic: string): Promise<void> {
   await client.expectPuback(1);
 }
 
-Deno.test("C5, C6, N12 the start says its routes, the scrape its rows, and a reload adds a route", async () => {
+Deno.test("the start says its routes, the scrape its rows, and a reload adds a route", async () => {
   const port = freePort();
   const text = (routes: string) => (place: Parameters<typeof configurationText>[0]) =>
     configurationText(place, {
@@ -54,7 +54,7 @@ Deno.test("C5, C6, N12 the start says its routes, the scrape its rows, and a rel
   assert.equal(database.prepare("SELECT count(*) AS n FROM readings").get()!.n, 2);
 });
 
-Deno.test("N2 a start over somebody else's table ends with one sentence that names file and table", async () => {
+Deno.test("a start over somebody else's table ends with one sentence that names file and table", async () => {
   const place = temporaryPlace();
   await using broker = await BrokerProcess.start((at) => configurationText(at), place);
   await broker.stop();

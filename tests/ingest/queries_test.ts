@@ -45,7 +45,7 @@ const CHOICES = [
   ["topic=plant/a/d1&value.lt=3", "_topic = 'plant/a/d1' AND value < 3"],
 ];
 
-Deno.test("N17 answers are those of SQL, whichever indexes the table has", async () => {
+Deno.test("answers are those of SQL, whichever indexes the table has", async () => {
   const indexes = [
     "",
     "[device, ts, value]",
@@ -127,7 +127,7 @@ Deno.test("N19 a rollup counts late rows and each row once, over a kill, and out
   await assert.rejects(plant.broker.startAgain(), /table "hourly" .* it holds the figures/);
 });
 
-Deno.test("N19, N20 a repeated reading makes no row under unique, and a rollup has a retention of its own", async () => {
+Deno.test("N19 a repeated reading makes no row under unique, and a rollup has a retention of its own", async () => {
   const ingest = (period: string) =>
     readings(`unique: [device, ts], ${HOURLY.replace("}", `, retention_period: ${period}}`)}`);
   await using plant = await Plant.start({ ingest: ingest("none") });
@@ -153,7 +153,7 @@ Deno.test("N19, N20 a repeated reading makes no row under unique, and a rollup h
   assert.deepEqual((await plant.ask("series?every=1h")).rows.map((row) => row.value_avg), [1, 0]);
 });
 
-Deno.test("N17 buckets follow the clocks and the calendar of their zone", () => {
+Deno.test("buckets follow the clocks and the calendar of their zone", () => {
   for (
     const [name, width, at, start, hours] of [
       ["Europe/Berlin", "1d", "2026-03-29T12:00Z", "2026-03-29T00:00:00.000+01:00", 23],
@@ -175,7 +175,7 @@ Deno.test("N17 buckets follow the clocks and the calendar of their zone", () => 
   }
 });
 
-Deno.test("N18 text stays text in CSV, a large answer arrives whole, and twenty panels are served", async () => {
+Deno.test("text stays text in CSV, a large answer arrives whole, and twenty panels are served", async () => {
   await using plant = await Plant.start({
     ingest: readings("index: [[note, ts], [device, ts, value]]"),
   });

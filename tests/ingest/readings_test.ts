@@ -39,7 +39,7 @@ function each(path: string, payload: string): string[] {
   return [...docs, ...others!, ...faults!.map(({ kind }) => kind)];
 }
 
-Deno.test("N20, N27, N28, N29 several readings become rows, and births outlive a kill", () =>
+Deno.test("N27, N29 several readings become rows, and births outlive a kill", () =>
   assertReadings());
 
 Deno.test("N9, N27 a message that the database refuses leaves none of its rows", async () => {
@@ -205,7 +205,7 @@ Deno.test("N27 line protocol keeps escapes, types and digits, and survives any t
   await fc.assert(holds, { seed: 1, numRuns: 2000 });
 });
 
-Deno.test("N28 nested property sets, template parameters and commands are kept", () => {
+Deno.test("nested property sets, template parameters and commands are kept", () => {
   const set = (key: string, value: Uint8Array) => fields({ 1: key, 2: value });
   const name = set("name", fields({ 1: STRING, 8: "high" }));
   const payload = sparkplug(

@@ -48,7 +48,7 @@ async function assertSameAsInMemory<T, C extends Collector<T>>(
   await fc.assert(property, { seed: 1, numRuns: 25 });
 }
 
-Deno.test("N18 a result that is merged from a file equals the result in memory", async () => {
+Deno.test("a result that is merged from a file equals the result in memory", async () => {
   await assertSameAsInMemory(EveryRow, (rows, group, row) => rows.add(group, row));
   await assertSameAsInMemory(NewestRows, (rows, group, row) => rows.add(group, row[0] % 2, row));
   await assertSameAsInMemory(
@@ -57,13 +57,13 @@ Deno.test("N18 a result that is merged from a file equals the result in memory",
   );
 });
 
-Deno.test("N18 a temporary file keeps the values that JSON cannot express", () => {
+Deno.test("a temporary file keeps the values that JSON cannot express", () => {
   const sparse = Object.assign(new Array(3), { 1: [-0, "\ufeff\0\ud800", '{"$":"hole"}'] });
   const block = [sparse, [undefined, null, { sum: NaN, min: -Infinity, firstId: undefined }]];
   assert.deepEqual(decodeBlock(encodeBlock(block)), block);
 });
 
-Deno.test("N18 unread answers take a limited amount of memory, and arrive whole", async () => {
+Deno.test("unread answers take a limited amount of memory, and arrive whole", async () => {
   const spool = new Spool(undefined);
   const pieces = Array.from({ length: 12 }, (_, i) => new Uint8Array(1024 ** 2).fill(i));
   const bodies = [];

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { IngestRetention } from "../../src/ingest/maintenance/retention.ts";
 import { ManualTime, quiet, RecordingLog, START } from "../broker/rig.ts";
 
-Deno.test("N24 N19 retention spares the rows that came while it waited for a slow rollup", async () => {
+Deno.test("N19 retention spares the rows that came while it waited for a slow rollup", async () => {
   const time = new ManualTime();
   const bounds = [];
   const store = {

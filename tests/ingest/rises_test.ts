@@ -13,7 +13,7 @@ function usesOf(values: readonly (number | null)[], figure: IncreaseFigure = "in
   return uses;
 }
 
-Deno.test("05 17.60 rises are the true use of meters with restarts, dropouts and spikes", async () => {
+Deno.test("rises are the true use of meters with restarts, dropouts and spikes", async () => {
   const isTrue = fc.property(
     SIMULATED_METER,
     (reports) =>
@@ -22,7 +22,7 @@ Deno.test("05 17.60 rises are the true use of meters with restarts, dropouts and
   await fc.assert(isTrue, { seed: Number(Deno.env.get("SAGUIN_SEED") ?? 57), numRuns: 500 });
 });
 
-Deno.test("05 17.60 a fall that may be a restart counts as one", () => {
+Deno.test("a fall that may be a restart counts as one", () => {
   assert.deepEqual(usesOf([0, 3, 3, 0, 0, 3, 3]), [0, 3, 0, 0, 0, 3, 0], "a rain gauge");
   assert.deepEqual(usesOf([19, 20, 0, 0, 22, 60, 99]), [0, 1, 0, 0, 22, 38, 39], "a sunny day");
   assert.deepEqual(usesOf([1, 400, 1, 300, 1]), [0, 399, 1, 299, 1], "two readings a day");
@@ -31,13 +31,13 @@ Deno.test("05 17.60 a fall that may be a restart counts as one", () => {
   assert.deepEqual(usesOf([0, 90, 92, 0, 0, 95, 97]), [0, 90, 2, 0, 0, 95, 2], "a daily watering");
 });
 
-Deno.test("05 17.60 zeros at the start are a dropout only if the next zeros are one", () => {
+Deno.test("zeros at the start are a dropout only if the next zeros are one", () => {
   assert.deepEqual(usesOf([0, 0, 816, 820, 0, 0, 821]), [0, 0, 0, 4, 0, 0, 1]);
   assert.deepEqual(usesOf([0, 0, 816, 820, 0, 0, 3]), [0, 0, 816, 4, 0, 0, 3]);
   assert.deepEqual(usesOf([0, 0, 816, 820]), [0, 0, 816, 4]);
 });
 
-Deno.test("05 17.60 a whole total that is counted after zeros at the start has a note", () => {
+Deno.test("a whole total that is counted after zeros at the start has a note", () => {
   const guessesOf = (values: number[]) => {
     const guesses: string[] = [];
     const rises = new Rises(["increase"], { count() {}, guess: (what) => guesses.push(what) });
@@ -50,7 +50,7 @@ Deno.test("05 17.60 a whole total that is counted after zeros at the start has a
   assert.deepEqual(guessesOf([0, 0, 3, 5, 7]), []);
 });
 
-Deno.test("05 17.60 a dropout that only a rollup's minimum shows has a note, and a restart has none", () => {
+Deno.test("a dropout that only a rollup's minimum shows has a note, and a restart has none", () => {
   for (const [last, expected] of [[102, ["dropout"]], [2, []]] as const) {
     const guesses: string[] = [];
     const rises = new Rises(["increase"], { count() {}, guess: (what) => guesses.push(what) });
@@ -62,25 +62,25 @@ Deno.test("05 17.60 a dropout that only a rollup's minimum shows has a note, and
   }
 });
 
-Deno.test("05 17.60 a stray value within a dropout is no new meter", () => {
+Deno.test("a stray value within a dropout is no new meter", () => {
   const sum = (values: number[]) => usesOf(values, "increase_total").reduce((a, b) => a + b);
   assert.equal(sum([5000, 0, 0.1, 0, 5002]), 2);
   assert.equal(sum([4999, 5000, 0, 0, 0.1, 0, 0, 5002, 5003]), 4);
 });
 
-Deno.test("05 17.60 a total that begins with zeros is new only if it begins with a step", () => {
+Deno.test("a total that begins with zeros is new only if it begins with a step", () => {
   assert.deepEqual(usesOf([0, 0, 816, 820], "increase_total"), [0, 0, 0, 4]);
   assert.deepEqual(usesOf([0, 0, 3, 7], "increase_total"), [0, 0, 3, 4]);
 });
 
-Deno.test("05 17.60 a negative value is an error code, unless the counter rises below zero", () => {
+Deno.test("a negative value is an error code, unless the counter rises below zero", () => {
   for (const figure of INCREASES) {
     assert.deepEqual(usesOf([5, 6, -1, -1, 7], figure), [0, 1, 0, 0, 1], figure);
     assert.deepEqual(usesOf([-3, -2, -1, 0, 2], figure), [0, 1, 1, 1, 2], figure);
   }
 });
 
-Deno.test("05 17.60 the manual's readings give the manual's increases", () => {
+Deno.test("the manual's readings give the manual's increases", () => {
   const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/queries.md", import.meta.url));
   const rows = [...manual.matchAll(/^\| (100, [\d, ]+) \| (\d+) \| (\d+) \| (\d+) \|/gm)];
   assert.equal(rows.length, 6);
@@ -92,7 +92,7 @@ Deno.test("05 17.60 the manual's readings give the manual's increases", () => {
   }
 });
 
-Deno.test("05 17.60 increase from rows is the true use of simulated meters", async () => {
+Deno.test("increase from rows is the true use of simulated meters", async () => {
   await using plant = await Plant.start({ ingest: readings() });
   const timeOf = (hour: number) => Date.UTC(2025, 0, 1, hour);
   const seed = Number(Deno.env.get("SAGUIN_SEED") ?? 58);

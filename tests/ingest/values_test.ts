@@ -20,7 +20,7 @@ import { EVERY_KIND, jsonValue } from "./odd_values.ts";
 import { assertPaths } from "./paths.ts";
 import { Plant, readings } from "./plant.ts";
 
-Deno.test("N14 the payloads of real devices give the right columns or a named misfit", async () => {
+Deno.test("the payloads of real devices give the right columns or a named misfit", async () => {
   const { directory, database } = temporaryPlace();
   const file = testProvider(database, { ingest: SAMPLE_TABLES });
   await file.provider.open(STORES);
@@ -32,7 +32,7 @@ Deno.test("N14 the payloads of real devices give the right columns or a named mi
   }
 });
 
-Deno.test("N14 SQLite and the broker compute the same cells from any value", async () => {
+Deno.test("SQLite and the broker compute the same cells from any value", async () => {
   const [table] = tablesOf([EVERY_KIND]);
   using database = new DatabaseSync(":memory:");
   // An indexed column has another expression, so the test has each kind of number column twice.
@@ -65,7 +65,7 @@ Deno.test("N14 SQLite and the broker compute the same cells from any value", asy
   assert.equal(new RowValues("d", ended).cell(columns[1]), 21.5);
 });
 
-Deno.test("N14 a column keeps its values and its views when it gains and loses an index", () => {
+Deno.test("a column keeps its values and its views when it gains and loses an index", () => {
   const [table] = tablesOf(["n: REAL, s: TEXT"]);
   using database = new DatabaseSync(":memory:");
   createIngestTables(database, [table]);
@@ -78,7 +78,7 @@ Deno.test("N14 a column keeps its values and its views when it gains and loses a
   }
 });
 
-Deno.test("N14 a time without an offset is read in the column's zone", () => {
+Deno.test("a time without an offset is read in the column's zone", () => {
   for (const timeZone of ["America/St_Johns", "Australia/Lord_Howe", "Africa/Casablanca"]) {
     let at: Temporal.ZonedDateTime | null = new Temporal.ZonedDateTime(0n, timeZone);
     while ((at = at.getTimeZoneTransition("next")) !== null && at.year < 2100) {
@@ -91,7 +91,7 @@ Deno.test("N14 a time without an offset is read in the column's zone", () => {
   }
 });
 
-Deno.test("N14 a repaired payload is valid JSON and keeps its original text", async () => {
+Deno.test("a repaired payload is valid JSON and keeps its original text", async () => {
   const parts = ['{"a":', '"payload":', '"b":', "[", "]", "{", "}", ",", "NaN", "-inf", "1", '"'];
   const texts = fc.array(fc.constantFrom(...parts, "\0", "\\", "\n"), { maxLength: 8 });
   const keeps = fc.property(texts, (middle) => {
@@ -101,7 +101,7 @@ Deno.test("N14 a repaired payload is valid JSON and keeps its original text", as
   await fc.assert(keeps, { seed: 1, numRuns: 3000 });
 });
 
-Deno.test("N2 the settings of a time column are checked", () => {
+Deno.test("the settings of a time column are checked", () => {
   const said = (keys: string) =>
     findings(load(`${LEAST}ingest: {routes: [{filter: a, table: t, columns: {x: {${keys}}}}]}`));
   for (
@@ -116,10 +116,9 @@ Deno.test("N2 the settings of a time column are checked", () => {
   ) assert.match(said(keys).join(), says);
 });
 
-Deno.test("N26 queries take keys and both spellings, and say what they lack", () =>
-  assertAnswers());
+Deno.test("queries take keys and both spellings, and say what they lack", () => assertAnswers());
 
-Deno.test("N13 the recipes of the manual read the payloads of their devices", () => {
+Deno.test("the recipes of the manual read the payloads of their devices", () => {
   const at = Date.UTC(2026, 6, 1, 10);
   for (
     const [table, topic, payload, cells] of [

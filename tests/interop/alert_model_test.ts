@@ -1,4 +1,4 @@
 import { assertModel } from "../alerts/model.ts";
 
-Deno.test("K1 K2 K4 K6 on SQLite, the published changes are those of a model", () =>
+Deno.test("K1 K2 K6 on SQLite, the published changes are those of a model", () =>
   assertModel("alerts on SQLite", {}));

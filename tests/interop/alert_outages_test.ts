@@ -10,7 +10,7 @@ import { WireClient } from "../support/wire.ts";
 
 const LEAK = { table: "zigbee", value: "water_leak", equals: true };
 
-Deno.test("K10 old resolved states go without a message, and firing ones outlive retention", async () => {
+Deno.test("old resolved states go without a message, and firing ones outlive retention", async () => {
   using phone = new Receiver();
   await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
     clock: true,
@@ -35,7 +35,7 @@ Deno.test("K10 old resolved states go without a message, and firing ones outlive
   assert.equal(new Set(phone.accepted.map(({ id }) => id)).size, 4);
 });
 
-Deno.test("K11 the broker's own problems fire after a minute, survive a kill, and are resolved", async () => {
+Deno.test("the broker's own problems fire after a minute, survive a kill, and are resolved", async () => {
   await using disk = await SmallDisk.mount("64m");
   const fast = ["env", `LD_PRELOAD=${FAKETIME}`, "FAKETIME=+0 x15", executable()];
   await using site = await AlertSite.start({ broker: true }, {
@@ -86,7 +86,7 @@ Deno.test("K11 the broker's own problems fire after a minute, survive a kill, an
   );
 });
 
-Deno.test("K11 through a short time with a full disk, changes are kept and silence is not counted", async () => {
+Deno.test("through a short time with a full disk, changes are kept and silence is not counted", async () => {
   await using disk = await SmallDisk.mount("12m");
   await using site = await AlertSite.start({ rules: { leak: LEAK } }, {
     database: `${disk.path}/broker.db`,
@@ -123,7 +123,7 @@ Deno.test("K11 through a short time with a full disk, changes are kept and silen
   );
 });
 
-Deno.test("K11 on a full disk a dead sensor is told, unless devices are shut out", async () => {
+Deno.test("on a full disk a dead sensor is told, unless devices are shut out", async () => {
   using phone = new Receiver();
   await using disk = await SmallDisk.mount("12m");
   const fast = ["env", `LD_PRELOAD=${FAKETIME}`, "FAKETIME=+0 x10", executable()];

@@ -10,7 +10,7 @@ import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 
 for (const protocol_version of ["5", "3.1.1"]) {
-  Deno.test(`D18.4 to mosquitto and back over MQTT ${protocol_version}`, async () => {
+  Deno.test(`a bridge carries messages to mosquitto and back over MQTT ${protocol_version}`, async () => {
     await using far = await mosquitto.start();
     const rules = [rule("in", "$SYS/broker/version", { topic: "version" }), rule("both", "#")];
     await using site = await Site.start({ bridges: { up: to(far, rules, { protocol_version }) } });
@@ -122,7 +122,7 @@ for (const setting of ["", "bridge_protocol_version mqttv50"]) {
   });
 }
 
-Deno.test("D18.14 the reason stands on the page, as text", async () => {
+Deno.test("the reason stands on the page, as text", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { reasonCode: 0x86, properties: { reasonString: "<b>who?</b>" } };
   await using site = await Site.start({ bridges: { up: to(peer, [rule("out", "#")]) } });

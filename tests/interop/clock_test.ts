@@ -152,7 +152,7 @@ for (const provider of ["sqlite", "memory"] as const) {
       for (const at of receipts(broker)) assertSince(began, at);
     });
 
-    Deno.test(`M2 a clock that is set back ${restart ? "between runs" : "in a run"} keeps nothing for ever: ${provider}`, async () => {
+    Deno.test(`a clock that is set back ${restart ? "between runs" : "in a run"} keeps nothing for ever: ${provider}`, async () => {
       await using broker = await start(provider, "+10d", "4s");
       using sender = await WireClient.connected(broker.port, {
         clientId: "device",

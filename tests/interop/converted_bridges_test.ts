@@ -201,7 +201,7 @@ async function play(broker: "mosquitto" | "saguin", expected: ReadonlySet<string
   return { crossed, said, text };
 }
 
-Deno.test("R10 converted bridges carry what mosquitto's carried, or the conversion names the setting", async (t) => {
+Deno.test("converted bridges carry what mosquitto's carried, or the conversion names the setting", async (t) => {
   const before = (await play("mosquitto")).crossed;
   const isLost = (line: string) => {
     const [name, what] = line.split(": ");

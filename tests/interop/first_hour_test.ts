@@ -28,7 +28,7 @@ function temperatureOf(room: number, hours: number): number {
   return Number(value.toFixed(1));
 }
 
-Deno.test("05 17.24 the first hour ends with a line for each room, and the devices notice nothing", async (t) => {
+Deno.test("the first hour ends with a line for each room, and the devices notice nothing", async (t) => {
   await using hour = new FirstHour();
   const { device, operator } = await hour.init();
   await hour.start("-c saguin.yaml", { SAGUIN_BROKER__PRESENCE: "true" });
@@ -194,7 +194,7 @@ Deno.test("05 17.24 the first hour ends with a line for each room, and the devic
   });
 });
 
-Deno.test("05 17.25 the steps that a closed button or tab lists do open it", async () => {
+Deno.test("the steps that a closed button or tab lists do open it", async () => {
   await using hour = new FirstHour();
   const { device, operator } = await hour.init();
   hour.edit((text) => text.replace(/^ +actions: true.*\n/m, "").replace("# auth:", "auth:"));
@@ -244,7 +244,7 @@ Deno.test("05 17.25 the steps that a closed button or tab lists do open it", asy
   await browser.until("#notice", "was added");
 });
 
-Deno.test("05 17.25 the steps also work for SAGUIN_USER and a broker without a file", async () => {
+Deno.test("the steps also work for SAGUIN_USER and a broker without a file", async () => {
   await using hour = new FirstHour();
   const login = { userName: "ada", password: "secret" };
   const variables = { SAGUIN_USER: "ada", SAGUIN_PASSWORD: "secret", SAGUIN_INGEST: "home/#:home" };

@@ -124,7 +124,7 @@ const COMPARED = {
 };
 
 for (const [name, lists] of Object.entries(COMPARED)) {
-  Deno.test(`R10 ${name}: the same clients are let in, may publish and receive alike`, async () => {
+  Deno.test(`${name}: the same clients are let in, may publish and receive alike`, async () => {
     const [admitted, refused, topics] = Object.values(lists).map((list) => list.split(","));
     using installed = name === "plant" ? plant() : new Installed(name);
     await installed.move();
@@ -140,7 +140,7 @@ for (const [name, lists] of Object.entries(COMPARED)) {
   });
 }
 
-Deno.test("R10 a line is about the last listener of its own file", async () => {
+Deno.test("a line is about the last listener of its own file", async () => {
   using installed = new Installed("per_listener");
   Deno.mkdirSync(`${installed.directory}/conf.d`);
   const listener = (port: number) => `listener ${installed.port(port)}\nallow_anonymous true\n`;
@@ -159,12 +159,12 @@ Deno.test("R10 a line is about the last listener of its own file", async () => {
   assert.deepEqual(tables[1], tables[0]);
 });
 
-Deno.test("R10 wrong: mosquitto does not start, so there is nothing to compare", async () => {
+Deno.test("wrong: mosquitto does not start, so there is nothing to compare", async () => {
   using installed = new Installed("wrong");
   await assert.rejects(mosquitto(installed), /does not start/);
 });
 
-Deno.test("R10 the plant's two bridges carry the same topics under the same names", async () => {
+Deno.test("the plant's two bridges carry the same topics under the same names", async () => {
   using installed = plant();
   await installed.move();
   installed.write(
@@ -194,7 +194,7 @@ Deno.test("R10 the plant's two bridges carry the same topics under the same name
   }
 });
 
-Deno.test("R11 retained messages, sessions and what waits for them come over from mosquitto.db", async () => {
+Deno.test("retained messages, sessions and what waits for them come over from mosquitto.db", async () => {
   using installed = new Installed("house");
   const kept = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
   const properties = {

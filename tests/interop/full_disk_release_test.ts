@@ -2,7 +2,7 @@ import { BrokerProcess, configurationText } from "../support/broker_process.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import { WireClient } from "../support/wire.ts";
 
-Deno.test("S200 a QoS 2 publish that was accepted before the disk filled is completed from the reserve", async () => {
+Deno.test("a QoS 2 publish that was accepted before the disk filled is completed from the reserve", async () => {
   await using disk = await SmallDisk.mount("32m");
   await using broker = await BrokerProcess.start(
     (place) =>

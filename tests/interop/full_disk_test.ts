@@ -78,7 +78,7 @@ for (
   ] as const
 ) {
   const how = `QoS ${qos}, ${end ?? "no restart"}, ${providerKeys || "defaults"}`;
-  Deno.test(`D8.20 D8.22 S200 a disk that another program keeps full loses nothing and is drained (${how})`, async () => {
+  Deno.test(`D8.20 a disk that another program keeps full loses nothing and is drained (${how})`, async () => {
     await using disk = await SmallDisk.mount("64m");
     await using broker = await startOn(disk, { providerKeys });
     await leaveSession(broker, qos);
@@ -101,7 +101,7 @@ for (
   });
 }
 
-Deno.test("D8.20 S199 a broker that fills its own disk uses most of it, refuses, and recovers", async () => {
+Deno.test("D8.20 a broker that fills its own disk uses most of it, refuses, and recovers", async () => {
   await using disk = await SmallDisk.mount("16m");
   await using broker = await startOn(disk);
   await leaveSession(broker);
@@ -112,7 +112,7 @@ Deno.test("D8.20 S199 a broker that fills its own disk uses most of it, refuses,
   await until("a publish to be accepted", () => offer(camera, accepted, 500_000));
 });
 
-Deno.test("D8.22 a large disk that is full at once, before there is a reserve, is drained too", async () => {
+Deno.test("a large disk that is full at once, before there is a reserve, is drained too", async () => {
   await using disk = await SmallDisk.mount("2g");
   await using broker = await startOn(disk);
   await leaveSession(broker);
@@ -127,7 +127,7 @@ Deno.test("D8.22 a large disk that is full at once, before there is a reserve, i
   await taken(hub, "alarm/smoke", `${accepted}`.padEnd(10_000));
 });
 
-Deno.test("S199 the write-ahead log takes a small part of a small disk", async () => {
+Deno.test("the write-ahead log takes a small part of a small disk", async () => {
   await using disk = await SmallDisk.mount("40m");
   await using broker = await startOn(disk);
   using camera = await WireClient.connected(broker.port);
@@ -137,7 +137,7 @@ Deno.test("S199 the write-ahead log takes a small part of a small disk", async (
   }
 });
 
-Deno.test("S200 a program that reads the database for long does not cost the broker its disk", async () => {
+Deno.test("a program that reads the database for long does not cost the broker its disk", async () => {
   await using disk = await SmallDisk.mount("16m");
   await using broker = await startOn(disk);
   await leaveSession(broker);
@@ -194,7 +194,7 @@ Deno.test("D8.20 D8.21 a bridge leaves QoS 1 with its peer while the disk is ful
 
 for (const newSessions of [false, true]) {
   const who = newSessions ? "new sessions" : "publishes";
-  Deno.test(`D8.22 S200 ${who} leave enough of the reserve for a QoS 2 reader to drain`, async () => {
+  Deno.test(`${who} leave enough of the reserve for a QoS 2 reader to drain`, async () => {
     await using disk = await SmallDisk.mount("8m");
     await using broker = await startOn(disk, { channels: "alarm: {type: append}" });
     await leaveSession(broker, 2);
@@ -217,7 +217,7 @@ for (const newSessions of [false, true]) {
   });
 }
 
-Deno.test("G3.2 a user is locked out durably on a full disk", async () => {
+Deno.test("a user is locked out durably on a full disk", async () => {
   await using disk = await SmallDisk.mount("16m");
   await using site = await Site.open({ disk });
   await site.add("nnnn-thief");

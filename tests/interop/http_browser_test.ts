@@ -26,7 +26,7 @@ Deno.test("a browser and the HTTP listener", async (test) => {
     browser.evaluate(`fetch("${base}/topics/log/a", {method: "POST", headers: ${headers},
       body: "${body}"}).then(({status}) => status, () => "refused")`);
 
-  await test.step("H1.6 a page that is not listed publishes nothing, even without a preflight", async () => {
+  await test.step("a page that is not listed publishes nothing, even without a preflight", async () => {
     await browser.open({ url: unlisted.url, user: "ann", password: SECRET });
     assert.equal(await post("0"), "refused");
     await browser.evaluate(`fetch("${base}/topics/log/a",
@@ -34,7 +34,7 @@ Deno.test("a browser and the HTTP listener", async (test) => {
     assert.equal((await gateway.get("/v1/topics/log/a", "ann")).status, 404);
   });
 
-  await test.step("H1.6 a listed page publishes, and reads a value with its offset", async () => {
+  await test.step("a listed page publishes, and reads a value with its offset", async () => {
     await browser.open({ url: listed.url });
     assert.equal(await post("1"), 200);
     const read = `fetch("${base}/topics/log/a", {headers: ${headers}})
@@ -44,7 +44,7 @@ Deno.test("a browser and the HTTP listener", async (test) => {
 
   const url = `${base}/channels/log/records`;
 
-  await test.step("H2.3 a listed page reads events with fetch", async () => {
+  await test.step("a listed page reads events with fetch", async () => {
     const read = `fetch("${url}?to=-1", {
       headers: {...${headers}, "Accept": "text/event-stream", "Last-Event-ID": "0"},
     }).then((answer) => answer.text())`;

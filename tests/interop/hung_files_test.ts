@@ -34,7 +34,7 @@ async function hung(path: string) {
   };
 }
 
-Deno.test("M42 clients, logins and the stop go on while a reload waits for a file", async () => {
+Deno.test("clients, logins and the stop go on while a reload waits for a file", async () => {
   const text = (place) => configurationText(place, { channels: "log: {type: append}" });
   await using broker = await BrokerProcess.start(text);
   using client = await WireClient.connected(broker.port);
@@ -68,7 +68,7 @@ Deno.test("M42 clients, logins and the stop go on while a reload waits for a fil
   assert.deepEqual(await broker.stop(), { code: 0, signal: null });
 });
 
-Deno.test("05 12.3 every kind of login right after SIGHUP sees the reloaded files", async () => {
+Deno.test("every kind of login right after SIGHUP sees the reloaded files", async () => {
   const [amqpPort, httpPort, operationsPort, tlsPort] = Array.from({ length: 4 }, () => freePort());
   const hostname = "127.0.0.1";
   const writeFiles = (place: Place, users: string[], authority: Certified) => {

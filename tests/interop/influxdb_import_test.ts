@@ -18,7 +18,7 @@ function week(): string[] {
   );
 }
 
-Deno.test("N41 a week from InfluxDB has the same daily means after its import", async () => {
+Deno.test("a week from InfluxDB has the same daily means after its import", async () => {
   await using influx = await InfluxDb.start();
   await influx.write(week());
   const seriesOf = async (query: string) =>

@@ -12,7 +12,7 @@ function mounted(path: string, mode: "ro" | "rw"): string[] {
   return ["unshare", ...root, "--mount", "sh", "-c", script, path, executable()];
 }
 
-Deno.test("M6 a database file that is a mount of its own is warned of, and its folder is not", async () => {
+Deno.test("a database file that is a mount of its own is warned of, and its folder is not", async () => {
   await using broker = await BrokerProcess.start(
     configurationText,
     undefined,
@@ -28,7 +28,7 @@ Deno.test("M6 a database file that is a mount of its own is warned of, and its f
 for (
   const [provider, end] of [["sqlite", "stop"], ["sqlite", "kill"], ["memory", "stop"]] as const
 ) {
-  Deno.test(`M7 a backup on a read-only medium is checked and moved: ${provider} after a ${end}`, async () => {
+  Deno.test(`a backup on a read-only medium is checked and moved: ${provider} after a ${end}`, async () => {
     await using broker = await BrokerProcess.start((place) => {
       const snapshotDir = `${place.directory}/data`;
       Deno.mkdirSync(snapshotDir);
@@ -61,7 +61,7 @@ for (
   });
 }
 
-Deno.test("M22 --passwd adds and deletes a user in a file that is a mount of its own", async () => {
+Deno.test("--passwd adds and deletes a user in a file that is a mount of its own", async () => {
   const file = Deno.makeTempFileSync();
   const passwd = async (...args: string[]) => {
     const [program, ...before] = mounted(file, "rw");
@@ -79,7 +79,7 @@ Deno.test("M22 --passwd adds and deletes a user in a file that is a mount of its
   }
 });
 
-Deno.test("M20 a host name binds each of its addresses that this machine has", async () => {
+Deno.test("a host name binds each of its addresses that this machine has", async () => {
   await using broker = await BrokerProcess.start(
     (place) => configurationText(place, { listen: `tcp: {address: "gateway:${place.port}"}` }),
     undefined,
@@ -101,7 +101,7 @@ Deno.test("M20 a host name binds each of its addresses that this machine has", a
   assert.equal((await broker.stop()).code, 0);
 });
 
-Deno.test("S230 a disk that is full, or fills up during a backup, is left without a file", async () => {
+Deno.test("a disk that is full, or fills up during a backup, is left without a file", async () => {
   await using disk = await SmallDisk.mount("24m");
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, { channels: "log: {type: append}" })

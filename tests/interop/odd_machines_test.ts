@@ -26,7 +26,7 @@ const LAYOUTS = {
 };
 
 for (const [name, [own, files]] of Object.entries(LAYOUTS)) {
-  Deno.test(`M38 the default memory limit follows ${name}`, async () => {
+  Deno.test(`the default memory limit follows ${name}`, async () => {
     const port = freePort();
     const operations = `operations: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`;
     await using _broker = await BrokerProcess.start(
@@ -56,7 +56,7 @@ function printed(code: string, folder: string, env = {}): string {
     .toString().trim();
 }
 
-Deno.test("M37 a temporary file goes to the data folder if there is no other", () => {
+Deno.test("a temporary file goes to the data folder if there is no other", () => {
   const folder = Deno.makeTempDirSync();
   using _ = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
   const code = `import { TemporaryFile } from "SOURCE/temporary_file.ts";

@@ -8,7 +8,7 @@ import { tablesOf } from "../ingest/devices.ts";
 import { EVERY_KIND, jsonValue } from "../ingest/odd_values.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 
-Deno.test("N14 the system's sqlite3 computes the same index entries as the broker", async () => {
+Deno.test("the system's sqlite3 computes the same index entries as the broker", async () => {
   const { directory, database: path } = temporaryPlace();
   const [table] = tablesOf([EVERY_KIND]);
   using database = new DatabaseSync(path);
@@ -36,7 +36,7 @@ Deno.test("N14 the system's sqlite3 computes the same index entries as the broke
   Deno.removeSync(directory, { recursive: true });
 });
 
-Deno.test("N14 the system's sqlite3 finds an indexed key that a device wrote with escapes", () => {
+Deno.test("the system's sqlite3 finds an indexed key that a device wrote with escapes", () => {
   const { directory, database: path } = temporaryPlace();
   const [plain] = tablesOf(["r: REAL, x: {type: TEXT, from: a&b.é}"]);
   const table = { ...plain, index: ["r", "x"] };

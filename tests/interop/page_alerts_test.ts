@@ -11,7 +11,7 @@ const MANUAL = Deno.readTextFileSync(new URL("../../rfcs/manual/alerts.md", impo
 /** A device chooses its topic, which must stay text. */
 const TOPIC = 'zigbee/<img src=x onerror="alert(1)">: freezer';
 
-Deno.test("K14 a plot's rule is pasted, fires, reaches a receiver, and is resolved", async () => {
+Deno.test("a plot's rule is pasted, fires, reaches a receiver, and is resolved", async () => {
   using receiver = new Receiver();
   await using site = await AlertSite.start(undefined, {
     edit: ({ ingest }) => ingest.routes.pop(),

@@ -42,7 +42,7 @@ async function liveADay({ broker }: Plant): Promise<void> {
   await broker.startAgain();
 }
 
-Deno.test("05 17.12 the page in a browser", async (t) => {
+Deno.test("the page in a browser", async (t) => {
   const presses = Array.from({ length: 130 }, (_, i) => `press-0${700 + i}: {type: latest}\n`);
   await using plant = await Plant.open({
     channels: CHANNELS + presses.join(""),

@@ -13,7 +13,7 @@ const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MARKUP = "<img src=x onerror=alert(1)>";
 const KILN = "iot/hall/kiln";
 
-Deno.test("05 17.12 from a fresh start to plots, tables and traces, with the printed link", async (t) => {
+Deno.test("from a fresh start to plots, tables and traces, with the printed link", async (t) => {
   const amqpPort = freePort();
   await using start = await ShortStart.open(
     `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`,

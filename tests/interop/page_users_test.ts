@@ -9,7 +9,7 @@ const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MAC = "AA:BB:CC:00:11:22";
 const MARKUP = "<img src=x onerror=alert(1)>";
 
-Deno.test("G3.12 the page adds, changes, disables and removes a user", async () => {
+Deno.test("the page adds, changes, disables and removes a user", async () => {
   await using site = await Site.open();
   await using browser = Browser.start();
   await site.add(MARKUP, "guest");

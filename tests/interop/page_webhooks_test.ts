@@ -4,7 +4,7 @@ import { publish, Site } from "../bridge/sites.ts";
 import { SECRET } from "../support/guarded.ts";
 import { Browser } from "./browser.ts";
 
-Deno.test("H3.13 the page offers to skip a record that keeps a webhook down", async () => {
+Deno.test("the page offers to skip a record that keeps a webhook down", async () => {
   using receiver = new Receiver();
   receiver.answer = ({ records }) => records.some(({ payload }) => payload === "bad") ? 500 : 200;
   const bridges = { hook: receiver.webhook(["log/#"], { retry_max: "1s" }) };

@@ -85,7 +85,7 @@ function* house(now: number): Generator<HouseRow> {
   }
 }
 
-Deno.test("05 17.61 the week's questions are answered on the page", async (t) => {
+Deno.test("the week's questions are answered on the page", async (t) => {
   await using hour = new FirstHour();
   const { device, operator } = await hour.init();
   hour.edit((text) => text + ROUTES);

@@ -51,7 +51,7 @@ async function inDirectory(test: (directory: string) => Promise<void>): Promise<
 }
 
 for (const form of ["sha512-pbkdf2", "sha512"]) {
-  Deno.test(`02b 6 what mosquitto_passwd writes with ${form} admits the same passwords here`, () =>
+  Deno.test(`what mosquitto_passwd writes with ${form} admits the same passwords here`, () =>
     inDirectory(async (directory) => {
       const path = `${directory}/clients.passwd`;
       for (const [i, [user, password]] of [...USERS].entries()) {
@@ -123,7 +123,7 @@ async function mosquittoAdmits(port: number, user: string, password: string): Pr
   return (await run("mosquitto_pub", args)).code === 0;
 }
 
-Deno.test("02b 6 what --passwd writes is read by mosquitto and changed by mosquitto_passwd", () =>
+Deno.test("what --passwd writes is read by mosquitto and changed by mosquitto_passwd", () =>
   inDirectory(async (directory) => {
     const path = `${directory}/clients.passwd`;
     for (const [user, password] of USERS) {
@@ -148,7 +148,7 @@ Deno.test("02b 6 what --passwd writes is read by mosquitto and changed by mosqui
     });
   }));
 
-Deno.test("02b 16 a password that is asked for comes from a pipe as well", () =>
+Deno.test("a password that is asked for comes from a pipe as well", () =>
   inDirectory(async (directory) => {
     const path = `${directory}/clients.passwd`;
     const piped = (user: string, text: string) =>
@@ -196,7 +196,7 @@ sys.stdout.buffer.write(seen)
 sys.exit(os.waitstatus_to_exitcode(status))
 `;
 
-Deno.test("02b 16 on a terminal a password is not shown, can be corrected, and can be given up", () =>
+Deno.test("on a terminal a password is not shown, can be corrected, and can be given up", () =>
   inDirectory(async (directory) => {
     const path = `${directory}/clients.passwd`;
     const type = (typed: string, ...command: readonly string[]) =>

@@ -7,7 +7,7 @@ const SCRIPT = fileURLToPath(new URL("paused_terminal.py", import.meta.url));
 const SCENARIOS = ["terminal", "terminal that hangs up", "full pipe"];
 
 for (const scenario of SCENARIOS) {
-  Deno.test(`M41 the start, clients and the stop go on while output is paused (${scenario})`, async () => {
+  Deno.test(`the start, clients and the stop go on while output is paused (${scenario})`, async () => {
     const { directory, port } = temporaryPlace();
     const { success, stderr } = await new Deno.Command("python3", {
       args: [SCRIPT, scenario, `${port}`, executable(), "--port", `${port}`, "--data", directory],

@@ -8,7 +8,7 @@ import { matches, readTour } from "./tour.ts";
 
 const PAGE = "rfcs/manual/presence.md";
 
-Deno.test("H4.1 the first example of presence.md prints what it says", async () => {
+Deno.test("the first example of presence.md prints what it says", async () => {
   const switchedOn = example(PAGE, "Presence", "yaml");
   await using broker = await BrokerProcess.start((place) =>
     quickstart(place, freePort()).replace(/^broker:\n/m, switchedOn)

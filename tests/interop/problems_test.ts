@@ -50,7 +50,7 @@ function cause(
   play: (phone: Receiver, arrive: Arrival) => Promise<void>,
 ): void {
   for (const alert of alerts) caused.add(alert.split("/")[0]);
-  Deno.test(`K11 a webhook hears of ${name}`, async () => {
+  Deno.test(`a webhook hears of ${name}`, async () => {
     using phone = new Receiver();
     await play(phone, async (state, meanwhile) => {
       const missing = () => alerts.filter((alert) => !told(phone).includes(`${alert} ${state}`));
@@ -208,7 +208,7 @@ cause("peers that are connected and take nothing", PEERS, async (phone, arrive) 
   assert.ok(!told(phone).includes("bridge/sound firing"));
 });
 
-Deno.test("K11 every critical kind of problem is caused above", () => {
+Deno.test("every critical kind of problem is caused above", () => {
   assert.deepEqual(CRITICAL_KINDS.filter((kind) => !caused.has(kind)), []);
 });
 
@@ -245,7 +245,7 @@ Deno.test("H3.18 a webhook that falls behind is a problem but no alert, until it
   assert.deepEqual((await site.told()).filter(({ text }) => text.includes("behind")), []);
 });
 
-Deno.test("K11 the alert about a rate-limited webhook does not keep itself alive", async () => {
+Deno.test("the alert about a rate-limited webhook does not keep itself alive", async () => {
   using phone = new Receiver();
   let allowed = 0;
   phone.answer = () => phone.accepted.length < allowed ? 204 : 429;

@@ -132,7 +132,7 @@ async function expectStart(path: string): Promise<void> {
   assert.equal((await broker.stop()).code, 0);
 }
 
-Deno.test("S310 a salvage invents nothing, names its losses, and has all that .dump reads", async () => {
+Deno.test("a salvage invents nothing, names its losses, and has all that .dump reads", async () => {
   using site = stored();
   enlarge(site.damaged);
   const original = `${site.directory}/original.db`;

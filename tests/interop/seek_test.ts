@@ -16,7 +16,7 @@ async function run(command: string, ...args: string[]): Promise<{ code: number; 
   return { code, stdout: new TextDecoder().decode(stdout) };
 }
 
-Deno.test("D12.23 a stock client seeks: mosquitto_pub moves the position, mosquitto_sub reads from there", async () => {
+Deno.test("a stock client seeks: mosquitto_pub moves the position, mosquitto_sub reads from there", async () => {
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, { channels: "events:\n  type: append" })
   );

@@ -110,7 +110,7 @@ const [PUBACK, PUBREC] = [0x40, 0x50];
 const answers = (type: number, packetId: number) => (data: Buffer) =>
   data[0] === type && data.readUInt16BE(2) === packetId;
 
-Deno.test("T2, P2, 14.10, S197 synced: a sync ends between each durable publish's commit and its answer, a burst shares one, what stores nothing has none", async () => {
+Deno.test("synced: a sync ends between each durable publish's commit and its answer, a burst shares one, what stores nothing has none", async () => {
   const port = freePort();
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {

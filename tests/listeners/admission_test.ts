@@ -8,7 +8,7 @@ function entered(admission: Admission): AdmissionSlot {
   return place;
 }
 
-Deno.test("02a 13.3 a socket takes a slot on arrival, and a slot given back is free", () => {
+Deno.test("a socket takes a slot on arrival, and a slot given back is free", () => {
   const admission = new Admission(2);
   const first = entered(admission);
   const second = entered(admission);
@@ -22,7 +22,7 @@ Deno.test("02a 13.3 a socket takes a slot on arrival, and a slot given back is f
   assert.equal(admission.open, 1);
 });
 
-Deno.test("02a 13.3 there are min(max_connections, 32) overflow places, and none beyond", () => {
+Deno.test("there are min(max_connections, 32) overflow places, and none beyond", () => {
   for (const [maximum, places] of [[1, 1], [3, 3], [32, 32], [1_000, 32]]) {
     const admission = new Admission(maximum);
     for (let i = 0; i < maximum; i++) assert.ok(entered(admission).hasSlot);
@@ -32,7 +32,7 @@ Deno.test("02a 13.3 there are min(max_connections, 32) overflow places, and none
   }
 });
 
-Deno.test("02a 13.3 whoever waits gets a slot in the order of arrival", () => {
+Deno.test("whoever waits gets a slot in the order of arrival", () => {
   const admission = new Admission(2);
   const slots = [entered(admission), entered(admission)];
   const order: number[] = [];
@@ -49,7 +49,7 @@ Deno.test("02a 13.3 whoever waits gets a slot in the order of arrival", () => {
   assert.deepEqual([order, waiting[1].hasSlot], [[0, 1], true]);
 });
 
-Deno.test("02a 13.3 a place that has waited long enough keeps its place and gets no slot", () => {
+Deno.test("a place that has waited long enough keeps its place and gets no slot", () => {
   const admission = new Admission(1);
   const slot = entered(admission);
   const waiting = entered(admission);
@@ -66,7 +66,7 @@ Deno.test("02a 13.3 a place that has waited long enough keeps its place and gets
   assert.equal(admission.overflow, 0);
 });
 
-Deno.test("02a 13.3 somebody who gave up waiting is passed over", () => {
+Deno.test("somebody who gave up waiting is passed over", () => {
   const admission = new Admission(2);
   const slot = entered(admission);
   entered(admission);
@@ -77,7 +77,7 @@ Deno.test("02a 13.3 somebody who gave up waiting is passed over", () => {
   assert.ok(next.hasSlot);
 });
 
-Deno.test("02a 13.3 a stopping broker admits nobody and ends all waits", () => {
+Deno.test("a stopping broker admits nobody and ends all waits", () => {
   const admission = new Admission(1);
   const slot = entered(admission);
   const waiting = entered(admission);
@@ -90,7 +90,7 @@ Deno.test("02a 13.3 a stopping broker admits nobody and ends all waits", () => {
   assert.equal(admission.enter(), undefined);
 });
 
-Deno.test("02a 13.3 any order of arrivals and departures keeps the bounds and the counts", () => {
+Deno.test("any order of arrivals and departures keeps the bounds and the counts", () => {
   const random = seeded("admission");
   for (let round = 0; round < 200; round++) {
     const maximum = random.between(1, 40);
@@ -112,7 +112,7 @@ Deno.test("02a 13.3 any order of arrivals and departures keeps the bounds and th
   }
 });
 
-Deno.test("02a 13.3 max_connect_rate lets two seconds' worth through at once, then its rate", () => {
+Deno.test("max_connect_rate lets two seconds' worth through at once, then its rate", () => {
   let now = 1_000;
   const rate = new ConnectRate(50, { monotonic: () => now, wall: () => 0n });
   let burst = 0;
@@ -128,7 +128,7 @@ Deno.test("02a 13.3 max_connect_rate lets two seconds' worth through at once, th
   assert.equal(burst, 100);
 });
 
-Deno.test("02a 13.3 max_connect_rate none admits everything", () => {
+Deno.test("max_connect_rate none admits everything", () => {
   const rate = new ConnectRate(undefined, { monotonic: () => 0, wall: () => 0n });
   for (let i = 0; i < 10_000; i++) assert.equal(rate.next(), 0);
 });

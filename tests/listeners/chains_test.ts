@@ -10,7 +10,7 @@ import { freePort } from "../support/ports.ts";
 import { write } from "../support/tls_listeners.ts";
 import { within } from "../support/wait.ts";
 
-Deno.test("M35 a listener sends only its own chain, also if authorities certify each other", async () => {
+Deno.test("a listener sends only its own chain, also if authorities certify each other", async () => {
   const [old, next, root] = ["old", "next", "root"].map((name) => Certified.authority(name));
   const issuing = root.issue({ commonName: "issuing", authority: true });
   const own = issuing.issue({ commonName: "broker", dns: ["localhost"] });

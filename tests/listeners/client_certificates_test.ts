@@ -17,7 +17,7 @@ async function isAdmitted(port, { cert, key }) {
   return answer?.[0] === 0x20;
 }
 
-Deno.test("R20 a listener admits only verified client certificates, and none of version 1", async (t) => {
+Deno.test("a listener admits only verified client certificates, and none of version 1", async (t) => {
   const cases = [...chainCases(3, "client"), ...chainCases(1, "client")];
   // Anybody may have a copy of an authority's certificate.
   const old = Certified.selfSigned({ commonName: "root", version: 1 });

@@ -5,7 +5,7 @@ import { certificatesIn } from "../../src/platform/tls/certificate.ts";
 import { printable } from "../support/certificate_cases.ts";
 import { Certified } from "../support/certificates.ts";
 
-Deno.test("R10 with require_crl, a certificate is refused once its issuer's newest list has expired", async () => {
+Deno.test("with require_crl, a certificate is refused once its issuer's newest list has expired", async () => {
   const authority = Certified.authority("plant");
   const [old, newest] = [new Date("2030-01-02T03:04:05Z"), new Date("2031-02-03T04:05:06Z")];
   const lists = revokedBy(authority.revokeUntil(newest) + authority.revokeUntil(old))!;
@@ -21,7 +21,7 @@ Deno.test("R10 with require_crl, a certificate is refused once its issuer's newe
   assert.equal(trust(false).withoutList(verified.proof, +newest + 1), undefined);
 });
 
-Deno.test("R10 a list revokes whatever the spelling of its issuer, also for a session of an earlier version", async () => {
+Deno.test("a list revokes whatever the spelling of its issuer, also for a session of an earlier version", async () => {
   const authority = Certified.authority("Plant CA");
   const [stolen, good] = ["stolen", "good"].map((commonName) => authority.issue({ commonName }));
   const lists = revokedBy(authority.writingItsName(printable("plant  ca")).revoke(stolen))!;

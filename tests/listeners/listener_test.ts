@@ -60,7 +60,7 @@ Deno.test("a listener says which listener and which address it cannot have", asy
   await first.ended();
 });
 
-Deno.test("02a 16.1 no host is every address, IPv4 and IPv6 by one port, and peers are written as what they are", async () => {
+Deno.test("no host is every address, IPv4 and IPv6 by one port, and peers are written as what they are", async () => {
   const listener = new Listener(port(0, ""));
   listener.bind();
   const accepted = accepting(listener);

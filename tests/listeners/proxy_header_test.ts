@@ -22,7 +22,7 @@ function refusal(bytes: Uint8Array): string {
   return reading.reason;
 }
 
-Deno.test("02a 18.1 the client's address is the one in the header", () => {
+Deno.test("the client's address is the one in the header", () => {
   assert.equal(complete(proxyHeader()).source, "192.0.2.7:49152");
   const six = proxyHeader({ family: 0x21, addresses: INET6 });
   assert.equal(complete(six).source, "[2001:db8::5]:49152");
@@ -48,7 +48,7 @@ Deno.test("an IPv6 address is written as RFC 5952 says", () => {
   }
 });
 
-Deno.test("02a 18.1 HAProxy's send-proxy-v2-ssl-cn and nginx's proxy_protocol v2 are read", () => {
+Deno.test("HAProxy's send-proxy-v2-ssl-cn and nginx's proxy_protocol v2 are read", () => {
   for (const bytes of [haproxy("device-1"), nginx("device-1")]) {
     const { tls } = complete(bytes);
     assert.deepEqual(tls, {
@@ -99,12 +99,12 @@ Deno.test("02b 4.5 a Common Name comes verbatim", () => {
   }
 });
 
-Deno.test("02a 18.1 a connection of the proxy's own has neither address nor name", () => {
+Deno.test("a connection of the proxy's own has neither address nor name", () => {
   const bytes = proxyHeader({ command: 0, entries: [ssl(0x07, 0, text(0x22, "device-1"))] });
   assert.deepEqual(complete(bytes), { source: undefined, tls: undefined });
 });
 
-Deno.test("02a 18.1 a version 1 header is refused by name, as soon as it shows", () => {
+Deno.test("a version 1 header is refused by name, as soon as it shows", () => {
   for (const line of ["PROXY TCP4 192.0.2.7 198.51.100.1 49152 8883\r\n", "PROXY "]) {
     assert.match(refusal(new TextEncoder().encode(line)), /version 1 header; set it to version 2/);
   }
@@ -112,7 +112,7 @@ Deno.test("02a 18.1 a version 1 header is refused by name, as soon as it shows",
   assert.deepEqual(start, { state: "incomplete", needed: 6 });
 });
 
-Deno.test("02a 18.1 what is no header is refused at its first byte that is not one's", () => {
+Deno.test("what is no header is refused at its first byte that is not one's", () => {
   const says = /does not begin with a PROXY protocol version 2 header/;
   assert.match(refusal(Uint8Array.of(0x10)), says);
   assert.match(refusal(new TextEncoder().encode("PRINT")), says);

@@ -5,7 +5,7 @@ import { Certified } from "../support/certificates.ts";
 import { freePort } from "../support/ports.ts";
 import { devices, others, servers, write } from "../support/tls_listeners.ts";
 
-Deno.test("R20 the start and --check-config warn of authorities and lists that cannot work", async () => {
+Deno.test("the start and --check-config warn of authorities and lists that cannot work", async () => {
   const listed = (subject) => Certified.selfSigned({ commonName: "home", ...subject }).cert;
   const files = [
     [listed({ authority: false }), undefined, /client_ca_file.*is not an authority/],

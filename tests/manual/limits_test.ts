@@ -5,7 +5,7 @@ import { SCHEMA } from "../../src/config/table/schema.ts";
 /** Matches the keys that limit what a client can do. */
 const IS_LIMIT = /^broker\.limits\.|^(broker|channels)\..*\.(max_\w+|\w+_max)$/;
 
-Deno.test("L10 the table of limits has every limit, with its default", () => {
+Deno.test("the table of limits has every limit, with its default", () => {
   const page = Deno.readTextFileSync(new URL("../../rfcs/manual/limits.md", import.meta.url));
   const table = page.slice(page.indexOf("## All limits"));
   const rows = new Map(table.matchAll(/^\| `(\S+)` \| (.+?) \|/gm).map((row) => [row[1], row[2]]));

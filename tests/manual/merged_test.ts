@@ -203,7 +203,7 @@ const needsServer = ({ value }: Block) =>
   /"\w+:\/\/|"peer":/.test(JSON.stringify(value).replaceAll(/"allowed_origins":\[.*?\]/g, ""));
 
 for (const name of Object.keys(STARTING_FILES)) {
-  Deno.test(`05 17.41 each block of the manual can be merged into ${name}`, async (t) => {
+  Deno.test(`each block of the manual can be merged into ${name}`, async (t) => {
     using site = await StartingSite.withData(name);
     const before = loaded(site) as ConfigurationPair;
     const page = Deno.env.get("SAGUIN_MANUAL_PAGE");
@@ -223,7 +223,7 @@ for (const name of Object.keys(STARTING_FILES)) {
   });
 }
 
-Deno.test("05 17.41 each kind of harmful block is found", async () => {
+Deno.test("each kind of harmful block is found", async () => {
   using site = await StartingSite.withData("--init");
   const before = loaded(site) as ConfigurationPair;
   for (

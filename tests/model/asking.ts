@@ -161,7 +161,7 @@ export class Asking {
       kind: "other",
       answered: (code) => {
         if (code !== 0 && (valid || code !== 0x83)) {
-          throw new Broken("D14.12", `an answer to ${queue} was refused with ${code}`);
+          throw new Broken("answers to jobs", `an answer to ${queue} was refused with ${code}`);
         }
         if (job !== undefined && valid) working.answered(job, verdict, attempt);
       },

@@ -51,7 +51,9 @@ export class Casting {
     if (qos === 0) return;
     const what = `${publish.mark} for ${session.client}`;
     const owed = at(session.owed, publish.mark, (): Owed => ({ state: "owed", ack: undefined }));
-    if (inFlight) throw new Broken("D4.6", `${what} came twice on one connection`);
+    if (inFlight) {
+      throw new Broken("no repeat on a connection", `${what} came twice on one connection`);
+    }
     if (owed.state === "released") {
       throw new Broken("18", `${what} was published again after its PUBREL`);
     }
@@ -111,7 +113,10 @@ export class Casting {
       }
       const holder = facts.sessions.get(client);
       if (client !== session.client && !free && !(holder !== undefined && mayBeOver(holder, now))) {
-        throw new Broken("D9.1", `${what} is given to ${session.client} while ${client} has it`);
+        throw new Broken(
+          "one member of a group",
+          `${what} is given to ${session.client} while ${client} has it`,
+        );
       }
     }
     group.given.set(mark, { client: session.client, acked: undefined, free: false });

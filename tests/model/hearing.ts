@@ -34,7 +34,7 @@ function numberOf(packet: Received, name: string): number {
   const text = property(packet, name);
   const value = Number(text);
   if (!Number.isInteger(value)) {
-    throw new Broken("D4.1", `${packet.topic} came with ${name} ${text}`);
+    throw new Broken("properties of a delivery", `${packet.topic} came with ${name} ${text}`);
   }
   return value;
 }
@@ -97,7 +97,7 @@ export class Hearing {
     const shared = kind === "shared" ? sharedOf(session, topic) : undefined;
     if (kind !== "offer" && kind !== "shared" && !packet.dup && !Model.reaches(session, topic)) {
       throw new Broken(
-        "D9.9",
+        "only what is subscribed",
         `${mark} on ${topic} came to ${peer.client}, which holds no filter for it`,
       );
     }
@@ -135,7 +135,10 @@ export class Hearing {
     }
     if (qos === 0) return;
     if (peer.outstanding.has(packetId)) {
-      throw new Broken("D8.7", `packet ${packetId} of ${peer.client} is on the wire twice`);
+      throw new Broken(
+        "packet identifiers",
+        `packet ${packetId} of ${peer.client} is on the wire twice`,
+      );
     }
     at(this.#sent, peer.client, () => new Map()).set(packetId, kind);
     const epoch = session.consumers.get(channel)?.epoch ?? 0;
@@ -153,7 +156,10 @@ export class Hearing {
       state: "sent",
     });
     if (peer.outstanding.size > session.window) {
-      throw new Broken("D21.1", `${peer.client} takes ${session.window} and got one more: ${mark}`);
+      throw new Broken(
+        "Receive Maximum",
+        `${peer.client} takes ${session.window} and got one more: ${mark}`,
+      );
     }
   }
 
@@ -178,20 +184,29 @@ export class Hearing {
     const { model } = this;
     const what = `job ${job.offset} of ${job.queue}`;
     if (packet.dup) {
-      throw new Broken("D14.29", `${what} came to ${peer.client} again under its old identifier`);
+      throw new Broken(
+        "no resend of a job",
+        `${what} came to ${peer.client} again under its old identifier`,
+      );
     }
     if (packet.properties.responseTopic !== `$saguin/queue/${job.queue}/response`) {
       // A packet that the session sends again on resume would carry a dead id.
       throw new Broken(
-        "D14.8",
+        "a job's properties",
         `${what} came to ${peer.client} without the queue's Response Topic`,
       );
     }
     if (!session.subscriptions.has(`$saguin/queue/${job.queue}`)) {
-      throw new Broken("D14.4", `${what} came to ${peer.client}, which takes no work`);
+      throw new Broken(
+        "subscriptions to queues",
+        `${what} came to ${peer.client}, which takes no work`,
+      );
     }
     if (packet.qos !== 1) {
-      throw new Broken("D14.4", `${what} came to ${peer.client} at QoS ${packet.qos}`);
+      throw new Broken(
+        "subscriptions to queues",
+        `${what} came to ${peer.client} at QoS ${packet.qos}`,
+      );
     }
     const attempt = numberOf(packet, "saguin-attempt");
     model.working.offered(model.facts, session, peer.number, this.now(), { ...job, attempt });
@@ -202,7 +217,7 @@ export class Hearing {
     const queue = channel.slice(0, -"__dlq".length);
     if (property(packet, "saguin-dlq-channel") !== queue) {
       throw new Broken(
-        "D14.24",
+        "a dead letter's properties",
         `a dead letter of ${queue} names ${property(packet, "saguin-dlq-channel")}`,
       );
     }
@@ -218,7 +233,9 @@ export class Hearing {
   watched(packet: Received): void {
     const { model } = this;
     const channel = channelOf(packet.topic);
-    if (channel === undefined) throw new Broken("D9.9", `the observer got ${packet.topic}`);
+    if (channel === undefined) {
+      throw new Broken("only what is subscribed", `the observer got ${packet.topic}`);
+    }
     const mark = utf8.decode(packet.payload);
     if (unstored(packet)) return;
     const offset = numberOf(packet, "saguin-offset");

@@ -273,11 +273,15 @@ export class Model {
     const may = session.level === 5 || !filter.startsWith("$");
     if (code >= 0x80) {
       const zero = pinnedQueue(filter) !== undefined && subscription.qos === 0;
-      if (may && !zero) throw new Broken("D14.4", `${client} was refused ${filter}: ${code}`);
+      if (may && !zero) {
+        throw new Broken("subscriptions to queues", `${client} was refused ${filter}: ${code}`);
+      }
       this.#withdrawn(session, subscription);
       return;
     }
-    if (!may) throw new Broken("D14.4", `${client} was granted ${filter} at level 4`);
+    if (!may) {
+      throw new Broken("subscriptions to queues", `${client} was granted ${filter} at level 4`);
+    }
     if (code > subscription.qos) throw new Broken("D9.28", `${filter} was granted QoS ${code}`);
     subscription.before = undefined;
     // A publish that another client asked for before the SUBACK may have come before it.

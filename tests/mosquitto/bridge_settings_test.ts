@@ -12,14 +12,14 @@ function converted(lines: string) {
   return { said, ...parse(text("saguin.yaml")!).bridges.up };
 }
 
-Deno.test("R10 bridge_insecure skips the host name only under the bridge's own authority", () => {
+Deno.test("bridge_insecure skips the host name only under the bridge's own authority", () => {
   assert.equal(converted("bridge_insecure true\nbridge_cafile ca.pem").verify_host_name, false);
   const open = converted("bridge_insecure true\nbridge_tls_use_os_certs true");
   assert.equal(open.verify_host_name, undefined);
   assert.match(open.said, /bridge_insecure needs the peer's own authority/);
 });
 
-Deno.test("R10 a bridge that can send Sparkplug, here or at the peer, keeps its order", () => {
+Deno.test("a bridge that can send Sparkplug, here or at the peer, keeps its order", () => {
   const can = [
     "spBv1.0/# out 1",
     "spBv1.0/dairy/NDATA/line",
@@ -44,7 +44,7 @@ Deno.test("R10 a bridge that can send Sparkplug, here or at the peer, keeps its 
   assert.deepEqual(cannot.map(orderOf), cannot.map((line) => [line, undefined]));
 });
 
-Deno.test("R10 a session expiry counts only over MQTT 5, and not with cleansession", () => {
+Deno.test("a session expiry counts only over MQTT 5, and not with cleansession", () => {
   const session = (lines: string) => {
     const up = converted(`bridge_session_expiry_interval 60\n${lines}`);
     return [up.protocol_version, up.clean_session, up.session_expiry];
@@ -55,14 +55,14 @@ Deno.test("R10 a session expiry counts only over MQTT 5, and not with cleansessi
   assert.deepEqual(session(`${five}\ncleansession true`), ["5", true, undefined]);
 });
 
-Deno.test("R10 max_inflight_messages is kept, with mosquitto's default", () => {
+Deno.test("max_inflight_messages is kept, with mosquitto's default", () => {
   const limit = (line: string) =>
     translated({ "mosquitto.conf": line }).broker.limits.max_inflight_messages;
   const lines = ["", "max_inflight_messages 1", "max_inflight_messages 0"];
   assert.deepEqual(lines.map(limit), [20, 1, undefined]);
 });
 
-Deno.test("R10 a queue that mosquitto lost at a restart is named", () => {
+Deno.test("a queue that mosquitto lost at a restart is named", () => {
   const isNamed = (global: string, lines: string) =>
     /connection keeps its queue over a restart/.test(
       translated({ "mosquitto.conf": `${global}\nconnection up\naddress peer.example\n${lines}` })
@@ -74,7 +74,7 @@ Deno.test("R10 a queue that mosquitto lost at a restart is named", () => {
   assert.ok(!isNamed("", "topic a out 1\ncleansession true"));
 });
 
-Deno.test("R10 several addresses become a list, and a main address is remarked on", () => {
+Deno.test("several addresses become a list, and a main address is remarked on", () => {
   for (const [key, robin] of [["address", true], ["addresses", false]]) {
     const { text, said } = translated({
       "mosquitto.conf": `connection up\n${key} a b:2  ::1:3 [::1]:4 a:1883 c:0 # spare\n` +

@@ -9,7 +9,7 @@ import { Guarded } from "../support/guarded.ts";
 import { WireClient } from "../support/wire.ts";
 import { Installed } from "./installed.ts";
 
-Deno.test("R10 each mistake is named by file and line, shows no password, and opens nothing", async () => {
+Deno.test("each mistake is named by file and line, shows no password, and opens nothing", async () => {
   using installed = new Installed("wrong");
   const said = await installed.move();
   for (const name of ["mosquitto.conf", "acl", "passwd"]) {
@@ -34,7 +34,7 @@ Deno.test("R10 each mistake is named by file and line, shows no password, and op
   assert.match(again.stderr, /is there already/);
 });
 
-Deno.test("R10 every key with a senseless value still gives a configuration that starts", async () => {
+Deno.test("every key with a senseless value still gives a configuration that starts", async () => {
   for (const value of ["true", "7"]) {
     using installed = new Installed("house");
     installed.write("mosquitto.conf", [...KEYS.keys()].map((key) => `${key} ${value}\n`).join(""));
@@ -42,7 +42,7 @@ Deno.test("R10 every key with a senseless value still gives a configuration that
   }
 });
 
-Deno.test("R10 the file plugins of 2.1 are followed, from a container's paths too", async () => {
+Deno.test("the file plugins of 2.1 are followed, from a container's paths too", async () => {
   using installed = new Installed("house");
   installed.write(
     "mosquitto.conf",
@@ -66,7 +66,7 @@ listener_allow_anonymous true`,
   assert.deepEqual(parse(installed.read("new/acl.yaml")).users.zigbee, ["user-zigbee", "patterns"]);
 });
 
-Deno.test("R10 where versions of mosquitto differ, the stricter reading is taken and named", async () => {
+Deno.test("where versions of mosquitto differ, the stricter reading is taken and named", async () => {
   const moved = async (text: string) => {
     using installed = new Installed("house");
     installed.write("mosquitto.conf", text);
@@ -95,7 +95,7 @@ allow_anonymous true`);
   assert.match(disputed.said, /conf:7: allow_anonymous .* both listeners are left out/);
 });
 
-Deno.test("R10 each listener keeps its MQTT versions, and the user name replaces the client id", async () => {
+Deno.test("each listener keeps its MQTT versions, and the user name replaces the client id", async () => {
   using installed = new Installed("house");
   installed.write(
     "mosquitto.conf",
@@ -120,7 +120,7 @@ accept_protocol_versions 3, 5`,
   await guest.expectClose(0x8e);
 });
 
-Deno.test("R10 a bridge keeps its cloud topics, ALPN, window, notifications and long session", async () => {
+Deno.test("a bridge keeps its cloud topics, ALPN, window, notifications and long session", async () => {
   using installed = new Installed("house");
   installed.write(
     "mosquitto.conf",
@@ -161,7 +161,7 @@ topic /devices/meter/+ in 1`,
   assert.deepEqual([up.send_existing_values, meter.send_existing_values], [true, true]);
 });
 
-Deno.test("R10 a file of mosquitto in the place of ours is answered with the command", async () => {
+Deno.test("a file of mosquitto in the place of ours is answered with the command", async () => {
   using installed = new Installed("windows");
   const { stderr } = await runToEnd(["--check-config", `${installed.directory}/mosquitto.conf`]);
   assert.match(stderr, /is a configuration of mosquitto.* saguin --from-mosquitto /);
@@ -171,7 +171,7 @@ Deno.test("R10 a file of mosquitto in the place of ours is answered with the com
   );
 });
 
-Deno.test("R12 sys_interval serves counted $SYS topics, retained at first and then as they change", async () => {
+Deno.test("sys_interval serves counted $SYS topics, retained at first and then as they change", async () => {
   await using guarded = await Guarded.start({ mqtt: "sys_interval: 1s" });
   using watcher = await guarded.client("watcher");
   await subscribed(watcher, "$SYS/broker/#");

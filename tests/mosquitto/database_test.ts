@@ -46,7 +46,7 @@ async function resumed(port: number, clientId: string): Promise<WireClient> {
 
 const decoded = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-Deno.test("R11 each field of a message", () => {
+Deno.test("each field of a message", () => {
   const properties = [
     ...[1, 1, 3, ...text("text/x"), 8, ...text("reply"), 9, 0, 2, 7, 8],
     ...[38, ...text("a"), ...text("1"), 38, ...text("a"), ...text("2")],
@@ -78,7 +78,7 @@ Deno.test("R11 each field of a message", () => {
   assert.deepEqual([decoded(plain.payload), plain.qos, plain.retain], [large, 0, false]);
 });
 
-Deno.test("R11 a forbidden property is left out, and the properties around it stay", () => {
+Deno.test("a forbidden property is left out, and the properties around it stay", () => {
   for (
     const odd of [[8, 0, 0], [8, ...text("a/#")], [1, 2], [3, 0, 1, 0xff], [38, 0, 1, 0, 0, 0]]
   ) {
@@ -90,7 +90,7 @@ Deno.test("R11 a forbidden property is left out, and the properties around it st
   }
 });
 
-Deno.test("R11 each field of a client, in both formats and with either padding", () => {
+Deno.test("each field of a client, in both formats and with either padding", () => {
   const own = { user: "jörg", port: 8883, expiry: 70_000, expiresAt: 2 ** 33 + 1 };
   const empty = { clientId: "dévice", subscriptions: [], waiting: [], exchanges: [] };
   for (const padding of [0, 4]) {
@@ -102,7 +102,7 @@ Deno.test("R11 each field of a client, in both formats and with either padding",
   assert.throws(() => read([], 4), /format 4/);
 });
 
-Deno.test("R11 each field of a subscription", () => {
+Deno.test("each field of a subscription", () => {
   using saved = read([
     client("c"),
     subscription("c", "a/#", { qos: 2, options: 4, identifier: 70_000 }),
@@ -116,7 +116,7 @@ Deno.test("R11 each field of a subscription", () => {
   ]);
 });
 
-Deno.test("R11 each field of a queued message and of a retained message", () => {
+Deno.test("each field of a queued message and of a retained message", () => {
   // mosquitto 2.1 makes ids from the time, so two ids can differ only beyond 53 bits.
   const [first, second] = [2n ** 60n + 1n, 2n ** 60n + 2n];
   using saved = read([
@@ -145,7 +145,7 @@ Deno.test("R11 each field of a queued message and of a retained message", () => 
   assert.deepEqual(saved.retained.map((number) => saved.message(number)!.topic), ["b"]);
 });
 
-Deno.test("R11 a damaged record is named, and a cut file ends with 1 after the whole records", async () => {
+Deno.test("a damaged record is named, and a cut file ends with 1 after the whole records", async () => {
   const good = [1, 2].map((id) => message(id, `t/${id}`, "x"));
   const odd = [message(3, "odd", "x", { properties: [8, 0, 0] }), message(4, "t/#", "x")];
   const chunks = [...good, ...odd, chunk(6, "short"), ...[1, 3, 4, 2].map(retained)];
@@ -176,7 +176,7 @@ const queues = fc.array(
   { minLength: 24, maxLength: 24 },
 );
 
-Deno.test("R11 each session gets exactly its queue, open QoS 2 exchanges go on, and an update is stored once", async () => {
+Deno.test("each session gets exactly its queue, open QoS 2 exchanges go on, and an update is stored once", async () => {
   const now = Math.floor(Date.now() / 1_000);
   const [drawn] = await fc.sample(queues, {
     seed: seeded("moved queues").below(2 ** 31),

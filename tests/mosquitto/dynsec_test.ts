@@ -33,7 +33,7 @@ function client(username: string, ...roles: string[]) {
 
 for (const newer of [false, true]) {
   const version = newer ? "2.1" : "2.0";
-  Deno.test(`G4.3 dynamic security ${version}: the move never grants more, and less only with a note`, async () => {
+  Deno.test(`dynamic security ${version}: the move never grants more, and less only with a note`, async () => {
     let [granted, exact] = [0, 0];
     const property = fc.property(dynsecFiles(newer), (file) => {
       const result = moved(file, `sys_interval 0\nallow_anonymous true\nlistener 1883\n${PLUGIN}`);
@@ -81,7 +81,7 @@ for (const newer of [false, true]) {
   });
 }
 
-Deno.test("G4.3 a client keeps the names of its roles and groups unless their order matters", () => {
+Deno.test("a client keeps the names of its roles and groups unless their order matters", () => {
   const { users, acl, said } = moved({
     changeIndex: 3,
     roles: [
@@ -111,13 +111,13 @@ Deno.test("G4.3 a client keeps the names of its roles and groups unless their or
   assert.equal(said.split("\n").length, 1, said);
 });
 
-Deno.test("G4.3 %u is plain text in a file of mosquitto 2.0, and the note says so", () => {
+Deno.test("%u is plain text in a file of mosquitto 2.0, and the note says so", () => {
   const { acl, said } = moved({ roles: [role("own", "publishClientSend allow d/%u")] });
   assert.deepEqual(acl.roles.own, []);
   assert.match(said, /json:7: role "own", publishClientSend allow "d\/%u", is left out: .* 2\.0/);
 });
 
-Deno.test("G4.2 odd clients are named, shown without their hash, and let nobody in", () => {
+Deno.test("odd clients are named, shown without their hash, and let nobody in", () => {
   const { users, said } = moved({
     clients: [
       { username: "new", encoded_password: cheapHash("x"), clientid: "one" },
@@ -152,7 +152,7 @@ Deno.test("G4.2 odd clients are named, shown without their hash, and let nobody 
   assert.ok(!said.includes(SECRET.password.slice(4, 20)));
 });
 
-Deno.test("G4.2 a damaged or ambiguous dynamic-security.json opens nothing, and the note says why", () => {
+Deno.test("a damaged or ambiguous dynamic-security.json opens nothing, and the note says why", () => {
   const good = JSON.stringify({ clients: [client("ann")] }, undefined, 1);
   for (
     const [text, why] of [
@@ -173,7 +173,7 @@ Deno.test("G4.2 a damaged or ambiguous dynamic-security.json opens nothing, and 
   }
 });
 
-Deno.test("G4.2 with per_listener_settings, only the plugin's listener asks the run-time users", () => {
+Deno.test("with per_listener_settings, only the plugin's listener asks the run-time users", () => {
   const { broker, acl } = moved(
     { roles: [role("all", "publishClientSend allow #")], clients: [client("ann", "all")] },
     `per_listener_settings true\nlistener 1\n${PLUGIN}\nlistener 2\npassword_file passwd`,
@@ -186,7 +186,7 @@ Deno.test("G4.2 with per_listener_settings, only the plugin's listener asks the 
   assert.deepEqual(acl.listeners["tcp-2"].users, { "*": ["everything"] });
 });
 
-Deno.test("G4.2 dynamic security grants nothing behind a file plugin that is asked first", () => {
+Deno.test("dynamic security grants nothing behind a file plugin that is asked first", () => {
   const { users, said } = moved(
     { clients: [client("ann")] },
     `listener 1\nplugin mosquitto_acl_file.so\nplugin_opt_acl_file acl\n${PLUGIN}`,
@@ -196,7 +196,7 @@ Deno.test("G4.2 dynamic security grants nothing behind a file plugin that is ask
   assert.match(said, /conf:4: plugin is a listener's second plugin/);
 });
 
-Deno.test("G4.2 a client that a certificate names keeps its roles, unless it is disabled", () => {
+Deno.test("a client that a certificate names keeps its roles, unless it is disabled", () => {
   const root = Certified.authority("root");
   const server = root.issue({ commonName: "localhost", dns: ["localhost"] });
   const { acl } = moved(

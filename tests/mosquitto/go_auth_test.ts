@@ -31,7 +31,7 @@ async function admitted(text: string | undefined): Promise<string[]> {
   return users;
 }
 
-Deno.test("G4.4 the HTTP options of mosquitto-go-auth become broker.auth.http", () => {
+Deno.test("the HTTP options of mosquitto-go-auth become broker.auth.http", () => {
   const { broker, said, acl } = moved(
     [
       "backends http, redis",
@@ -72,7 +72,7 @@ Deno.test("G4.4 the HTTP options of mosquitto-go-auth become broker.auth.http", 
   assert.doesNotMatch(said, /hunter2/);
 });
 
-Deno.test("G4.4 back ends that are not translated, or lack an address, admit nobody", async () => {
+Deno.test("back ends that are not translated, or lack an address, admit nobody", async () => {
   for (
     const options of [["backends jwt"], ["backends http"], [
       "backends http",
@@ -87,7 +87,7 @@ Deno.test("G4.4 back ends that are not translated, or lack an address, admit nob
   }
 });
 
-Deno.test("G4.1 every hash that the plugin accepted keeps working, but for bcrypt, which is named", async () => {
+Deno.test("every hash that the plugin accepted keeps working, but for bcrypt, which is named", async () => {
   const files = ["backends files", "files_password_path pw"];
   const unpadded = (text: string) => text.replaceAll("=", "");
   const argon =
@@ -118,7 +118,7 @@ Deno.test("G4.1 every hash that the plugin accepted keeps working, but for bcryp
   assert.deepEqual(await admitted(plain.text("users.passwd")), ["ann"]);
 });
 
-Deno.test("G4.4 without an ACL file, files grants everything only as the sole back end", () => {
+Deno.test("without an ACL file, files grants everything only as the sole back end", () => {
   const options = ["files_password_path pw", ...HTTP];
   const usersOf = (...more: string[]) =>
     moved([...options, ...more], { pw: `ann:${HASH}` }).acl.users;
@@ -127,7 +127,7 @@ Deno.test("G4.4 without an ACL file, files grants everything only as the sole ba
   assert.deepEqual(usersOf("backends files,http"), { "*": [] });
 });
 
-Deno.test("G4.4 the plugin's ACL file is read in its own dialect, and prefixes are kept apart", async () => {
+Deno.test("the plugin's ACL file is read in its own dialect, and prefixes are kept apart", async () => {
   const { acl, text } = moved(
     [
       "backends files,redis",
@@ -164,7 +164,7 @@ const ADD_ON = [
   "http_aclcheck_uri /acl",
 ];
 
-Deno.test("G4.4 Home Assistant's users get everything only if no file may have restricted them", () => {
+Deno.test("Home Assistant's users get everything only if no file may have restricted them", () => {
   const pw = `homeassistant:${HASH}\naddons:${HASH}\nplug:${HASH}\n`;
   const acl = "user homeassistant\nuser addons\nuser plug\n";
   assert.deepEqual(moved(ADD_ON, { pw, acl }).acl.users.plug, ["everything"]);
@@ -177,7 +177,7 @@ Deno.test("G4.4 Home Assistant's users get everything only if no file may have r
   assert.match(partial.said, /auth_plugin is not translated, because an included file/);
 });
 
-Deno.test("G4.4 an acl_file beside the plugin grants nothing that mosquitto 2.1 left to the plugin", () => {
+Deno.test("an acl_file beside the plugin grants nothing that mosquitto 2.1 left to the plugin", () => {
   const [options, files] = [["backends http", ...HTTP], { list: "user ann\ntopic a\n" }];
   const either = moved(options, files, "acl_file list");
   assert.deepEqual([either.acl.roles, either.broker.auth.http.acl_url], [{}, undefined]);
@@ -191,7 +191,7 @@ Deno.test("G4.4 an acl_file beside the plugin grants nothing that mosquitto 2.1 
   assert.equal(newer.broker.auth.http.acl_url, "http://auth.example:8443/acl");
 });
 
-Deno.test("G4.1 a PBKDF2 hash outside the plugin's own password file is named and left out", async () => {
+Deno.test("a PBKDF2 hash outside the plugin's own password file is named and left out", async () => {
   for (const lines of ["password_file pw", "auth_plugin auth-plug.so\nauth_opt_password_file pw"]) {
     const conf = `listener 1883\n${lines}`;
     const { said, text } = translated({ "mosquitto.conf": conf, pw: `ann:${HASH}` });

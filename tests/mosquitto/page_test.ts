@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { accepted, load } from "../config/support.ts";
 import { translated } from "./translated.ts";
 
-Deno.test("05 17.40 a converted file has the page as commented lines, and no block opens it", () => {
+Deno.test("a converted file has the page as commented lines, and no block opens it", () => {
   const text = translated({ "mosquitto.conf": "listener 1883\nallow_anonymous true\n" })
     .text("saguin.yaml")!;
   for (const each of [text, text.replace(/^broker:\n/m, "$&  http: {}\n")]) {

@@ -55,7 +55,7 @@ function writing(slow?: { bytesPerSecond: number | undefined; answers(): number 
   return { time, link, failed, write, output };
 }
 
-Deno.test("D8.3 a write that the peer does not take ends the connection at limits.write_timeout", async () => {
+Deno.test("a write that the peer does not take ends the connection at limits.write_timeout", async () => {
   const { time, failed, write } = writing();
   await write();
   await time.pass(TIMEOUT_MS - 1);
@@ -64,7 +64,7 @@ Deno.test("D8.3 a write that the peer does not take ends the connection at limit
   assert.deepEqual(failed, [true]);
 });
 
-Deno.test("D8.3 each write has the whole of limits.write_timeout", async () => {
+Deno.test("each write has the whole of limits.write_timeout", async () => {
   const { time, link, failed, write } = writing();
   await write();
   await time.pass(TIMEOUT_MS - 1);
@@ -76,7 +76,7 @@ Deno.test("D8.3 each write has the whole of limits.write_timeout", async () => {
   assert.deepEqual(failed, [true]);
 });
 
-Deno.test("D8.3 a broker that stood still for a minute holds it against no peer", async () => {
+Deno.test("a broker that stood still for a minute holds it against no peer", async () => {
   const { time, link, failed, write } = writing();
   await write();
   for (let stall = 0; stall < 3; stall++) await time.leap(60_000);
@@ -87,7 +87,7 @@ Deno.test("D8.3 a broker that stood still for a minute holds it against no peer"
   assert.deepEqual(failed, []);
 });
 
-Deno.test("D8.3 a peer that takes much output at 10 kB a second is not cut", async () => {
+Deno.test("a peer that takes much output at 10 kB a second is not cut", async () => {
   const { time, link, failed, write, output } = writing();
   await write(200_000);
   while (output.buffered > 0 && failed.length === 0) {
@@ -98,7 +98,7 @@ Deno.test("D8.3 a peer that takes much output at 10 kB a second is not cut", asy
   assert.deepEqual(failed, []);
 });
 
-Deno.test("D8.3 a peer that answers deliveries reads, though its socket takes nothing", async () => {
+Deno.test("a peer that answers deliveries reads, though its socket takes nothing", async () => {
   let answers = 0;
   const { time, failed, write } = writing({ bytesPerSecond: undefined, answers: () => answers });
   await write();
@@ -109,7 +109,7 @@ Deno.test("D8.3 a peer that answers deliveries reads, though its socket takes no
 });
 
 for (const [closing, allowedMs] of [[false, TIMEOUT_MS + 30_000], [true, TIMEOUT_MS]] as const) {
-  Deno.test(`D8.3 the slowest reader has time for what the system took, unless the connection ends (ends: ${closing})`, async () => {
+  Deno.test(`the slowest reader has time for what the system took, unless the connection ends (ends: ${closing})`, async () => {
     const { time, link, failed, write, output } = writing({
       bytesPerSecond: 1_000,
       answers: () => 0,
@@ -125,7 +125,7 @@ for (const [closing, allowedMs] of [[false, TIMEOUT_MS + 30_000], [true, TIMEOUT
   });
 }
 
-Deno.test("D8.3 a write that stalls soon after a finished one has the whole of limits.write_timeout", async () => {
+Deno.test("a write that stalls soon after a finished one has the whole of limits.write_timeout", async () => {
   const { time, link, failed, write } = writing();
   await write();
   link.take();

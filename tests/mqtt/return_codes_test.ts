@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { ReasonCode } from "../../src/broker/refusals/reason.ts";
 import { returnCode } from "../../src/mqtt/return_codes.ts";
 
-Deno.test("02a 10, 20 every refusal of a CONNECT has its return code in MQTT 3.1.1", () => {
+Deno.test("every refusal of a CONNECT has its return code in MQTT 3.1.1", () => {
   const expected: Readonly<Record<number, readonly number[]>> = {
     1: [0x84],
     2: [0x85],

@@ -41,7 +41,7 @@ async function status(
 
 const V1 = "/v1/operations/users";
 
-Deno.test("05 4.3 step 3 a credential that is offered is checked, and nothing stands in for it", async () => {
+Deno.test("05 4.3 a credential that is offered is checked, and nothing stands in for it", async () => {
   assert.equal(await status(TCP, FILE, V1, basic("ada", "engine")), 200);
   assert.equal(await status(TCP, FILE, V1, basic("ada", "wrong")), 401);
   assert.equal(await status(TCP, FILE, V1, basic("nobody", "engine")), 401);
@@ -57,12 +57,12 @@ Deno.test("05 4.3 step 3 a credential that is offered is checked, and nothing st
   }
 });
 
-Deno.test("05 16 a credential at a listener with no file is not looked at", async () => {
+Deno.test("a credential at a listener with no file is not looked at", async () => {
   assert.equal(await status(TCP, undefined, V1, basic("ada", "wrong")), 200);
   assert.equal(await status(named("ada"), undefined, "/metrics", basic("x", "y")), 200);
 });
 
-Deno.test("05 4.1 a scope reaches at the ends of levels, and no scope reaches everything", async () => {
+Deno.test("a scope reaches at the ends of levels, and no scope reaches everything", async () => {
   const scraper = basic("scraper", "s");
   assert.equal(await status(TCP, FILE, "/metrics", scraper), 200);
   assert.equal(await status(TCP, FILE, V1, scraper), 403);
@@ -74,7 +74,7 @@ Deno.test("05 4.1 a scope reaches at the ends of levels, and no scope reaches ev
   assert.equal(await status(TCP, FILE, "/", viewer), 200, "the page asks the routes itself");
 });
 
-Deno.test("05 4.3 steps 6 and 7 a certificate's name is looked up; without an entry, only /metrics", async () => {
+Deno.test("05 4.3 a certificate's name is looked up; without an entry, only /metrics", async () => {
   assert.equal(await status(named("ada"), FILE, V1), 200);
   assert.equal(await status(named("scraper"), FILE, V1), 403);
   assert.equal(await status(named("scraper"), FILE, "/metrics"), 200);
@@ -88,7 +88,7 @@ Deno.test("05 4.3 steps 6 and 7 a certificate's name is looked up; without an en
   assert.equal(await status(NAMELESS, undefined, V1), 403);
 });
 
-Deno.test("05 4.2 X-Saguin-Principal names somebody on a Unix listener and is not read on TCP", async () => {
+Deno.test("X-Saguin-Principal names somebody on a Unix listener and is not read on TCP", async () => {
   const says = (name: string | readonly string[]) => ({ "X-Saguin-Principal": name });
   assert.equal(await status(UNIX, FILE, V1, says("ada")), 200);
   assert.equal(await status(UNIX, FILE, V1, says("stranger")), 403);
@@ -104,14 +104,14 @@ Deno.test("05 4.2 X-Saguin-Principal names somebody on a Unix listener and is no
   assert.equal(await status(proxied, FILE, V1, says("ada")), 403);
 });
 
-Deno.test("05 4.2 a name with a control character is refused from any source", async () => {
+Deno.test("a name with a control character is refused from any source", async () => {
   assert.equal(await status(named("a\u0085da"), FILE, "/metrics"), 403);
   assert.equal(await status(named("a\x01"), undefined, "/metrics"), 403);
   assert.equal(await status(UNIX, FILE, V1, { "X-Saguin-Principal": "a\xc2\x9fda" }), 403);
   assert.equal(await status(TCP, FILE, V1, basic("ada\x7f", "engine")), 403);
 });
 
-Deno.test("05 4.3 steps 8 and 9 nobody is served where there is no file, and asked where there is one", async () => {
+Deno.test("05 4.3 nobody is served where there is no file, and asked where there is one", async () => {
   assert.equal(await status(TCP, FILE, "/metrics"), 401);
   assert.equal(await status(UNIX, FILE, "/metrics"), 401);
   assert.equal(await status(TCP, undefined, V1), 200);
@@ -144,7 +144,7 @@ Deno.test("05 4.4 an unnamed caller on TCP comes by address or as localhost, aga
   assert.equal(await status(named("x"), undefined, "/metrics", { Host: "ops.example" }), 200);
 });
 
-Deno.test("05 4 over the wire: the challenge, the setting named, /health open, no credential in the log", async () => {
+Deno.test("over the wire: the challenge, the setting named, /health open, no credential in the log", async () => {
   using closed = openListener(FILE);
   const asked = await ask(closed.where, "/metrics");
   assert.equal(asked.status, 401);

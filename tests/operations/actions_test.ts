@@ -14,7 +14,7 @@ const DEAD_LETTERS = "queues/welds?list=dead-letters";
 const ALL = { queue: "welds", all: true };
 const one = (id: unknown, queue = "welds") => ({ queue, id });
 
-Deno.test("05 17.1, 05 17.2 without actions nothing changes and no payload is shown", async () => {
+Deno.test("without actions nothing changes and no payload is shown", async () => {
   await using plant = await Plant.open({ actions: false, provider: "memory" });
   await plant.failJobs(1);
   assert.deepEqual(await plant.act("purge-dead-letters", ALL), [403]);
@@ -23,7 +23,7 @@ Deno.test("05 17.1, 05 17.2 without actions nothing changes and no payload is sh
   await plant.read("topics", by("ada"), 403);
 });
 
-Deno.test("05 17.1, 05 17.2 actions and payloads take their scopes, and are logged by name", async () => {
+Deno.test("actions and payloads take their scopes, and are logged by name", async () => {
   await using plant = await Plant.open({ provider: "memory" });
   await plant.failJobs(2);
   const refusals = [
@@ -77,7 +77,7 @@ for (const provider of ["sqlite", "memory"] as const) {
     await plant.failJobs(5);
     await plant.passReader("panel");
 
-    await t.step("05 17.3 a dead letter becomes its job once, across a restart too", async () => {
+    await t.step("a dead letter becomes its job once, across a restart too", async () => {
       const twice = await Promise.all([3, 3].map((id) => plant.act("retry-dead-letters", one(id))));
       assert.deepEqual(twice.sort(), [[200, 1], [404, 0]]);
       assert.deepEqual(await plant.act("purge-dead-letters", one(1)), [200, 1]);
@@ -94,7 +94,7 @@ for (const provider of ["sqlite", "memory"] as const) {
     });
 
     await t.step(
-      "05 17.11 dead letters and a passed reader from before the start are told",
+      "dead letters and a passed reader from before the start are told",
       async () => {
         const { body } = await ask(plant.where, "/metrics", by("ada"));
         assert.match(body, /^saguin_queue_dead_letters\{channel="welds"\} 3$/m);
@@ -139,7 +139,7 @@ for (const provider of ["sqlite", "memory"] as const) {
     );
 
     await t.step(
-      "05 17.5 a forgotten reader keeps its session, and a forgotten session nothing",
+      "a forgotten reader keeps its session, and a forgotten session nothing",
       async () => {
         const panel = { channel: "alarms", reader: "mqtt:panel" };
         const [oldest] = await plant.column("overview/channels?filter=alarms", "floor_offset");
@@ -185,7 +185,7 @@ for (const provider of ["sqlite", "memory"] as const) {
   });
 }
 
-Deno.test("05 17.3 a bounded queue takes the dead letters that fit, and the others stay", async () => {
+Deno.test("a bounded queue takes the dead letters that fit, and the others stay", async () => {
   await using plant = await Plant.open({
     channels: "welds: {type: queue, filter: shop/#, max_bytes: 1KiB, retry: {max_attempts: 1}}",
     limits: "max_message_size: 1KiB",
@@ -197,7 +197,7 @@ Deno.test("05 17.3 a bounded queue takes the dead letters that fit, and the othe
   await plant.has(DEAD_LETTERS, 7);
 });
 
-Deno.test("05 17.6 an AMQP dead letter returns to its own queue alone, and pushes nothing out", async () => {
+Deno.test("an AMQP dead letter returns to its own queue alone, and pushes nothing out", async () => {
   await using plant = await Plant.open();
   const bodies = (queue: string) => plant.column(`amqp-messages?queue=${queue}`, "payload");
   await (await plant.rejectMessages(5, { "x-max-length": 2 })).close();
@@ -215,7 +215,7 @@ Deno.test("05 17.6 an AMQP dead letter returns to its own queue alone, and pushe
   assert.deepEqual(await plant.column("overview/amqp-queues", "unacked"), [0, 0, 0]);
 });
 
-Deno.test("05 17.7 what AMQP refuses stands among the last refusals, each once", async () => {
+Deno.test("what AMQP refuses stands among the last refusals, each once", async () => {
   await using plant = await Plant.open();
   using client = await AmqpClient.connected(plant.amqpPort, { channels: 3, user: "shop" });
   await client.declare("full", { args: { "x-max-length": 0, "x-overflow": "reject-publish" } });
@@ -245,7 +245,7 @@ Deno.test("05 17.7 what AMQP refuses stands among the last refusals, each once",
   );
 });
 
-Deno.test("05 17.3, 05 17.9 deleted data leaves the tree, and is not offered again", async () => {
+Deno.test("deleted data leaves the tree, and is not offered again", async () => {
   await using plant = await Plant.open({ provider: "memory" });
   await plant.failJobs(2);
   for (const topic of ["shop/1", "shop/__dlq/1"]) {

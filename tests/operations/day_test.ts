@@ -34,7 +34,7 @@ function expressions(): { readonly file: string; readonly expr: string }[] {
   return found;
 }
 
-Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing else", async (t) => {
+Deno.test("a scripted day: every metric, its type, its labels, and nothing else", async (t) => {
   await using day = await aDay();
   const metrics = Metrics.parse(day.metrics);
 
@@ -52,7 +52,7 @@ Deno.test("05 9 a scripted day: every metric, its type, its labels, and nothing 
     for (const [name, { help }] of metrics.families) assert.match(help, /^[A-Z].*\.$/, name);
   });
 
-  await t.step("05 15 no histogram, and nothing by client, by listener or by partition", () => {
+  await t.step("no histogram, and nothing by client, by listener or by partition", () => {
     for (const [name, { type, samples }] of metrics.families) {
       assert.ok(type === "counter" || type === "gauge", name);
       for (const label of Object.keys(samples[0].labels)) {

@@ -68,7 +68,7 @@ function text({ body }: HttpResponse): string {
 
 const LOADED = load();
 
-Deno.test("05 7.8 users: by listener, names only, every listener with its whole answer", () => {
+Deno.test("users: by listener, names only, every listener with its whole answer", () => {
   const answer = users(LOADED.configuration, LOADED.credentials.listeners);
   const both = { users: ["ada", "bob"], anonymous_allowed: false };
   assert.deepEqual(JSON.parse(text(answer)), {
@@ -84,7 +84,7 @@ Deno.test("05 7.8 users: by listener, names only, every listener with its whole 
   });
 });
 
-Deno.test("05 7.1 acl: what one user may do, the pattern that decided, and the client id only if given", () => {
+Deno.test("acl: what one user may do, the pattern that decided, and the client id only if given", () => {
   const ask = (query: string) => acl(LOADED.credentials.acl, new URLSearchParams(query));
   assert.equal(ask("").status, 400);
   const ada = JSON.parse(text(ask("user=ada")));
@@ -103,7 +103,7 @@ Deno.test("05 7.1 acl: what one user may do, the pattern that decided, and the c
   );
 });
 
-Deno.test("05 7.2 config: resolved, with defaults, in the file's own spelling, and where a channel stands", () => {
+Deno.test("config: resolved, with defaults, in the file's own spelling, and where a channel stands", () => {
   const route = new ConfigRoute(LOADED.settings);
   const whole = JSON.parse(text(route.answer(new URLSearchParams())));
   assert.deepEqual(Object.keys(whole).sort(), ["broker", "channels"]);
@@ -123,7 +123,7 @@ Deno.test("05 7.2 config: resolved, with defaults, in the file's own spelling, a
   assert.ok(!("jobs__dlq" in whole.channels));
 });
 
-Deno.test("05 7.2 config: sections compose, an unused one is empty, an unknown one lists the seven", () => {
+Deno.test("config: sections compose, an unused one is empty, an unknown one lists the seven", () => {
   const route = new ConfigRoute(LOADED.settings);
   const of = (query: string) => route.answer(new URLSearchParams(query));
   const two = JSON.parse(text(of("section=providers&section=bridges")));
@@ -151,7 +151,7 @@ Deno.test("05 7.2 config: sections compose, an unused one is empty, an unknown o
   );
 });
 
-Deno.test("05 14 nothing that a named file holds leaves by a route, and no operator's name", () => {
+Deno.test("nothing that a named file holds leaves by a route, and no operator's name", () => {
   const { configuration, settings, credentials } = LOADED;
   const config = text(new ConfigRoute(settings).answer(new URLSearchParams()));
   const bodies = [

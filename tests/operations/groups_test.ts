@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { durable, left, nothingMore, published, subscribed, takenAll } from "../support/clients.ts";
 import { OperationsHouse } from "./house.ts";
 
-Deno.test("D9.26 the lag of a group stands in its route, the overview and the metrics", async () => {
+Deno.test("the lag of a group stands in its route, the overview and the metrics", async () => {
   await using ops = await OperationsHouse.open({
     provider: "memory",
     channels: "log:\n  type: append",

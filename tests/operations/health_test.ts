@@ -11,7 +11,7 @@ const DURABLE = { sessionExpiry: 600 };
 
 const body = ({ body }: { readonly body: Uint8Array }) => new TextDecoder().decode(body);
 
-Deno.test("05 5 ok when the publish path comes round, and no timer stays behind", async () => {
+Deno.test("ok when the publish path comes round, and no timer stays behind", async () => {
   const time = new ManualTime();
   const answer = await health(() => Promise.resolve(), time, time);
   assert.equal(answer.status, 200);
@@ -19,7 +19,7 @@ Deno.test("05 5 ok when the publish path comes round, and no timer stays behind"
   assert.equal(time.armed, 0);
 });
 
-Deno.test("05 5 unavailable when the publish path does not come round in time", async () => {
+Deno.test("unavailable when the publish path does not come round in time", async () => {
   const time = new ManualTime();
   const asked = health(() => new Promise(() => {}), time, time);
   let answered = false;
@@ -32,7 +32,7 @@ Deno.test("05 5 unavailable when the publish path does not come round in time", 
   assert.equal(body(answer), '{"status":"unavailable"}');
 });
 
-Deno.test("05 5 unavailable when the loop stood still, though the turn comes before the deadline", async () => {
+Deno.test("unavailable when the loop stood still, though the turn comes before the deadline", async () => {
   const time = new ManualTime();
   let come = () => {};
   const turn = new Promise<void>((resolve) => come = resolve);
@@ -43,7 +43,7 @@ Deno.test("05 5 unavailable when the loop stood still, though the turn comes bef
   assert.equal((await asked).status, 503);
 });
 
-Deno.test("05 5 a disk that stands still leaves the broker healthy: publishes wait, and the path takes them in", async () => {
+Deno.test("a disk that stands still leaves the broker healthy: publishes wait, and the path takes them in", async () => {
   await using ops = await OperationsHouse.open();
   const { house } = ops;
   const gate = house.faults.hold("submit");
@@ -60,7 +60,7 @@ Deno.test("05 5 a disk that stands still leaves the broker healthy: publishes wa
   await client.expectPuback(2);
 });
 
-Deno.test("05 5 a broker whose event loop comes to nothing for a second is not healthy, and is again after it", async () => {
+Deno.test("a broker whose event loop comes to nothing for a second is not healthy, and is again after it", async () => {
   await using ops = await OperationsHouse.open();
   const { broker } = ops.house;
   const timers = new HeapTimers(systemClock, (error) => assert.fail(String(error)));

@@ -75,7 +75,7 @@ function check(metrics: Metrics, beside: Beside): void {
 }
 
 for (const provider of ["memory", "sqlite"] as const) {
-  Deno.test(`05 11 the identities hold after random traffic (${provider})`, async () => {
+  Deno.test(`the identities hold after random traffic (${provider})`, async () => {
     const random = seeded(`identities ${provider}`);
     await using ops = await OperationsHouse.open({ provider, channels: CHANNELS });
     const { house } = ops;

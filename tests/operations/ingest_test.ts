@@ -43,7 +43,7 @@ async function open(): Promise<{
 
 const at = (ms: number) => new Date(START + ms).toISOString();
 
-Deno.test("N12 rows come newest first, as topic, receipt, Message ID and document", async () => {
+Deno.test("rows come newest first, as topic, receipt, Message ID and document", async () => {
   await using house = await open();
   const { ops } = house;
   using client = await ops.house.client();
@@ -80,7 +80,7 @@ Deno.test("N12 rows come newest first, as topic, receipt, Message ID and documen
   });
 });
 
-Deno.test("N7, N12 a document leaves with the digits it came with", async () => {
+Deno.test("a document leaves with the digits it came with", async () => {
   await using house = await open();
   const { ops } = house;
   using client = await ops.house.client();
@@ -89,7 +89,7 @@ Deno.test("N7, N12 a document leaves with the digits it came with", async () => 
   assert.ok(body.includes('"doc":{"n":12345678901234567890, "a":1.50, "a":2}}'), body);
 });
 
-Deno.test("N12 conditions on topic, time and columns", async () => {
+Deno.test("conditions on topic, time and columns", async () => {
   await using house = await open();
   const { ops, ids } = house;
   using client = await ops.house.client();
@@ -130,7 +130,7 @@ Deno.test("N12 conditions on topic, time and columns", async () => {
   assert.deepEqual(await ids("limit=3", "bare"), [7, 6, 5]);
 });
 
-Deno.test("N12 an answer says where the next one goes on", async () => {
+Deno.test("an answer says where the next one goes on", async () => {
   await using house = await open();
   const { ops } = house;
   using client = await ops.house.client();
@@ -146,7 +146,7 @@ Deno.test("N12 an answer says where the next one goes on", async () => {
   assert.deepEqual(ids, Array.from({ length: 22 }, (_, i) => 25 - i));
 });
 
-Deno.test("N12 what is no query of a configured table is refused, and says why", async () => {
+Deno.test("what is no query of a configured table is refused, and says why", async () => {
   await using house = await open();
   const { ops } = house;
   const cases: [path: string, status: number, says: RegExp][] = [
@@ -186,7 +186,7 @@ Deno.test("N12 what is no query of a configured table is refused, and says why",
   assert.equal((await none.get("/v1/operations/ingest/readings")).status, 404);
 });
 
-Deno.test("N12 SQL in a value is a value: it matches nothing, attaches nothing, changes nothing", async () => {
+Deno.test("SQL in a value is a value: it matches nothing, attaches nothing, changes nothing", async () => {
   await using house = await open();
   const { ops, ids } = house;
   using client = await ops.house.client();
@@ -212,7 +212,7 @@ Deno.test("N12 SQL in a value is a value: it matches nothing, attaches nothing, 
   assert.deepEqual(ops.house.rows("SELECT * FROM sqlite_schema"), before);
 });
 
-Deno.test("N12 a document that another program broke leaves as text", async () => {
+Deno.test("a document that another program broke leaves as text", async () => {
   await using house = await open();
   const { ops } = house;
   {
@@ -223,7 +223,7 @@ Deno.test("N12 a document that another program broke leaves as text", async () =
   assert.equal(body.rows[0].doc, "{broken");
 });
 
-Deno.test("N12 a long answer is cut and goes on; twenty requests at once are all answered", async () => {
+Deno.test("a long answer is cut and goes on; twenty requests at once are all answered", async () => {
   await using house = await OperationsHouse.open({
     ingest: INGEST,
     limits: "max_message_size: 2MiB\nsession_queue_bytes: 4MiB",

@@ -56,7 +56,7 @@ function tlsBlock(place: Place, certified: Certified, more = ""): string {
 const operator = (user: string, password: string, scope = "") =>
   `${user}:${cheapHash(password)}${scope === "" ? "" : `:${scope}`}\n`;
 
-Deno.test("05 4.2 every source of a name, each at the listeners where it is believed", async (t) => {
+Deno.test("every source of a name, each at the listeners where it is believed", async (t) => {
   const [plain, tls, required] = [freePort(), freePort(), freePort()];
   const server = AUTHORITY.issue({ commonName: "broker", dns: ["localhost"] });
   await using broker = await BrokerProcess.start((place) => {
@@ -154,7 +154,7 @@ Deno.test("05 4.2 every source of a name, each at the listeners where it is beli
   );
 
   await t.step(
-    "05 14 nothing that a file of the configuration holds leaves by a route",
+    "nothing that a file of the configuration holds leaves by a route",
     async () => {
       const bodies = [(await ask(box, "/metrics")).body, (await ask(box, "/")).body];
       for (
@@ -192,7 +192,7 @@ Deno.test("05 4.2 every source of a name, each at the listeners where it is beli
   );
 });
 
-Deno.test("05 2.4, 05 12.3 SIGHUP reads operators and certificates again, all of them or none", async () => {
+Deno.test("SIGHUP reads operators and certificates again, all of them or none", async () => {
   const port = freePort();
   let tls = "";
   await using broker = await BrokerProcess.start((place) => {
@@ -231,7 +231,7 @@ Deno.test("05 2.4, 05 12.3 SIGHUP reads operators and certificates again, all of
   assert.equal(await served(), "second");
 });
 
-Deno.test("05 12.3 a reload says what is in force now: the level, the pages of a ws listener, what waits for a restart", async () => {
+Deno.test("a reload says what is in force now: the level, the pages of a ws listener, what waits for a restart", async () => {
   const web = freePort();
   const text = (pages: string, logLevel: BrokerOptions["logLevel"]) => (place: Place) =>
     configurationText(place, {
@@ -248,7 +248,7 @@ Deno.test("05 12.3 a reload says what is in force now: the level, the pages of a
   await broker.line(/reloaded; .*addresses.* with a restart/);
 });
 
-Deno.test("05 2.3 a start and --check-config refuse the same operations block, in the same words", async () => {
+Deno.test("a start and --check-config refuse the same operations block, in the same words", async () => {
   const refused = async (
     block: (place: Place) => string,
     pattern: RegExp,
@@ -289,7 +289,7 @@ Deno.test("05 2.3 a start and --check-config refuse the same operations block, i
   );
 });
 
-Deno.test("05 2.2 an address that is taken stops the start, and says which", async () => {
+Deno.test("an address that is taken stops the start, and says which", async () => {
   using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const { port } = taken.addr;
   const place = temporaryPlace();

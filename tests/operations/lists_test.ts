@@ -14,7 +14,7 @@ import { WireClient } from "../support/wire.ts";
 import { OperationsHouse } from "./house.ts";
 import { by, Plant } from "./plant.ts";
 
-Deno.test("05 17.8 each page is the slice that filtering and sorting all rows gives", async () => {
+Deno.test("each page is the slice that filtering and sorting all rows gives", async () => {
   const rows = Array.from(
     { length: 1_000 },
     (_, i) => ({ name: `Press.${1_000 + i * 387 % 1_000}`, load: i * 31 % 17 }),
@@ -43,7 +43,7 @@ Deno.test("05 17.8 each page is the slice that filtering and sorting all rows gi
   }
 });
 
-Deno.test("05 17.3 a letter's topic gives back its job's", () => {
+Deno.test("a letter's topic gives back its job's", () => {
   for (
     const [filter, topic] of [["a/#", "a"], ["a/#", "a/b/__dlq"], ["+/+/#", "__dlq//c"], [
       "a/+",
@@ -54,7 +54,7 @@ Deno.test("05 17.3 a letter's topic gives back its job's", () => {
   }
 });
 
-Deno.test("05 17.9 topics are a tree of what was accepted, and of what an earlier run stored", async () => {
+Deno.test("topics are a tree of what was accepted, and of what an earlier run stored", async () => {
   await using plant = await Plant.open();
   for (const topic of ["plant/a/state", "plant/a/readings", "plant/b/state", "kept"]) {
     await fill(plant.port, 0, 1, () => topic, { payload: "old", retain: true });
@@ -84,7 +84,7 @@ Deno.test("05 17.9 topics are a tree of what was accepted, and of what an earlie
   await plant.read("topics?filter=a%23b", by("ada"), 400);
 });
 
-Deno.test("05 17.9 a rate is of the last minute, and silent topics make room for new ones", async () => {
+Deno.test("a rate is of the last minute, and silent topics make room for new ones", async () => {
   await using house = await House.open({ provider: "memory" });
   const seen = new SeenTopics(house.broker.context, 1_000);
   const publish = (topic: string) =>
@@ -102,7 +102,7 @@ Deno.test("05 17.9 a rate is of the last minute, and silent topics make room for
   assert.equal([...seen.topics.keys()].join(""), "bd");
 });
 
-Deno.test("05 17.11 a refused publish needs attention for an hour", async () => {
+Deno.test("a refused publish needs attention for an hour", async () => {
   await using ops = await OperationsHouse.open({ provider: "memory" });
   const kinds = async () =>
     (await ops.json("overview/status")).problems.map(({ kind }: { kind: string }) => kind);
@@ -114,7 +114,7 @@ Deno.test("05 17.11 a refused publish needs attention for an hour", async () => 
   assert.deepEqual(await kinds(), []);
 });
 
-Deno.test("05 17.10 the history is a day long, takes four writes an hour, and is read back", async () => {
+Deno.test("the history is a day long, takes four writes an hour, and is read back", async () => {
   await using house = await House.open({
     provider: "memory",
     broker: "operations: {listen: {tcp: {address: 127.0.0.1:9883}}}",

@@ -14,7 +14,7 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { OperationsHouse } from "./house.ts";
 
-Deno.test("05 12.1 the log is standard output alone: nothing on standard error, no file of its own", async () => {
+Deno.test("the log is standard output alone: nothing on standard error, no file of its own", async () => {
   const place = temporaryPlace();
   const configuration = `${place.directory}/saguin.yaml`;
   Deno.writeTextFileSync(configuration, configurationText(place));
@@ -47,7 +47,7 @@ Deno.test("05 12.1 the log is standard output alone: nothing on standard error, 
 
 const BOUNDS = { limits: "burst_bytes: 0\nsession_queue_bytes: 64KiB\nmax_message_size: 32KiB" };
 
-Deno.test("05 12.2 a session at its bound is named, once a minute however much it drops", async () => {
+Deno.test("a session at its bound is named, once a minute however much it drops", async () => {
   await using ops = await OperationsHouse.open(BOUNDS);
   const { house } = ops;
   const full = () => house.log.lines.filter(({ msg }) => /session_queue_bytes/.test(msg));
@@ -74,7 +74,7 @@ Deno.test("05 12.2 a session at its bound is named, once a minute however much i
   assert.equal(metrics.get("saguin_deliveries_refused_total"), dropped);
 });
 
-Deno.test("05 12.2 a delivery at QoS 0 that is shed is said at debug, with its consumer", async () => {
+Deno.test("a delivery at QoS 0 that is shed is said at debug, with its consumer", async () => {
   await using ops = await OperationsHouse.open(BOUNDS);
   const { house } = ops;
   using deaf = await house.client({ clientId: "deaf" });
@@ -92,7 +92,7 @@ const JOBS = [
   "log: {type: append, filter: l/#}",
 ].join("\n");
 
-Deno.test("02b 3.1 each step of a job and each deletion is a line at debug, a dead letter one at warn", async () => {
+Deno.test("each step of a job and each deletion is a line at debug, a dead letter one at warn", async () => {
   await using ops = await OperationsHouse.open({ channels: JOBS });
   const { house } = ops;
   using writer = await house.client({ clientId: "writer" });
@@ -148,7 +148,7 @@ Deno.test("02b 3.1 each step of a job and each deletion is a line at debug, a de
   assert.equal(atInfo(), before, "nothing is said once a record at info");
 });
 
-Deno.test("05 13 there is no $SYS: a filter is refused and counted, a publish refused and nothing more", async () => {
+Deno.test("there is no $SYS: a filter is refused and counted, a publish refused and nothing more", async () => {
   await using ops = await OperationsHouse.open();
   const { house } = ops;
   using client = await house.client({ clientId: "c" });
@@ -173,7 +173,7 @@ Deno.test("05 13 there is no $SYS: a filter is refused and counted, a publish re
   assert.equal(metrics.get("saguin_publishes_received_total"), 3);
 });
 
-Deno.test("05 12.2 what a client is refused over and over fills no disk, and is counted whole", async () => {
+Deno.test("what a client is refused over and over fills no disk, and is counted whole", async () => {
   const operations = freePort();
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {

@@ -11,7 +11,7 @@ import { BACKUP_CATALOGUE, CERTIFICATE_CATALOGUE } from "./catalogue.ts";
 
 const DAY = 86_400_000;
 
-Deno.test("M21 a short-lived certificate counts as expiring only near its end", () => {
+Deno.test("a short-lived certificate counts as expiring only near its end", () => {
   const state = (life: number, left: number) =>
     certificateState({ begins: new Date(0), expires: new Date(life * DAY) }, (life - left) * DAY);
   assert.deepEqual(
@@ -50,7 +50,7 @@ Deno.test("a broker with backup_dir and an expired certificate", async (t) => {
   const attention = () => get("/v1/operations/overview/status");
   const backups = `${broker.directory}/backups`;
 
-  await t.step("S232 the newest backups are kept, and a failure is reported", async () => {
+  await t.step("the newest backups are kept, and a failure is reported", async () => {
     const [, file] = /file=(\S+)/.exec(await broker.line(/made a backup/));
     const names = [...Deno.readDirSync(backups)].map(({ name }) => name);
     assert.deepEqual(
@@ -64,7 +64,7 @@ Deno.test("a broker with backup_dir and an expired certificate", async (t) => {
     assert.match(await attention(), /The last backup of storage store failed/);
   });
 
-  await t.step("M21 the warning, the page and the metric follow a renewal", async () => {
+  await t.step("the warning, the page and the metric follow a renewal", async () => {
     await broker.line(/level=WARN .*certificate of a listener has expired/);
     assert.match(await attention(), /certificate of \S+ expired on/);
     const expires = certify(broker.directory, 3);

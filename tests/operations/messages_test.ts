@@ -15,7 +15,7 @@ import { digest } from "../../src/broker/publishing/messages.ts";
 
 const HOUR_MS = 3_600_000;
 
-Deno.test("05 17.20 05 17.22 the holder of the printed link reads a topic and acts", async (t) => {
+Deno.test("the holder of the printed link reads a topic and acts", async (t) => {
   await using start = await ShortStart.open(
     "",
     "channels: {events: {type: append, filter: iot/#}, state: {type: latest, filter: state/#}}",
@@ -136,7 +136,7 @@ Deno.test("05 17.20 05 17.22 the holder of the printed link reads a topic and ac
   });
 });
 
-Deno.test("05 17.21 an operator gets records, publishing and deleting only from a written scope", async () => {
+Deno.test("an operator gets records, publishing and deleting only from a written scope", async () => {
   await using plant = await Plant.open({ provider: "memory" });
   const route = "messages/series?topic=plant/press/readings";
   const message = { topic: "plant/press/readings", payload: "4" };
@@ -175,7 +175,7 @@ Deno.test("05 17.21 an operator gets records, publishing and deleting only from 
   assert.equal(await addressFor("guard"), "");
 });
 
-Deno.test("05 17.7 a failed TLS handshake is listed with its address, and a queue with its host", async () => {
+Deno.test("a failed TLS handshake is listed with its address, and a queue with its host", async () => {
   const place = temporaryPlace();
   const { cert, key } = Certified.authority("servers").issue({ commonName: "broker" });
   Deno.writeTextFileSync(`${place.directory}/tls.pem`, cert + key);
@@ -203,7 +203,7 @@ Deno.test("05 17.7 a failed TLS handshake is listed with its address, and a queu
   }
 });
 
-Deno.test("05 17.22 a thinned plot keeps the peaks and stays within its size", async () => {
+Deno.test("a thinned plot keeps the peaks and stays within its size", async () => {
   const values = fc.array(fc.integer(), { minLength: 1, maxLength: 200, size: "max" });
   await fc.assert(
     fc.property(values, fc.integer({ min: 2, max: 40 }), (values, most) => {

@@ -25,7 +25,7 @@ async function subscribe(client: WireClient, filter: string, qos = 1, extra = {}
   await client.expectSuback(9, [qos]);
 }
 
-Deno.test("05 8.1 labels and help are escaped, and numbers are what a scraper reads", () => {
+Deno.test("labels and help are escaped, and numbers are what a scraper reads", () => {
   const text = familyText({
     name: "m",
     type: "gauge",
@@ -47,7 +47,7 @@ Deno.test("05 8.1 labels and help are escaped, and numbers are what a scraper re
   assert.equal(familyText(nothing, undefined), "");
 });
 
-Deno.test("05 9 at the start every family is there but those of events, each at zero", async () => {
+Deno.test("at the start every family is there but those of events, each at zero", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const metrics = await ops.scrape();
   const expected = CATALOGUE.filter(([name]) => !ON_EVENT.includes(name));
@@ -73,7 +73,7 @@ Deno.test("05 9 at the start every family is there but those of events, each at 
   );
 });
 
-Deno.test("05 10.1 which series a channel has follows from its type", async () => {
+Deno.test("which series a channel has follows from its type", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const metrics = await ops.scrape();
   const has = (name: string) => metrics.values(name, "channel");
@@ -109,7 +109,7 @@ Deno.test("05 10.1 which series a channel has follows from its type", async () =
   );
 });
 
-Deno.test("05 8.2 one computation an interval, for everybody, and only because somebody asks", async () => {
+Deno.test("one computation an interval, for everybody, and only because somebody asks", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const read = async () => (await ops.get("/metrics")).body;
   const [first, second] = await Promise.all([read(), read()]);
@@ -128,7 +128,7 @@ Deno.test("05 8.2 one computation an interval, for everybody, and only because s
   await client.disconnect();
 });
 
-Deno.test("05 8.1 a scrape says its format, and is compressed for whoever asks", async () => {
+Deno.test("a scrape says its format, and is compressed for whoever asks", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const plain = await ops.get("/metrics", { "Accept-Encoding": "gzip;q=0" });
   assert.equal(plain.headers.get("content-type"), "text/plain; version=0.0.4; charset=utf-8");
@@ -139,7 +139,7 @@ Deno.test("05 8.1 a scrape says its format, and is compressed for whoever asks",
   assert.equal(new TextDecoder().decode(gunzipSync(zipped.bytes)), plain.body);
 });
 
-Deno.test("05 9 connections and sessions: by protocol, offline, restored, shortened", async () => {
+Deno.test("connections and sessions: by protocol, offline, restored, shortened", async () => {
   await using ops = await OperationsHouse.open({
     channels: CHANNELS,
     limits: "max_session_expiry: 1h",
@@ -174,7 +174,7 @@ Deno.test("05 9 connections and sessions: by protocol, offline, restored, shorte
   assert.equal(after.get("saguin_sessions_offline"), 1);
 });
 
-Deno.test("05 9 publishes: by channel and broadcast, unmatched, refused by reason, retained, held", async () => {
+Deno.test("publishes: by channel and broadcast, unmatched, refused by reason, retained, held", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   using client = await ops.house.client({ clientId: "c" });
   await publish(client, "ev/a/1");
@@ -222,7 +222,7 @@ Deno.test("05 9 publishes: by channel and broadcast, unmatched, refused by reaso
   assert.equal(after.get("saguin_published_total", { channel: "events" }), 3);
 });
 
-Deno.test("05 9 deliveries: sent, waiting and charged, expired, too large, superseded, partitioned", async () => {
+Deno.test("deliveries: sent, waiting and charged, expired, too large, superseded, partitioned", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   using reader = await house.client({ clientId: "r", ...DURABLE });
@@ -261,7 +261,7 @@ Deno.test("05 9 deliveries: sent, waiting and charged, expired, too large, super
   client[Symbol.dispose]();
 });
 
-Deno.test("05 9 Wills: published by cause, waiting, cancelled", async () => {
+Deno.test("Wills: published by cause, waiting, cancelled", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   const will = (delay: number) => ({
@@ -307,7 +307,7 @@ Deno.test("05 9 Wills: published by cause, waiting, cancelled", async () => {
   await published("start");
 });
 
-Deno.test("05 9 publish transactions by provider, and storage errors once there is one", async () => {
+Deno.test("publish transactions by provider, and storage errors once there is one", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   using client = await house.client({});
@@ -332,7 +332,7 @@ Deno.test("05 9 publish transactions by provider, and storage errors once there 
   );
 });
 
-Deno.test("05 11 a job whose worker's connection ends counts as returned", async () => {
+Deno.test("a job whose worker's connection ends counts as returned", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   using publisher = await house.client({});
@@ -354,7 +354,7 @@ Deno.test("05 11 a job whose worker's connection ends counts as returned", async
   assert.equal(metrics.get("saguin_queue_redelivered_total"), 0);
 });
 
-Deno.test("05 11 what a member of a shared group took along enters the group's list and leaves it", async () => {
+Deno.test("what a member of a shared group took along enters the group's list and leaves it", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   using member = await house.client({ clientId: "m", ...DURABLE });

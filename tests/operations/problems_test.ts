@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Recurrence } from "../../src/platform/time/recurrence.ts";
 import { OperationsHouse } from "./house.ts";
 
-Deno.test("K11 failures that keep coming are one problem, and a burst does not last a minute", () => {
+Deno.test("failures that keep coming are one problem, and a burst does not last a minute", () => {
   const secondsOf = (failures: number[]) => {
     const recurrence = new Recurrence();
     let seconds = 0;

@@ -6,7 +6,7 @@ import { OperationsHouse } from "./house.ts";
 
 const MINUTE_MS = 60_000;
 
-Deno.test("05 17.11 a counter shows what it gained in the last hour, also after it was reset", () => {
+Deno.test("a counter shows what it gained in the last hour, also after it was reset", () => {
   const time = new ManualTime();
   const counts = new RecentCounts(time);
   const totalAt = (minute: number) =>
@@ -20,7 +20,7 @@ Deno.test("05 17.11 a counter shows what it gained in the last hour, also after 
   assert.deepEqual(at.map((minute) => shown[minute]), [0, 5, 7, 7, 2, 2, 0, 0, 1, 0]);
 });
 
-Deno.test("05 17.11 dropped deliveries need attention for an hour, whether or not anybody looks", async () => {
+Deno.test("dropped deliveries need attention for an hour, whether or not anybody looks", async () => {
   await using ops = await OperationsHouse.open({
     provider: "memory",
     limits: "session_queue_bytes: 1MiB",

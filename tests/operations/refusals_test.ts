@@ -4,7 +4,7 @@ import { Guarded } from "../support/guarded.ts";
 import { WireClient } from "../support/wire.ts";
 import { OperationsHouse } from "./house.ts";
 
-Deno.test("05 7.6 refused publishes are counted by client, and the last hundred refusals are kept", async () => {
+Deno.test("refused publishes are counted by client, and the last hundred refusals are kept", async () => {
   await using ops = await OperationsHouse.open({ limits: "max_topic_levels: 2" });
   using client = await ops.house.client({ clientId: "c" });
   for (let i = 0; i < 120; i++) await client.publish({ topic: `a/b/${i}` });
@@ -27,7 +27,7 @@ Deno.test("05 7.6 refused publishes are counted by client, and the last hundred 
   });
 });
 
-Deno.test("05 12.2 a packet over max_message_size is logged once with client, topic and limit, then counted", async () => {
+Deno.test("a packet over max_message_size is logged once with client, topic and limit, then counted", async () => {
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, { provider: "memory", limits: "max_message_size: 1KiB" })
   );
@@ -43,7 +43,7 @@ Deno.test("05 12.2 a packet over max_message_size is logged once with client, to
   assert.match(lines[1], / times=2$/);
 });
 
-Deno.test("05 12.2 a refused publish names its user, at QoS 0 too", async () => {
+Deno.test("a refused publish names its user, at QoS 0 too", async () => {
   await using guarded = await Guarded.start({ users: ["ann"] });
   using client = await guarded.client("ann");
   await client.publish({ topic: "$saguin/nowhere" });

@@ -23,7 +23,7 @@ async function subscribed(client: WireClient, filter: string, properties = {}): 
   await client.expectSuback(9, [1]);
 }
 
-Deno.test("05 7.3 consumers: every append channel, readers furthest behind first", async () => {
+Deno.test("consumers: every append channel, readers furthest behind first", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   assert.deepEqual(await ops.json("consumers"), {
@@ -58,7 +58,7 @@ Deno.test("05 7.3 consumers: every append channel, readers furthest behind first
   assert.match(slow.last_seen, /^2026-01-02T03:04:0\dZ$/);
 });
 
-Deno.test("05 6 a list has a hundred rows at most, and says how many there are", async () => {
+Deno.test("a list has a hundred rows at most, and says how many there are", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { providers } = ops.house;
   const store = [...providers.values()][0].append("events");
@@ -78,7 +78,7 @@ Deno.test("05 6 a list has a hundred rows at most, and says how many there are",
   });
 });
 
-Deno.test("05 6 every list has a hundred rows at most, the worst of all, and says how many there are", async () => {
+Deno.test("every list has a hundred rows at most, the worst of all, and says how many there are", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   const { counters } = house;
@@ -145,7 +145,7 @@ Deno.test("05 6 every list has a hundred rows at most, the worst of all, and say
   for (const client of clients) client.close();
 });
 
-Deno.test("05 1, 05 3 every route only reads: another method is 405, and HEAD is for two and the page", async () => {
+Deno.test("05 3 every route only reads: another method is 405, and HEAD is for two and the page", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const status = async (path: string, method: string) =>
     (await ask(ops.where, path, {}, method)).status;
@@ -174,7 +174,7 @@ Deno.test("05 1, 05 3 every route only reads: another method is 405, and HEAD is
   }
 });
 
-Deno.test("05 7.7 sessions: who is away first, and what is in force for each", async () => {
+Deno.test("sessions: who is away first, and what is in force for each", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   using here = await house.client({ clientId: "here", keepAlive: 60 });
@@ -226,7 +226,7 @@ Deno.test("05 7.7 sessions: who is away first, and what is in force for each", a
   );
 });
 
-Deno.test("05 7.5 queues: what waits, what is being handed over, what is leased and to whom", async () => {
+Deno.test("queues: what waits, what is being handed over, what is leased and to whom", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   using publisher = await house.client({});
@@ -270,7 +270,7 @@ Deno.test("05 7.5 queues: what waits, what is being handed over, what is leased 
   );
 });
 
-Deno.test("05 7.5 a queue route for what is no configured queue is 404 and names no channel", async () => {
+Deno.test("a queue route for what is no configured queue is 404 and names no channel", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   for (const name of ["events", "state", "jobs__dlq", "nothing", "%", "jobs%20", "__proto__"]) {
     const { status, body } = await ops.get(`/v1/operations/queues/${name}`);
@@ -280,7 +280,7 @@ Deno.test("05 7.5 a queue route for what is no configured queue is 404 and names
   assert.equal((await ops.json("queues/%6aobs")).channel, "jobs");
 });
 
-Deno.test("05 7.6 refused: who was refused at CONNECT or ended for a refusal, most often first", async () => {
+Deno.test("refused: who was refused at CONNECT or ended for a refusal, most often first", async () => {
   await using ops = await OperationsHouse.open({ channels: CHANNELS });
   const { house } = ops;
   for (let i = 0; i < 2; i++) {
@@ -321,7 +321,7 @@ Deno.test("05 7.6 refused: who was refused at CONNECT or ended for a refusal, mo
   await successor.disconnect();
 });
 
-Deno.test("05 7.4 position-lost: a reader that comes back to a floor above its position", async () => {
+Deno.test("position-lost: a reader that comes back to a floor above its position", async () => {
   const channels = "events:\n  type: append\n  filter: ev/#\n  retention_bytes: 1KiB\n";
   await using ops = await OperationsHouse.open({ channels });
   const { house } = ops;

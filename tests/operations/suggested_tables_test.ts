@@ -155,7 +155,7 @@ function paste(hour: FirstHour, { yaml, existing_routes }: Record<string, string
   hour.edit((text) => text + (existing_routes ? yaml.replace("ingest:\n  routes:\n", "") : yaml));
 }
 
-Deno.test("05 17.23 each suggested table takes effect by a reload, and has a rollup by device", async () => {
+Deno.test("each suggested table takes effect by a reload, and has a rollup by device", async () => {
   await using hour = new FirstHour();
   const { device, operator } = await hour.init();
   await hour.start("-c saguin.yaml");

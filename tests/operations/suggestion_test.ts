@@ -41,7 +41,7 @@ const BASE = `broker:
     providers: {disk: {type: sqlite, file_path: /data/saguin.db}}
 `;
 
-Deno.test("05 17.22 the numbers of a payload have names that stay the same in each message", () => {
+Deno.test("the numbers of a payload have names that stay the same in each message", () => {
   const cases: [string, object][] = [
     ["21.5", { payload: 21.5 }],
     ['{"a":{"b":"7"},"on":"ON","bad":NaN,"list":[4]}', { "a.b": 7, on: 1, "list[0]": 4 }],

@@ -10,7 +10,7 @@ import { basic } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
 import { WireClient } from "../support/wire.ts";
 
-Deno.test("05 12.9 a trace follows one client or topic, and debug logs every packet", async () => {
+Deno.test("a trace follows one client or topic, and debug logs every packet", async () => {
   const [http, amqpPort] = [freePort(), freePort()];
   const file = (logLevel: "warn" | "debug") => (place: Place) => {
     Deno.writeTextFileSync(`${place.directory}/operators`, `ada:${cheapHash("engine")}\n`);
@@ -84,7 +84,7 @@ Deno.test("05 12.9 a trace follows one client or topic, and debug logs every pac
   assert.doesNotMatch(broker.lines.join("\n"), /hush/);
 });
 
-Deno.test("05 12.9 a trace ends by itself, and counts the packets beyond its rate", () => {
+Deno.test("a trace ends by itself, and counts the packets beyond its rate", () => {
   const lines: string[] = [];
   const clock = { monotonic: () => 0, wall: () => 0n };
   const log = new LogfmtLog("b", "info", clock, (line) => lines.push(line));

@@ -52,7 +52,7 @@ Deno.test("01 7 the targets are Linux and macOS, each on both processors", () =>
   );
 });
 
-Deno.test("S49 a build writes its revision and kind over what runs from source, and nothing else", () => {
+Deno.test("a build writes its revision and kind over what runs from source, and nothing else", () => {
   const source = Deno.readTextFileSync(`${ROOT}src/version.ts`);
   const built = stamped(source, "portable", "0123456789ab");
   const changed = source.split("\n").flatMap((line, i) => {

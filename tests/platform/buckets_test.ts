@@ -39,7 +39,7 @@ function edgesOf(steps: ReturnType<typeof watched>, width: number): number[] {
 }
 
 for (const [name, days] of Object.entries(CHANGES)) {
-  Deno.test(`N17 buckets of any width follow the clocks of ${name} through their changes`, () => {
+  Deno.test(`buckets of any width follow the clocks of ${name} through their changes`, () => {
     for (const steps of days.map((day) => watched(name, day))) {
       assert.equal(new Set(steps.map(({ at, shows }) => shows - at)).size, 2);
       for (const minutes of WIDTHS) {

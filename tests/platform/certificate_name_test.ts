@@ -14,29 +14,29 @@ function ascii(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-Deno.test("02b 4.4 the Common Name names the client, verbatim", () => {
+Deno.test("the Common Name names the client, verbatim", () => {
   for (const name of ["device-1", "CN=x, O=y", " a b ", "\ufeffé€😀", "a\u0000b", "a\nb"]) {
     assert.equal(nameOf({ commonName: name, dns: ["other"] }), name);
   }
 });
 
-Deno.test("02b 4.4 of several Common Names the first counts", () => {
+Deno.test("of several Common Names the first counts", () => {
   assert.equal(nameOf({ commonName: ["first", "second"] }), "first");
   assert.equal(nameOf({ commonName: ["", "second"] }), "second");
 });
 
-Deno.test("02b 4.4 without a Common Name the first DNS name counts", () => {
+Deno.test("without a Common Name the first DNS name counts", () => {
   assert.equal(nameOf({ dns: ["b.example", "c.example"] }), "b.example");
   assert.equal(nameOf({ commonName: "", dns: ["b.example"] }), "b.example");
 });
 
-Deno.test("02b 4.4 names of other kinds name nobody, whatever they spell", () => {
+Deno.test("names of other kinds name nobody, whatever they spell", () => {
   const mail = der(0x81, ascii("x, DNS:admin"));
   assert.equal(nameOf({ otherNames: [mail] }), undefined);
   assert.equal(nameOf({ otherNames: [mail], dns: ["b, DNS:admin"] }), "b, DNS:admin");
 });
 
-Deno.test("02b 4.4 a certificate with neither names nobody", () => {
+Deno.test("a certificate with neither names nobody", () => {
   assert.equal(nameOf({}), undefined);
 });
 

@@ -36,7 +36,7 @@ const MANY = 1_000;
 const MINUTE_MS = 60_000;
 const TRIMMED = "retention removed records";
 
-Deno.test("05 12.2 of what one peer is refused over and over a few lines are written, then counts", async () => {
+Deno.test("of what one peer is refused over and over a few lines are written, then counts", async () => {
   const { time, refuse, said } = rig();
   refuse(MANY, EVE);
   const first = said();
@@ -113,7 +113,7 @@ Deno.test("what names no peer, and every other level, is written as it comes", (
   assert.equal(said().length, 2 * MANY);
 });
 
-Deno.test("05 12.2 what can repeat for each message or sweep is written once, and then counted", async () => {
+Deno.test("what can repeat for each message or sweep is written once, and then counted", async () => {
   for (const level of ["info", "warn", "error"] as const) {
     for (const msg of REPEATING_MESSAGES) {
       const { time, log, said } = rig(level);
@@ -164,7 +164,7 @@ function minutesLogged(
   return minutes;
 }
 
-Deno.test("05 12.2 a condition that lasts is logged when it begins, after ten minutes, and in the end daily", () => {
+Deno.test("a condition that lasts is logged when it begins, after ten minutes, and in the end daily", () => {
   assert.deepEqual(minutesLogged(rig(), 1, 3), [0, 10, 70, 430, 1_870, 3_310]);
   for (const gap of [15, 144, 1_008]) {
     const late = (minutesLogged(rig(), gap, 7)).filter((minute) => minute >= 4 * 1_440);

@@ -177,7 +177,7 @@ Deno.test("nothing can add a header or change the host", async () => {
   assert.deepEqual(it.sockets, []);
 });
 
-Deno.test("R20 an HTTPS request is sent only to a verified server", () =>
+Deno.test("an HTTPS request is sent only to a verified server", () =>
   checkHttpsCases(async ({ origin, trusted }) => {
     const tls = () => ({ ca: trusted });
     const client = new HttpClient({ url: new URL(origin), maxConnections: 1, tls });

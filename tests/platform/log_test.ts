@@ -24,7 +24,7 @@ class FullDisk {
   }
 }
 
-Deno.test("05 12.1 a log that cannot be written stops nobody, and says later what is missing", () => {
+Deno.test("a log that cannot be written stops nobody, and says later what is missing", () => {
   const disk = new FullDisk();
   const log = new LogfmtLog("b", "info", systemClock, lineWriter(disk));
   log.info("one");
@@ -58,7 +58,7 @@ Deno.test("a line that was torn by a full disk does not tear the next one", () =
   ]);
 });
 
-Deno.test("05 12.1 what a client chose can neither end a line nor turn it round", () => {
+Deno.test("what a client chose can neither end a line nor turn it round", () => {
   const disk = new FullDisk();
   const log = new LogfmtLog("b", "info", systemClock, lineWriter(disk));
   log.info("said", { client: 'a\n\x1b[31m"\u202e\u2066\u200b\u2028\u009b é😀' });

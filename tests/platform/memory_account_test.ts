@@ -86,7 +86,7 @@ Deno.test("L1 no cache is dropped and no work is given up in the middle of the c
   assert.deepEqual([...calls].sort(), ["drop", "giveUp"]);
 });
 
-Deno.test("L2 the states follow each other, and the large owner is refused before the small", async () => {
+Deno.test("the states follow each other, and the large owner is refused before the small", async () => {
   const { account, use, queues, later, admits } = await accountOf();
   queues.set("large", 500 * MIB).set("small", MIB).set("tiny", 100);
   const seen = [];
@@ -111,7 +111,7 @@ Deno.test("L2 the states follow each other, and the large owner is refused befor
   ]);
 });
 
-Deno.test("L2 no owner is refused while a larger one is admitted", async () => {
+Deno.test("no owner is refused while a larger one is admitted", async () => {
   const sizes = fc.array(fc.integer({ min: MIB, max: 200 * MIB }), { minLength: 10 });
   const property = fc.asyncProperty(sizes, fc.integer({ min: 851, max: 999 }), async (all, at) => {
     const { use, queues, later, admits } = await accountOf();
@@ -144,7 +144,7 @@ for (const bytes of [30_000, 400_000]) {
   });
 }
 
-Deno.test("L4 a full heap refuses work although resident memory is far below the limit", async () => {
+Deno.test("a full heap refuses work although resident memory is far below the limit", async () => {
   const { account, use, later } = await accountOf(200 * MIB);
   assert.equal(account.hasRoom(160 * MIB), false);
   assert.ok(account.hasRoom(160 * MIB, 0));
@@ -152,7 +152,7 @@ Deno.test("L4 a full heap refuses work although resident memory is far below the
   assert.equal(await later(), "full");
 });
 
-Deno.test("L5 two reservations do not get the same room", async () => {
+Deno.test("two reservations do not get the same room", async () => {
   const { account } = await accountOf();
   const reserve = () => account.reserve("answers", 500 * MIB, "client", "a");
   const first = reserve()!;
@@ -164,7 +164,7 @@ Deno.test("L5 two reservations do not get the same room", async () => {
   assert.equal(reserve(), undefined);
 });
 
-Deno.test("L6 the timer runs only while memory is short or grows", async () => {
+Deno.test("the timer runs only while memory is short or grows", async () => {
   const { use, timers, later } = await accountOf();
   assert.equal(timers.size, 0);
   use.live = 900 * MIB;
@@ -175,7 +175,7 @@ Deno.test("L6 the timer runs only while memory is short or grows", async () => {
   assert.equal(timers.size, 0);
 });
 
-Deno.test("L12 a start collects garbage near the limit, and seldom above the limit", () => {
+Deno.test("a start collects garbage near the limit, and seldom above the limit", () => {
   const load = (liveMib: number) => {
     let [live, garbage, peak, collections] = [100, 0, 0, 0];
     const limitGarbage = loadingCollector(LIMIT, () => (live + garbage) * MIB, () => {

@@ -6,7 +6,7 @@ import { errorText } from "../../src/platform/log/log.ts";
 import { freePort } from "../support/ports.ts";
 import { sleep } from "../support/wait.ts";
 
-Deno.test("M32 a request on a new connection has time for the round trips of a slow link", async () => {
+Deno.test("a request on a new connection has time for the round trips of a slow link", async () => {
   const [tripMs, port] = [900, freePort()];
   const server = createServer((socket) =>
     socket.once("data", () => sleep(tripMs).then(() => socket.end("HTTP/1.1 204 Done\r\n\r\n")))
@@ -24,7 +24,7 @@ Deno.test("M32 a request on a new connection has time for the round trips of a s
   await once(server.close(), "close");
 });
 
-Deno.test("M32 the text of an error is never empty", () => {
+Deno.test("the text of an error is never empty", () => {
   const [a, b] = [new Error("a"), new Error("b")];
   const errors = [new AggregateError([a, b, a]), new Error("", { cause: a }), new TypeError(), ""];
   assert.deepEqual(errors.map(errorText), ["a; b", "a", "TypeError", "an error without a message"]);

@@ -7,7 +7,7 @@ import { published } from "../support/clients.ts";
 import { until, within } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
-Deno.test("M41 clients and the stop go on while nobody reads the log", async () => {
+Deno.test("clients and the stop go on while nobody reads the log", async () => {
   await using cleanup = new AsyncDisposableStack();
   const place = temporaryPlace();
   cleanup.defer(() => Deno.remove(place.directory, { recursive: true }));
@@ -50,7 +50,7 @@ Deno.test("M41 clients and the stop go on while nobody reads the log", async () 
   assert.ok(Deno.statSync(`${place.directory}/a.snapshot`).size > 200_000);
 });
 
-Deno.test("M41 lines wait in order up to a limit, and the log counts the rest", async () => {
+Deno.test("lines wait in order up to a limit, and the log counts the rest", async () => {
   let [room, text] = [10, ""];
   const output = new LogOutput((bytes) => {
     const taken = bytes.subarray(0, room);
@@ -71,7 +71,7 @@ Deno.test("M41 lines wait in order up to a limit, and the log counts the rest", 
   assert.match(last, /msg="last"/);
 });
 
-Deno.test("M41 what waits for a terminal is bounded, and arrives once it goes on", async () => {
+Deno.test("what waits for a terminal is bounded, and arrives once it goes on", async () => {
   const { promise: resumed, resolve: resume } = Promise.withResolvers();
   let taken = 0;
   const output = new TerminalOutput({

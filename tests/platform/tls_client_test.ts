@@ -30,7 +30,7 @@ async function connect({ port }, options = {}) {
 }
 
 for (const algorithm of ["ecdsa", "rsa"]) {
-  Deno.test(`R21 a copy of a version 1 certificate (${algorithm}) is refused without its key`, async () => {
+  Deno.test(`a copy of a version 1 certificate (${algorithm}) is refused without its key`, async () => {
     const own = root.issue({ ...version1, algorithm });
     await using real = await recordingServer(own);
     assert.equal(await connect(real), "TLSv1.2");
@@ -40,7 +40,7 @@ for (const algorithm of ["ecdsa", "rsa"]) {
   });
 }
 
-Deno.test("R21 much data crosses to a version 1 server and back", async () => {
+Deno.test("much data crosses to a version 1 server and back", async () => {
   const { cert, key } = root.issue(version1);
   const server = createServer({ cert, key }, (socket) => socket.pipe(socket));
   const port = freePort();
@@ -65,7 +65,7 @@ Deno.test("R21 much data crosses to a version 1 server and back", async () => {
   await once(server.close(), "close");
 });
 
-Deno.test("R21 a version 1 server with only TLS 1.3 is refused, unless it is allowed", async () => {
+Deno.test("a version 1 server with only TLS 1.3 is refused, unless it is allowed", async () => {
   const warnings = [];
   const log = { warn: (message) => warnings.push(message) };
   const allowed = { log, allowUnprovedServer: true };
@@ -81,7 +81,7 @@ Deno.test("R21 a version 1 server with only TLS 1.3 is refused, unless it is all
 });
 
 for (const [version, maxVersion] of [[1, "TLSv1.3"], [3, "TLSv1.2"], [3, "TLSv1.3"]]) {
-  Deno.test(`R20 no earlier session spares a server its check (version ${version}, ${maxVersion})`, async () => {
+  Deno.test(`no earlier session spares a server its check (version ${version}, ${maxVersion})`, async () => {
     const own = root.issue({ commonName: "localhost", version });
     await using server = await recordingServer(own, { maxVersion });
     const ca = Certified.authority("root").cert;
@@ -95,7 +95,7 @@ for (const [version, maxVersion] of [[1, "TLSv1.3"], [3, "TLSv1.2"], [3, "TLSv1.
   });
 }
 
-Deno.test("R20 a server may change to another trusted authority, but not to one that was removed", async () => {
+Deno.test("a server may change to another trusted authority, but not to one that was removed", async () => {
   const other = Certified.authority("other");
   const ca = root.cert + other.cert;
   const [first, second] = [root, other].map((it) => it.issue({ dns: ["localhost"] }));
@@ -108,7 +108,7 @@ Deno.test("R20 a server may change to another trusted authority, but not to one 
   assert.equal(server.heard.length, 5);
 });
 
-Deno.test("R20 every authority of the system is read, and its name alone earns no trust", async () => {
+Deno.test("every authority of the system is read, and its name alone earns no trust", async () => {
   const bundle = systemAuthorities();
   const authorities = certificatesIn(bundle);
   assert.equal(authorities.length, bundle.split("-----BEGIN CERTIFICATE").length - 1);

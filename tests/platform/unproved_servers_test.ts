@@ -19,7 +19,7 @@ const impostor = (postgresql = false) =>
 for (const allowed of [false, true]) {
   const key = allowed ? { allow_unproved_server: true } : {};
 
-  Deno.test(`R21 bridges, webhooks, back ends and key sets follow allow_unproved_server: ${allowed}`, async () => {
+  Deno.test(`bridges, webhooks, back ends and key sets follow allow_unproved_server: ${allowed}`, async () => {
     await using bridge = await impostor();
     await using webhook = await impostor();
     await using backEnd = await impostor();
@@ -69,7 +69,7 @@ for (const allowed of [false, true]) {
     }
   });
 
-  Deno.test(`R21 PostgreSQL follows allow_unproved_server: ${allowed}`, async () => {
+  Deno.test(`PostgreSQL follows allow_unproved_server: ${allowed}`, async () => {
     await using server = await impostor(true);
     const place = temporaryPlace();
     using _ = { [Symbol.dispose]: () => Deno.removeSync(place.directory, { recursive: true }) };

@@ -16,7 +16,7 @@ async function faultOf(chain, host, authorities = certificatesIn(root.cert), now
   return (await verifyChain(chain, { authorities, purpose: "server", host, nowMs })).fault;
 }
 
-Deno.test("R20 wildcards, letter case and addresses match as they do in libpq", async () => {
+Deno.test("wildcards, letter case and addresses match as they do in libpq", async () => {
   const ipv6 = der(0x87, Buffer.from("20010db8000000000000000000000001", "hex"));
   for (
     const [subject, matching, others] of [
@@ -45,7 +45,7 @@ Deno.test("R20 wildcards, letter case and addresses match as they do in libpq", 
 
 // OpenSSL made these files. Each holds a certificate for localhost, and then its authority.
 for (const { name } of Deno.readDirSync(new URL("certificates", import.meta.url))) {
-  Deno.test(`R20 the signature in ${name} is checked`, async () => {
+  Deno.test(`the signature in ${name} is checked`, async () => {
     const file = new URL(`certificates/${name}`, import.meta.url);
     const [own, authority] = certificatesIn(Deno.readTextFileSync(file));
     const check = (bytes) => faultOf([bytes], "localhost", [authority], own.notBefore);
@@ -60,7 +60,7 @@ for (const { name } of Deno.readDirSync(new URL("certificates", import.meta.url)
   });
 }
 
-Deno.test("R20 a certificate with any changed byte, or in another encoding, is refused", async () => {
+Deno.test("a certificate with any changed byte, or in another encoding, is refused", async () => {
   const own = root.issue({ commonName: "db", dns: ["db"], purpose: "server" }).der;
   assert.equal(await faultOf([own], "db"), undefined);
   const places = fc.integer({ min: 0, max: own.length - 1 });
@@ -77,12 +77,12 @@ Deno.test("R20 a certificate with any changed byte, or in another encoding, is r
   assert.equal(await faultOf([Uint8Array.of(...own, 5, 0)], "db"), "cannot be read");
 });
 
-Deno.test("R20 an unknown critical extension is refused", async () => {
+Deno.test("an unknown critical extension is refused", async () => {
   const own = root.issue({ commonName: "db", unknownCriticalExtension: true });
   assert.match(await faultOf([own.der], "db"), /unknown critical extension/);
 });
 
-Deno.test("R20 an expired authority does not hide its renewal", async () => {
+Deno.test("an expired authority does not hide its renewal", async () => {
   const subject = { commonName: "middle", authority: true };
   const renewed = root.issue(subject);
   const expired = root.issue({ ...subject, sameKeyAs: renewed, notAfter: new Date(0) });
@@ -91,7 +91,7 @@ Deno.test("R20 an expired authority does not hide its renewal", async () => {
   assert.equal(await faultOf([own, expired.der, renewed.der], "db"), undefined);
 });
 
-Deno.test("R20 both forms of a P-521 signature are accepted", async () => {
+Deno.test("both forms of a P-521 signature are accepted", async () => {
   const key = generateKeyPairSync("ec", { namedCurve: "secp521r1" }).privateKey;
   const pem = key.export({ type: "pkcs8", format: "pem" });
   const publicKey = createPublicKey(pem).export({ type: "spki", format: "der" });
@@ -108,7 +108,7 @@ Deno.test("R20 both forms of a P-521 signature are accepted", async () => {
   }
 });
 
-Deno.test("R20 authorities are parsed once for each content, and old contents are forgotten", () => {
+Deno.test("authorities are parsed once for each content, and old contents are forgotten", () => {
   const first = authoritiesIn(root.cert);
   assert.equal(authoritiesIn([...root.cert].join("")), first);
   const other = Certified.authority("root");

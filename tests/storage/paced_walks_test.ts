@@ -2,7 +2,7 @@ import { STORES } from "./conformance/subject.ts";
 import { assertPacedWalksMissNothing } from "./paced_walks.ts";
 import { inTempDir, testProvider } from "./sqlite/support/provider.ts";
 
-Deno.test("N24 walks through jobs and dead letters miss none, whatever is written in their pauses", () =>
+Deno.test("walks through jobs and dead letters miss none, whatever is written in their pauses", () =>
   inTempDir(async (path) => {
     const { provider, stop } = testProvider(path);
     try {

@@ -6,7 +6,7 @@ import { serverCases } from "../support/certificate_cases.ts";
 import { Certified } from "../support/certificates.ts";
 import { recordingServer } from "../support/tls_server.ts";
 
-Deno.test("R20 Q11 a login is sent only to a server that is verified as sslmode says", async (t) => {
+Deno.test("a login is sent only to a server that is verified as sslmode says", async (t) => {
   await using stack = new AsyncDisposableStack();
   const roots = Deno.makeTempFileSync();
   stack.defer(() => Deno.removeSync(roots));
@@ -41,7 +41,7 @@ Deno.test("R20 Q11 a login is sent only to a server that is verified as sslmode 
   }
 });
 
-Deno.test("R21 Q11 channel binding needs a proof of the key, unless the URL does without", async () => {
+Deno.test("channel binding needs a proof of the key, unless the URL does without", async () => {
   const own = Certified.selfSigned({ commonName: "localhost", version: 1 });
   await using server = await recordingServer(own, { postgresql: true, minVersion: "TLSv1.3" });
   const attempt = async (query) => {

@@ -102,7 +102,7 @@ async function take(leases: QueueLeases, now = 0) {
   return offer;
 }
 
-Deno.test("S141 one read serves offers that follow each other, however many are out or wait for their gap", async () => {
+Deno.test("one read serves offers that follow each other, however many are out or wait for their gap", async () => {
   const rows = new GatedRows(600);
   const leases = new QueueLeases(rows);
   leases.setBackoff({ kind: "linear", baseMs: 1_000 });
@@ -159,7 +159,7 @@ Deno.test("S20 a buffered job does not overtake a job that came back", async () 
   assert.equal((await take(leases)).offset, 1);
 });
 
-Deno.test("S140 S141 a queue whose every job is out is not read", async () => {
+Deno.test("a queue whose every job is out is not read", async () => {
   const rows = new GatedRows(2);
   const leases = new QueueLeases(rows);
   await take(leases);
@@ -246,7 +246,7 @@ Deno.test("S21 a connection that ends during a write that fails gives the job ba
   assert.equal((await take(leases)).offset, 1);
 });
 
-Deno.test("D14.22 a job nobody holds is offered again when its move fails", async () => {
+Deno.test("a job nobody holds is offered again when its move fails", async () => {
   const rows = new GatedRows(3);
   const leases = new QueueLeases(rows);
   leases.setBackoff({ kind: "linear", baseMs: 100 });
@@ -302,7 +302,7 @@ Deno.test("jobs passed over as spent are offered when more attempts are allowed"
   assert.equal((await take(leases)).offset, 91);
 });
 
-Deno.test("D14.25 a job that came back while the sweep was reading is left to the next sweep", async () => {
+Deno.test("a job that came back while the sweep was reading is left to the next sweep", async () => {
   const rows = new GatedRows(2);
   const leases = new QueueLeases(rows);
   const offer = await take(leases);
@@ -347,7 +347,7 @@ Deno.test("returned jobs stay under their bound by giving up the one whose gap e
   assert.equal(returned.size, MOST_RETURNED_JOBS);
 });
 
-Deno.test("D14.18 returned jobs are ready by offset once their gaps are over", () => {
+Deno.test("returned jobs are ready by offset once their gaps are over", () => {
   const returned = new ReturnedJobs();
   const gaps = [[5, 30], [3, 10], [9, 10], [1, 20], [7, 5]];
   for (const [offset, readyAt] of gaps) returned.add({ offset, readyAt });

@@ -46,7 +46,7 @@ async function settled(directory: string, options?: Partial<RecoveryOptions>) {
   assert.fail("the broker loops");
 }
 
-Deno.test("S292 a disk that damages every file gets three salvages, and more after a day of running", () =>
+Deno.test("a disk that damages every file gets three salvages, and more after a day of running", () =>
   inDirectory(async (directory) => {
     const { run, restarts } = await settled(directory);
     assert.equal(restarts, 3);
@@ -56,7 +56,7 @@ Deno.test("S292 a disk that damages every file gets three salvages, and more aft
     assert.ok(run.stops);
   }));
 
-Deno.test("S292 a failed salvage causes no second stop, and the next start tries again", () =>
+Deno.test("a failed salvage causes no second stop, and the next start tries again", () =>
   inDirectory(async (directory) => {
     const { run, restarts } = await settled(directory, {
       salvage: () => Promise.reject(new Error("no")),
@@ -66,13 +66,13 @@ Deno.test("S292 a failed salvage causes no second stop, and the next start tries
     assert.deepEqual((await started(directory)).kinds(), ["salvage"]);
   }));
 
-Deno.test("S292 a salvage that never ends is given up", () =>
+Deno.test("a salvage that never ends is given up", () =>
   inDirectory(async (directory) => {
     const salvage = () => Promise.reject(new SalvageInterrupted());
     assert.equal((await settled(directory, { salvage })).restarts, 20);
   }));
 
-Deno.test("S292 an unreadable history causes no stop, and the next start salvages", () =>
+Deno.test("an unreadable history causes no stop, and the next start salvages", () =>
   inDirectory(async (directory) => {
     for (const text of ["", "\0\0", "null", "[]", '{"reports": [1]}', '{"reports": []}']) {
       Deno.writeTextFileSync(`${directory}/a.db.salvage.json`, text);
@@ -81,7 +81,7 @@ Deno.test("S292 an unreadable history causes no stop, and the next start salvage
     }
   }));
 
-Deno.test("S290 the alert lasts a day of running across restarts, and while a bridge is down", () =>
+Deno.test("the alert lasts a day of running across restarts, and while a bridge is down", () =>
   inDirectory(async (directory) => {
     (await started(directory)).recovery.foundDamage();
     for (

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { expandBraces, MAX_EXPANSIONS } from "../../src/topics/braces.ts";
 import { isFault } from "../../src/topics/filter.ts";
 
-Deno.test("02a 1.2 braced levels expand to every combination, in the order written", () => {
+Deno.test("braced levels expand to every combination, in the order written", () => {
   assert.deepEqual(expandBraces("plant/+/readings/#"), ["plant/+/readings/#"]);
   assert.deepEqual(expandBraces("plant/tank/+/{level,alarm}"), [
     "plant/tank/+/level",
@@ -14,7 +14,7 @@ Deno.test("02a 1.2 braced levels expand to every combination, in the order writt
   assert.deepEqual(expandBraces("a/{b,c}/"), ["a/b/", "a/c/"]);
 });
 
-Deno.test("02a 1.2, 02b 3.6 what braces may not hold", () => {
+Deno.test("what braces may not hold", () => {
   const refused = [
     "a/{}",
     "a/{b,}",

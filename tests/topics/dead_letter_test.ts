@@ -8,7 +8,7 @@ import { covers, matches } from "../../src/topics/filter.ts";
 import { seeded } from "../support/random.ts";
 import { someFilter, someTopic } from "./oracle.ts";
 
-Deno.test("02a 9 the filter of a dead-letter channel", () => {
+Deno.test("the filter of a dead-letter channel", () => {
   const rows = [
     ["shop/+/weld", "shop/+/weld/__dlq"],
     ["shop/+/+", "shop/+/+/__dlq"],
@@ -18,7 +18,7 @@ Deno.test("02a 9 the filter of a dead-letter channel", () => {
   for (const [queue, expected] of rows) assert.equal(deadLetterFilter(queue), expected);
 });
 
-Deno.test("D14.23 a dead letter's topic gains one level", () => {
+Deno.test("a dead letter's topic gains one level", () => {
   const rows = [
     ["jobs/#", "jobs/j1", "jobs/__dlq/j1"],
     ["jobs/#", "jobs/a/b", "jobs/__dlq/a/b"],
@@ -35,7 +35,7 @@ Deno.test("D14.23 a dead letter's topic gains one level", () => {
   }
 });
 
-Deno.test("D14.23 a dead letter's topic is one the dead-letter channel's filter matches", () => {
+Deno.test("a dead letter's topic is one the dead-letter channel's filter matches", () => {
   const random = seeded("dead letters");
   let seen = 0;
   for (let i = 0; i < 60_000; i++) {
@@ -51,7 +51,7 @@ Deno.test("D14.23 a dead letter's topic is one the dead-letter channel's filter 
   assert.ok(seen > 1000, `only ${seen} pairs`);
 });
 
-Deno.test("02a 9 the reserved level is found wherever it stands, and only as a whole level", () => {
+Deno.test("the reserved level is found wherever it stands, and only as a whole level", () => {
   for (const filter of ["__dlq", "a/__dlq", "__dlq/a", "a/__dlq/#"]) {
     assert.ok(hasDeadLetterLevel(filter), filter);
   }

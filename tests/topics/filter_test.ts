@@ -54,7 +54,7 @@ Deno.test("levels counts empty levels too", () => {
   assert.equal(levels("/".repeat(60_000)), 60_001);
 });
 
-Deno.test("02a 1.1 the worked example: which filter matches which topic", () => {
+Deno.test("the worked example: which filter matches which topic", () => {
   const rows: [string, string, boolean][] = [
     ["plant/pump/+/state/#", "plant/pump/p9/state", true],
     ["plant/pump/+/state/#", "plant/pump/p9/state/mode", true],
@@ -117,7 +117,7 @@ Deno.test("matches agrees with splitting on every small topic and filter", () =>
   }
 });
 
-Deno.test("02a 2.1 intersects: some topic matches both, tried on every pair of small filters", () => {
+Deno.test("intersects: some topic matches both, tried on every pair of small filters", () => {
   for (const a of FILTERS) {
     const one = MATCHED.get(a)!;
     for (const b of FILTERS) {
@@ -128,7 +128,7 @@ Deno.test("02a 2.1 intersects: some topic matches both, tried on every pair of s
   }
 });
 
-Deno.test("02b covers: every topic of the other matches, tried on every pair of small filters", () => {
+Deno.test("covers: every topic of the other matches, tried on every pair of small filters", () => {
   for (const a of FILTERS) {
     const one = MATCHED.get(a)!;
     for (const b of FILTERS) {
@@ -185,7 +185,7 @@ Deno.test("topics and filters of thousands of levels are no deeper than any othe
   assert.ok(compareExactness(`${deep}b`, `${deep}+`) < 0);
 });
 
-Deno.test("02a 5 $share: what is one, what is none, and what is refused", () => {
+Deno.test("$share: what is one, what is none, and what is refused", () => {
   assert.deepEqual(splitShared("$share/g/a/+/#"), { share: "g", filter: "a/+/#" });
   assert.deepEqual(splitShared("$share/$g/x"), { share: "$g", filter: "x" });
   assert.deepEqual(splitShared("$share/g//"), { share: "g", filter: "/" });

@@ -23,7 +23,7 @@ const PLANT = {
   "tank-log": "plant/tank/+/{level,alarm}",
 };
 
-Deno.test("02a 1.1 the worked example: who holds which topic", () => {
+Deno.test("the worked example: who holds which topic", () => {
   const plant = holders(PLANT);
   const rows: [string, string | undefined][] = [
     ["plant/pump/p9/state", "pump-state"],
@@ -56,7 +56,7 @@ Deno.test("02a 1.4 the table of winners", () => {
   }
 });
 
-Deno.test("02a 2 what a filter touches: intersection, not ownership, and each channel once", () => {
+Deno.test("what a filter touches: intersection, not ownership, and each channel once", () => {
   const plant = holders(PLANT);
   assert.deepEqual(plant.touched("plant/pump/p9/state"), ["pump-state", "pump-log"]);
   assert.deepEqual(plant.touched("plant/tank/#"), ["tank-log"]);
@@ -64,7 +64,7 @@ Deno.test("02a 2 what a filter touches: intersection, not ownership, and each ch
   assert.deepEqual(new Set(plant.touched("#")), new Set(Object.keys(PLANT)));
 });
 
-Deno.test("02a 4 a filter inside a queue, and one that a more exact channel takes out of it", () => {
+Deno.test("a filter inside a queue, and one that a more exact channel takes out of it", () => {
   const shop = holders({
     jobs: "jobs/#",
     jobs__dlq: deadLetterFilter("jobs/#"),

@@ -9,7 +9,7 @@ import {
 } from "../../src/topics/partition.ts";
 import { seeded } from "../support/random.ts";
 
-Deno.test("D15.10 the hash vectors", () => {
+Deno.test("the hash vectors", () => {
   const rows: [string, bigint, number, number][] = [
     ["iot/depot/events/dev-1", 16961261177379703000n, 1, 0],
     ["iot/water/w-7/inspect", 16406880391913018636n, 2, 4],
@@ -34,7 +34,7 @@ function plainHash(topic: string): bigint {
   return h ^ (h >> 31n);
 }
 
-Deno.test("D15.10 the hash in two words is the hash in 64 bits, over UTF-8 of every width", () => {
+Deno.test("the hash in two words is the hash in 64 bits, over UTF-8 of every width", () => {
   const random = seeded("topic hash");
   const characters = ["a", "/", "~", "\x7f", "\x80", "ü", "\u07ff", "\u0800", "€", "\uffff", "😀"];
   for (let i = 0; i < 5000; i++) {
@@ -47,7 +47,7 @@ Deno.test("D15.10 the hash in two words is the hash in 64 bits, over UTF-8 of ev
   }
 });
 
-Deno.test("D15.1 a topic is delivered when its slice is declared; declaring nothing takes all", () => {
+Deno.test("a topic is delivered when its slice is declared; declaring nothing takes all", () => {
   for (let i = 0; i < 300; i++) {
     const topic = `device/${i}`;
     const own = slice(topic, 7);
@@ -84,7 +84,7 @@ function sentence(...values: string[]): string {
   return outcome.fault;
 }
 
-Deno.test("D15.3 every refusal names the property and the form, and has its own sentence", () => {
+Deno.test("every refusal names the property and the form, and has its own sentence", () => {
   const same: Record<string, string[]> = {
     empty: ["", " ", "\t\r\n"],
     notACall: [
@@ -134,7 +134,7 @@ Deno.test("D15.3 every refusal names the property and the form, and has its own 
   assert.equal(sentences.size, Object.keys(same).length + 1);
 });
 
-Deno.test("D15.3 one bad value among good ones refuses them all", () => {
+Deno.test("one bad value among good ones refuses them all", () => {
   assert.equal(sentence("topic_hash(3,0)", "topic_hash(3,3)"), sentence("topic_hash(3,3)"));
 });
 

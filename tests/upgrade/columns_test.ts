@@ -5,7 +5,7 @@ import { fixture, routesOf, UPGRADED, UPGRADED_TIMES } from "./columns.ts";
 import { RELEASES } from "./contents.ts";
 
 for (const { commit, schema, folder } of RELEASES) {
-  Deno.test(`F6 N14 the columns of release ${commit} get today's values and indexes`, async () => {
+  Deno.test(`F6 the columns of release ${commit} get today's values and indexes`, async () => {
     const { directory, database } = temporaryPlace();
     Deno.writeFileSync(database, fixture(folder, "columns.db"), { mode: 0o600 });
     {

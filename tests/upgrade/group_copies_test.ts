@@ -8,7 +8,7 @@ import { gunzipSync } from "node:zlib";
 import { durable, nothingMore, published, takenAll } from "../support/clients.ts";
 import { House, text } from "../support/house.ts";
 
-Deno.test("D9.27 a group that was served copies gets those, then the channel from its end, and nothing twice", async () => {
+Deno.test("a group that was served copies gets those, then the channel from its end, and nothing twice", async () => {
   await using house = await House.open({
     channels: "log:\n  type: append",
     limits: "max_session_expiry: 36500d",

@@ -28,7 +28,7 @@ function unpack(kind: string, directory: string): void {
 }
 
 for (const [provider, kind] of [["sqlite", "stopped"], ["memory", "snapshots"]] as const) {
-  Deno.test(`D9.29 a new group begins at the upgrade, and a seek reaches older records (${provider})`, async () => {
+  Deno.test(`a new group begins at the upgrade, and a seek reaches older records (${provider})`, async () => {
     await using house = await House.open({ provider, snapshots: true, channels: CHANNELS });
     await house.stop();
     const directory = house.database.replace(/\/[^/]+$/, "");
@@ -46,7 +46,7 @@ for (const [provider, kind] of [["sqlite", "stopped"], ["memory", "snapshots"]] 
   });
 }
 
-Deno.test("D9.29 the mark of the upgrade is shown as no reader", async () => {
+Deno.test("the mark of the upgrade is shown as no reader", async () => {
   await using house = await House.open({ channels: "log: {type: append}" });
   await written(house, "log/x", "1");
   await house.broker.routes.channel("log")!.provider.append("log")
@@ -71,7 +71,7 @@ const MOVES = [
 ] as const;
 
 for (const [kind, flag, provider] of MOVES) {
-  Deno.test(`D9.29 ${flag} counts as the upgrade of what it reads`, async () => {
+  Deno.test(`${flag} counts as the upgrade of what it reads`, async () => {
     const place = temporaryPlace();
     const [old, snapshotDir] = [`${place.directory}/old`, `${place.directory}/moved`];
     unpack(kind, old);

@@ -38,7 +38,7 @@ Deno.test("F6 every schema before this one has stored files", () => {
 
 for (const { commit, schema: version, folder } of RELEASES) {
   for (const kind of KINDS) {
-    Deno.test(`F6 F9 what release ${commit} left is checked, opened and complete (${kind})`, async () => {
+    Deno.test(`F6 what release ${commit} left is checked, opened and complete (${kind})`, async () => {
       const place = unpacked(kind, folder);
       const path = kind === "snapshots" ? place.directory : place.database;
       await succeeds("--check-storage", path);
@@ -60,7 +60,7 @@ for (const { commit, schema: version, folder } of RELEASES) {
 }
 
 for (const kind of KINDS) {
-  Deno.test(`F9 S160 a migration carries everything that the first release left (${kind})`, async () => {
+  Deno.test(`a migration carries everything that the first release left (${kind})`, async () => {
     const { directory, database } = unpacked(kind);
     const place = temporaryPlace();
     if (kind !== "snapshots") await succeeds("--sqlite-to-snapshots", database, place.directory);
@@ -75,7 +75,7 @@ for (const kind of KINDS) {
   });
 }
 
-Deno.test("F9 S166 a damaged session of an old file does not keep its channels from being moved", async () => {
+Deno.test("a damaged session of an old file does not keep its channels from being moved", async () => {
   const { directory, database } = unpacked("stopped");
   query(database, "UPDATE sessions SET subscriptions = '[' WHERE client = 'reader'");
   const { code, stdout, stderr } = await runToEnd([
@@ -129,7 +129,7 @@ Deno.test("F6 a file past its max_bytes, with a broken view of somebody's in it,
   await contents.find(broker);
 });
 
-Deno.test("F7 F9 a migration and a start that its channels refuse leave an old file as old as it was", async () => {
+Deno.test("F7 a migration and a start that its channels refuse leave an old file as old as it was", async () => {
   const place = unpacked("stopped");
   const { directory, database } = place;
   await succeeds("--sqlite-to-snapshots", database, `${directory}/moved`);
@@ -141,7 +141,7 @@ Deno.test("F7 F9 a migration and a start that its channels refuse leave an old f
   Deno.removeSync(directory, { recursive: true });
 });
 
-Deno.test("F8 F9 what a newer broker wrote is refused by name, and a wrong index is found", async () => {
+Deno.test("F8 what a newer broker wrote is refused by name, and a wrong index is found", async () => {
   const place = unpacked("stopped");
   await using broker = await BrokerProcess.start(new Contents("stopped").configuration, place);
   await broker.stop();
@@ -163,7 +163,7 @@ Deno.test("F8 F9 what a newer broker wrote is refused by name, and a wrong index
   );
 });
 
-Deno.test("D18.8 positions of bridges in the oldest schema are kept, and a rule goes on at its own", async () => {
+Deno.test("positions of bridges in the oldest schema are kept, and a rule goes on at its own", async () => {
   const place = unpacked("stopped");
   const { database } = place;
   query(

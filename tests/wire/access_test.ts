@@ -12,7 +12,7 @@ const SILENCE_MS = 300;
 
 // ------------------------------------------------------------------------------------- who comes in
 
-Deno.test("02b 6 a user of the password file comes in, others get 0x86 and no reason to tell apart", async () => {
+Deno.test("a user of the password file comes in, others get 0x86 and no reason to tell apart", async () => {
   await using guarded = await Guarded.start({ users: ["ann"] });
   using _ann = await guarded.client("ann");
   const wrong = await guarded.refused(0x86, "ann", { password: "wrong-horse" });
@@ -29,7 +29,7 @@ Deno.test("02b 6 a user of the password file comes in, others get 0x86 and no re
   guarded.assertDiscreet();
 });
 
-Deno.test("02b 6 allow_anonymous beside a file admits whoever offers no name, and checks the others", async () => {
+Deno.test("allow_anonymous beside a file admits whoever offers no name, and checks the others", async () => {
   await using guarded = await Guarded.start({
     users: ["ann"],
     mqtt: "allow_anonymous: true",
@@ -39,7 +39,7 @@ Deno.test("02b 6 allow_anonymous beside a file admits whoever offers no name, an
   await guarded.refused(0x86, "ann", { password: "wrong" });
 });
 
-Deno.test("02b 6 a listener's own password file stands in place of the broker's", async () => {
+Deno.test("a listener's own password file stands in place of the broker's", async () => {
   await using guarded = await Guarded.start({
     users: ["ann"],
     mqtt: "allow_anonymous: true",
@@ -59,7 +59,7 @@ Deno.test("02b 5 without a password file everybody comes in, whatever name they 
 
 // --------------------------------------------------------------------------------- what they may do
 
-Deno.test("02b 7.5.3 a publish needs a grant on its channel, or on its broadcast topic", async () => {
+Deno.test("a publish needs a grant on its channel, or on its broadcast topic", async () => {
   await using guarded = await Guarded.start({
     users: ["dev", "old"],
     acl: acl({
@@ -91,7 +91,7 @@ Deno.test("02b 7.5.3 a publish needs a grant on its channel, or on its broadcast
   await old.expectClose();
 });
 
-Deno.test("02b 7.5.4 a filter is granted whole or refused, structural faults first", async () => {
+Deno.test("a filter is granted whole or refused, structural faults first", async () => {
   await using guarded = await Guarded.start({
     users: ["dev", "all"],
     acl: acl({
@@ -156,7 +156,7 @@ Deno.test("02b 7.4 figures of a user stand in place of the broker's", async () =
 
 // ------------------------------------------------------------------------------------------- Wills
 
-Deno.test("02b 7.5.5 D19.3 D19.6 a Will is checked at CONNECT and again at a reload", async () => {
+Deno.test("a Will is checked at CONNECT and again at a reload", async () => {
   const granted = { dev: ["{topic: will/#, allow: [write]}"], all: EVERYTHING };
   const users = ["dev", "all"];
   await using guarded = await Guarded.start({ users, acl: acl(granted) });
@@ -178,7 +178,7 @@ Deno.test("02b 7.5.5 D19.3 D19.6 a Will is checked at CONNECT and again at a rel
 
 // ------------------------------------------------------------------------------- delivery and reload
 
-Deno.test("02b 7.5.6 D11.9 a consumer is held at a record it may not read, and a reload that grants it wakes it", async () => {
+Deno.test("a consumer is held at a record it may not read, and a reload that grants it wakes it", async () => {
   const users = ["dev", "all"];
   const open = acl({ dev: ["{channel: log, allow: [read]}"], all: EVERYTHING });
   const narrow = acl({
@@ -209,7 +209,7 @@ Deno.test("02b 7.5.6 D11.9 a consumer is held at a record it may not read, and a
   guarded.assertDiscreet();
 });
 
-Deno.test("02b 7.5.6 a record unacknowledged from before is not sent again to whom it is closed now", async () => {
+Deno.test("a record unacknowledged from before is not sent again to whom it is closed now", async () => {
   const users = ["dev", "all"];
   const open = acl({ dev: ["{channel: log, allow: [read]}"], all: EVERYTHING });
   await using guarded = await Guarded.start({ users, acl: open });
@@ -234,7 +234,7 @@ Deno.test("02b 7.5.6 a record unacknowledged from before is not sent again to wh
   await second.expectPublish("log/b", "2");
 });
 
-Deno.test("02b 7.5.6 D8.12 D13.15 a latest value stays owed until it may be read, a broadcast is let go", async () => {
+Deno.test("a latest value stays owed until it may be read, a broadcast is let go", async () => {
   const users = ["dev", "all"];
   const open = acl({
     dev: ["{channel: state, allow: [read]}", "{topic: news, allow: [read]}"],
@@ -268,7 +268,7 @@ Deno.test("02b 7.5.6 D8.12 D13.15 a latest value stays owed until it may be read
   }
 });
 
-Deno.test("02b 7.5.6 D14.5 a job goes to no worker that may not consume, until a reload lets it", async () => {
+Deno.test("a job goes to no worker that may not consume, until a reload lets it", async () => {
   const users = ["dev", "all"];
   const open = acl({ dev: ["{channel: jobs, allow: [consume]}"], all: EVERYTHING });
   await using guarded = await Guarded.start({ users, acl: open });
@@ -286,7 +286,7 @@ Deno.test("02b 7.5.6 D14.5 a job goes to no worker that may not consume, until a
   assert.deepEqual(attempt, ["saguin-attempt", "1"]);
 });
 
-Deno.test("02b 7.5.6 what waits for a session that is away, and retained values, are asked for as they go", async () => {
+Deno.test("what waits for a session that is away, and retained values, are asked for as they go", async () => {
   const users = ["dev", "all"];
   const dev = (topics: readonly string[]) =>
     acl({ dev: topics.map((topic) => `{topic: ${topic}, allow: [read]}`), all: EVERYTHING });
@@ -313,7 +313,7 @@ Deno.test("02b 7.5.6 what waits for a session that is away, and retained values,
   await second.expectSilence(SILENCE_MS);
 });
 
-Deno.test("02b 7.5.6 05 9 what no member of a shared group may read is dropped, and holds up nothing", async () => {
+Deno.test("what no member of a shared group may read is dropped, and holds up nothing", async () => {
   const operations = freePort();
   const users = ["dev", "all"];
   const dev = (topic: string) =>
@@ -339,7 +339,7 @@ Deno.test("02b 7.5.6 05 9 what no member of a shared group may read is dropped, 
   assert.equal(metrics.get("saguin_shares_drained_total"), 1);
 });
 
-Deno.test("02b 7.5.6 a retained value is not for whom its topic is closed", async () => {
+Deno.test("a retained value is not for whom its topic is closed", async () => {
   const users = ["dev", "all"];
   const open = acl({ dev: ["{topic: a/#, allow: [read]}"], all: EVERYTHING });
   await using guarded = await Guarded.start({ users, acl: open });
@@ -362,7 +362,7 @@ Deno.test("02b 7.5.6 a retained value is not for whom its topic is closed", asyn
   await dev.expectPublish(other, "live");
 });
 
-Deno.test("02b 7.5.6 a shared group hands a message to a member that may read it, as long as there is one", async () => {
+Deno.test("a shared group hands a message to a member that may read it, as long as there is one", async () => {
   const users = ["dev", "two", "all"];
   const grants = (dev: string, two: string) =>
     acl({
@@ -393,7 +393,7 @@ Deno.test("02b 7.5.6 a shared group hands a message to a member that may read it
   await dev.expectPublish("log/a", "5");
 });
 
-Deno.test("02b 17 a reload takes all files or none", async () => {
+Deno.test("a reload takes all files or none", async () => {
   const users = ["dev", "all"];
   const granted = acl({ dev: ["{topic: a, allow: [write]}"], all: EVERYTHING });
   await using guarded = await Guarded.start({ users, acl: granted });
@@ -415,7 +415,7 @@ Deno.test("02b 17 a reload takes all files or none", async () => {
 
 // --------------------------------------------------------------------------------- the broker's own
 
-Deno.test("02b 8.1 8.3 control topics answer what the client may do", async () => {
+Deno.test("control topics answer what the client may do", async () => {
   const users = ["dev", "boss"];
   await using guarded = await Guarded.start({
     users,
@@ -449,7 +449,7 @@ Deno.test("02b 8.1 8.3 control topics answer what the client may do", async () =
   await dev.expectClose(0x98);
 });
 
-Deno.test("02b 8.2 D17.11 features that roles deny", async () => {
+Deno.test("features that roles deny", async () => {
   const users = ["dev"];
   const deny = "{broker: features, deny: [persistent, will, share, retained, qos2]}";
   await using guarded = await Guarded.start({
@@ -501,7 +501,7 @@ Deno.test("02b 8.2 D17.11 features that roles deny", async () => {
   await guarded.refused(0x86, "dev", { password: "no", will: { topic: "a", payload: "" } });
 });
 
-Deno.test("02b 8.2 D19.4 a Will that is retained or of QoS 2 where those are denied", async () => {
+Deno.test("a Will that is retained or of QoS 2 where those are denied", async () => {
   await using guarded = await Guarded.start({
     users: ["dev"],
     acl: acl({ dev: [...EVERYTHING, "{broker: features, deny: [retained, qos2, persistent]}"] }),
@@ -525,7 +525,7 @@ Deno.test("02b 8.2 D19.4 a Will that is retained or of QoS 2 where those are den
   }
 });
 
-Deno.test("02b 7.1 a listener without identities beside an ACL file is warned of at the start", async () => {
+Deno.test("a listener without identities beside an ACL file is warned of at the start", async () => {
   const place = temporaryPlace();
   const listen = `tcp:
   - {name: known, address: "127.0.0.1:${place.port}", password_file: ${place.directory}/passwords}

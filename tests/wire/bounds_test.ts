@@ -107,7 +107,7 @@ for (const kind of ["memory", "sqlite"] as const) {
     assert.equal(await put(client, "backlog/a", record), 0);
   });
 
-  Deno.test(`S178 S185 S193 X31 a provider at its ceiling refuses publishes, relieves itself, and recovers (${kind})`, async () => {
+  Deno.test(`S185 X31 a provider at its ceiling refuses publishes, relieves itself, and recovers (${kind})`, async () => {
     await using broker = await started(kind);
     const bounded = await broker.line(/is bounded/);
     assert.ok(
@@ -216,7 +216,7 @@ async function resume(port: number, options: { clientId: string; properties: obj
   return { client, present: (await client.expectConnack()).sessionPresent };
 }
 
-Deno.test("S178 what cannot be written for another reason than room is refused with 0x83, and then goes on", async () => {
+Deno.test("what cannot be written for another reason than room is refused with 0x83, and then goes on", async () => {
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, { channels: channels("1h"), providerKeys: "lock_timeout: 5s" })
   );
@@ -234,7 +234,7 @@ Deno.test("S178 what cannot be written for another reason than room is refused w
   assert.equal(errors.length, 1, errors.join("\n"));
 });
 
-Deno.test("S184 02b 3.4 a bound that leaves no room beside the reserve is refused, naming both figures", async () => {
+Deno.test("S184 a bound that leaves no room beside the reserve is refused, naming both figures", async () => {
   for (
     const [kind, least] of [["memory", 2 * RESERVE], ["sqlite", 2 * RESERVE + 17 * 4096]] as const
   ) {

@@ -28,7 +28,7 @@ function read(house: House, publishes: number): Promise<boolean> {
 
 for (const [level, qos] of [[5, 1], [4, 1], [4, 0]] as const) {
   overBoth(
-    `02a 13.5 a backlog at level ${level} and QoS ${qos} is read at publish_rate, and whole`,
+    `a backlog at level ${level} and QoS ${qos} is read at publish_rate, and whole`,
     { limits: "publish_rate: 5" },
     async (house) => {
       using reader = await house.client();
@@ -50,26 +50,31 @@ for (const [level, qos] of [[5, 1], [4, 1], [4, 0]] as const) {
   );
 }
 
-overBoth("02a 13.5 a debt outlives its connection, and only one of over five minutes refuses", {
-  limits: "publish_bytes: 100",
-}, async (house) => {
-  using first = await house.client({ clientId: "a" });
-  await published(first, "t", "x".repeat(31_000));
-  using again = await house.client({ clientId: "a" });
-  await burst(again, 1, 1);
-  assert.match(
-    (await again.expectPuback(1, 0x97)).properties.reasonString!,
-    /publish_bytes \(100 /,
-  );
-  assert.equal(house.counters.publishRefused.get("publish rate exceeded"), 1);
-  await house.time.leap(10_000);
-  await burst(again, 1, 1);
-  await read(house, 3);
-  await house.time.leap(300_000);
-  await again.expectPuback(1);
-}, ["memory"]);
+overBoth(
+  "bytes over the rate count after a reconnect, and only a wait of over five minutes refuses",
+  {
+    limits: "publish_bytes: 100",
+  },
+  async (house) => {
+    using first = await house.client({ clientId: "a" });
+    await published(first, "t", "x".repeat(31_000));
+    using again = await house.client({ clientId: "a" });
+    await burst(again, 1, 1);
+    assert.match(
+      (await again.expectPuback(1, 0x97)).properties.reasonString!,
+      /publish_bytes \(100 /,
+    );
+    assert.equal(house.counters.publishRefused.get("publish rate exceeded"), 1);
+    await house.time.leap(10_000);
+    await burst(again, 1, 1);
+    await read(house, 3);
+    await house.time.leap(300_000);
+    await again.expectPuback(1);
+  },
+  ["memory"],
+);
 
-overBoth("D5.8 no hold expires while its PUBREL waits behind the rate", {
+overBoth("no hold expires while its PUBREL waits behind the rate", {
   limits: "publish_rate: 1",
   broker: "qos2: {expires_after: 2s}",
 }, async (house) => {
@@ -85,7 +90,7 @@ overBoth("D5.8 no hold expires while its PUBREL waits behind the rate", {
   await client.expectPubcomp(1);
 }, ["memory"]);
 
-overBoth("D5.12 a burst of MQTT 3.1.1 at QoS 2 is held back and arrives whole", {
+overBoth("a burst of MQTT 3.1.1 at QoS 2 is held back and arrives whole", {
   broker: "qos2: {max_inflight_per_client: 3}",
 }, async (house) => {
   using reader = await house.client();
@@ -115,7 +120,7 @@ async function completes(house: House, client: WireClient, payload: string): Pro
 
 for (const [cleanStart, payload] of [[true, "new"], [false, "old"], [false, "new"]] as const) {
   overBoth(
-    `D6.19 a client comes back, clean start ${cleanStart}, with the ${payload} payload while its hold is being stored`,
+    `a client comes back, clean start ${cleanStart}, with the ${payload} payload while its hold is being stored`,
     {},
     async (house) => {
       using old = (await durable(house, "a")).client;
@@ -132,7 +137,7 @@ for (const [cleanStart, payload] of [[true, "new"], [false, "old"], [false, "new
 }
 
 overBoth(
-  "D5.8 the packet identifier of a hold that has just expired may be used again",
+  "the packet identifier of a hold that has just expired may be used again",
   {},
   async (house) => {
     using client = await house.client();
@@ -147,7 +152,7 @@ overBoth(
   },
 );
 
-overBoth("02a 13.5 the time in which a client is not read does not count for its Keep Alive", {
+overBoth("the time in which a client is not read does not count for its Keep Alive", {
   limits: "publish_bytes: 100",
 }, async (house) => {
   using client = await house.client({ keepAlive: 1 });

@@ -20,7 +20,7 @@ function position(house: House, clientId: string): number {
 const reads = (house: House) => house.faults.calls.get("log.readFrom") ?? 0;
 
 rules("consumers that have everything", { channels: CHANNELS }, {
-  "S118 D3.9 a caught-up consumer never reads the store": async (house) => {
+  "a caught-up consumer never reads the store": async (house) => {
     using writer = await house.client({ clientId: "s118w" });
     using one = await house.client({ clientId: "s118 one" });
     using casual = await house.client({ clientId: "s118 casual" });
@@ -38,7 +38,7 @@ rules("consumers that have everything", { channels: CHANNELS }, {
     assert.equal(reads(house), before);
   },
 
-  "D21.2 nor does one whose window was full for a while": async (house) => {
+  "nor does one whose window was full for a while": async (house) => {
     using writer = await house.client({ clientId: "d21.2w" });
     using slow = await house.client({ clientId: "d21.2", properties: { receiveMaximum: 1 } });
     await subscribed(slow, "log/d21.2");
@@ -48,7 +48,7 @@ rules("consumers that have everything", { channels: CHANNELS }, {
     assert.equal(reads(house), before);
   },
 
-  "D11.13 a position moves past what its filters do not match, and is stored when its connection ends":
+  "a position moves past what its filters do not match, and is stored when its connection ends":
     async (house) => {
       using writer = await house.client({ clientId: "d11.13w" });
       const { client } = await durable(house, "d11.13");
@@ -62,28 +62,27 @@ rules("consumers that have everything", { channels: CHANNELS }, {
       assert.equal(stored!.offset, log(house).end);
     },
 
-  "D11.12 the position is the lowest that is not acknowledged, whatever order answers come in":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "d11.12w" });
-      const { client } = await durable(house, "d11.12");
-      await subscribed(client, "log/d11.12");
-      const base = log(house).end;
-      const ids: number[] = [];
-      for (let i = 0; i < 5; i++) await published(writer, "log/d11.12", String(i));
-      for (let i = 0; i < 5; i++) ids.push((await client.expectPublish("log/d11.12")).packetId);
-      for (const [acknowledged, expected] of [[2, 0], [0, 1], [4, 1], [1, 3], [3, 5]]) {
-        await client.puback(ids[acknowledged]);
-        await nothingMore(client);
-        assert.equal(position(house, "d11.12"), base + expected);
-      }
-      client.close();
-    },
+  "the position is the lowest that is not acknowledged, whatever order answers come in": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d11.12w" });
+    const { client } = await durable(house, "d11.12");
+    await subscribed(client, "log/d11.12");
+    const base = log(house).end;
+    const ids: number[] = [];
+    for (let i = 0; i < 5; i++) await published(writer, "log/d11.12", String(i));
+    for (let i = 0; i < 5; i++) ids.push((await client.expectPublish("log/d11.12")).packetId);
+    for (const [acknowledged, expected] of [[2, 0], [0, 1], [4, 1], [1, 3], [3, 5]]) {
+      await client.puback(ids[acknowledged]);
+      await nothingMore(client);
+      assert.equal(position(house, "d11.12"), base + expected);
+    }
+    client.close();
+  },
 });
 
 overBoth(
-  "D11.18 retention does not pass a reader that stepped over what it removes",
+  "retention does not pass a reader that stepped over what it removes",
   { channels: CHANNELS + "\n  retention_period: 10s" },
   async (house) => {
     using writer = await house.client({ clientId: "w" });
@@ -107,7 +106,7 @@ overBoth(
 );
 
 overBoth(
-  "D11.18 a power cut that outlasts retention ends no session whose reader had everything",
+  "a power cut that outlasts retention ends no session whose reader had everything",
   { channels: CHANNELS + "\n  retention_period: 1h" },
   async (house) => {
     using writer = await house.client();

@@ -45,7 +45,7 @@ Deno.test("retained messages at QoS 2, one upon the answer to the other, do not 
   await within("sixty answers", announce());
 });
 
-Deno.test("D17.14 a SUBSCRIBE does not wait an interval for what its own client has published", async () => {
+Deno.test("a SUBSCRIBE does not wait an interval for what its own client has published", async () => {
   await using house = await House.open(ONE_SECOND);
   using client = await house.client();
   const announce = async () => {
@@ -57,7 +57,7 @@ Deno.test("D17.14 a SUBSCRIBE does not wait an interval for what its own client 
   await within("sixty subscriptions", announce());
 });
 
-Deno.test("D19.11 a DISCONNECT withdraws the Will though a publish before it still waits for its commit", async () => {
+Deno.test("a DISCONNECT withdraws the Will though a publish before it still waits for its commit", async () => {
   await using house = await House.open(ONE_SECOND);
   using watcher = await house.client();
   await subscribed(watcher, "sensor/#", 0);

@@ -12,7 +12,7 @@ const MIB = 1024 * 1024;
 const GROWTH_MIB = 128;
 
 for (const [provider, level] of CASES) {
-  Deno.test(`I16 D8.4 D3.9 D13.13 publishes past subscribers that read nothing are all acknowledged, in bounded memory (${provider}, ${level})`, async () => {
+  Deno.test(`I16 publishes past subscribers that read nothing are all acknowledged, in bounded memory (${provider}, ${level})`, async () => {
     await using broker = await patientBroker(provider);
     using publisher = await WireClient.connected(broker.port, { clientId: "publisher" });
     await publish(publisher, `${level}/x`, PUBLISHES / 2);

@@ -8,7 +8,7 @@ import { WireClient } from "../support/wire.ts";
 
 const CHANNELS = "log:\n  type: append\n  filter: log/#";
 
-rules("02b 3.5: limits", {
+rules("limits", {
   channels: CHANNELS,
   limits: `
 max_subscriptions: 3
@@ -223,7 +223,7 @@ overBoth("large publishes sent without waiting are bounded and served, their ans
   await sending;
 });
 
-overBoth("02a 13.6 13.7 lowered limits take nothing from a session that comes back", {
+overBoth("02a 13.6 lowered limits take nothing from a session that comes back", {
   limits: "max_subscriptions: 3\nmax_topic_levels: 3",
   snapshots: true,
 }, async (house) => {
@@ -246,7 +246,7 @@ overBoth("02a 13.6 13.7 lowered limits take nothing from a session that comes ba
   back.close();
 });
 
-overBoth("02a 9 13.7 max_topic_levels is about neither dead letters nor the topics of the broker", {
+overBoth("max_topic_levels is about neither dead letters nor the topics of the broker", {
   channels: "jobs: {type: queue, filter: d/+, retry: {max_attempts: 1}}",
   limits: "max_topic_levels: 2",
 }, async (house) => {
@@ -266,7 +266,7 @@ overBoth("02a 9 13.7 max_topic_levels is about neither dead letters nor the topi
   await taken(reader, "d/x/__dlq", "work");
 });
 
-overBoth("02a 6 of a filter that is repeated in one SUBSCRIBE ten thousand are granted", {
+overBoth("of a filter that is repeated in one SUBSCRIBE ten thousand are granted", {
   limits: "max_subscriptions: 3",
 }, async (house) => {
   using client = await house.client({ clientId: "repeats" });

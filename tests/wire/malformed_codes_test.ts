@@ -121,7 +121,7 @@ function connect4(head: Bytes, rest: readonly number[] | Uint8Array = []) {
   return join([0x10, body.length], body);
 }
 
-rules("02a 10 and 11: malformed input", {
+rules("malformed input", {
   limits: "max_client_id_length: 30\nmax_connect_size: 512\nmax_message_size: 4KiB",
 }, {
   "each is told by its code where the protocol has one, and costs its own connection alone": async (

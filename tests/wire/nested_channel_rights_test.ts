@@ -2,7 +2,7 @@ import { taken } from "../support/clients.ts";
 import { acl, Guarded } from "../support/guarded.ts";
 
 for (const [outer, inner] of [["append", "latest"], ["latest", "append"], ["append", "append"]]) {
-  Deno.test(`R18 read on a channel (${inner}) inside a wider one (${outer}) allows subscribing to it`, async () => {
+  Deno.test(`read on a channel (${inner}) inside a wider one (${outer}) allows subscribing to it`, async () => {
     await using guarded = await Guarded.start({
       users: ["panel", "device"],
       acl: acl({

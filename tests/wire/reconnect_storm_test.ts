@@ -25,7 +25,7 @@ function crowding(): number {
 }
 
 for (const provider of ["sqlite", "memory"] as const) {
-  Deno.test(`D6.3 D8.5 D11.12 ${SESSIONS} durable sessions reconnect at once: each is there and owed what was acknowledged (${provider})`, async () => {
+  Deno.test(`D6.3 ${SESSIONS} durable sessions reconnect at once: each is there and owed what was acknowledged (${provider})`, async () => {
     await using broker = await BrokerProcess.start((place) =>
       configurationText(place, {
         provider,

@@ -40,7 +40,7 @@ async function noWill(guarded: Guarded, watcher: WireClient): Promise<void> {
   await taken(watcher, "wills/end");
 }
 
-Deno.test("R1 a reload ends the connections and Wills of whoever it would no longer let in", async () => {
+Deno.test("a reload ends the connections and Wills of whoever it would no longer let in", async () => {
   const gone = ["removed", "changed", "narrowed", "unlisted"];
   const stay = "boss: [all], removed: [all], changed: [all]";
   await using guarded = await Guarded.start({
@@ -67,7 +67,7 @@ Deno.test("R1 a reload ends the connections and Wills of whoever it would no lon
   guarded.assertDiscreet();
 });
 
-Deno.test("R2 a denied feature ends shared subscriptions, Wills and kept sessions for good", async () => {
+Deno.test("a denied feature ends shared subscriptions, Wills and kept sessions for good", async () => {
   const before = { users: ["u", "k", "boss"], acl: users('"*": [all]') };
   await using guarded = await Guarded.start(before);
   using boss = await guarded.client("boss");
@@ -91,7 +91,7 @@ Deno.test("R2 a denied feature ends shared subscriptions, Wills and kept session
   again.client.close();
 });
 
-Deno.test("R1 a reload closes AMQP connections whose login or right to connect is gone", async () => {
+Deno.test("a reload closes AMQP connections whose login or right to connect is gone", async () => {
   const port = freePort();
   const names = ["removed", "changed", "denied", "stays"];
   await using guarded = await Guarded.start({ users: names, acl: users('"*": [amqp]') }, {
@@ -110,7 +110,7 @@ Deno.test("R1 a reload closes AMQP connections whose login or right to connect i
   for (const client of clients) client.cut();
 });
 
-Deno.test("R3 a revoked certificate and a removed authority end their connections and open no new one", async () => {
+Deno.test("a revoked certificate and a removed authority end their connections and open no new one", async () => {
   const { directory } = temporaryPlace();
   using _removed = { [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }) };
   const put = (name: string, text: string) => Deno.writeTextFileSync(`${directory}/${name}`, text);
@@ -164,7 +164,7 @@ Deno.test("R3 a revoked certificate and a removed authority end their connection
 });
 
 for (const provider of ["sqlite", "memory"] as const) {
-  Deno.test(`R4 a client id is its user's, over a restart too, until it is shared or the user is gone (${provider})`, async () => {
+  Deno.test(`a client id is its user's, over a restart too, until it is shared or the user is gone (${provider})`, async () => {
     const { directory: snapshotDir } = temporaryPlace();
     using _removed = { [Symbol.dispose]: () => Deno.removeSync(snapshotDir, { recursive: true }) };
     const acl = users('"*": [all]') + "anonymous: [all]\n";
@@ -197,7 +197,7 @@ for (const provider of ["sqlite", "memory"] as const) {
   });
 }
 
-Deno.test("R4 a session stored without a login is its Will's user's, or else the first comer's", async () => {
+Deno.test("a session stored without a login is its Will's user's, or else the first comer's", async () => {
   await using guarded = await Guarded.start({ users: ["ann", "bob"] }, { provider: "sqlite" });
   using _armed = await guarded.client("ann", { clientId: "armed", ...KEPT, ...will(500) });
   using _plain = await guarded.client("ann", { clientId: "plain", ...KEPT });
@@ -214,7 +214,7 @@ Deno.test("R4 a session stored without a login is its Will's user's, or else the
   await guarded.refused(0x85, "ann", { clientId: "plain" });
 });
 
-Deno.test("R5 clients are served while a large ACL file is read, and its mistakes keep their lines", async () => {
+Deno.test("clients are served while a large ACL file is read, and its mistakes keep their lines", async () => {
   const many = (line: (i: number) => string) => Array.from({ length: 5_000 }, (_, i) => line(i));
   const text = [
     "roles:\n  r:",
@@ -240,7 +240,7 @@ Deno.test("R5 clients are served while a large ACL file is read, and its mistake
   await guarded.reload({ acl: `${text}\n  v: [nope]` }, /nothing was reloaded.*:10005:7 users.v/);
 });
 
-Deno.test("R7 under wide_filters: narrow a filter delivers what may be read, and passes the rest", async () => {
+Deno.test("under wide_filters: narrow a filter delivers what may be read, and passes the rest", async () => {
   await using guarded = await Guarded.start({
     users: ["boss", "hub"],
     acl: `wide_filters: narrow
@@ -267,7 +267,7 @@ users: {boss: [all], hub: [hub]}`,
 });
 
 for (const topic of ["log/a", "plain/a"]) {
-  Deno.test(`R1 what a removed user had of a group over ${topic} goes to the other members`, async () => {
+  Deno.test(`what a removed user had of a group over ${topic} goes to the other members`, async () => {
     await using guarded = await Guarded.start({
       users: ["u", "boss"],
       acl: `${ROLES}  log: [{channel: log, allow: [read, write]}]\nusers: {"*": [all, log]}\n`,
@@ -286,7 +286,7 @@ for (const topic of ["log/a", "plain/a"]) {
   });
 }
 
-Deno.test("R7 whoever may read nothing of a channel does not move a group past its records", async () => {
+Deno.test("whoever may read nothing of a channel does not move a group past its records", async () => {
   await using guarded = await Guarded.start({
     users: ["boss", "guest"],
     acl: `wide_filters: narrow
@@ -302,7 +302,7 @@ users: {boss: [all], guest: [home]}`,
   await pinged(guest);
 });
 
-Deno.test("R1 a start discards the Will of a user whose password was changed meanwhile", async () => {
+Deno.test("a start discards the Will of a user whose password was changed meanwhile", async () => {
   await using guarded = await Guarded.start({ users: ["u"] }, { provider: "sqlite" });
   using _device = await guarded.client("u", will());
   await guarded.broker.stop();

@@ -19,7 +19,7 @@ async function consume(client: AmqpClient, queue: string, options: amqp.Consume 
   return await client.call(amqp.consume(channel, queue, options), "consume-ok");
 }
 
-Deno.test("A47 consume-ok precedes the first delivery; tags, and reuse of one is 530", async () => {
+Deno.test("consume-ok precedes the first delivery; tags, and reuse of one is 530", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   await client.declare("q");
@@ -33,7 +33,7 @@ Deno.test("A47 consume-ok precedes the first delivery; tags, and reuse of one is
   await client.expectClose(530);
 });
 
-Deno.test("A47 cancel keeps what is out; it can still be acknowledged", async () => {
+Deno.test("cancel keeps what is out; it can still be acknowledged", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -47,7 +47,7 @@ Deno.test("A47 cancel keeps what is out; it can still be acknowledged", async ()
   assert.deepEqual(await client.drain("q"), ["m2"]);
 });
 
-Deno.test("A48 an exclusive consumer has its queue to itself", async () => {
+Deno.test("an exclusive consumer has its queue to itself", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   await client.declare("q");
@@ -64,7 +64,7 @@ Deno.test("A48 an exclusive consumer has its queue to itself", async () => {
   await consume(client, "q", {}, 2);
 });
 
-Deno.test("A48 of two that ask at once while their acknowledgements are stored one has the queue", async () => {
+Deno.test("of two that ask at once while their acknowledgements are stored one has the queue", async () => {
   await using house = await AmqpHouse.open();
   const clients = [await house.client(), await house.client()];
   await clients[0].declare("q");
@@ -89,7 +89,7 @@ Deno.test("A48 of two that ask at once while their acknowledgements are stored o
   for (const client of clients) client[Symbol.dispose]();
 });
 
-Deno.test("A49 ten messages and two equal consumers on two connections: five each", async () => {
+Deno.test("ten messages and two equal consumers on two connections: five each", async () => {
   await using house = await AmqpHouse.open();
   using one = await house.client();
   using two = await house.client();
@@ -103,7 +103,7 @@ Deno.test("A49 ten messages and two equal consumers on two connections: five eac
   assert.deepEqual(b.map(text), ["m2", "m4", "m6", "m8", "m10"]);
 });
 
-Deno.test("A51 a consumer at its limit is skipped, not waited for", async () => {
+Deno.test("a consumer at its limit is skipped, not waited for", async () => {
   await using house = await AmqpHouse.open();
   using stuck = await house.client();
   using busy = await house.client();
@@ -120,7 +120,7 @@ Deno.test("A51 a consumer at its limit is skipped, not waited for", async () => 
   assert.deepEqual([held, ...rest].map(text).sort(), ["m1", "m2", "m3", "m4", "m5", "m6"]);
 });
 
-Deno.test("A50 prefetch per consumer counts for consumers made later, the shared one at once", async () => {
+Deno.test("prefetch per consumer counts for consumers made later, the shared one at once", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -146,7 +146,7 @@ Deno.test("A50 prefetch per consumer counts for consumers made later, the shared
   await client.deliveries(4);
 });
 
-Deno.test("A50 two consumers of one channel share its limit, and each has its own", async () => {
+Deno.test("two consumers of one channel share its limit, and each has its own", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -163,7 +163,7 @@ Deno.test("A50 two consumers of one channel share its limit, and each has its ow
   assert.equal(next.tag, "b", "a is at its own limit");
 });
 
-Deno.test("A50 max_unacked holds for a channel without prefetch; a get above it is 406", async () => {
+Deno.test("max_unacked holds for a channel without prefetch; a get above it is 406", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_unacked: 3" });
   using client = await house.client();
   await client.declare("q");
@@ -178,7 +178,7 @@ Deno.test("A50 max_unacked holds for a channel without prefetch; a get above it 
   await client.expectChannelClose(406);
 });
 
-Deno.test("A52 tags count up on each channel, for deliver and get-ok together", async () => {
+Deno.test("tags count up on each channel, for deliver and get-ok together", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   await client.declare("q");
@@ -192,7 +192,7 @@ Deno.test("A52 tags count up on each channel, for deliver and get-ok together", 
   assert.equal((await client.expect("deliver")).delivery, 3);
 });
 
-Deno.test("A53 acknowledging one, several and all; what is unknown is 406", async () => {
+Deno.test("acknowledging one, several and all; what is unknown is 406", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   await client.declare("q");
@@ -226,7 +226,7 @@ Deno.test("A53 acknowledging one, several and all; what is unknown is 406", asyn
   await client.expectChannelClose(406, 2);
 });
 
-Deno.test("A53 multiple takes the tag itself and every one below it, and no other", async () => {
+Deno.test("multiple takes the tag itself and every one below it, and no other", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -238,7 +238,7 @@ Deno.test("A53 multiple takes the tag itself and every one below it, and no othe
   assert.deepEqual(await client.drain("q"), ["m6"]);
 });
 
-Deno.test("A54 nack and reject: discarded without requeue, back with redelivered set", async () => {
+Deno.test("nack and reject: discarded without requeue, back with redelivered set", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
@@ -284,7 +284,7 @@ Deno.test("A56 requeue changes nothing in the store, and whoever has capacity is
   assert.equal(written(), 0);
 });
 
-Deno.test("A54, A22 recover requeues what is out on the channel; without requeue it is refused", async () => {
+Deno.test("A22 recover requeues what is out on the channel; without requeue it is refused", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -298,7 +298,7 @@ Deno.test("A54, A22 recover requeues what is out on the channel; without requeue
   await client.expectChannelClose(540);
 });
 
-Deno.test("A55 what is requeued together comes back in its order, before what came later", async () => {
+Deno.test("what is requeued together comes back in its order, before what came later", async () => {
   await using house = await AmqpHouse.open();
   const ways: [string, (client: AmqpClient) => Promise<unknown>][] = [
     ["nack multiple", (client) => client.send(amqp.nack(1, 0, { multiple: true }))],
@@ -331,7 +331,7 @@ Deno.test("A55 what is requeued together comes back in its order, before what ca
   }
 });
 
-Deno.test("A57, A58 no-ack: the row goes when it was sent, and nothing comes back", async () => {
+Deno.test("A58 no-ack: the row goes when it was sent, and nothing comes back", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
@@ -345,7 +345,7 @@ Deno.test("A57, A58 no-ack: the row goes when it was sent, and nothing comes bac
   await until("the rows to go", () => house.rows("SELECT 1 FROM amqp_msg").length === 0);
 });
 
-Deno.test("section 5 a get of a missing queue is 404, of an empty one get-empty", async () => {
+Deno.test("a get of a missing queue is 404, of an empty one get-empty", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -380,7 +380,7 @@ Deno.test("A22 what this broker lacks closes its channel and no other", async ()
   await client.call(amqp.flow(1, true), "flow-ok");
 });
 
-Deno.test("A20 a failed channel discards what comes until close-ok, then its number is free", async () => {
+Deno.test("a failed channel discards what comes until close-ok, then its number is free", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -403,7 +403,7 @@ Deno.test("A20 a failed channel discards what comes until close-ok, then its num
   await client.openChannel(1);
 });
 
-Deno.test("A19 a method on a channel that is not open, and opening one twice, are 504", async () => {
+Deno.test("a method on a channel that is not open, and opening one twice, are 504", async () => {
   await using house = await AmqpHouse.open();
   for (const bytes of [amqp.queueDeclare(9, "q"), amqp.channelOpen(1), amqp.contentHeader(9, 0)]) {
     using client = await house.client();
@@ -416,7 +416,7 @@ Deno.test("A19 a method on a channel that is not open, and opening one twice, ar
   await client.expectClose(504);
 });
 
-Deno.test("A18 a slow reader gets no more than the high water, and all of it once it reads", async () => {
+Deno.test("a slow reader gets no more than the high water, and all of it once it reads", async () => {
   await using house = await AmqpHouse.open({ amqp: "outbound_high_water: 64KiB" });
   using slow = await house.client();
   using publisher = await house.client();

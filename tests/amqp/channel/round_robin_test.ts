@@ -35,7 +35,7 @@ function assertTurns(order: string[], queues: string[]): void {
   }
 }
 
-Deno.test("A79 queues take turns under a global prefetch and under max_unacked", async () => {
+Deno.test("queues take turns under a global prefetch and under max_unacked", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_unacked: 2", channels: JOBS });
   using publisher = await withQueues(house, { a: {}, b: {}, c: {}, d: {}, e: {}, f: {} });
   const cases = [[1, ["a", "b", "c"]], [0, ["d", "e"]], [1, ["f", "jobs"]]] as const;
@@ -48,7 +48,7 @@ Deno.test("A79 queues take turns under a global prefetch and under max_unacked",
   }
 });
 
-Deno.test("A79 queues on different channels take turns for a full socket", async () => {
+Deno.test("queues on different channels take turns for a full socket", async () => {
   await using house = await AmqpHouse.open({ amqp: "outbound_high_water: 1" });
   using publisher = await withQueues(house, { a: {}, b: {} });
   await fill(publisher, ["a", "b"], 10);

@@ -18,7 +18,7 @@ Deno.test("A15 what comes behind a close is read and discarded until the client 
   await silent.expectEnd();
 });
 
-Deno.test("A20 two closes of a channel that cross are both answered, and the connection lives", async () => {
+Deno.test("two closes of a channel that cross are both answered, and the connection lives", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });

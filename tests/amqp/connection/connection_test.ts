@@ -14,7 +14,7 @@ async function tuned(house: AmqpHouse): Promise<AmqpClient> {
   return client;
 }
 
-Deno.test("A10 start offers PLAIN, en_US and what works; tune offers what is configured", async () => {
+Deno.test("start offers PLAIN, en_US and what works; tune offers what is configured", async () => {
   await using house = await AmqpHouse.open({
     amqp: "channel_max: 100\nframe_max: 64KiB\nheartbeat: 30s",
   });
@@ -39,7 +39,7 @@ Deno.test("A10 start offers PLAIN, en_US and what works; tune offers what is con
   assert.equal((await client.expect("open-ok")).reserved, "");
 });
 
-Deno.test("section 4.1 another protocol is answered with our header and the end", async () => {
+Deno.test("another protocol is answered with our header and the end", async () => {
   await using house = await AmqpHouse.open();
   for (const bytes of ["AMQP\x01\x01\x00\x0a", "AMQP\x00\x00\x08\x00", "\x10\x20MQTT", "GET /"]) {
     using client = await AmqpClient.open(house.port);
@@ -49,7 +49,7 @@ Deno.test("section 4.1 another protocol is answered with our header and the end"
   }
 });
 
-Deno.test("A8 a whole session one byte at a time", async () => {
+Deno.test("a whole session one byte at a time", async () => {
   await using house = await AmqpHouse.open();
   using client = await AmqpClient.open(house.port);
   await client.trickle(amqp.HEADER, amqp.startOk(), amqp.tuneOk(), amqp.open());
@@ -69,7 +69,7 @@ Deno.test("A8 a whole session one byte at a time", async () => {
   await client.hangUp();
 });
 
-Deno.test("A24 everything from header to close in one write is answered in order", async () => {
+Deno.test("everything from header to close in one write is answered in order", async () => {
   await using house = await AmqpHouse.open();
   using client = await AmqpClient.open(house.port);
   await client.send(
@@ -105,7 +105,7 @@ Deno.test("A24 everything from header to close in one write is answered in order
   assert.ok(names.indexOf("ack") < names.indexOf("get-ok"), "the get sees what was confirmed");
 });
 
-Deno.test("A9 any step of the handshake out of order is 504", async () => {
+Deno.test("any step of the handshake out of order is 504", async () => {
   await using house = await AmqpHouse.open();
   for (
     const bytes of [
@@ -129,7 +129,7 @@ Deno.test("A9 any step of the handshake out of order is 504", async () => {
   await running.expectClose(504);
 });
 
-Deno.test("A9 the handshake has its time and no more", async () => {
+Deno.test("the handshake has its time and no more", async () => {
   await using house = await AmqpHouse.open({ amqp: "handshake_timeout: 3s" });
   using silent = await AmqpClient.open(house.port);
   using halfway = await tuned(house);
@@ -141,7 +141,7 @@ Deno.test("A9 the handshake has its time and no more", async () => {
   await running.declare("still-here");
 });
 
-Deno.test("A9 what belongs to another channel: 503, 504 and 505", async () => {
+Deno.test("what belongs to another channel: 503, 504 and 505", async () => {
   await using house = await AmqpHouse.open();
   const cases: [number, Uint8Array][] = [
     [503, amqp.frame(8, 1, new Uint8Array())],
@@ -185,7 +185,7 @@ Deno.test("A11 PLAIN: what is no PLAIN, another mechanism, and a wrong password"
   await blunt.expectEnd();
 });
 
-Deno.test("A12 tune-ok above what was offered, and a frame_max below 4096, are 530", async () => {
+Deno.test("tune-ok above what was offered, and a frame_max below 4096, are 530", async () => {
   await using house = await AmqpHouse.open({ amqp: "channel_max: 10\nframe_max: 64KiB" });
   for (const ok of [amqp.tuneOk(11), amqp.tuneOk(1, 65_537), amqp.tuneOk(1, 4_095)]) {
     using client = await tuned(house);
@@ -198,7 +198,7 @@ Deno.test("A12 tune-ok above what was offered, and a frame_max below 4096, are 5
   await client.expectClose(530);
 });
 
-Deno.test("A6, A12 after tuning a frame of frame_max is taken, and one byte more is 501", async () => {
+Deno.test("after tuning a frame of frame_max is taken, and one byte more is 501", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ frameMax: 4_096 });
   await client.declare("q");
@@ -216,7 +216,7 @@ Deno.test("A6, A12 after tuning a frame of frame_max is taken, and one byte more
   await early.expectClose(501);
 });
 
-Deno.test("A13 another vhost is 530", async () => {
+Deno.test("another vhost is 530", async () => {
   await using house = await AmqpHouse.open({ amqp: "vhost: plant" });
   using client = await tuned(house);
   await client.send(amqp.tuneOk(), amqp.open("/"));
@@ -225,7 +225,7 @@ Deno.test("A13 another vhost is 530", async () => {
   await right.handshake({ vhost: "plant" });
 });
 
-Deno.test("A14 heartbeats leave after half the interval of silence", async () => {
+Deno.test("heartbeats leave after half the interval of silence", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ heartbeat: 10 });
   await house.time.pass(4_900);
@@ -236,7 +236,7 @@ Deno.test("A14 heartbeats leave after half the interval of silence", async () =>
   assert.equal(client.heartbeats, 1);
 });
 
-Deno.test("A14 a silence of twice the interval drops the socket, any octet counts as life", async () => {
+Deno.test("a silence of twice the interval drops the socket, any octet counts as life", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ heartbeat: 10 });
   await client.declare("q");
@@ -252,10 +252,10 @@ Deno.test("A14 a silence of twice the interval drops the socket, any octet count
   await client.expectEnd();
   using other = await house.client();
   const again = await other.get("q");
-  assert.equal(again.redelivered, true, "A47 what was out came back");
+  assert.equal(again.redelivered, true, "what was out came back");
 });
 
-Deno.test("A14 a heartbeat with a payload is 501, heartbeat 0 sends none", async () => {
+Deno.test("a heartbeat with a payload is 501, heartbeat 0 sends none", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await house.time.pass(600_000);
@@ -286,7 +286,7 @@ Deno.test("A15 our close waits five seconds for its answer", async () => {
   await client.expectEnd();
 });
 
-Deno.test("A16 at a stop every client is told 320", async () => {
+Deno.test("at a stop every client is told 320", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   const stopped = house.restart();
@@ -320,7 +320,7 @@ Deno.test("unknown methods, methods of servers and unsupported ones of channel 0
   }
 });
 
-Deno.test("C4 AMQP connections count in limits.max_connections", async () => {
+Deno.test("AMQP connections count in limits.max_connections", async () => {
   await using house = await AmqpHouse.open({ limits: "max_connections: 2" });
   using one = await house.client();
   using two = await house.client();

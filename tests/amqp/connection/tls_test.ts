@@ -98,7 +98,7 @@ Deno.test("a password file that cannot be read refuses the start by name", async
   );
 });
 
-Deno.test("A84 EXTERNAL logs in the user of a certificate, and nobody else", async () => {
+Deno.test("EXTERNAL logs in the user of a certificate, and nobody else", async () => {
   const port = freePort();
   const configuration = (more: string) => (place: Place) => {
     const { directory } = place;

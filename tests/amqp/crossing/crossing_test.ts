@@ -31,7 +31,7 @@ async function bound(house: AmqpHouse, queue: string, key: string): Promise<Amqp
   return client;
 }
 
-Deno.test("B1, B2 an MQTT publish reaches the queues bound with its key, QoS 1 as delivery-mode 2", async () => {
+Deno.test("B1 an MQTT publish reaches the queues bound with its key, QoS 1 as delivery-mode 2", async () => {
   await using house = await AmqpHouse.open();
   using worker = await bound(house, "alerts", "plant.*.temp");
   using other = await bound(house, "all", "plant.#");
@@ -64,7 +64,7 @@ Deno.test("B1 broadcasts, append and latest topics cross; jobs and dead letters 
   assert.deepEqual(await worker.drain("all"), topics.slice(0, 3));
 });
 
-Deno.test("T1, P1, B8 a PUBACK covers the copies: one transaction, nothing before it", async () => {
+Deno.test("T1 a PUBACK covers the copies: one transaction, nothing before it", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using worker = await bound(house, "all", "plant.#");
   using client = await house.house.client();
@@ -138,7 +138,7 @@ Deno.test("readings sent while the worker is down are in its queue after a kill,
   assert.deepEqual(await worker.drain("alerts"), ["97"]);
 });
 
-Deno.test("B3 an AMQP publish to amq.topic comes out as MQTT, durable subscribers and channels included", async () => {
+Deno.test("an AMQP publish to amq.topic comes out as MQTT, durable subscribers and channels included", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using live = await house.house.client({ clientId: "live" });
   await live.subscribe({ packetId: 1, subscriptions: [{ filter: "devices/+/cmd", qos: 1 }] });
@@ -173,7 +173,7 @@ Deno.test("B3 an AMQP publish to amq.topic comes out as MQTT, durable subscriber
   );
 });
 
-Deno.test("B4 nothing crosses twice: no echo on either side", async () => {
+Deno.test("nothing crosses twice: no echo on either side", async () => {
   await using house = await AmqpHouse.open();
   using worker = await bound(house, "all", "#");
   using client = await house.house.client();
@@ -190,7 +190,7 @@ Deno.test("B4 nothing crosses twice: no echo on either side", async () => {
   assert.deepEqual(await worker.drain("all"), ["a", "m"]);
 });
 
-Deno.test("B8 a confirm covers the MQTT copies: one transaction for queue, log and channel", async () => {
+Deno.test("a confirm covers the MQTT copies: one transaction for queue, log and channel", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using durable = await house.house.client({ clientId: "d", properties: { sessionExpiry: 600 } });
   await durable.subscribe({ packetId: 1, subscriptions: [{ filter: "a/#", qos: 1 }] });
@@ -221,7 +221,7 @@ Deno.test("B8 a confirm covers the MQTT copies: one transaction for queue, log a
   assert.equal(house.rows("SELECT * FROM amqp_msg").length, 2);
 });
 
-Deno.test("B7 for mandatory an MQTT subscription and a claiming channel count as routed", async () => {
+Deno.test("for mandatory an MQTT subscription and a claiming channel count as routed", async () => {
   await using house = await AmqpHouse.open({ channels: CHANNELS });
   using client = await house.house.client();
   await client.subscribe({ packetId: 1, subscriptions: [{ filter: "heard/#", qos: 0 }] });
@@ -297,7 +297,7 @@ Deno.test("a binary payload crosses intact both ways", async () => {
   assert.deepEqual((await client.expectPublish()).payload, body);
 });
 
-Deno.test("P9 a Will crosses", async () => {
+Deno.test("a Will crosses", async () => {
   await using house = await AmqpHouse.open();
   using worker = await bound(house, "all", "#");
   const client = await house.house.client({
@@ -326,7 +326,7 @@ Deno.test("crossing: false leaves both sides alone", async () => {
   assert.deepEqual(await worker.drain("all"), ["amqp"]);
 });
 
-Deno.test("B3 the ACL is asked for the AMQP login: a crossing it denies is 403, and nothing is stored", async () => {
+Deno.test("the ACL is asked for the AMQP login: a crossing it denies is 403, and nothing is stored", async () => {
   await using house = await AmqpHouse.open();
   const findings = new Findings();
   const file = new TextEncoder().encode(

@@ -89,7 +89,7 @@ Deno.test("B12 a device that wakes while a returned message waits for its turn d
   await taken(valve, "valve/set", "last");
 });
 
-Deno.test("B7 a table and a bridge's buffer take a mandatory message, but a link that is down does not", async () => {
+Deno.test("a table and a bridge's buffer take a mandatory message, but a link that is down does not", async () => {
   const port = freePort();
   await using _server = await Server.start({
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,

@@ -16,7 +16,7 @@ async function pair(house: AmqpHouse) {
   return { worker, device, [Symbol.dispose]: () => (worker.cut(), device.close()) };
 }
 
-Deno.test("B10 an MQTT request keeps its properties, and is answered as any AMQP request is", async () => {
+Deno.test("an MQTT request keeps its properties, and is answered as any AMQP request is", async () => {
   await using house = await AmqpHouse.open();
   using both = await pair(house);
   const { worker, device } = both;
@@ -43,7 +43,7 @@ Deno.test("B10 an MQTT request keeps its properties, and is answered as any AMQP
   assert.equal((await device.expect("publish")).topic, "down/v1.2");
 });
 
-Deno.test("B10 an AMQP request keeps what MQTT can carry, and is answered at its Response Topic", async () => {
+Deno.test("an AMQP request keeps what MQTT can carry, and is answered at its Response Topic", async () => {
   await using house = await AmqpHouse.open({ limits: "max_header_count: 4" });
   using both = await pair(house);
   const { worker, device } = both;
@@ -75,7 +75,7 @@ Deno.test("B10 an AMQP request keeps what MQTT can carry, and is answered at its
   assert.equal(text(await worker.expect("deliver")), "!");
 });
 
-Deno.test("B10 D4.14 an expiry of 0 reaches a waiting subscriber of the other protocol", async () => {
+Deno.test("an expiry of 0 reaches a waiting subscriber of the other protocol", async () => {
   await using house = await AmqpHouse.open();
   using both = await pair(house);
   const { worker, device } = both;
@@ -95,7 +95,7 @@ Deno.test("B10 D4.14 an expiry of 0 reaches a waiting subscriber of the other pr
   }
 });
 
-Deno.test("B10 Correlation Data that is no short text goes there and back", async () => {
+Deno.test("Correlation Data that is no short text goes there and back", async () => {
   await using house = await AmqpHouse.open();
   using both = await pair(house);
   const { worker, device } = both;
@@ -108,7 +108,7 @@ Deno.test("B10 Correlation Data that is no short text goes there and back", asyn
   }
 });
 
-Deno.test("B8 a full durable queue refuses an MQTT publish, and takes a Will all the same", async () => {
+Deno.test("a full durable queue refuses an MQTT publish, and takes a Will all the same", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_ready: 1" });
   using both = await pair(house);
   const { worker, device } = both;

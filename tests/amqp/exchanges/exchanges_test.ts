@@ -15,7 +15,7 @@ function routed(pattern: string, key: string): boolean {
   return found;
 }
 
-Deno.test("A31, A32 the table of patterns: what matches and what does not", () => {
+Deno.test("the table of patterns: what matches and what does not", () => {
   const table: [pattern: string, matches: string[], not: string[]][] = [
     ["line.*.alarm", ["line.7.alarm"], ["line.alarm", "line.7.press.alarm"]],
     ["line.#", ["line", "line.7", "line.7.press"], ["lines.7"]],
@@ -52,7 +52,7 @@ function key(random: Random, deadLetters: readonly string[], most: number): stri
   return Array.from({ length: random.below(most) }, () => random.pick(deadLetters)).join(".");
 }
 
-Deno.test("A32 many bindings at once match as each would alone, and removed ones do not", () => {
+Deno.test("many bindings at once match as each would alone, and removed ones do not", () => {
   const random = seeded("topic keys");
   for (let round = 0; round < 60; round++) {
     const keys = new TopicKeys<string>();
@@ -81,7 +81,7 @@ Deno.test("A32 many bindings at once match as each would alone, and removed ones
   }
 });
 
-Deno.test("A32 twenty # words against a key of sixty words take well under a millisecond", () => {
+Deno.test("twenty # words against a key of sixty words take well under a millisecond", () => {
   const keys = new TopicKeys<string>();
   const pattern = Array.from({ length: 20 }, (_, i) => i % 2 ? "a" : "#").join(".") + ".#.b";
   keys.add(pattern, "q");
@@ -99,7 +99,7 @@ Deno.test("A32 twenty # words against a key of sixty words take well under a mil
   assert.ok(found >= 100);
 });
 
-Deno.test("A31 a queue gets one copy whatever number of bindings match, by type", async () => {
+Deno.test("a queue gets one copy whatever number of bindings match, by type", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   const bindings = { one: ["a.b", "#", "*.b"], two: ["a.#"], three: ["nothing"] };
@@ -117,7 +117,7 @@ Deno.test("A31 a queue gets one copy whatever number of bindings match, by type"
   assert.deepEqual(await client.drain("three"), ["fanout"]);
 });
 
-Deno.test("A31 what an exchange remembers of its keys is bounded by the queues they lead to", () => {
+Deno.test("what an exchange remembers of its keys is bounded by the queues they lead to", () => {
   const made = (type: ExchangeType) => {
     const flags = { durable: false, autoDelete: false, internal: false };
     const options = { ...flags, type, args: EMPTY_TABLE, declaredBy: null };
@@ -144,7 +144,7 @@ Deno.test("A31 what an exchange remembers of its keys is bounded by the queues t
   assert.deepEqual(topic.byKey("key"), first);
 });
 
-Deno.test("A26 the pre-declared exchanges are there; others beginning amq. are not", async () => {
+Deno.test("the pre-declared exchanges are there; others beginning amq. are not", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   for (
@@ -174,7 +174,7 @@ Deno.test("A26 the pre-declared exchanges are there; others beginning amq. are n
   await client.expectChannelClose(403);
 });
 
-Deno.test("A27 the default exchange takes publishes and nothing else", async () => {
+Deno.test("the default exchange takes publishes and nothing else", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -195,7 +195,7 @@ Deno.test("A27 the default exchange takes publishes and nothing else", async () 
   assert.deepEqual(await client.drain("q"), ["m"]);
 });
 
-Deno.test("A28 declaring again has to say the same", async () => {
+Deno.test("declaring again has to say the same", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   const declare = (type: string, options: amqp.ExchangeDeclare = {}) =>
@@ -243,7 +243,7 @@ Deno.test("A22 the exchange types of plugins are refused by name", async () => {
   }
 });
 
-Deno.test("A29 delete: idempotent, if-unused looks at bindings, bindings go too", async () => {
+Deno.test("delete: idempotent, if-unused looks at bindings, bindings go too", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.call(amqp.exchangeDelete(1, "nothing"), "exchange.delete-ok");
@@ -258,7 +258,7 @@ Deno.test("A29 delete: idempotent, if-unused looks at bindings, bindings go too"
   await client.call(amqp.exchangeDelete(1, "x", { ifUnused: true }), "exchange.delete-ok");
 });
 
-Deno.test("A29 an auto-delete exchange goes with its last binding, if it had one", async () => {
+Deno.test("an auto-delete exchange goes with its last binding, if it had one", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.call(
@@ -277,7 +277,7 @@ Deno.test("A29 an auto-delete exchange goes with its last binding, if it had one
   await client.expectChannelClose(404);
 });
 
-Deno.test("A30 binding twice is once, unbinding what is not bound succeeds, missing ends are 404", async () => {
+Deno.test("binding twice is once, unbinding what is not bound succeeds, missing ends are 404", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -298,7 +298,7 @@ Deno.test("A30 binding twice is once, unbinding what is not bound succeeds, miss
   }
 });
 
-Deno.test("A33 a publish to a missing exchange is 404, one that matches nothing is dropped", async () => {
+Deno.test("a publish to a missing exchange is 404, one that matches nothing is dropped", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.call(amqp.confirmSelect(1), "select-ok");
@@ -311,7 +311,7 @@ Deno.test("A33 a publish to a missing exchange is 404, one that matches nothing 
   assert.equal(closed.text, "NOT_FOUND - no exchange 'nowhere' in vhost '/'");
 });
 
-Deno.test("A30, A59 durable exchanges and bindings survive, transient ones do not", async () => {
+Deno.test("durable exchanges and bindings survive, transient ones do not", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.call(

@@ -16,7 +16,7 @@ const CHANGES = [
   PUBLISH,
 ];
 
-Deno.test("A71 without actions the API shows everything and changes nothing", async () => {
+Deno.test("without actions the API shows everything and changes nothing", async () => {
   await using broker = await managedBroker(false);
   const { api } = broker;
   using client = await AmqpClient.connected(broker.port);
@@ -75,7 +75,7 @@ Deno.test("A71 without actions the API shows everything and changes nothing", as
   assert.equal((await api("GET overview", undefined, basic("guest", "wrong"))).status, 401);
 });
 
-Deno.test("A71 an action takes an operator without scopes and no foreign page, and is logged", async () => {
+Deno.test("an action takes an operator without scopes and no foreign page, and is logged", async () => {
   await using broker = await managedBroker(true);
   const { api } = broker;
   const others: Record<string, string>[] = [basic("watcher", "w"), {
@@ -116,7 +116,7 @@ Deno.test("A71 an action takes an operator without scopes and no foreign page, a
   await client.expectClose(320);
 });
 
-Deno.test("A71 the scope /api shows no messages, and a look at them is logged", async () => {
+Deno.test("the scope /api shows no messages, and a look at them is logged", async () => {
   await using broker = await managedBroker(true);
   await broker.api("PUT queues/%2F/q");
   assert.equal((await broker.api("POST queues/%2F/q/get", {}, basic("watcher", "w"))).status, 403);
@@ -124,7 +124,7 @@ Deno.test("A71 the scope /api shows no messages, and a look at them is logged", 
   await broker.process.line(/an operator looked at messages.*user=guest/);
 });
 
-Deno.test("A71 a listener without passwords shows only messages that anybody could consume", async () => {
+Deno.test("a listener without passwords shows only messages that anybody could consume", async () => {
   for (const [guarded, status] of [["amqp", 403], ["nothing", 200]] as const) {
     await using broker = await managedBroker(false, guarded);
     using client = await AmqpClient.connected(broker.port);
@@ -133,7 +133,7 @@ Deno.test("A71 a listener without passwords shows only messages that anybody cou
   }
 });
 
-Deno.test("A71 the API has what NServiceBus asks for at its start", async () => {
+Deno.test("the API has what NServiceBus asks for at its start", async () => {
   await using broker = await managedBroker(false);
   using client = await AmqpClient.connected(broker.port);
   await declareAll(client, { Billing: { "x-queue-type": "quorum" } });
@@ -144,7 +144,7 @@ Deno.test("A71 the API has what NServiceBus asks for at its start", async () => 
   assert.deepEqual((await json("queues/%2F/Billing")).effective_policy_definition, {});
 });
 
-Deno.test("A71 an HTTP/1.0 request with a body but no length declares nothing", async () => {
+Deno.test("an HTTP/1.0 request with a body but no length declares nothing", async () => {
   await using broker = await managedBroker(true);
   using http = await RawHttp.open({ hostname: "127.0.0.1", port: broker.http });
   await http.write(

@@ -91,7 +91,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     );
   };
 
-  await t.step("A92 an import names what it cannot carry over", async () => {
+  await t.step("an import names what it cannot carry over", async () => {
     const { status, json } = await api("POST definitions", SHOP);
     assert.equal(status, 200);
     assert.deepEqual(
@@ -111,7 +111,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
   });
 
   await t.step(
-    "A92 an import is never more open than the original, after a crash too",
+    "an import is never more open than the original, after a crash too",
     async () => {
       await crash();
       await isRefused("shop/eu", "ann", "wrong");
@@ -141,7 +141,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
   );
 
   await t.step(
-    "A91 the policy with the highest priority applies, and a change applies at once",
+    "the policy with the highest priority applies, and a change applies at once",
     async () => {
       using ann = await connect("shop/eu");
       await ann.declare("tasks", { durable: true });
@@ -158,7 +158,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     },
   );
 
-  await t.step("A91 policies set a TTL, a delivery limit and an alternate exchange", async () => {
+  await t.step("policies set a TTL, a delivery limit and an alternate exchange", async () => {
     const dead = { "dead-letter-exchange": "amq.direct", "dead-letter-routing-key": "unbound" };
     const { status } = await api("POST definitions/%2F", {
       policies: [
@@ -189,7 +189,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
   });
 
   await t.step(
-    "A90 queues of one name in two hosts stay apart, in storage and in the metrics",
+    "queues of one name in two hosts stay apart, in storage and in the metrics",
     async () => {
       {
         using other = await connect("/");
@@ -213,7 +213,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     },
   );
 
-  await t.step("A90 a deleted host leaves nothing, and its export restores it", async () => {
+  await t.step("a deleted host leaves nothing, and its export restores it", async () => {
     const exported = (await api("GET definitions")).json;
     using ann = await connect("shop/eu");
     assert.equal((await api("DELETE vhosts/%2F")).status, 400);
@@ -229,7 +229,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     assert.deepEqual(sorted((await api("GET definitions")).json), sorted(exported));
   });
 
-  await t.step("A90 a host has limits and a default queue type", async () => {
+  await t.step("a host has limits and a default queue type", async () => {
     await api("PUT vhosts/small", { default_queue_type: "quorum" });
     for (const limit of ["queues", "connections"]) {
       await api(`PUT vhost-limits/small/max-${limit}`, { value: 1 });
@@ -252,7 +252,7 @@ Deno.test("virtual hosts, policies and definitions", async (t) => {
     using _zoe = await connect("hers", "zoe");
   });
 
-  await t.step("A91 a queue loses the settings of a policy whose pattern changes", async () => {
+  await t.step("a queue loses the settings of a policy whose pattern changes", async () => {
     const definition = { "max-length": 0 };
     await api("PUT vhosts/moved", {});
     await api("PUT policies/moved/p", { pattern: "^old$", definition });

@@ -4,7 +4,7 @@ import { by } from "../../operations/plant.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { plantWithMissedCopies } from "../support/missing_plant.ts";
 
-Deno.test("A72 A74 A75 metrics, the API and the page's lists show missed copies and suspended bindings", async () => {
+Deno.test("A72 A74 metrics, the API and the page's lists show missed copies and suspended bindings", async () => {
   await using made = await plantWithMissedCopies();
   const { plant, app } = made;
   const get = (path: string) => fetch(plant.url + path, { headers: by("ada") });

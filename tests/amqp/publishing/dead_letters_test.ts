@@ -148,7 +148,7 @@ Deno.test("A81 a client's own x-death drops no message, and a loop without a cli
   await until("the loop to end", () => counters.deadLettersDropped === 1);
 });
 
-Deno.test("A86 a waiting dead letter outlives a change or the deletion of its policy", async () => {
+Deno.test("a waiting dead letter outlives a change or the deletion of its policy", async () => {
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, { q: { "x-queue-type": "quorum" }, dead: {} });
   const exchange = { "dead-letter-exchange": "amq.direct" };
@@ -167,7 +167,7 @@ Deno.test("A86 a waiting dead letter outlives a change or the deletion of its po
   assert.deepEqual(storedMessages(house), ["dead:m"]);
 });
 
-Deno.test("A86 no consumer sees BCC after the dead-letter policy is deleted, nor after a crash", async () => {
+Deno.test("no consumer sees BCC after the dead-letter policy is deleted, nor after a crash", async () => {
   await using before = await AmqpHouse.open();
   using sender = await withQueues(before, { q: {} });
   await setPolicy(before, { "dead-letter-exchange": "amq.direct" });

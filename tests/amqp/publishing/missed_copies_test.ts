@@ -234,7 +234,7 @@ Deno.test("A74 a suspended binding to amq.topic refuses nobody, and what it miss
   assert.deepEqual(figures(house, "dashboard"), { ready: 0, missed: 3 });
 });
 
-Deno.test("A74 A75 a dead letter waits for a suspended binding, which a new bind takes over for good", async () => {
+Deno.test("A74 a dead letter waits for a suspended binding, which a new bind takes over for good", async () => {
   await using house = await open();
   {
     using setup = await house.client({ user: "setup" });

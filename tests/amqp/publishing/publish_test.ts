@@ -27,7 +27,7 @@ async function confirms(client: AmqpClient, tag: number): Promise<string[]> {
   }
 }
 
-Deno.test("A44 tags count completed publishes from 1; confirm.select again resets nothing", async () => {
+Deno.test("tags count completed publishes from 1; confirm.select again resets nothing", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   await client.send(amqp.publish(1, "", "q", "a", PERSISTENT));
@@ -37,7 +37,7 @@ Deno.test("A44 tags count completed publishes from 1; confirm.select again reset
   assert.deepEqual(await confirms(client, 2), ["ack 2"]);
 });
 
-Deno.test("A45, A46 one burst: one commit, the return before its confirm, order kept", async () => {
+Deno.test("A45 one burst: one commit, the return before its confirm, order kept", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   await client.declare("t");
@@ -71,7 +71,7 @@ Deno.test("A45, A46 one burst: one commit, the return before its confirm, order 
   assert.equal(house.provider.statistics().commits, before + 1);
 });
 
-Deno.test("A46 mandatory without confirm mode: returned, and what is routed is not", async () => {
+Deno.test("mandatory without confirm mode: returned, and what is routed is not", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q");
@@ -84,7 +84,7 @@ Deno.test("A46 mandatory without confirm mode: returned, and what is routed is n
   assert.deepEqual(await client.drain("q"), ["routed"]);
 });
 
-Deno.test("T5, A45 nothing is confirmed or delivered before its commit", async () => {
+Deno.test("A45 nothing is confirmed or delivered before its commit", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   using consumer = await house.client();
@@ -99,7 +99,7 @@ Deno.test("T5, A45 nothing is confirmed or delivered before its commit", async (
   assert.deepEqual((await consumer.deliveries(2)).map(text), ["a", "b"]);
 });
 
-Deno.test("A46 a batch without durable copies does not overtake an earlier one of its channel", async () => {
+Deno.test("a batch without durable copies does not overtake an earlier one of its channel", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   await client.declare("q", { durable: true });
@@ -132,7 +132,7 @@ Deno.test("A45 a method waits for the publishes before it, and sees them", async
   assert.equal((await client.expect("queue.declare-ok")).messages, 1);
 });
 
-Deno.test("A24 publishes behind a declare that is being stored are routed after it", async () => {
+Deno.test("publishes behind a declare that is being stored are routed after it", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.send(
@@ -182,7 +182,7 @@ Deno.test("T4 without confirms a persistent publish that fails ends the connecti
   assert.deepEqual(await client.drain("q"), []);
 });
 
-Deno.test("A42 what a failed publish would have pushed out is still there", async () => {
+Deno.test("what a failed publish would have pushed out is still there", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true, args: { "x-max-length": 2 } });
@@ -199,7 +199,7 @@ Deno.test("A42 what a failed publish would have pushed out is still there", asyn
   assert.equal(house.amqp.host.queues.get("q")!.dropped, 0);
 });
 
-Deno.test("A17 while the store refuses, publishers are read no further and told so; consumers go on", async () => {
+Deno.test("while the store refuses, publishers are read no further and told so; consumers go on", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   using plain = await house.client({ properties: {} });
@@ -238,7 +238,7 @@ Deno.test("A17 while the store refuses, publishers are read no further and told 
   await plain.expect("queue.declare-ok");
 });
 
-Deno.test("A17 a newcomer during the alarm is told at once, and its heartbeat watch rests while unread", async () => {
+Deno.test("a newcomer during the alarm is told at once, and its heartbeat watch rests while unread", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   const { store } = house.amqp.host;
@@ -262,7 +262,7 @@ Deno.test("A17 a newcomer during the alarm is told at once, and its heartbeat wa
   assert.equal((await late.declare("q", { durable: true })).messages, 1);
 });
 
-Deno.test("A3, A7 content: a stray frame is 505, a body too long 501, another class 505", async () => {
+Deno.test("content: a stray frame is 505, a body too long 501, another class 505", async () => {
   await using house = await AmqpHouse.open();
   const start = amqp.publishMethod(1, "", "q");
   const cases: [number, Uint8Array][] = [
@@ -290,7 +290,7 @@ Deno.test("A3, A7 content: a stray frame is 505, a body too long 501, another cl
   }
 });
 
-Deno.test("A3, A6 bodies: empty, in many frames, interleaved on two channels", async () => {
+Deno.test("bodies: empty, in many frames, interleaved on two channels", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2, frameMax: 4_096 });
   await client.declare("q");
@@ -313,7 +313,7 @@ Deno.test("A3, A6 bodies: empty, in many frames, interleaved on two channels", a
   assert.deepEqual((await client.get("q")).body, one);
 });
 
-Deno.test("A7 a body of exactly max_message_size is taken, one byte more is 406 at its header", async () => {
+Deno.test("a body of exactly max_message_size is taken, one byte more is 406 at its header", async () => {
   await using house = await AmqpHouse.open({ limits: "max_message_size: 100KiB" });
   using client = await house.client({ frameMax: 4_096 });
   await client.declare("q");
@@ -352,7 +352,7 @@ Deno.test("what is declared and never sent takes no memory; what is sent is boun
   await client.expectClose(506);
 });
 
-Deno.test("A20 publishes completed before the error still commit and are confirmed, before the close", async () => {
+Deno.test("publishes completed before the error still commit and are confirmed, before the close", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   const gate = house.house.faults.hold("submit");
@@ -370,7 +370,7 @@ Deno.test("A20 publishes completed before the error still commit and are confirm
   assert.deepEqual(await client.drain("q"), ["a", "b"]);
 });
 
-Deno.test("A21 an exception of the connection waits for its publishes too", async () => {
+Deno.test("an exception of the connection waits for its publishes too", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   const gate = house.house.faults.hold("submit");
@@ -382,7 +382,7 @@ Deno.test("A21 an exception of the connection waits for its publishes too", asyn
   await client.expectClose(504);
 });
 
-Deno.test("A46 on connection loss what was received whole is still committed", async () => {
+Deno.test("on connection loss what was received whole is still committed", async () => {
   await using house = await AmqpHouse.open();
   const client = await confirming(house);
   const gate = house.house.faults.hold("submit");
@@ -404,7 +404,7 @@ Deno.test("A46 on connection loss what was received whole is still committed", a
   assert.deepEqual(await other.drain("q"), ["whole"]);
 });
 
-Deno.test("A46 a queue that vanished between routing and enqueue leaves no row", async () => {
+Deno.test("a queue that vanished between routing and enqueue leaves no row", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   using other = await house.client();
@@ -440,7 +440,7 @@ Deno.test("A43 a copy is durable for delivery-mode 2 in a durable queue, and for
   assert.deepEqual(rows, [{ name: "durable", body: "p" }]);
 });
 
-Deno.test("A20 content errors wait for their turn too: an ack sent before them counts", async () => {
+Deno.test("content errors wait for their turn too: an ack sent before them counts", async () => {
   await using house = await AmqpHouse.open();
   using client = await confirming(house);
   await client.send(amqp.publish(1, "", "q", "job", PERSISTENT));

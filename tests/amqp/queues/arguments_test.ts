@@ -12,7 +12,7 @@ import {
   withQueues,
 } from "../support/shortcuts.ts";
 
-Deno.test("A61 a declare, a get and a consumer are use; without any a queue with x-expires goes", async () => {
+Deno.test("a declare, a get and a consumer are use; without any a queue with x-expires goes", async () => {
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, { q: { "x-expires": 1_000 } });
   for (const use of [() => client.declare("q", { passive: true }), () => client.get("q")]) {
@@ -33,7 +33,7 @@ Deno.test("A61 a declare, a get and a consumer are use; without any a queue with
   }
 });
 
-Deno.test("A62 the time to live runs on while the broker is down", async () => {
+Deno.test("the time to live runs on while the broker is down", async () => {
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, {
     q: { "x-message-ttl": 9_000, ...deadTo("dead") },
@@ -51,7 +51,7 @@ Deno.test("A62 the time to live runs on while the broker is down", async () => {
   await holds(later, "dead", 4);
 });
 
-Deno.test("A62 waiting messages cost no timer and no read until one is due, and then only that one", async () => {
+Deno.test("waiting messages cost no timer and no read until one is due, and then only that one", async () => {
   const count = 5_000;
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, { q: deadTo("dead"), dead: {} });
@@ -79,7 +79,7 @@ Deno.test("A62 waiting messages cost no timer and no read until one is due, and 
   assert.equal(storedMessages(later).at(-1), `dead:${count - 1}`);
 });
 
-Deno.test("A65 a quorum queue stores every message, and its delivery count outlives a crash", async () => {
+Deno.test("a quorum queue stores every message, and its delivery count outlives a crash", async () => {
   await using house = await AmqpHouse.open();
   const q = { "x-queue-type": "quorum", "x-delivery-limit": 2, ...deadTo("dead") };
   using client = await withQueues(house, { q, dead: {} });
@@ -94,7 +94,7 @@ Deno.test("A65 a quorum queue stores every message, and its delivery count outli
   assert.deepEqual(storedMessages(later), ["dead:transient"]);
 });
 
-Deno.test("A66 priorities, internal exchanges and bindings between exchanges outlive a crash", async () => {
+Deno.test("priorities, internal exchanges and bindings between exchanges outlive a crash", async () => {
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, { q: { "x-max-priority": 3 } });
   await client.call(
@@ -118,7 +118,7 @@ Deno.test("A66 priorities, internal exchanges and bindings between exchanges out
   await again.expectChannelClose(403);
 });
 
-Deno.test("A42 reject-publish counts what is being stored, less what consumers have room for", async () => {
+Deno.test("reject-publish counts what is being stored, less what consumers have room for", async () => {
   await using house = await AmqpHouse.open();
   using client = await withQueues(house, {
     q: { "x-max-length": 1, "x-overflow": "reject-publish" },

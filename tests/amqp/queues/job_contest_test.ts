@@ -168,7 +168,7 @@ async function publisher(house: AmqpHouse): Promise<void> {
   }
 }
 
-Deno.test("A49, A54 no job has two holders, whatever its workers speak and however they end", async () => {
+Deno.test("no job has two holders, whatever its workers speak and however they end", async () => {
   const random = seeded("amqp jobs");
   await using house = await AmqpHouse.open({
     channels: CHANNELS,

@@ -185,7 +185,7 @@ Deno.test("nack and reject count an attempt, with requeue too; recover counts no
   assert.deepEqual(deadLetters, [{ payload: "job 1" }], "dead letters of the channel apply");
 });
 
-Deno.test("A76 with requeue_counts_attempt: false only a rejection without requeue counts an attempt", async () => {
+Deno.test("with requeue_counts_attempt: false only a rejection without requeue counts an attempt", async () => {
   await using house = await AmqpHouse.open({
     channels: JOBS,
     amqp: "requeue_counts_attempt: false",
@@ -281,7 +281,7 @@ Deno.test("D14.31 a lost AMQP connection costs its oldest job an attempt, and a 
   assert.deepEqual(await other.drain("jobs"), ["job 2", "job 3"]);
 });
 
-Deno.test("D14.33 the properties and typed headers of an AMQP job survive a restart", async () => {
+Deno.test("the properties and typed headers of an AMQP job survive a restart", async () => {
   await using house = await AmqpHouse.open({ channels: JOBS });
   using client = await house.client();
   const headers = { retries: 3, nested: { a: true } };

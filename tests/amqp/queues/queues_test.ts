@@ -8,7 +8,7 @@ import { AmqpHouse } from "../support/house.ts";
 import { QueueEntry } from "../../../src/amqp/queues/entry.ts";
 import type { ConsumerSource } from "../../../src/amqp/queues/source.ts";
 
-Deno.test("A34 a name we make begins amq.gen- and is never the same", async () => {
+Deno.test("a name we make begins amq.gen- and is never the same", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   const names = new Set<string>();
@@ -19,7 +19,7 @@ Deno.test("A34 a name we make begins amq.gen- and is never the same", async () =
   await client.expectChannelClose(403);
 });
 
-Deno.test("A25 an empty name is the last queue of the channel, and its key in a binding", async () => {
+Deno.test("an empty name is the last queue of the channel, and its key in a binding", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   for (
@@ -49,7 +49,7 @@ Deno.test("A25 an empty name is the last queue of the channel, and its key in a 
   assert.equal((await client.call(amqp.queueDelete(1, ""), "queue.delete-ok")).messages, 0);
 });
 
-Deno.test("A35, A36 declaring again: counts, and what has to be the same", async () => {
+Deno.test("A35 declaring again: counts, and what has to be the same", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true, args: { "x-queue-type": "classic" } });
@@ -79,7 +79,7 @@ Deno.test("A35, A36 declaring again: counts, and what has to be the same", async
   );
 });
 
-Deno.test("A23 no-wait gives no answer, an exception all the same", async () => {
+Deno.test("no-wait gives no answer, an exception all the same", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.send(
@@ -97,7 +97,7 @@ Deno.test("A23 no-wait gives no answer, an exception all the same", async () => 
   await client.expectChannelClose(404);
 });
 
-Deno.test("A37 an exclusive queue is its connection's alone, and goes with it", async () => {
+Deno.test("an exclusive queue is its connection's alone, and goes with it", async () => {
   await using house = await AmqpHouse.open();
   using owner = await house.client();
   using other = await house.client();
@@ -130,7 +130,7 @@ Deno.test("A37 an exclusive queue is its connection's alone, and goes with it", 
   await other.expectChannelClose(404);
 });
 
-Deno.test("A38 auto-delete goes with its last consumer, however that goes", async () => {
+Deno.test("auto-delete goes with its last consumer, however that goes", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client({ channels: 2 });
   const gone = async (name: string) => {
@@ -160,7 +160,7 @@ Deno.test("A38 auto-delete goes with its last consumer, however that goes", asyn
   assert.deepEqual(house.rows("SELECT * FROM amqp_queue"), []);
 });
 
-Deno.test("A38 a durable auto-delete queue waits for its first consumer again after a restart", async () => {
+Deno.test("a durable auto-delete queue waits for its first consumer again after a restart", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { autoDelete: true, durable: true });
@@ -173,7 +173,7 @@ Deno.test("A38 a durable auto-delete queue waits for its first consumer again af
   await other.expectChannelClose(404);
 });
 
-Deno.test("A39, A40 delete and purge: what they look at, and what they answer", async () => {
+Deno.test("delete and purge: what they look at, and what they answer", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
@@ -203,7 +203,7 @@ Deno.test("A39, A40 delete and purge: what they look at, and what they answer", 
   await client.expectChannelClose(404);
 });
 
-Deno.test("A41 a consumer hears that its queue is gone, if it said it wants to", async () => {
+Deno.test("a consumer hears that its queue is gone, if it said it wants to", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   using plain = await house.client({ properties: {} });
@@ -219,7 +219,7 @@ Deno.test("A41 a consumer hears that its queue is gone, if it said it wants to",
   assert.equal((await client.call(amqp.cancel(1, "never"), "cancel-ok")).tag, "never");
 });
 
-Deno.test("A42 at max_ready a publish is refused aloud, and nothing that was confirmed goes", async () => {
+Deno.test("at max_ready a publish is refused aloud, and nothing that was confirmed goes", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_ready: 3" });
   using client = await house.client({ channels: 2 });
   await client.declare("q", { durable: true });
@@ -241,7 +241,7 @@ Deno.test("A42 at max_ready a publish is refused aloud, and nothing that was con
   await client.call(publish(1, "room again"), "ack");
 });
 
-Deno.test("A42 a burst above x-max-length keeps its newest, in memory and on disk", async () => {
+Deno.test("a burst above x-max-length keeps its newest, in memory and on disk", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true, args: { "x-max-length": 4 } });
@@ -260,7 +260,7 @@ Deno.test("A42 a burst above x-max-length keeps its newest, in memory and on dis
   }
 });
 
-Deno.test("A42 max_ready_bytes: a message alone above it stays", async () => {
+Deno.test("max_ready_bytes: a message alone above it stays", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_ready_bytes: 1000" });
   using client = await house.client();
   await client.declare("q");
@@ -275,7 +275,7 @@ Deno.test("A42 max_ready_bytes: a message alone above it stays", async () => {
   assert.deepEqual((await client.drain("q")).map((each) => each.length), [5_000]);
 });
 
-Deno.test("A42 requeue drops nothing, the next publish is refused", async () => {
+Deno.test("requeue drops nothing, the next publish is refused", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_ready: 2" });
   using client = await house.client();
   await client.declare("q");
@@ -289,7 +289,7 @@ Deno.test("A42 requeue drops nothing, the next publish is refused", async () => 
   assert.equal(text(a), "a");
 });
 
-Deno.test("section 5 max_objects counts queues, exchanges and bindings; one more is 506", async () => {
+Deno.test("max_objects counts queues, exchanges and bindings; one more is 506", async () => {
   await using house = await AmqpHouse.open({ amqp: "max_objects: 3" });
   using client = await house.client();
   await client.declare("q");
@@ -311,7 +311,7 @@ Deno.test("section 5 max_objects counts queues, exchanges and bindings; one more
   await client.declare("r");
 });
 
-Deno.test("T8 one queue declared by many connections at once is one queue and one row", async () => {
+Deno.test("one queue declared by many connections at once is one queue and one row", async () => {
   await using house = await AmqpHouse.open();
   const clients = await Promise.all(Array.from({ length: 8 }, () => house.client()));
   await Promise.all(clients.map((client) => client.declare("q", { durable: true })));
@@ -324,7 +324,7 @@ Deno.test("T8 one queue declared by many connections at once is one queue and on
   for (const client of clients) client.cut();
 });
 
-Deno.test("A55 ready entries keep their order whatever comes back, comes new or expires", () => {
+Deno.test("ready entries keep their order whatever comes back, comes new or expires", () => {
   const random = seeded("ready entries");
   const seqs = (entries: Iterable<QueueEntry>) => [...entries].map(({ seq }) => seq);
   for (let round = 0; round < 100; round++) {

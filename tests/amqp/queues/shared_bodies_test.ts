@@ -34,7 +34,7 @@ function assertHeldOnce(house: AmqpHouse): void {
   assert.ok(bytes >= BODY.length && bytes < 1.1 * BODY.length, `${bytes} bytes are held`);
 }
 
-Deno.test("T9 a body for several queues is stored once, read once after a kill, and goes with the last message", async () => {
+Deno.test("a body for several queues is stored once, read once after a kill, and goes with the last message", async () => {
   await using house = await AmqpHouse.open();
   using _publisher = await fannedOut(house);
   assert.equal(storedBytes(house), BODY.length);
@@ -53,7 +53,7 @@ Deno.test("T9 a body for several queues is stored once, read once after a kill, 
 });
 
 for (const body of [BODY, BODY.slice(0, 2_000)]) {
-  Deno.test(`T9 dead letters keep sharing a body of ${body.length} bytes`, async () => {
+  Deno.test(`dead letters keep sharing a body of ${body.length} bytes`, async () => {
     await using house = await AmqpHouse.open();
     using client = await fannedOut(house, deadTo("dead"), body);
     for (const name of ["a", "b"]) await reject(client, name);
@@ -75,7 +75,7 @@ for (const body of [BODY, BODY.slice(0, 2_000)]) {
   });
 }
 
-Deno.test("T9 the storage check finds a message without its body, and a body of no message", async () => {
+Deno.test("the storage check finds a message without its body, and a body of no message", async () => {
   await using house = await AmqpHouse.open();
   using _publisher = await fannedOut(house);
   house.execute("UPDATE saguin_amqp_body SET id = 99");
@@ -89,7 +89,7 @@ Deno.test("T9 the storage check finds a message without its body, and a body of 
   assert.match(findings.join("\n"), /messages without their body[^]*bodies of no message/);
 });
 
-Deno.test("T10 a large body in small frames is encoded only as the socket takes it", () => {
+Deno.test("a large body in small frames is encoded only as the socket takes it", () => {
   const frames = new FrameWriter();
   const content = new Uint8Array(2 + 300_000);
   frames.return(1, 312, "", { exchange: "", routingKey: "", content, propertyBytes: 2 });

@@ -381,7 +381,7 @@ Deno.test("R19 removing a grant never allows more, and nobody receives what the 
 
 const HOSTS = ["/", "shop", "lab"];
 
-Deno.test("A90 nothing passes between virtual hosts, and a rule counts only in its own host", async () => {
+Deno.test("nothing passes between virtual hosts, and a rule counts only in its own host", async () => {
   await using site = await Site.start({
     root: [...ROOT, { ...ALL_NAMES, vhost: "*" }],
     ann: ROOT,

@@ -44,7 +44,7 @@ function send(key: string, body: string, properties: amqp.Properties = {}) {
 }
 
 for (const topic of ["ask", "jobs"]) {
-  Deno.test(`R17 a queue that is named like a Response Topic does not take the answer to ${topic}`, async () => {
+  Deno.test(`a queue that is named like a Response Topic does not take the answer to ${topic}`, async () => {
     await using site = await started();
     using device = await site.connect("d1");
     await subscribed(device, "replies/d1");
@@ -58,7 +58,7 @@ for (const topic of ["ask", "jobs"]) {
   });
 }
 
-Deno.test("R17 a Response Topic changes nothing for a publish that answers no request", async () => {
+Deno.test("a Response Topic changes nothing for a publish that answers no request", async () => {
   await using site = await started();
   using listener = await site.connect("curious");
   await subscribed(listener, "orders");
@@ -70,7 +70,7 @@ Deno.test("R17 a Response Topic changes nothing for a publish that answers no re
   await taken(listener, "orders", "answer of a second login");
 });
 
-Deno.test("R17 a Response Topic takes nothing from a queue that is in use or whose user may read it", async () => {
+Deno.test("a Response Topic takes nothing from a queue that is in use or whose user may read it", async () => {
   await using site = await started();
   await site.does("shop", amqp.queueDeclare(1, "entitled"));
   await site.does("bare", amqp.queueDeclare(1, "used"), amqp.queueDeclare(1, "unreadable"));
@@ -85,7 +85,7 @@ Deno.test("R17 a Response Topic takes nothing from a queue that is in use or who
   }
 });
 
-Deno.test("R17 a requester that names very many Response Topics pushes out only its own", () => {
+Deno.test("a requester that names very many Response Topics pushes out only its own", () => {
   const topics = new ResponseTopics();
   const correlation_id = Uint8Array.of(1);
   const isKnown = (routingKey: string) => {
@@ -101,7 +101,7 @@ Deno.test("R17 a requester that names very many Response Topics pushes out only 
   assert.deepEqual(["replies.d1", "t.0", "t.39999"].map(isKnown), [true, false, true]);
 });
 
-Deno.test("R17 a queue keeps what a server sends it after a request that names the queue", async () => {
+Deno.test("a queue keeps what a server sends it after a request that names the queue", async () => {
   await using site = await started();
   await site.does("bare", amqp.queueDeclare(1, "audit"), amqp.queueDeclare(1, "audit.log"));
   for (const [topic, queue] of [["audit", "audit"], ["audit/log", "audit.log"]]) {
@@ -113,7 +113,7 @@ Deno.test("R17 a queue keeps what a server sends it after a request that names t
   }
 });
 
-Deno.test("R17 an answer to a topic that its user may not write is unroutable, and is counted", async () => {
+Deno.test("an answer to a topic that its user may not write is unroutable, and is counted", async () => {
   await using site = await started();
   await ask(site, "curious", "other/x", "clerk");
   assert.equal(await site.attempt("clerk", send("other.x", "no grant")), "returned");
@@ -122,7 +122,7 @@ Deno.test("R17 an answer to a topic that its user may not write is unroutable, a
   assert.equal(metrics.get("saguin_crossing_withheld_total", { cause: "not_authorized" }), 1);
 });
 
-Deno.test("R17 a request that waited over a restart is answered at its Response Topic", async () => {
+Deno.test("a request that waited over a restart is answered at its Response Topic", async () => {
   await using site = await started();
   await site.does("bare", amqp.queueDeclare(1, "replies.d1", { durable: true }));
   await site.publish("d1", { topic: "ask", properties: { responseTopic: "replies/d1" } });
@@ -135,7 +135,7 @@ Deno.test("R17 a request that waited over a restart is answered at its Response 
   await taken(device, "replies/d1", "token");
 });
 
-Deno.test("R17 an AMQP request that waited over a restart is answered in its reply queue", async () => {
+Deno.test("an AMQP request that waited over a restart is answered in its reply queue", async () => {
   const caller = [ALL_NAMES, { topic: "ask", allow: ["write"] }];
   await using site = await Site.start({ ...RULES, caller }, {
     channels: "jobs: {type: queue, filter: jobs}",
@@ -156,7 +156,7 @@ Deno.test("R17 an AMQP request that waited over a restart is answered in its rep
   assert.deepEqual(await site.drain("caller", "replies.app"), ["token"]);
 });
 
-Deno.test("R17 the correlation id marks an answer although the server has used the queue", async () => {
+Deno.test("the correlation id marks an answer although the server has used the queue", async () => {
   await using site = await started();
   using device = await site.connect("d1");
   await subscribed(device, "replies/d1");

@@ -50,7 +50,7 @@ function someFrames(random: Random, count: number): { bytes: Uint8Array; seen: S
   return { bytes: join(...parts), seen };
 }
 
-Deno.test("A8 frames that arrive one byte at a time, or many in one read, are the same frames", () => {
+Deno.test("frames that arrive one byte at a time, or many in one read, are the same frames", () => {
   const random = seeded("amqp frames");
   const { bytes, seen } = someFrames(random, 40);
   const all = join(HEADER, bytes);
@@ -109,7 +109,7 @@ Deno.test("501 for an unknown frame type, an oversized frame and a bad end octet
   assert.match(fault(bad).detail, /0xcd/);
 });
 
-Deno.test("A6 the size of a frame is judged before anything is kept of it", () => {
+Deno.test("the size of a frame is judged before anything is kept of it", () => {
   const decoder = new FrameDecoder(new Recorder());
   decoder.decode(HEADER);
   assert.throws(() => decoder.decode(join([3], u16(1), u32(0xffff_ffff))), WireFault);

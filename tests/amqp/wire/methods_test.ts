@@ -121,7 +121,7 @@ Deno.test("every method of the table is decoded as it was encoded", () => {
   }
 });
 
-Deno.test("A1 the methods of clients, made by hand, are read as they are meant", () => {
+Deno.test("the methods of clients, made by hand, are read as they are meant", () => {
   assert.deepEqual(
     decode(
       amqp.exchangeDeclare(3, "x", "topic", { durable: true, internal: true, args: { a: 1 } }),
@@ -214,7 +214,7 @@ Deno.test("what the server writes is what a client reads", () => {
   assert.equal(new TextDecoder().decode(frames[5].payload), "hello");
 });
 
-Deno.test("A3, A6 a body is cut at the agreed frame size, an empty one has no body frame", () => {
+Deno.test("a body is cut at the agreed frame size, an empty one has no body frame", () => {
   for (
     const [size, frameMax] of [[0, 4096], [1, 4096], [4088, 4096], [4089, 4096], [100_000, 4096], [
       300_000,
@@ -274,7 +274,7 @@ Deno.test("502 for tables of unknown types, lengths past the end, and nesting wi
   assert.equal(read(nested), 502);
 });
 
-Deno.test("A2 every field type is decoded and encoded back byte for byte", () => {
+Deno.test("every field type is decoded and encoded back byte for byte", () => {
   const random = seeded("amqp tables");
   for (let round = 0; round < 500; round++) {
     const made = fields(random);
@@ -285,7 +285,7 @@ Deno.test("A2 every field type is decoded and encoded back byte for byte", () =>
   }
 });
 
-Deno.test("A30 tables are compared without regard to order and to the width of integers", () => {
+Deno.test("tables are compared without regard to order and to the width of integers", () => {
   const same = (a: FieldTable, b: FieldTable) =>
     String(encodeTable(canonicalTable(a))) === String(encodeTable(canonicalTable(b)));
   const one: FieldTable = new Map<string, FieldValue>([
@@ -301,7 +301,7 @@ Deno.test("A30 tables are compared without regard to order and to the width of i
   assert.ok(!same(one, new Map<string, FieldValue>([...other, ["a", { type: "d", value: 1 }]])));
 });
 
-Deno.test("A4, A5 properties are walked to their end, and only delivery-mode 2 is persistent", () => {
+Deno.test("A5 properties are walked to their end, and only delivery-mode 2 is persistent", () => {
   const notes = (of: amqp.Properties) => ({ ...readProperties(readerOf(amqp.properties(of))) });
   const none = {
     persistent: false,

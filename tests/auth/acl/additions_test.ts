@@ -33,7 +33,7 @@ Deno.test("R8 a name that cannot be put into a denial does not lift it", () => {
   assert.equal(file.rules("x/y", "c").mayRead("a/x/y/key", undefined), false);
 });
 
-Deno.test("R9 anonymous and listeners say who has which roles in place of users", () => {
+Deno.test("anonymous and listeners say who has which roles in place of users", () => {
   const file = acl(`roles:
   named: [{topic: named, allow: [read]}]
   own: [{topic: id/%c, allow: [read]}, {topic: user/%u, allow: [read]}]
@@ -52,7 +52,7 @@ listeners: {tcp: {users: {ann: [own]}}}`);
   assert.match(aclFindings("users: {}\nwide_filters: yes")[0], /write refuse or narrow/);
 });
 
-Deno.test("R9 allow_anonymous beside an ACL file needs anonymous: in it", async () => {
+Deno.test("allow_anonymous beside an ACL file needs anonymous: in it", async () => {
   const place = temporaryPlace();
   const files = { users: ["ann"], acl: "users: {}", mqtt: "allow_anonymous: true" };
   write(place, files);
@@ -63,7 +63,7 @@ Deno.test("R9 allow_anonymous beside an ACL file needs anonymous: in it", async 
   assert.match(stderr, /7:22 broker\.mqtt\.allow_anonymous "true" cannot stand beside acl_file/);
 });
 
-Deno.test("R6 characters that do not show are escapes in the log, in findings and in JSON", () => {
+Deno.test("characters that do not show are escapes in the log, in findings and in JSON", () => {
   for (const unseen of "\x1b\u00a0\u00ad\u061c\u200b\u202e\u2060\u3164\ufe0f\ufeff\u{e0041}") {
     const name = `a${unseen}b`;
     const shown = aclFindings(`roles: {${visibleJson(name)}: []}\nusers: {u: [nope]}`);

@@ -90,7 +90,7 @@ function findings(written: WrittenAcl): Findings {
   return found;
 }
 
-Deno.test("02b 7 compiled rules answer as every rule read one by one", () => {
+Deno.test("compiled rules answer as every rule read one by one", () => {
   const random = seeded("compiled rules");
   const universe = new Universe(LEVELS, DEPTH);
   let granted = 0;

@@ -58,7 +58,7 @@ const CASES: readonly Case[] = [
     ],
   ],
   [
-    "7.2 a channel rule grants its verbs on its channel and nowhere else",
+    "a channel rule grants its verbs on its channel and nowhere else",
     ["{channel: pump-log, allow: [write]}"],
     [["publish", "plant/pump/p1/rpm", "pump-log"]],
     [
@@ -79,19 +79,19 @@ const CASES: readonly Case[] = [
     ],
   ],
   [
-    "7.2 write and delete on a latest channel are separate, and an empty payload is the one",
+    "write and delete on a latest channel are separate, and an empty payload is the one",
     ["{channel: pump-state, allow: [write]}"],
     [["publish", "plant/pump/p1/state", "pump-state"]],
     [["delete", "plant/pump/p1/state", "pump-state"]],
   ],
   [
-    "7.2 delete without write",
+    "delete without write",
     ["{channel: pump-state, allow: [delete]}"],
     [["delete", "plant/pump/p1/state", "pump-state"]],
     [["publish", "plant/pump/p1/state", "pump-state"]],
   ],
   [
-    "7.2 an empty payload elsewhere is written like any other",
+    "an empty payload elsewhere is written like any other",
     [
       "{channel: pump-log, allow: [write]}",
       "{channel: tasks, allow: [write]}",
@@ -105,7 +105,7 @@ const CASES: readonly Case[] = [
     [],
   ],
   [
-    "7.2 a topic rule is about broadcast, and reaches into no channel",
+    "a topic rule is about broadcast, and reaches into no channel",
     ['{topic: "#", allow: [write, read]}'],
     [["publish", "x/y", BROADCAST], ["read", "x/y", BROADCAST], ["subscribe", "x/#"]],
     [
@@ -183,19 +183,19 @@ const CASES: readonly Case[] = [
     [["subscribe", "plant/#"], ["subscribe", "shop/#"]],
   ],
   [
-    "19 a queue that is crossed asks for nothing; its dead letters do",
+    "a queue that is crossed asks for nothing; its dead letters do",
     ["{topic: shop/#, allow: [read]}"],
     [["subscribe", "shop/+/+"], ["subscribe", "shop/s1/paint"]],
     [["subscribe", "shop/#"], ["subscribe", "shop/+/weld/__dlq"]],
   ],
   [
-    "5 a shared filter inside a queue is granted to whoever has to do with the queue",
+    "a shared filter inside a queue is granted to whoever has to do with the queue",
     ["{channel: welds, allow: [write]}"],
     [["subscribe", "shop/+/weld"]],
     [["subscribe", "tasks/a"]],
   ],
   [
-    "19 a narrowed rule must cover the part of the subscription inside the channel",
+    "a narrowed rule must cover the part of the subscription inside the channel",
     [
       "{channel: pump-log, filter: plant/pump/p1/#, allow: [read]}",
       "{topic: plant/#, allow: [read]}",
@@ -212,7 +212,7 @@ const CASES: readonly Case[] = [
     ],
   ],
   [
-    "19 the part inside the channel may be narrower than the subscription",
+    "the part inside the channel may be narrower than the subscription",
     [
       "{channel: tank-log, filter: plant/tank/+/level, allow: [read]}",
       "{channel: tank-log, filter: plant/+/+/alarm, allow: [read]}",
@@ -222,7 +222,7 @@ const CASES: readonly Case[] = [
     [["subscribe", "plant/#"]],
   ],
   [
-    "7.2 consume is one verb for taking work and for answering it",
+    "consume is one verb for taking work and for answering it",
     ["{channel: welds, allow: [consume]}"],
     [["consume", "welds"], ["subscribe", "$saguin/queue/welds"]],
     [
@@ -245,7 +245,7 @@ const CASES: readonly Case[] = [
     [],
   ],
   [
-    "7.2 seek, and the topic of its answers",
+    "seek, and the topic of its answers",
     ["{channel: pump-log, filter: plant/pump/p1/#, allow: [seek]}"],
     [["seek", "pump-log"], ["subscribe", "$saguin/consumer/pump-log/seek/reply"]],
     [["seek", "tank-log"], ["subscribe", "$saguin/consumer/tank-log/seek/reply"], [
@@ -254,7 +254,7 @@ const CASES: readonly Case[] = [
     ]],
   ],
   [
-    "7.2 a dead-letter channel is read by its own name",
+    "a dead-letter channel is read by its own name",
     ["{channel: welds__dlq, allow: [read, seek]}"],
     [
       ["read", "shop/s1/weld/__dlq", "welds__dlq"],
@@ -264,7 +264,7 @@ const CASES: readonly Case[] = [
     [["consume", "welds"], ["read", "x", "welds"]],
   ],
   [
-    "7.3 braces stand for every spelling",
+    "braces stand for every spelling",
     ['{channel: tank-log, filter: "plant/tank/{t1,t2}/{level,alarm}", allow: [write]}'],
     [["publish", "plant/tank/t1/level", "tank-log"], [
       "publish",
@@ -274,7 +274,7 @@ const CASES: readonly Case[] = [
     [["publish", "plant/tank/t3/level", "tank-log"]],
   ],
   [
-    "7.3 %u is the identity and %c the client id, whole levels or parts of one",
+    "%u is the identity and %c the client id, whole levels or parts of one",
     ['{topic: "{diag,dev-%u}/%c/#", allow: [write]}'],
     [["publish", "diag/c1/x", BROADCAST], ["publish", "dev-u1/c1", BROADCAST]],
     [["publish", "diag/c2/x", BROADCAST], ["publish", "dev-%u/c1", BROADCAST]],
@@ -282,7 +282,7 @@ const CASES: readonly Case[] = [
 ];
 
 for (const [says, written, granted, refused] of CASES) {
-  Deno.test(`02b ${says}`, () => {
+  Deno.test(`${says}`, () => {
     const of = rules(...written);
     for (const query of granted) assert.equal(ask(of, query), true, query.join(" "));
     for (const query of refused) assert.equal(ask(of, query), false, query.join(" "));
@@ -407,7 +407,7 @@ Deno.test("02b 7.4 a client id that the broker makes is matched as the empty one
   assert.deepEqual([few.admits("a", ""), few.admits("b", "")], [true, false]);
 });
 
-Deno.test("02b 8.2 any role that denies a feature denies it", () => {
+Deno.test("any role that denies a feature denies it", () => {
   for (const feature of FEATURES) {
     const of = acl(
       `roles:\n  a: [{broker: features, deny: [${feature}]}]\n  b: [{topic: x, allow: [read]}]\n` +
@@ -418,7 +418,7 @@ Deno.test("02b 8.2 any role that denies a feature denies it", () => {
   }
 });
 
-Deno.test("02b 8.1 only broker: sessions confers disconnect, and broker: amqp the AMQP login", () => {
+Deno.test("only broker: sessions confers disconnect, and broker: amqp the AMQP login", () => {
   assert.equal(rules('{topic: "#", allow: [write, read]}').mayDisconnect, false);
   const sessions = rules("{broker: sessions, allow: [disconnect]}");
   assert.deepEqual([sessions.mayDisconnect, sessions.mayConnectAmqp], [true, false]);
@@ -426,7 +426,7 @@ Deno.test("02b 8.1 only broker: sessions confers disconnect, and broker: amqp th
   assert.deepEqual([amqp.mayDisconnect, amqp.mayConnectAmqp], [false, true]);
 });
 
-Deno.test("06 3 verbs are those held on any part of a channel, in the catalogue's order", () => {
+Deno.test("verbs are those held on any part of a channel, in the catalogue's order", () => {
   const of = rules(
     "{channel: pump-log, filter: plant/pump/p1/#, allow: [seek]}",
     "{channel: pump-log, allow: [read]}",
@@ -442,7 +442,7 @@ Deno.test("06 3 verbs are those held on any part of a channel, in the catalogue'
   assert.deepEqual(of.verbs("nosuch"), []);
 });
 
-Deno.test("02b 7.1 without an ACL file everybody may do everything", () => {
+Deno.test("without an ACL file everybody may do everything", () => {
   const of = new AccessControl(PLANT, undefined).rules("", "c");
   assert.ok(
     of.mayPublish("x", undefined, true) && of.maySubscribe("#") && of.mayRead("x", "welds"),
@@ -456,7 +456,7 @@ Deno.test("02b 7.1 without an ACL file everybody may do everything", () => {
   for (const feature of FEATURES) assert.equal(of.denies(feature), false);
 });
 
-Deno.test("02b 7.5.7 a re-read file holds for a connected client from its next question", () => {
+Deno.test("a re-read file holds for a connected client from its next question", () => {
   const control = new AccessControl(PLANT, acl(oneRole("{topic: a, allow: [read]}")));
   const client = control.client("u", "c");
   const heard: number[] = [];

@@ -17,7 +17,7 @@ users:
   "m-1": []
 `);
 
-Deno.test("05 7.1 the body names the entry in force, what it shadows, and every grant", () => {
+Deno.test("the body names the entry in force, what it shadows, and every grant", () => {
   const body = explanationBody(explain(FILE, "m-7", "m-7-a"));
   assert.deepEqual(body, {
     user: "m-7",
@@ -76,11 +76,11 @@ Deno.test("02b 7.3 withheld rules stand as the file writes them, with the reason
   assert.equal(explanation.usesClientId, true);
 });
 
-Deno.test("05 7.1 a client id that client_ids refuse is said to be", () => {
+Deno.test("a client id that client_ids refuse is said to be", () => {
   assert.equal(explanationBody(explain(FILE, "m-7", "x")).client_id_allowed, false);
 });
 
-Deno.test("05 7.1 a name that no pattern matches has every key, with nothing in it", () => {
+Deno.test("a name that no pattern matches has every key, with nothing in it", () => {
   const file = acl("roles: {r: [{topic: x, allow: [read]}]}\nusers: {a: [r]}\n");
   assert.deepEqual(explanationBody(explain(file, "b", undefined)), {
     user: "b",

@@ -65,7 +65,7 @@ function pairs(...patterns: readonly string[]): string[] {
   );
 }
 
-Deno.test("02b 7.2 patterns tie where some name matches both and neither is more literal", () => {
+Deno.test("patterns tie where some name matches both and neither is more literal", () => {
   assert.deepEqual(pairs("a*", "*a"), ["a* *a"]);
   assert.deepEqual(pairs("a*", "b*"), []);
   assert.deepEqual(pairs("ab", "ab*"), ["ab ab*"]);
@@ -78,7 +78,7 @@ Deno.test("02b 7.2 patterns tie where some name matches both and neither is more
   assert.deepEqual(pairs("x*z", "xy*", "y*z"), ["x*z xy*"]);
 });
 
-Deno.test("02b 7.2 ties are those that trying every name finds", () => {
+Deno.test("ties are those that trying every name finds", () => {
   const random = seeded("ties");
   const names = [""];
   for (let i = 0; names[i].length < 8; i++) names.push(`${names[i]}a`, `${names[i]}b`);

@@ -181,7 +181,7 @@ const REFUSED_RULES: readonly Refusal[] = [
 ];
 
 for (const [rule, ...says] of REFUSED_RULES) {
-  Deno.test(`02b 7.2 refused: ${rule.slice(0, 70)}`, () => {
+  Deno.test(`refused: ${rule.slice(0, 70)}`, () => {
     const found = aclFindings(oneRole(rule));
     assert.equal(found.length, says.length, found.join("\n"));
     for (const [i, said] of says.entries()) {
@@ -214,7 +214,7 @@ const GOOD_RULES: readonly string[] = [
 ];
 
 for (const rule of GOOD_RULES) {
-  Deno.test(`02b 7.2 accepted: ${rule.slice(0, 70)}`, () => {
+  Deno.test(`accepted: ${rule.slice(0, 70)}`, () => {
     assert.deepEqual(aclFindings(oneRole(rule)), []);
   });
 }
@@ -320,14 +320,14 @@ const REFUSED_FILES: Readonly<Record<string, readonly [text: string, ...says: re
   };
 
 for (const [what, [text, ...says]] of Object.entries(REFUSED_FILES)) {
-  Deno.test(`02b 7.1 refused: ${what}`, () => {
+  Deno.test(`refused: ${what}`, () => {
     const found = aclFindings(text);
     assert.equal(found.length, says.length, found.join("\n"));
     for (const [i, said] of says.entries()) assert.equal(found[i].slice(0, said.length), said);
   });
 }
 
-Deno.test("02b 2 every finding of a file is told at once, by line", () => {
+Deno.test("every finding of a file is told at once, by line", () => {
   const found = aclFindings(
     "roles:\n  r:\n    - {channel: nosuch, allow: [read]}\n    - {topic: x, allow: [reed]}\n" +
       "users:\n  a: [s]\n  b: {limits: {publish_rate: 0}}\n",
@@ -341,7 +341,7 @@ Deno.test("02b 2 every finding of a file is told at once, by line", () => {
   ]);
 });
 
-Deno.test("02b 1 the annotated ACL file is read", () => {
+Deno.test("the annotated ACL file is read", () => {
   const aclContext = accepted(
     load(
       channels("readings: {type: append, filter: plant/+/readings/#}"),
@@ -382,7 +382,7 @@ users:
   ]);
 });
 
-Deno.test("02b 19 limits with one key leave the other unbounded, and with none both", () => {
+Deno.test("limits with one key leave the other unbounded, and with none both", () => {
   const { document } = acl(
     "users:\n  a: {roles: [], limits: {publish_rate: 5}}\n  b: {roles: [], limits: {}}\n",
   );

@@ -6,7 +6,7 @@ import {
   MOST_ANSWERS,
 } from "../../../src/auth/http/answer_cache.ts";
 
-Deno.test("G2.4 answers expire, and a full cache forgets its oldest", () => {
+Deno.test("answers expire, and a full cache forgets its oldest", () => {
   let now = 0;
   const cache = new AnswerCache<boolean>({ monotonic: () => now });
   for (let i = 0; i <= MOST_ANSWERS; i++) cache.set(`${i}`, true, 1_000);
@@ -18,7 +18,7 @@ Deno.test("G2.4 answers expire, and a full cache forgets its oldest", () => {
   cache.close();
 });
 
-Deno.test("G2.4 jitter only shortens a lifetime, and a refusal lasts at most five seconds", () => {
+Deno.test("jitter only shortens a lifetime, and a refusal lasts at most five seconds", () => {
   const lifetimes = Array.from({ length: 100 }, () => lifetimeMs(true, 300_000, 30_000));
   assert.ok(lifetimes.every((ms) => ms >= 270_000 && ms <= 300_000));
   assert.ok(new Set(lifetimes).size > 1);

@@ -71,7 +71,7 @@ Deno.test("a back end of go-auth", async (t) => {
   await using site = await Site.start(`${keys}, cache_time: 1h`);
   const { guarded } = site;
 
-  await t.step("G2.1 gets go-auth's fields, and decides for MQTT and AMQP", async () => {
+  await t.step("gets go-auth's fields, and decides for MQTT and AMQP", async () => {
     assert.equal(await site.code("ann", SECRET, "phone"), 0);
     const [{ method, headers, fields }] = backEnd.questions;
     assert.deepEqual([method, headers.get("content-type")], ["POST", "application/json"]);
@@ -86,13 +86,13 @@ Deno.test("a back end of go-auth", async (t) => {
     await assert.rejects(AmqpClient.connected(site.amqp, { user: "ann", password: "wrong" }));
   });
 
-  await t.step("G2.1 is not asked about a user of the password file", async () => {
+  await t.step("is not asked about a user of the password file", async () => {
     assert.equal(await site.code("local"), 0);
     assert.equal(await site.code("local", "wrong"), BAD_LOGIN);
     assert.deepEqual(backEnd.about({ username: "local" }), []);
   });
 
-  await t.step("G2.4 an answer serves only the same name, password and client id", async () => {
+  await t.step("an answer serves only the same name, password and client id", async () => {
     for (const id of ["a", "a", "b", "a"]) assert.equal(await site.code("bob", SECRET, id), 0);
     assert.equal(await site.code("bob", "wrong", "a"), BAD_LOGIN);
     const asked = backEnd.about({ username: "bob" });
@@ -100,7 +100,7 @@ Deno.test("a back end of go-auth", async (t) => {
     assert.equal(new Set(asked.map(({ from }) => from)).size, 1, "one connection serves them all");
   });
 
-  await t.step("G2.3 a failure admits nobody new, is shown, and is not remembered", async () => {
+  await t.step("a failure admits nobody new, is shown, and is not remembered", async () => {
     backEnd.fails = () => true;
     assert.equal(await site.code("cay"), UNAVAILABLE);
     await guarded.refused(0x03, "cay", { level: 4 });
@@ -117,7 +117,7 @@ Deno.test("a back end of go-auth", async (t) => {
     assert.equal(metrics.get("saguin_login_back_end_requests_total", labels), 2);
   });
 
-  await t.step("G2.3 G2.4 waiting logins are asked once, and leave room for others", async () => {
+  await t.step("waiting logins are asked once, and leave room for others", async () => {
     const hold = backEnd.hold(({ fields }) => fields.username === "dan");
     const codes: number[] = [];
     const logins = Array.from({ length: 16 }, async () => codes.push(await site.code("dan")));
@@ -130,7 +130,7 @@ Deno.test("a back end of go-auth", async (t) => {
     assert.equal(backEnd.about({ username: "dan" }).length, 1);
   });
 
-  await t.step("G2.3 a redirect is not followed, and silence ends at the timeout", async () => {
+  await t.step("a redirect is not followed, and silence ends at the timeout", async () => {
     backEnd.decide = (question) =>
       question.url.pathname === "/user" ? Response.redirect(`${backEnd.origin}/yes`) : status(200);
     assert.equal(await site.code("eve"), UNAVAILABLE);
@@ -141,7 +141,7 @@ Deno.test("a back end of go-auth", async (t) => {
     await site.broker.line(/did not answer within 50 ms/);
   });
 
-  await t.step("G2.1 G2.9 a reload changes the form and the response mode", async () => {
+  await t.step("a reload changes the form and the response mode", async () => {
     const modes = {
       text: { ok: 0, OK: BAD_LOGIN, "": BAD_LOGIN, "wrong password": BAD_LOGIN },
       json: {
@@ -191,7 +191,7 @@ Deno.test("a back end of go-auth", async (t) => {
     await guarded.publish(again, "any", "1", NOT_AUTHORIZED);
   });
 
-  await t.step("G2.10 HTTPS passes the certificate table of bridges", async () => {
+  await t.step("HTTPS passes the certificate table of bridges", async () => {
     const ca = `${site.broker.directory}/ca.pem`;
     await checkHttpsCases(async ({ origin, trusted }) => {
       Deno.writeTextFileSync(ca, trusted);
@@ -213,7 +213,7 @@ Deno.test("a back end of EMQX", async (t) => {
   );
   const { guarded } = site;
 
-  await t.step("G2.2 a client's text stays text in the query, the headers and JSON", async () => {
+  await t.step("a client's text stays text in the query, the headers and JSON", async () => {
     const [name, id] = ['x","admin":"${password}', "/../a?b&key=#%0d"];
     backEnd.questions.length = 0;
     assert.equal(await site.code(name, SECRET, id), 0);
@@ -228,7 +228,7 @@ Deno.test("a back end of EMQX", async (t) => {
     assert.doesNotMatch(await site.get("/v1/operations/config") + site.broker.lines, /\bk[12]\b/);
   });
 
-  await t.step("G2.2 the path takes placeholders, and the body may be nested", async () => {
+  await t.step("the path takes placeholders, and the body may be nested", async () => {
     await site.use(
       `dialect: emqx, timeout: 60s, url: "${backEnd.origin}/auth/\${clientid}/login", ` +
         'body: {user: {name: "${username}", tags: ["${listener}x", 7, "7"]}, mqtt: true}',
@@ -246,7 +246,7 @@ Deno.test("a back end of EMQX", async (t) => {
     assert.equal(backEnd.questions.length, before);
   });
 
-  await t.step("G2.2 status 200 is no yes, and GET has the fields in its query", async () => {
+  await t.step("status 200 is no yes, and GET has the fields in its query", async () => {
     await site.use(`${keys}, method: GET, cache_time: none`);
     const answers: [unknown, number][] = [
       [{ result: "allow" }, 0],
@@ -272,7 +272,7 @@ Deno.test("a back end of EMQX", async (t) => {
     }
   });
 
-  await t.step("G2.2 acl and is_superuser belong to the login, and expire_at ends it", async () => {
+  await t.step("acl and is_superuser belong to the login, and expire_at ends it", async () => {
     const acl = [{ permission: "allow", action: "publish", topic: "own/${username}" }];
     says({ result: "allow", acl });
     using limited = await guarded.client("ann", { clientId: "limited" });
@@ -293,7 +293,7 @@ Deno.test("a back end of EMQX", async (t) => {
   });
 });
 
-Deno.test("G2.2 a back end of EMQX is told the name in a client's certificate", async () => {
+Deno.test("a back end of EMQX is told the name in a client's certificate", async () => {
   await using backEnd = new TestBackEnd(() => status(204));
   const authority = Certified.authority("site");
   const port = freePort();

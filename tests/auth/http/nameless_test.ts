@@ -8,7 +8,7 @@ import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
 import { TestBackEnd } from "./back_end.ts";
 
-Deno.test("G2.14 a client without a user name is put to a back end of EMQX", async () => {
+Deno.test("a client without a user name is put to a back end of EMQX", async () => {
   await using backEnd = new TestBackEnd(({ fields: { clientid, password } }) => {
     const known = String(clientid).startsWith("meter-") || password === "key";
     return Response.json({ result: known ? "allow" : "ignore", acl: { all: ["log/#"] } });
@@ -53,7 +53,7 @@ Deno.test("G2.14 a client without a user name is put to a back end of EMQX", asy
   assert.deepEqual(backEnd.questions, []);
 });
 
-Deno.test("G2.14 what waits for a nameless client of the back end is not for others", async (t) => {
+Deno.test("what waits for a nameless client of the back end is not for others", async (t) => {
   await using backEnd = new TestBackEnd(({ fields: { password } }) =>
     Response.json({ result: password ? "allow" : "ignore", acl: { all: [`${password}/#`] } })
   );
@@ -105,7 +105,7 @@ Deno.test("G2.14 what waits for a nameless client of the back end is not for oth
   });
 });
 
-Deno.test("G2.14 a queue of a nameless client of the back end is not an anonymous client's own", async () => {
+Deno.test("a queue of a nameless client of the back end is not an anonymous client's own", async () => {
   await using backEnd = new TestBackEnd(() => Response.json({ result: "allow" }));
   const [closed, open] = [freePort(), freePort()];
   const acl =

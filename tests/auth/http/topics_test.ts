@@ -64,7 +64,7 @@ Deno.test("a back end that decides topics", async (t) => {
   const asked = (fields: Question["fields"], times = 1) =>
     until(`a question ${JSON.stringify(fields)}`, () => backEnd.about(fields).length >= times);
 
-  await t.step("G2.5 a publish waits alone for its answer, and keeps its order", async () => {
+  await t.step("a publish waits alone for its answer, and keeps its order", async () => {
     using watcher = await guarded.client("root", { clientId: "watcher" });
     await guarded.subscribe(watcher, "p/#");
     using ann = await guarded.client("ann");
@@ -103,7 +103,7 @@ Deno.test("a back end that decides topics", async (t) => {
     }
   });
 
-  await t.step("G2.5 each filter is asked as it was written", async () => {
+  await t.step("each filter is asked as it was written", async () => {
     using ann = await guarded.client("ann");
     const filters = ["f/+", "f/no", "$share/no/f", "$share/g/f", "$saguin/queue/jobs"];
     await ann.subscribe({ subscriptions: filters.map((filter) => ({ filter, qos: 1 })) });
@@ -133,7 +133,7 @@ Deno.test("a back end that decides topics", async (t) => {
     ["$share/g/log/b/#", "log/b", DURABLE],
   ];
 
-  await t.step("G2.5 G2.6 deliveries wait through a failure, without the denied ones", async () => {
+  await t.step("G2.6 deliveries wait through a failure, without the denied ones", async () => {
     using clients = new DisposableStack();
     const subscribers = [];
     for (const [filter, below, options] of readers) {
@@ -154,7 +154,7 @@ Deno.test("a back end that decides topics", async (t) => {
     }
   });
 
-  await t.step("G2.5 retained messages wait for their answers", async () => {
+  await t.step("retained messages wait for their answers", async () => {
     for (const name of ["1", "no", "2"]) {
       await root.publish({ topic: `retained/${name}`, payload: name, qos: 1, retain: true });
       await root.expectPuback(1);
@@ -167,7 +167,7 @@ Deno.test("a back end that decides topics", async (t) => {
     }
   });
 
-  await t.step("G2.5 a publish at QoS 0 outlasts the connection that brought it", async () => {
+  await t.step("a publish at QoS 0 outlasts the connection that brought it", async () => {
     using watcher = await guarded.client("root", { clientId: "watcher" });
     await guarded.subscribe(watcher, "once/#");
     {
@@ -181,7 +181,7 @@ Deno.test("a back end that decides topics", async (t) => {
     assert.deepEqual(await received(watcher, 1), ["a"]);
   });
 
-  await t.step("G2.11 the topics of a backlog are asked about together", async () => {
+  await t.step("the topics of a backlog are asked about together", async () => {
     const names = Array.from({ length: 40 }, (_, i) => `${i}`);
     const backlogs: typeof readers = [
       ...readers.map(([filter, below, options]): typeof readers[0] => [
@@ -226,7 +226,7 @@ Deno.test("a back end that decides topics", async (t) => {
     }
   });
 
-  await t.step("G2.11 questions asked early leave room for those of other clients", async () => {
+  await t.step("questions asked early leave room for those of other clients", async () => {
     using clients = new DisposableStack();
     using _ = backEnd.hold(({ fields }) => fields.username === "dan" && fields.acc === READ);
     for (let i = 0; i < 10; i++) {
@@ -238,7 +238,7 @@ Deno.test("a back end that decides topics", async (t) => {
     await guarded.publish(bob, "p/in-between", "1");
   });
 
-  await t.step("G2.11 a denied message does not wait for a member that is away", async () => {
+  await t.step("a denied message does not wait for a member that is away", async () => {
     for (const below of ["away", "log/away"]) {
       const filter = `$share/g/${below}/#`;
       using away = await guarded.client("ann", { ...DURABLE, clientId: `${below}-gone` });
@@ -281,7 +281,7 @@ Deno.test("a back end that decides topics", async (t) => {
     while (text(await client.expectPublish()) !== "7");
   });
 
-  await t.step("G2.5 G2.6 a Will is asked at CONNECT, and again when it is due", async () => {
+  await t.step("G2.6 a Will is asked at CONNECT, and again when it is due", async () => {
     const will = (topic: string) => ({ clientId: topic, will: { topic, payload: topic, qos: 1 } });
     await guarded.refused(NOT_AUTHORIZED, "ann", will("will/no"));
     await guarded.subscribe(root, "will/#");
@@ -304,7 +304,7 @@ Deno.test("a back end that decides topics", async (t) => {
     assert.deepEqual(await received(root, 1), ["will/broken"]);
   });
 
-  await t.step("G2.5 messages cross between AMQP and a user whose topics are asked", async () => {
+  await t.step("messages cross between AMQP and a user whose topics are asked", async () => {
     using peer = await AmqpClient.connected(amqp, { user: "root", password: SECRET });
     await peer.declare("crossed");
     await peer.call(frames.queueBind(1, "crossed", "amq.topic", "up.#"), "bind-ok");
@@ -319,7 +319,7 @@ Deno.test("a back end that decides topics", async (t) => {
     await ann.expectPublish("down/yes");
   });
 
-  await t.step("G2.7 AMQP and HTTP are no way round the questions", async () => {
+  await t.step("AMQP and HTTP are no way round the questions", async () => {
     await assert.rejects(AmqpClient.connected(amqp, { user: "ann", password: SECRET }));
     await broker.line(/acl_url of the login back end grants no AMQP/);
     using _ = await AmqpClient.connected(amqp, { user: "root", password: SECRET });
@@ -336,7 +336,7 @@ Deno.test("a back end that decides topics", async (t) => {
     assert.deepEqual(payloads, ["1", "2", "3", "4", "5", "6"]);
   });
 
-  await t.step("G2.11 the topics of an HTTP replay are asked about together", async () => {
+  await t.step("the topics of an HTTP replay are asked about together", async () => {
     const isHeld = ({ fields }: Question) => fields.username === "cay" && fields.acc === READ;
     const records = "/v1/channels/log/records?from=0&filter=log/many-a/%23";
     let answer;
@@ -350,7 +350,7 @@ Deno.test("a back end that decides topics", async (t) => {
     assert.equal((await (await answer).json()).records.length, 40);
   });
 
-  await t.step("G2.3 a stop gives up on the back end, and refuses no waiting publish", async () => {
+  await t.step("a stop gives up on the back end, and refuses no waiting publish", async () => {
     using ann = await guarded.client("ann", { will: { topic: "will/stop", payload: "" } });
     await guarded.reload({});
     using _ = backEnd.hold(() => true);
@@ -365,7 +365,7 @@ Deno.test("a back end that decides topics", async (t) => {
   root.close();
 });
 
-Deno.test("G2.8 the ACL file grants and denies first, and the back end decides the rest", async () => {
+Deno.test("the ACL file grants and denies first, and the back end decides the rest", async () => {
   await using backEnd = new TestBackEnd(decide);
   const ann = [
     '{topic: "no/file/#", allow: [read, write]}',

@@ -18,7 +18,7 @@ function judged(keys: string, claims: Claims, now = NOW) {
   return judgeClaims({ sub: "pump", ...claims }, client, jwt!, now);
 }
 
-Deno.test("G1.4 leeway widens exp and nbf, and a token needs exp unless the key says otherwise", () => {
+Deno.test("leeway widens exp and nbf, and a token needs exp unless the key says otherwise", () => {
   const at = (seconds: number) => NOW / 1_000 + seconds;
   const cases: [string, Claims, string][] = [
     ["", { exp: at(0) }, "refuse"],
@@ -36,7 +36,7 @@ Deno.test("G1.4 leeway widens exp and nbf, and a token needs exp unless the key 
   assert.equal(Object(judged("leeway: 30s", { exp: at(10) })).expiresAt, NOW + 40_000);
 });
 
-Deno.test("G1.4 an expiry in milliseconds is refused, and a far one in seconds is not", () => {
+Deno.test("an expiry in milliseconds is refused, and a far one in seconds is not", () => {
   const verdict = (expire_at: number) => {
     const body = utf8(JSON.stringify({ result: "allow", expire_at }));
     return emqxVerdict({ status: 200, headers: new Map(), body });
@@ -49,14 +49,14 @@ Deno.test("G1.4 an expiry in milliseconds is refused, and a far one in seconds i
   }
 });
 
-Deno.test("G1.3 with an unset clock, expiring tokens wait for it unless unset_clock admits them", () => {
+Deno.test("with an unset clock, expiring tokens wait for it unless unset_clock admits them", () => {
   const fresh = { nbf: NOW / 1_000, exp: NOW / 1_000 + 60 };
   assert.equal(judged("", fresh, 0).answer, "unavailable");
   assert.equal(judged("unset_clock: admit", fresh, 0).answer, "admit");
   assert.equal(judged("unset_clock: admit", { exp: 1_700_000_000 }, 0).answer, "refuse");
 });
 
-Deno.test("G1.3 expiry follows the system clock when it is set, in either direction", () => {
+Deno.test("expiry follows the system clock when it is set, in either direction", () => {
   let now = NOW;
   const due: (() => void)[] = [];
   const expired: number[] = [];
@@ -128,7 +128,7 @@ Deno.test("mistakes in broker.auth.jwt and login_sources are reported without th
   }
 });
 
-Deno.test("G1.1 a source applies to every listener that does not narrow it", () => {
+Deno.test("a source applies to every listener that does not narrow it", () => {
   const { mqtt, amqp } = accepted(load(broker(
     "auth: {jwt: {secret: s}}",
     "amqp: {listen: {tcp: {address: ':3'}}}",

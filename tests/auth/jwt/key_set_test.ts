@@ -21,7 +21,7 @@ Deno.test("a key set from a server", async (t) => {
   const { guarded } = site;
   await site.broker.line(/msg="keys for tokens"/);
 
-  await t.step("G1.5 an unknown kid fetches the keys, but not for every token", async () => {
+  await t.step("an unknown kid fetches the keys, but not for every token", async () => {
     assert.equal(await site.connack(first.token()), 0);
     assert.equal(server.requests, 1);
     server.answer = () => new Response(keySet(first, second));
@@ -35,7 +35,7 @@ Deno.test("a key set from a server", async (t) => {
     assert.ok(server.requests <= 2 + (performance.now() - began) / 10_000, `${server.requests}`);
   });
 
-  await t.step("G1.8 a token whose key may not be fetched yet is told to try later", async () => {
+  await t.step("a token whose key may not be fetched yet is told to try later", async () => {
     /** Only a token that has caused a request may be refused for good, so that one is sent again. */
     const soonAfterRequest = async (check: () => Promise<void>) => {
       const before = server.requests;
@@ -50,7 +50,7 @@ Deno.test("a key set from a server", async (t) => {
     assert.equal(await site.connack(stranger.token({}, { kid: first.kid })), 0x86);
   });
 
-  await t.step("G1.5 a bad answer never replaces the keys", async () => {
+  await t.step("a bad answer never replaces the keys", async () => {
     const shared = JSON.stringify({ keys: [{ kty: "oct", k: "c2VjcmV0" }] });
     const answers: [RegExp, () => Response][] = [
       [/is not JSON/, () => new Response("<html>Log in to the hotel's network")],
@@ -76,7 +76,7 @@ Deno.test("a key set from a server", async (t) => {
     await renewing.expectClose(320);
   });
 
-  await t.step("G1.5 stored keys admit devices after a kill while the server is down", async () => {
+  await t.step("stored keys admit devices after a kill while the server is down", async () => {
     using device = await site.mqtt(second.token(), "device", KEPT);
     await guarded.subscribe(device, "news");
     await device.disconnect();
@@ -91,7 +91,7 @@ Deno.test("a key set from a server", async (t) => {
     await site.broker.line(/cannot fetch the keys for tokens.*keys=2/);
   });
 
-  await t.step("G1.5 the stored keys of another address are not used", async () => {
+  await t.step("the stored keys of another address are not used", async () => {
     site.configure(keys(`${server.url}?realm=other`));
     await site.killAndStart();
     assert.equal(await site.connack(first.token()), 0x88);
@@ -99,7 +99,7 @@ Deno.test("a key set from a server", async (t) => {
   });
 
   await t.step(
-    "G1.5 a key that leaves the set ends its logins, and stays out after a kill",
+    "a key that leaves the set ends its logins, and stays out after a kill",
     async () => {
       site.configure(keys().replace("1h", "1s"));
       await guarded.reload({});
@@ -119,7 +119,7 @@ Deno.test("a key set from a server", async (t) => {
   );
 });
 
-Deno.test("G1.8 keys in any base64 verify tokens, and a skipped key is named", async () => {
+Deno.test("keys in any base64 verify tokens, and a skipped key is named", async () => {
   const signers = ["RS256", "ES256", "EdDSA"].map((alg) => new Signer(alg, alg));
   const keys: object[] = signers.map(({ jwk }) => {
     for (const name of ["n", "x", "y"].filter((name) => name in jwk)) {
@@ -147,7 +147,7 @@ Deno.test("G1.8 keys in any base64 verify tokens, and a skipped key is named", a
   );
 });
 
-Deno.test("G1.5 a full provider still stores a key set without a removed key", async () => {
+Deno.test("a full provider still stores a key set without a removed key", async () => {
   const [old, ...fresh] = Array.from({ length: 40 }, (_, i) => new Signer("ES256", `${i}`));
   await using server = new KeySetServer(() => new Response(keySet(old)));
   await using site = await TokenSite.start(`jwks_url: "${server.url}", ${ADDRESSED}`, {}, {
@@ -168,7 +168,7 @@ Deno.test("G1.5 a full provider still stores a key set without a removed key", a
   assert.equal(await site.connack(fresh[0].token()), 0);
 });
 
-Deno.test("R20 G1.5 a key set is requested only from a verified server", async () => {
+Deno.test("a key set is requested only from a verified server", async () => {
   await using site = await TokenSite.start("secret: 0123456789abcdef0123456789abcdef");
   const caFile = `${site.broker.directory}/ca.pem`;
   await checkHttpsCases(async ({ origin, trusted }) => {
@@ -179,7 +179,7 @@ Deno.test("R20 G1.5 a key set is requested only from a verified server", async (
   });
 });
 
-Deno.test("G1.5 tokens that wait for a hanging server leave room for those of known keys", async () => {
+Deno.test("tokens that wait for a hanging server leave room for those of known keys", async () => {
   const [known, stranger] = ["1", "2"].map((kid) => new Signer("ES256", kid));
   // A real request would time out on a slow machine before all tokens have arrived.
   const request = Promise.withResolvers<void>();

@@ -20,7 +20,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
   await using site = await TokenSite.start(keys, { users: ["alice"] });
   const { guarded } = site;
 
-  await t.step("G1.4 a good token is admitted by every protocol and kind of key", async () => {
+  await t.step("a good token is admitted by every protocol and kind of key", async () => {
     for (const signer of curves) assert.equal(await site.connack(signer.token()), 0, signer.alg);
     assert.equal(await site.connack(rsa.token({}, { alg: "PS256" })), 0);
     const token = rsa.token({ aud: ["other", "gateway"], exp: 1e300 });
@@ -31,7 +31,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
   });
 
   await t.step(
-    "G1.4 expired, unsigned and foreign tokens are refused by every protocol",
+    "expired, unsigned and foreign tokens are refused by every protocol",
     async () => {
       const [head, , signature] = rsa.token().split(".");
       const bad = {
@@ -70,7 +70,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     },
   );
 
-  await t.step("G1.4 a misplaced token is explained, and never shown", async () => {
+  await t.step("a misplaced token is explained, and never shown", async () => {
     const token = rsa.token();
     await guarded.refused(0x86, token, { password: undefined, clientId: "try" });
     await site.amqpRefuses("", 403, token);
@@ -88,7 +88,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
   });
 
   await t.step(
-    "G1.1 the password file decides about its names, and nobody is anonymous",
+    "the password file decides about its names, and nobody is anonymous",
     async () => {
       (await guarded.client("alice")).close();
       assert.equal(await site.connack(rsa.token(), { userName: "alice" }), 0x86);
@@ -98,7 +98,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     },
   );
 
-  await t.step("G1.3 expiry ends connections, and a fresh token resumes or renews", async () => {
+  await t.step("expiry ends connections, and a fresh token resumes or renews", async () => {
     // Each attempt gets more time, so that a slow machine still logs in before the token expires.
     const logIn = async (seconds: number) => {
       const token = rsa.token({ exp: inSeconds(seconds) });
@@ -143,7 +143,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
   });
 
   await t.step(
-    "G1.5 a reload that removes a key ends its logins; a broken file changes nothing",
+    "a reload that removes a key ends its logins; a broken file changes nothing",
     async () => {
       using removed = await site.mqtt(rsa.token());
       using removedAmqp = await site.amqp(rsa.token());
@@ -163,7 +163,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
     },
   );
 
-  await t.step("G1.4 without a list of algorithms, the type of the key fixes them", async () => {
+  await t.step("without a list of algorithms, the type of the key fixes them", async () => {
     Deno.writeTextFileSync(file, rsa.pem);
     site.configure(`public_key_file: ${file}`);
     await guarded.reload({});
@@ -185,7 +185,7 @@ Deno.test("tokens that a PEM file verifies", async (t) => {
   });
 
   await t.step(
-    "G1.3 a token that expires while the broker is down keeps its session and Will",
+    "a token that expires while the broker is down keeps its session and Will",
     async () => {
       site.configure(`public_key_file: ${file}`);
       await guarded.reload({});

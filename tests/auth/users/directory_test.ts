@@ -78,7 +78,7 @@ Deno.test("G3.10 a change counts only after its flush, and only disabling outlas
   }
 });
 
-Deno.test("G3.1 every refusal costs one hash, so timing tells no names apart", async () => {
+Deno.test("every refusal costs one hash, so timing tells no names apart", async () => {
   const hash = writeHash(await hashPassword(Uint8Array.of(1), 101));
   const users = new Map([
     ["ada", withNewId({ name: "ada", hash, disabled: false, roles: [] })],

@@ -1,7 +1,7 @@
 import { left } from "../../support/clients.ts";
 import { Site } from "./site.ts";
 
-Deno.test("G3.5 disabling a user ends its connection to a session that another user began", async () => {
+Deno.test("disabling a user ends its connection to a session that another user began", async () => {
   await using site = await Site.open();
   const { broker } = site;
   Deno.writeTextFileSync(`${broker.directory}/acl.yaml`, "shared_client_ids: [desk]\n", {

@@ -34,7 +34,7 @@ Deno.test("run-time users", async (t) => {
   await using site = await Site.open();
   const { broker } = site;
 
-  await t.step("G3.1 any name logs in with its password, and no other name does", async () => {
+  await t.step("any name logs in with its password, and no other name does", async () => {
     const names = ["AA:BB:CC:00:11:22", "a/b#+", "100% %2F", " Zoë 温度 ", "__proto__", "..", "#"];
     for (const name of [...names, "x".repeat(1_024)]) {
       assert.equal(await site.code(name), BAD_LOGIN);
@@ -60,7 +60,7 @@ Deno.test("run-time users", async (t) => {
     assert.deepEqual((await site.ask("/v1/operations/users")).body.users, ["hub"]);
   });
 
-  await t.step("G3.2 bad input is refused with its reason, and changes nothing", async () => {
+  await t.step("bad input is refused with its reason, and changes nothing", async () => {
     const good = { name: "new", password: PASSWORD };
     const before = await site.names();
     const cases: [string, unknown, number, RegExp][] = [
@@ -89,7 +89,7 @@ Deno.test("run-time users", async (t) => {
     assert.deepEqual(await site.names(), before);
   });
 
-  await t.step("G3.3 only the written scope reaches the routes, and no other site", async () => {
+  await t.step("only the written scope reaches the routes, and no other site", async () => {
     const body = { name: "intruder", password: PASSWORD };
     for (const operator of ["everything", "runner"]) {
       const login = basic(operator, PASSWORD);
@@ -108,7 +108,7 @@ Deno.test("run-time users", async (t) => {
     assert.deepEqual(await site.names("filter=intruder"), []);
   });
 
-  await t.step("G3.4 roles apply at once to open connections and stored sessions", async () => {
+  await t.step("roles apply at once to open connections and stored sessions", async () => {
     await site.add("oven", "sensor", "panel");
     using hub = await site.connected("hub");
     using oven = await site.connected("oven", { will: WILL });
@@ -132,7 +132,7 @@ Deno.test("run-time users", async (t) => {
   });
 
   await t.step(
-    "G3.4 the ACL file's entry decides only for a user whose roles are null",
+    "the ACL file's entry decides only for a user whose roles are null",
     async () => {
       await site.add("guest-1");
       await site.add("stranger");
@@ -154,7 +154,7 @@ Deno.test("run-time users", async (t) => {
   );
 
   await t.step(
-    "G3.5 disabling, a new password and removing end connections and Wills",
+    "disabling, a new password and removing end connections and Wills",
     async () => {
       using hub = await site.connected("hub");
       using writer = await site.connected("hub");
@@ -185,7 +185,7 @@ Deno.test("run-time users", async (t) => {
     },
   );
 
-  await t.step("G3.5 removing a user deletes its sessions, and no others", async () => {
+  await t.step("removing a user deletes its sessions, and no others", async () => {
     const sessions = async () =>
       (await site.ask("/v1/operations/sessions/list?filter=quitter")).body.matched;
     await site.add("quitter", "panel");
@@ -198,7 +198,7 @@ Deno.test("run-time users", async (t) => {
     await here.expectClose(NOT_AUTHORIZED);
   });
 
-  await t.step("G3.5 fewer roles act on an open AMQP connection", async () => {
+  await t.step("fewer roles act on an open AMQP connection", async () => {
     await site.add("lathe", "worker");
     using worker = await AmqpClient.connected(site.amqp, { user: "lathe", password: PASSWORD });
     await worker.declare("jobs");
@@ -209,7 +209,7 @@ Deno.test("run-time users", async (t) => {
   });
 
   await t.step(
-    "G3.5 a removed user's binding routes nothing, and its name can be used again",
+    "a removed user's binding routes nothing, and its name can be used again",
     async () => {
       const login = { user: "clerk", password: PASSWORD };
       const suspended = async () =>
@@ -228,7 +228,7 @@ Deno.test("run-time users", async (t) => {
   );
 
   await t.step(
-    "G3.1 G3.5 a user publishes over HTTP while its roles and its state allow it",
+    "a user publishes over HTTP while its roles and its state allow it",
     async () => {
       await site.add("app", "sensor");
       assert.deepEqual([await site.posted("app", "plant/x"), await site.posted("app", "lobby/x")], [
@@ -246,7 +246,7 @@ Deno.test("run-time users", async (t) => {
     },
   );
 
-  await t.step("G3.5 a pinned client id admits no other, and ends the others", async () => {
+  await t.step("a pinned client id admits no other, and ends the others", async () => {
     await site.add("pump", "sensor");
     using first = await site.connected("pump", { clientId: "pump-1" });
     using second = await site.connected("pump", { clientId: "pump-2" });
@@ -259,7 +259,7 @@ Deno.test("run-time users", async (t) => {
     assert.equal(await site.code("pump", { clientId: "pump-2" }), 0);
   });
 
-  await t.step("G3.6 concurrent changes of one user all count", async () => {
+  await t.step("concurrent changes of one user all count", async () => {
     const adds = await Promise.all(
       Array.from({ length: 8 }, () => site.ask("/v1/users/add", { name: "race", password: "a" })),
     );
@@ -273,7 +273,7 @@ Deno.test("run-time users", async (t) => {
     assert.deepEqual([body.roles, body.client_id, body.state], [["panel"], "one", "disabled"]);
   });
 
-  await t.step("G3.7 the log names the operator and the change, and never a password", async () => {
+  await t.step("the log names the operator and the change, and never a password", async () => {
     await broker.line(
       /"an operator acted" user=admin .*users\/change status=200 name=press-change new_password=true/,
     );
@@ -286,14 +286,14 @@ Deno.test("run-time users", async (t) => {
     assert.ok(body.rows[0].bytes > 1_000);
   });
 
-  await t.step("G3.8 the explanations of permissions show a user's own roles", async () => {
+  await t.step("the explanations of permissions show a user's own roles", async () => {
     const { body } = await site.ask("/v1/operations/acl?user=oven");
     assert.deepEqual(body.grants.map(({ role }: { role: string }) => role), ["sensor"]);
     const { stdout } = await runToEnd(["--acl", broker.configurationPath, "oven"]);
     assert.match(stdout, /run-time user[^]*sensor +topic +plant\/# +write/);
   });
 
-  await t.step("G3.9 a reload may remove a role, or put the name into a file", async () => {
+  await t.step("a reload may remove a role, or put the name into a file", async () => {
     await site.add("mill", "guest", "sensor");
     using mill = await site.connected("mill");
     await site.reload("acl.yaml", (text) => text.replaceAll("guest", "visitor"));
@@ -358,13 +358,13 @@ Deno.test("run-time users", async (t) => {
     },
   );
 
-  await t.step("G3.3 actions: false lets an operator list users and change none", async () => {
+  await t.step("actions: false lets an operator list users and change none", async () => {
     const { status, body } = await site.ask("/v1/users/remove", { name: "kiln" });
     assert.equal(status, 403);
     assert.match(body.reason, /actions: true/);
   });
 
-  await t.step("G3.2 a full provider refuses a new user, and still locks one out", async () => {
+  await t.step("a full provider refuses a new user, and still locks one out", async () => {
     await broker.kill();
     broker.configure((place) =>
       site.text(place, { providerKeys: "max_bytes: 400KiB", limits: "max_message_size: 8KiB" })
@@ -379,7 +379,7 @@ Deno.test("run-time users", async (t) => {
     assert.equal(await site.code("kiln"), BAD_LOGIN);
   });
 
-  await t.step("G3.11 a provider that could lose a change is refused", async () => {
+  await t.step("a provider that could lose a change is refused", async () => {
     const providers = [
       [{ provider: "memory", snapshotDir: `${broker.directory}/ram` }, /is a memory provider/],
       [{ url: "postgresql://a@127.0.0.1:1/b", acknowledge: "committed" }, /bring back a removed/],
@@ -395,7 +395,7 @@ Deno.test("run-time users", async (t) => {
   });
 });
 
-Deno.test("G3.5 disabling a user locks out a client certificate of its name", async () => {
+Deno.test("disabling a user locks out a client certificate of its name", async () => {
   const authority = Certified.authority("plant");
   const { cert, key } = authority.issue({ commonName: "pump" });
   const server = authority.issue({ commonName: "broker", dns: ["localhost"] });
@@ -429,7 +429,7 @@ Deno.test("G3.5 disabling a user locks out a client certificate of its name", as
   await admitted.expectConnack();
 });
 
-Deno.test("G3.3 the start link manages users only where there are no operators", async () => {
+Deno.test("the start link manages users only where there are no operators", async () => {
   await using start = await ShortStart.open("auth: {users: {max_users: 1}}");
   const user = { name: "first", password: PASSWORD };
   const anybody = await fetch(`${start.url}/v1/users`);

@@ -17,7 +17,7 @@ function sessionOf(clientId: string, durable: boolean): Session {
   return session;
 }
 
-Deno.test("D8.1 D8.5 D10.5 who is owed a broadcast follows every change of anybody's filters", () => {
+Deno.test("D10.5 who is owed a broadcast follows every change of anybody's filters", () => {
   const random = new Random(85);
   const broadcast = new Broadcast();
   const sessions = CLIENTS.map((clientId, i) => sessionOf(clientId, i > 0));

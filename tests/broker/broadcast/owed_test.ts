@@ -10,7 +10,7 @@ function listOf(...offsets: number[]): OwedList {
   return list;
 }
 
-Deno.test("D8.5 what is reported late is due in the order of storage all the same", () => {
+Deno.test("what is reported late is due in the order of storage all the same", () => {
   const list = listOf(1, 4, 2, 3, 5);
   assert.equal(list.bytes, 5 * charged({ offset: 1, bytes: BYTES }));
   assert.equal(list.shift().offset, 1);
@@ -20,14 +20,14 @@ Deno.test("D8.5 what is reported late is due in the order of storage all the sam
   assert.equal(list.first?.offset, 1);
 });
 
-Deno.test("D8.5 an emptied list takes whatever comes next", () => {
+Deno.test("an emptied list takes whatever comes next", () => {
   const list = listOf(7);
   list.shift();
   list.push({ offset: 3, bytes: BYTES });
   assert.deepEqual(list.values().map(({ offset }) => offset), [3]);
 });
 
-Deno.test("D8.5 what is owed is taken in order, however it came and went", () => {
+Deno.test("what is owed is taken in order, however it came and went", () => {
   const random = new Random(8);
   for (let round = 0; round < 20; round++) {
     const list = new OwedList();

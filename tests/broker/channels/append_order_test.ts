@@ -44,7 +44,7 @@ function shown(session: Session): string[] {
   return linkOf(session).deliveries.map(({ message }) => text(message.payload));
 }
 
-Deno.test("D20.1 a record told of early is delivered after the one stored before it", async () => {
+Deno.test("a record told of early is delivered after the one stored before it", async () => {
   const { channel, session, stored } = await rigOf();
   stored("1")();
   const second = stored("2");
@@ -61,7 +61,7 @@ Deno.test("D20.1 a record told of early is delivered after the one stored before
   assert.equal(channel.consumer(session)!.position, 1, "nothing is acknowledged");
 });
 
-Deno.test("D20.1 whatever the order of telling, each record comes once and in the order of storage", async () => {
+Deno.test("whatever the order of telling, each record comes once and in the order of storage", async () => {
   const random = new Random(2_501);
   for (let round = 0; round < 200; round++) {
     const { session, stored } = await rigOf();

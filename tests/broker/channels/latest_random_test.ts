@@ -122,7 +122,7 @@ async function step(
 }
 
 for (const disconnects of [false, true]) {
-  const name = `D13.11 D13.12 D13.14 D13.17 random schedules ${
+  const name = `D13.12 D13.17 random schedules ${
     disconnects ? "with" : "without"
   } lost connections leave the client with the store's state`;
   Deno.test(name, async () => {

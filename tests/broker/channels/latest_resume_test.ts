@@ -3,7 +3,7 @@ import { acknowledgeAll, LatestRig, shown, taken } from "./latest_rig.ts";
 import { linkOf, quiet, RecordingLink } from "../rig.ts";
 import { resume } from "../../../src/broker/session/sending.ts";
 
-Deno.test("D13.14 D13.21 a resumed session gets what changed while it was away, both protocols", async () => {
+Deno.test("a resumed session gets what changed while it was away, both protocols", async () => {
   for (const level of [4, 5] as const) {
     const rig = await LatestRig.make();
     rig.publish("s/a", "1");
@@ -23,7 +23,7 @@ Deno.test("D13.14 D13.21 a resumed session gets what changed while it was away, 
   }
 });
 
-Deno.test("D13.15 what waited when the connection went is served at the resume, state or change", async () => {
+Deno.test("what waited when the connection went is served at the resume, state or change", async () => {
   const rig = await LatestRig.make();
   for (const topic of ["s/a", "s/b", "s/c"]) rig.publish(topic, "1");
   const session = rig.client("c", { receiveMaximum: 2 });
@@ -47,7 +47,7 @@ Deno.test("D13.15 what waited when the connection went is served at the resume, 
   assert.deepEqual(taken(session), ["R s/c=2"].toSpliced(0, 0, "s/a=2", "s/b=2"));
 });
 
-Deno.test("D7.1 D13.16 a value that is too large ends the connection, until a SUBSCRIBE is served", async () => {
+Deno.test("D7.1 a value that is too large ends the connection, until a SUBSCRIBE is served", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   rig.publish("s/b", "x".repeat(200));
@@ -162,7 +162,7 @@ Deno.test("D13.18 a QoS 0 subscriber gets the whole state at every resume", asyn
   }
 });
 
-Deno.test("D13.18 a QoS 0 pass that was cut moves no mark of a QoS 1 filter", async () => {
+Deno.test("D13.18 a reconnect sends the values that a QoS 0 filter missed, and repeats none of a QoS 1 filter", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   rig.publish("t/a", "1");
@@ -210,7 +210,7 @@ Deno.test("D13.20 a session that came back from a restart gets the whole state",
   assert.deepEqual(taken(session), ["R s/a=1", "R s/b=1"]);
 });
 
-Deno.test("D6.21 a connection that is replaced before it was served loses no mark", async () => {
+Deno.test("a connection that is replaced before it was served loses no mark", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c");
   rig.subscribe(session, "s/#");
@@ -245,7 +245,7 @@ Deno.test("a session that unsubscribed and came back is not sent what a newer vi
 
 // ---------------------------------------------------------------------------------------- retention
 
-Deno.test("D13.6 D13.7 a value that grew too old while it waited is not sent", async () => {
+Deno.test("a value that grew too old while it waited is not sent", async () => {
   const rig = await LatestRig.make({
     retentionPeriodMs: 1_000,
     deletionRetentionPeriodMs: 5_000,
@@ -263,7 +263,7 @@ Deno.test("D13.6 D13.7 a value that grew too old while it waited is not sent", a
   assert.deepEqual(taken(session), ["s/x=fills the window", "s/b=", "s/c=1"]);
 });
 
-Deno.test("D13.7 S196 the sweep removes values and deletions past their periods, and says so", async () => {
+Deno.test("the sweep removes values and deletions past their periods, and says so", async () => {
   const rig = await LatestRig.make({
     retentionPeriodMs: 1_000,
     deletionRetentionPeriodMs: 5_000,
@@ -289,7 +289,7 @@ Deno.test("D13.7 S196 the sweep removes values and deletions past their periods,
   assert.equal(rig.channel.retentionRemoved, 2);
 });
 
-Deno.test("D13.7 without periods nothing ever ends", async () => {
+Deno.test("without periods nothing ever ends", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   await rig.time.pass(365 * 86_400_000);

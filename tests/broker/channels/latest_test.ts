@@ -5,7 +5,7 @@ import { linkOf, quiet, RecordingLink, START } from "../rig.ts";
 
 // ------------------------------------------------------------------------- values and deletions
 
-Deno.test("D13.8 a subscriber gets the state with RETAIN, then changes without", async () => {
+Deno.test("a subscriber gets the state with RETAIN, then changes without", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "old");
   rig.publish("s/a", "1");
@@ -21,7 +21,7 @@ Deno.test("D13.8 a subscriber gets the state with RETAIN, then changes without",
   assert.deepEqual(taken(session), ["s/b=3", "s/c=4"]);
 });
 
-Deno.test("D13.8 Retain As Published shows the publisher's flag on changes only", async () => {
+Deno.test("Retain As Published shows the publisher's flag on changes only", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1", { retain: false });
   const session = rig.client("c");
@@ -32,7 +32,7 @@ Deno.test("D13.8 Retain As Published shows the publisher's flag on changes only"
   assert.deepEqual(taken(session), ["R s/a=1", "R s/a=2", "s/a=3"]);
 });
 
-Deno.test("D13.9 without a state pass only changes are served", async () => {
+Deno.test("without a state pass only changes are served", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   const session = rig.client("c");
@@ -42,7 +42,7 @@ Deno.test("D13.9 without a state pass only changes are served", async () => {
   assert.deepEqual(taken(session), ["s/a=2"]);
 });
 
-Deno.test("D13.2 D13.3 D13.5 a deletion is live to everybody and state only to who asks", async () => {
+Deno.test("a deletion is live to everybody and state only to who asks", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   rig.publish("s/b", "2");
@@ -64,7 +64,7 @@ Deno.test("D13.2 D13.3 D13.5 a deletion is live to everybody and state only to w
   assert.deepEqual(taken(late), ["R s/b=2"]);
 });
 
-Deno.test("D13.4 a deletion of nothing is delivered live, without an offset", async () => {
+Deno.test("a deletion of nothing is delivered live, without an offset", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c");
   rig.subscribe(session, "s/#");
@@ -75,7 +75,7 @@ Deno.test("D13.4 a deletion of nothing is delivered live, without an offset", as
   assert.deepEqual(delivery.labels.map(([name]) => name), ["saguin-id", "saguin-timestamp"]);
 });
 
-Deno.test("D13.2 a waiting value gives way to a deletion of nothing, and that to a new value", async () => {
+Deno.test("a waiting value gives way to a deletion of nothing, and that to a new value", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c", { receiveMaximum: 1 });
   rig.subscribe(session, "s/#");
@@ -92,7 +92,7 @@ Deno.test("D13.2 a waiting value gives way to a deletion of nothing, and that to
   assert.deepEqual(taken(session), ["s/x=fills the window", "s/a=", "s/b=2"]);
 });
 
-Deno.test("D4.1 D4.2 D4.10 a value carries its labels; an expiry that ran out is not sent", async () => {
+Deno.test("D4.10 a value carries its labels; an expiry that ran out is not sent", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c");
   rig.publish("s/a", "1", { properties: { messageExpiry: 10 }, messageId: "m1" });
@@ -114,7 +114,7 @@ Deno.test("D4.1 D4.2 D4.10 a value carries its labels; an expiry that ran out is
   ]);
 });
 
-Deno.test("D4.8 a 3.1.1 subscriber gets no labels and no expiry", async () => {
+Deno.test("a 3.1.1 subscriber gets no labels and no expiry", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c", { link: new RecordingLink(4) });
   rig.publish("s/a", "1", { properties: { messageExpiry: 10 } });
@@ -126,7 +126,7 @@ Deno.test("D4.8 a 3.1.1 subscriber gets no labels and no expiry", async () => {
   assert.equal(delivery.expiry, undefined);
 });
 
-Deno.test("D4.6 a topic that several filters reach comes once, at the best of them", async () => {
+Deno.test("a topic that several filters reach comes once, at the best of them", async () => {
   const rig = await LatestRig.make();
   for (const topic of ["s/a", "s/b", "t/a"]) rig.publish(topic, "1", { qos: 2 });
   const session = rig.client("c");
@@ -140,7 +140,7 @@ Deno.test("D4.6 a topic that several filters reach comes once, at the best of th
   assert.deepEqual(deliveries.map(({ qos }) => qos), [0]);
 });
 
-Deno.test("D10.2 D10.5 the session's own values are withheld by No Local, in both halves", async () => {
+Deno.test("D10.5 the session's own values are withheld by No Local, in both halves", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "mine", { clientId: "c" });
   rig.publish("s/b", "theirs");
@@ -152,7 +152,7 @@ Deno.test("D10.2 D10.5 the session's own values are withheld by No Local, in bot
   assert.deepEqual(taken(session), ["R s/b=theirs", "s/a=theirs too"]);
 });
 
-Deno.test("06 9.9 nothing is delivered under a filter that was unsubscribed, pass or change", async () => {
+Deno.test("nothing is delivered under a filter that was unsubscribed, pass or change", async () => {
   const rig = await LatestRig.make();
   for (let i = 0; i < 100; i++) rig.publish(`s/${i}`, "1");
   rig.publish("t/a", "1");
@@ -199,7 +199,7 @@ Deno.test("I13 filters that come and go leave nothing behind", async () => {
 
 // ------------------------------------------------------------------------------ window and memory
 
-Deno.test("D13.11 what waits for the window is one value a topic, in the order topics began to wait", async () => {
+Deno.test("what waits for the window is one value a topic, in the order topics began to wait", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c", { receiveMaximum: 1 });
   rig.subscribe(session, "s/#");
@@ -216,7 +216,7 @@ Deno.test("D13.11 what waits for the window is one value a topic, in the order t
   assert.equal(view?.mark, Infinity);
 });
 
-Deno.test("D13.11 a QoS 0 subscriber whose socket is slow gets the newest values when it drains", async () => {
+Deno.test("a QoS 0 subscriber whose socket is slow gets the newest values when it drains", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c");
   rig.subscribe(session, "s/#", { qos: 0 });
@@ -254,7 +254,7 @@ Deno.test("I13 changes past the memory bound are read back from the store, delet
   assert.deepEqual(taken(session), ["s/1=live again"]);
 });
 
-Deno.test("I13 D13.15 what memory had no room for is owed when the connection goes", async () => {
+Deno.test("I13 what memory had no room for is owed when the connection goes", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c", { receiveMaximum: 1, queueBytes: 4 * 1024 });
   rig.subscribe(session, "s/#");
@@ -292,7 +292,7 @@ Deno.test("I13 a replacement that is too large for the bound leaves the room it 
   ]);
 });
 
-Deno.test("D13.11 a state pass reads no further than the window lets it", async () => {
+Deno.test("a state pass reads no further than the window lets it", async () => {
   const rig = await LatestRig.make();
   for (let i = 0; i < 1_000; i++) rig.publish(`s/${i}`, "v");
   const session = rig.client("c", { receiveMaximum: 10 });
@@ -329,7 +329,7 @@ Deno.test("I13 SUBSCRIBEs that come faster than they are served queue one pass",
   assert.ok(before <= 2);
 });
 
-Deno.test("06 9.10 a SUBSCRIBE during a pass is served the whole state, from the start", async () => {
+Deno.test("a SUBSCRIBE during a pass is served the whole state, from the start", async () => {
   const rig = await LatestRig.make();
   for (let i = 0; i < 10; i++) rig.publish(`s/${i}`, "v");
   const session = rig.client("c", { receiveMaximum: 5 });
@@ -375,7 +375,7 @@ Deno.test("D13.12 a page that is older than a change that waits is not handed ov
   assert.deepEqual(taken(session), ["R s/b=1", "s/a=2"]);
 });
 
-Deno.test("D13.12 S18 a value read before its commit was reported is handed over once", async () => {
+Deno.test("D13.12 a value read before its commit was reported is handed over once", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   const session = rig.client("c");
@@ -426,7 +426,7 @@ Deno.test("D13.12 a page that was on its way when its filter was subscribed anew
 
 // ----------------------------------------------------------------------------------------- failures
 
-Deno.test("S6 a read that fails is said, counted and tried again a second later", async () => {
+Deno.test("a read that fails is said, counted and tried again a second later", async () => {
   const rig = await LatestRig.make();
   rig.publish("s/a", "1");
   const value = (await rig.provider.latest("state").get("s/a"))!;

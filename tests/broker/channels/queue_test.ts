@@ -109,7 +109,7 @@ function labels({ labels }: Sent): Map<string, string> {
 
 // ------------------------------------------------------------------------------------------ offers
 
-Deno.test("D14.8 an offer keeps what was published and adds what an answer needs", async () => {
+Deno.test("an offer keeps what was published and adds what an answer needs", async () => {
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
   worker.subscribe({
@@ -153,7 +153,7 @@ Deno.test("D14.8 an offer keeps what was published and adds what an answer needs
   assert.equal(offer.expiry, 10);
 });
 
-Deno.test("D14.7 new jobs and new workers are served at once", async () => {
+Deno.test("new jobs and new workers are served at once", async () => {
   const rig = await QueueRig.open();
   rig.publish("a");
   const first = rig.worker("first");
@@ -165,7 +165,7 @@ Deno.test("D14.7 new jobs and new workers are served at once", async () => {
   assert.deepEqual([offered(first), offered(second)], [["a"], ["b"]]);
 });
 
-Deno.test("D14.7 an answer brings the next job in the same turn", async () => {
+Deno.test("an answer brings the next job in the same turn", async () => {
   const rig = await QueueRig.open();
   for (const name of ["a", "b", "c"]) rig.publish(name);
   const worker = rig.worker("w");
@@ -176,7 +176,7 @@ Deno.test("D14.7 an answer brings the next job in the same turn", async () => {
   assert.equal(rig.time.monotonic(), MOMENT);
 });
 
-Deno.test("D14.6 one job a worker, whatever its window", async () => {
+Deno.test("one job a worker, whatever its window", async () => {
   const rig = await QueueRig.open();
   for (const name of ["a", "b"]) rig.publish(name);
   const worker = rig.worker("w");
@@ -186,7 +186,7 @@ Deno.test("D14.6 one job a worker, whatever its window", async () => {
   assert.deepEqual(offered(worker), ["a"]);
 });
 
-Deno.test("D14.5 free workers take turns", async () => {
+Deno.test("free workers take turns", async () => {
   const rig = await QueueRig.open();
   const workers = ["x", "y", "z"].map((clientId) => rig.worker(clientId));
   for (const name of ["a", "b", "c", "d"]) {
@@ -201,7 +201,7 @@ Deno.test("D14.5 free workers take turns", async () => {
   assert.equal(rig.queue.store.depth(), 0);
 });
 
-Deno.test("D14.5 a worker with a full window is skipped, and served when it has room", async () => {
+Deno.test("a worker with a full window is skipped, and served when it has room", async () => {
   const rig = await QueueRig.open();
   const full = rig.worker("full");
   full.outbox.window.receiveMaximum = 1;
@@ -219,7 +219,7 @@ Deno.test("D14.5 a worker with a full window is skipped, and served when it has 
   rig.publish("c");
   full.outbox.onPuback(offer.packetId);
   await quiet();
-  assert.deepEqual(offered(full), ["a", "c"], "D14.7: the PUBACK that reopens a full window");
+  assert.deepEqual(offered(full), ["a", "c"], "the PUBACK that reopens a full window");
 });
 
 Deno.test("a job larger than the room of a worker goes to another, and does not spin", async () => {
@@ -276,7 +276,7 @@ Deno.test("D7.3 a worker the job is too large for is disconnected, the attempt u
   assert.deepEqual(offered(small), ["b"], "on its next connection it takes work again");
 });
 
-Deno.test("06 6 a session resumed by a 3.1.1 connection is offered nothing", async () => {
+Deno.test("a session resumed by a 3.1.1 connection is offered nothing", async () => {
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
   await rig.cut(worker);
@@ -286,7 +286,7 @@ Deno.test("06 6 a session resumed by a 3.1.1 connection is offered nothing", asy
   assert.deepEqual(offered(worker), []);
 });
 
-Deno.test("D14.7 a timer runs only while an idle worker waits for a retry", async () => {
+Deno.test("a timer runs only while an idle worker waits for a retry", async () => {
   const rig = await QueueRig.open({ backoff: { kind: "linear", baseMs: 1_000 } });
   rig.publish("a");
   await quiet();
@@ -300,7 +300,7 @@ Deno.test("D14.7 a timer runs only while an idle worker waits for a retry", asyn
   assert.equal(rig.time.armed, 0, "a worker and no job");
 });
 
-Deno.test("06 6 UNSUBSCRIBE ends offers at once, and a job held may still be answered", async () => {
+Deno.test("UNSUBSCRIBE ends offers at once, and a job held may still be answered", async () => {
   const rig = await QueueRig.open();
   rig.publish("a");
   rig.publish("b");
@@ -318,7 +318,7 @@ Deno.test("06 6 UNSUBSCRIBE ends offers at once, and a job held may still be ans
   assert.deepEqual(offered(worker), ["a", "b"]);
 });
 
-Deno.test("06 6 no offer goes out after a leave that overtook it", async () => {
+Deno.test("no offer goes out after a leave that overtook it", async () => {
   const rig = await QueueRig.open();
   const worker = rig.worker("w");
   await quiet();
@@ -335,12 +335,12 @@ Deno.test("06 6 no offer goes out after a leave that overtook it", async () => {
   store.offer = offer;
   const other = rig.worker("other");
   await rig.time.pass(MOMENT);
-  assert.equal(labels(last(other)).get("saguin-attempt"), "1", "D14.2: returned unspent");
+  assert.equal(labels(last(other)).get("saguin-attempt"), "1", "returned unspent");
 });
 
 // ----------------------------------------------------------------------------------------- answers
 
-Deno.test("D14.9 every attempt has a Sent ID of its own, and D14.3 the old one is dead", async () => {
+Deno.test("every attempt has a Sent ID of its own, and the old one is dead", async () => {
   const rig = await QueueRig.open();
   rig.publish("a");
   const worker = rig.worker("w");
@@ -356,7 +356,7 @@ Deno.test("D14.9 every attempt has a Sent ID of its own, and D14.3 the old one i
   assert.equal(rig.queue.store.depth(), 0);
 });
 
-Deno.test("D14.12 D14.13 an answer that fits nothing is ignored and logged", async () => {
+Deno.test("an answer that fits nothing is ignored and logged", async () => {
   const rig = await QueueRig.open();
   rig.publish("a");
   const worker = rig.worker("w");
@@ -422,7 +422,7 @@ Deno.test("D14.14 PUBACK and return in one turn count once", async () => {
   assert.equal(labels(last(worker)).get("saguin-attempt"), "2");
 });
 
-Deno.test("06 6 a late PUBACK of an answered job does not touch the next one", async () => {
+Deno.test("a late PUBACK of an answered job does not touch the next one", async () => {
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   rig.publish("b");
@@ -436,7 +436,7 @@ Deno.test("06 6 a late PUBACK of an answered job does not touch the next one", a
   assert.equal(rig.queue.inFlight, 1);
 });
 
-Deno.test("D14.3 a late PUBACK of an earlier delivery does not count for the job's next one", async () => {
+Deno.test("a late PUBACK of an earlier delivery does not count for the job's next one", async () => {
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
@@ -452,7 +452,7 @@ Deno.test("D14.3 a late PUBACK of an earlier delivery does not count for the job
 
 // ------------------------------------------------------------------------------ timeouts and returns
 
-Deno.test("D14.1 the deadline of an answered job is not that of the worker's next one", async () => {
+Deno.test("the deadline of an answered job is not that of the worker's next one", async () => {
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   rig.publish("b");
@@ -465,7 +465,7 @@ Deno.test("D14.1 the deadline of an answered job is not that of the worker's nex
   assert.deepEqual(offered(worker), ["a", "b"]);
 });
 
-Deno.test("D14.1 the visibility timeout starts at PUBACK, and without one there is none", async () => {
+Deno.test("the visibility timeout starts at PUBACK, and without one there is none", async () => {
   const rig = await QueueRig.open({ visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
@@ -481,10 +481,10 @@ Deno.test("D14.1 the visibility timeout starts at PUBACK, and without one there 
   assert.equal(labels(last(worker)).get("saguin-attempt"), "2");
   assert.equal(rig.queue.statistics.redelivered, 1);
   await rig.answer(worker, dead, "ack");
-  assert.equal(rig.queue.store.depth(), 1, "D14.3: its Sent ID died with the lease");
+  assert.equal(rig.queue.store.depth(), 1, "its Sent ID died with the lease");
 });
 
-Deno.test("D14.19 a connection's end returns its jobs at once, unspent without PUBACK or answer", async () => {
+Deno.test("a connection's end returns its jobs at once, unspent without PUBACK or answer", async () => {
   const rig = await QueueRig.open({ maxAttempts: 2 });
   rig.publish("a");
   const worker = rig.worker("w");
@@ -507,7 +507,7 @@ Deno.test("D14.19 a connection's end returns its jobs at once, unspent without P
   assert.equal(labels(link.deliveries[0]).get("saguin-attempt"), "2");
 });
 
-Deno.test("D14.16 D14.17 a returned job waits its gap, from the answer", async () => {
+Deno.test("D14.17 a returned job waits its gap, from the answer", async () => {
   const rows = [
     { backoff: { kind: "none" as const }, gaps: [0, 0, 0] },
     { backoff: { kind: "linear" as const, baseMs: 1_000 }, gaps: [1_000, 2_000, 3_000] },
@@ -555,7 +555,7 @@ Deno.test("D14.17 after a timeout or a lost connection the time held counts", as
   assert.deepEqual(offered(other), ["a"]);
 });
 
-Deno.test("D14.18 a job in backoff is stepped over", async () => {
+Deno.test("a job in backoff is stepped over", async () => {
   const rig = await QueueRig.open({ backoff: { kind: "linear", baseMs: 60_000 } });
   rig.publish("a");
   rig.publish("b");
@@ -570,7 +570,7 @@ Deno.test("D14.18 a job in backoff is stepped over", async () => {
 
 // ------------------------------------------------------------------------------------- dead letters
 
-Deno.test("D14.15 D14.23 D14.24 the last attempt returned is dead-lettered at once", async () => {
+Deno.test("the last attempt returned is dead-lettered at once", async () => {
   const rig = await QueueRig.open({ maxAttempts: 2 });
   rig.publish("a", { headers: [["k", "v"]], properties: { contentType: "x" } });
   const worker = rig.worker("w");
@@ -609,7 +609,7 @@ Deno.test("D14.15 D14.23 D14.24 the last attempt returned is dead-lettered at on
   });
 });
 
-Deno.test("D14.26 a dead letter reaches a reader of its channel live, its headers with it", async () => {
+Deno.test("a dead letter reaches a reader of its channel live, its headers with it", async () => {
   const rig = await QueueRig.open({ maxAttempts: 1 });
   const reader = rig.session("reader");
   reader.subscribe({
@@ -633,7 +633,7 @@ Deno.test("D14.26 a dead letter reaches a reader of its channel live, its header
   assert.equal(labels(moved).get("saguin-offset"), "1");
 });
 
-Deno.test("D14.1 a timeout of the last attempt is dead-lettered too", async () => {
+Deno.test("a timeout of the last attempt is dead-lettered too", async () => {
   const rig = await QueueRig.open({ maxAttempts: 1, visibilityTimeoutMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
@@ -644,7 +644,7 @@ Deno.test("D14.1 a timeout of the last attempt is dead-lettered too", async () =
   assert.equal(rig.queue.statistics.redelivered, 0);
 });
 
-Deno.test("D14.25 the sweep moves jobs too old, attempts made or none, without another delivery", async () => {
+Deno.test("the sweep moves jobs too old, attempts made or none, without another delivery", async () => {
   const rig = await QueueRig.open({ jobExpiresAfterMs: 60_000 });
   rig.publish("old");
   rig.publish("untimed", { timestamp: 0n });
@@ -686,7 +686,7 @@ Deno.test("a start frees half of a full queue, and a new job passes the expired 
   assert.equal((await rig.deadLetters()).length, 1_000);
 });
 
-Deno.test("D14.25 a sweep moves more jobs than it reads at once", async () => {
+Deno.test("a sweep moves more jobs than it reads at once", async () => {
   const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
   for (let job = 0; job < 100; job++) rig.publish(`j${job}`);
   await rig.time.pass(1_001);
@@ -699,7 +699,7 @@ Deno.test("D14.25 a sweep moves more jobs than it reads at once", async () => {
   );
 });
 
-Deno.test("D14.25 a job too old at hand-over is moved, and the worker gets the next", async () => {
+Deno.test("a job too old at hand-over is moved, and the worker gets the next", async () => {
   const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
   rig.publish("old");
   await rig.time.pass(1_001);
@@ -710,7 +710,7 @@ Deno.test("D14.25 a job too old at hand-over is moved, and the worker gets the n
   assert.equal((await rig.deadLetters()).length, 1);
 });
 
-Deno.test("D14.25 a job exactly as old as allowed, or without a receipt time, is offered", async () => {
+Deno.test("a job exactly as old as allowed, or without a receipt time, is offered", async () => {
   const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
   rig.publish("edge");
   rig.publish("untimed", { timestamp: 0n });
@@ -720,7 +720,7 @@ Deno.test("D14.25 a job exactly as old as allowed, or without a receipt time, is
   assert.deepEqual(workers.map(offered), [["edge"], ["untimed"]]);
 });
 
-Deno.test("D14.25 a job with a worker expires on hand-back, this attempt counted", async () => {
+Deno.test("a job with a worker expires on hand-back, this attempt counted", async () => {
   const rig = await QueueRig.open({ jobExpiresAfterMs: 1_000 });
   rig.publish("a");
   const worker = rig.worker("w");
@@ -737,7 +737,7 @@ Deno.test("D14.25 a job with a worker expires on hand-back, this attempt counted
   assert.equal(rig.queue.statistics.returned, 0);
 });
 
-Deno.test("D4.11 the publisher's own expiry neither withholds nor ends a job", async () => {
+Deno.test("the publisher's own expiry neither withholds nor ends a job", async () => {
   const rig = await QueueRig.open();
   rig.publish("a", { properties: { messageExpiry: 1 } });
   await rig.time.pass(5_000);
@@ -750,7 +750,7 @@ Deno.test("D4.11 the publisher's own expiry neither withholds nor ends a job", a
 
 // ------------------------------------------------------------------------- restarts and failing stores
 
-Deno.test("D14.28 after a restart jobs held are available, attempts kept, exhausted ones moved", async () => {
+Deno.test("after a restart jobs held are available, attempts kept, exhausted ones moved", async () => {
   const rig = await QueueRig.open({ maxAttempts: 2 });
   rig.publish("a");
   rig.publish("b");
@@ -787,7 +787,7 @@ Deno.test("D14.28 after a restart jobs held are available, attempts kept, exhaus
 
 const refuse = () => Promise.reject(new StorageFailure("failed", "disk"));
 
-Deno.test("D14.22 a move that fails leaves the job, and is tried again", async () => {
+Deno.test("a move that fails leaves the job, and is tried again", async () => {
   const rig = await QueueRig.open({ maxAttempts: 1 });
   rig.publish("a");
   const worker = rig.worker("w");

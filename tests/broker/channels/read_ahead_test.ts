@@ -17,7 +17,7 @@ async function fill(house: House): Promise<void> {
 }
 
 overBoth(
-  "D21.3 readers of the same records share a page, and all pages keep within the limit",
+  "readers of the same records share a page, and all pages keep within the limit",
   CHANNELS,
   async (house) => {
     await fill(house);
@@ -38,7 +38,7 @@ overBoth(
 );
 
 overBoth(
-  "D21.3 a reader whose page is dropped misses nothing, and no reader gets an erased record from a page",
+  "a reader whose page is dropped misses nothing, and no reader gets an erased record from a page",
   CHANNELS,
   async (house) => {
     await fill(house);
@@ -68,7 +68,7 @@ overBoth(
 );
 
 overBoth(
-  "D21.4 all readers of a large stored payload get the same bytes",
+  "all readers of a large stored payload get the same bytes",
   CHANNELS,
   async (house) => {
     using writer = await house.client();

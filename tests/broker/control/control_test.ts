@@ -199,7 +199,7 @@ function silent(link: RecordingLink): void {
 
 // --------------------------------------------------------------------------------------- catalogue
 
-Deno.test("06 3 the catalogue says what a channel is, as written", async () => {
+Deno.test("the catalogue says what a channel is, as written", async () => {
   const rows: [string, unknown][] = [
     ["events", {
       name: "events",
@@ -237,7 +237,7 @@ Deno.test("06 3 the catalogue says what a channel is, as written", async () => {
   }
 });
 
-Deno.test("06 3 an unknown channel and one without a verb have the same empty answer", async () => {
+Deno.test("an unknown channel and one without a verb have the same empty answer", async () => {
   const rig = await ControlRig.open();
   rig.denied = new Set<ControlVerb>(["write", "consume"]);
   for (const name of ["nosuch", "work"]) {
@@ -247,7 +247,7 @@ Deno.test("06 3 an unknown channel and one without a verb have the same empty an
   }
 });
 
-Deno.test("06 2 catalogue, kv/get and disconnect need a Response Topic", async () => {
+Deno.test("catalogue, kv/get and disconnect need a Response Topic", async () => {
   const rig = await ControlRig.open();
   rig.connected.add("other");
   const requests = [
@@ -267,7 +267,7 @@ Deno.test("06 2 catalogue, kv/get and disconnect need a Response Topic", async (
   assert.deepEqual(rig.hungUp, [], "nothing is done");
 });
 
-Deno.test("06 2 at QoS 0 catalogue and kv/get are dropped", async () => {
+Deno.test("at QoS 0 catalogue and kv/get are dropped", async () => {
   const rig = await ControlRig.open();
   rig.set("state/x", "on");
   for (
@@ -279,7 +279,7 @@ Deno.test("06 2 at QoS 0 catalogue and kv/get are dropped", async () => {
   }
 });
 
-Deno.test("06 2 without Correlation Data the reply has none", async () => {
+Deno.test("without Correlation Data the reply has none", async () => {
   const rig = await ControlRig.open();
   const asker = rig.session("asker");
   await rig.ask(asker, "$saguin/catalogue/events", "", { properties: { responseTopic: "r" } });
@@ -288,7 +288,7 @@ Deno.test("06 2 without Correlation Data the reply has none", async () => {
 
 // ------------------------------------------------------------------------------------------ kv/get
 
-Deno.test("D13.22 D13.23 a point read answers the value, and its key where nothing else matches it", async () => {
+Deno.test("a point read answers the value, and its key where nothing else matches it", async () => {
   const rig = await ControlRig.open();
   rig.set("state/x", "on");
   const asker = rig.session("asker");
@@ -304,7 +304,7 @@ Deno.test("D13.22 D13.23 a point read answers the value, and its key where nothi
   });
 });
 
-Deno.test("D13.3 D13.7 no value, a deleted one and one past its retention are the same", async () => {
+Deno.test("no value, a deleted one and one past its retention are the same", async () => {
   const rig = await ControlRig.open();
   rig.set("state/deleted", "on");
   rig.set("state/deleted", "");
@@ -317,7 +317,7 @@ Deno.test("D13.3 D13.7 no value, a deleted one and one past its retention are th
   }
 });
 
-Deno.test("D13.24 a point read that cannot be met is refused without a reply", async () => {
+Deno.test("a point read that cannot be met is refused without a reply", async () => {
   const rig = await ControlRig.open();
   const rows: [string | Uint8Array, number, RegExp][] = [
     ["", 0x83, /topic/],
@@ -362,7 +362,7 @@ Deno.test("a point read of a store that fails, and one larger than the client ta
 
 const SEEK = "$saguin/consumer/events/seek";
 
-Deno.test("D12.1 to D12.5 D12.14 where a seek leads", async () => {
+Deno.test("where a seek leads", async () => {
   const rig = await ControlRig.open();
   await rig.record(5);
   const at = (second: number) => new Date(START + second * 1_000).toISOString();
@@ -397,7 +397,7 @@ Deno.test("D12.1 to D12.5 D12.14 where a seek leads", async () => {
   }
 });
 
-Deno.test("D12.6 D12.15 to D12.18 D12.20 a refused seek says why twice and moves nothing", async () => {
+Deno.test("a refused seek says why twice and moves nothing", async () => {
   const rig = await ControlRig.open();
   await rig.record(5);
   await rig.events.store.removeMany([1, 2]);
@@ -455,7 +455,7 @@ Deno.test("D12.9 while the floor is 1 no past is too long ago, empty channel or 
   }
 });
 
-Deno.test("D12.12 the reply, then records from the new position, on the same connection", async () => {
+Deno.test("the reply, then records from the new position, on the same connection", async () => {
   const rig = await ControlRig.open();
   const reader = rig.reader("reader");
   rig.events.join(reader, undefined, false);
@@ -472,7 +472,7 @@ Deno.test("D12.12 the reply, then records from the new position, on the same con
   );
 });
 
-Deno.test("D12.12 a record that arrives while the position is being stored comes after the reply", async () => {
+Deno.test("a record that arrives while the position is being stored comes after the reply", async () => {
   const rig = await ControlRig.open();
   const reader = rig.reader("reader");
   rig.events.join(reader, undefined, false);
@@ -536,7 +536,7 @@ Deno.test("D12.13 a position acknowledged again after a seek is written again", 
   assert.equal(await rig.position("reader"), 4);
 });
 
-Deno.test("D12.11 a seek moves one client on one channel", async () => {
+Deno.test("a seek moves one client on one channel", async () => {
   const rig = await ControlRig.open();
   const reader = rig.reader("reader");
   const other = rig.reader("other");
@@ -548,7 +548,7 @@ Deno.test("D12.11 a seek moves one client on one channel", async () => {
   assert.equal(linkOf(other).deliveries.length, 2);
 });
 
-Deno.test("06 5 without a Response Topic the reply goes to the channel's reply topic", async () => {
+Deno.test("without a Response Topic the reply goes to the channel's reply topic", async () => {
   const rig = await ControlRig.open();
   await rig.record(1);
   for (const level of [5, 4] as const) {
@@ -568,7 +568,7 @@ Deno.test("a refused seek of a 3.1.1 client is told by the reply alone", async (
   assert.deepEqual([told.payload, told.labels], ["beyond-end", {}]);
 });
 
-Deno.test("06 2 a seek at QoS 0 is applied", async () => {
+Deno.test("a seek at QoS 0 is applied", async () => {
   const rig = await ControlRig.open();
   await rig.record(2);
   const seeker = rig.session("seeker", { expiry: 60 });
@@ -576,7 +576,7 @@ Deno.test("06 2 a seek at QoS 0 is applied", async () => {
   assert.equal(await rig.position("seeker"), 2);
 });
 
-Deno.test("D12.17 a connection whose client id was taken over moves nothing", async () => {
+Deno.test("a connection whose client id was taken over moves nothing", async () => {
   const rig = await ControlRig.open();
   await rig.record(2);
   const seeker = rig.session("seeker", { expiry: 60 });
@@ -588,7 +588,7 @@ Deno.test("D12.17 a connection whose client id was taken over moves nothing", as
   assert.equal(await rig.position("seeker"), undefined);
 });
 
-Deno.test("D12.19 a position that cannot be stored stays, and so does the reader", async () => {
+Deno.test("a position that cannot be stored stays, and so does the reader", async () => {
   const rig = await ControlRig.open();
   const reader = rig.reader("reader");
   const consumer = rig.events.join(reader, undefined, false);
@@ -605,7 +605,7 @@ Deno.test("D12.19 a position that cannot be stored stays, and so does the reader
   assert.ok(rig.log.lines.some(({ level }) => level === "error"));
 });
 
-Deno.test("D12.21 06 section 5 a seek on no append channel, or without the grant, has no reply", async () => {
+Deno.test("a seek on no append channel, or without the grant, has no reply", async () => {
   const rig = await ControlRig.open();
   const rows: [string, RegExp][] = [
     ["nosuch", /no channel nosuch/],
@@ -625,7 +625,7 @@ Deno.test("D12.21 06 section 5 a seek on no append channel, or without the grant
   silent(linkOf(seeker));
 });
 
-Deno.test("D14.26 a dead-letter channel can be sought in", async () => {
+Deno.test("a dead-letter channel can be sought in", async () => {
   const rig = await ControlRig.open();
   const seeker = rig.session("seeker", { expiry: 60 });
   assert.equal(await rig.ask(seeker, "$saguin/consumer/work__dlq/seek", "0"), undefined);
@@ -650,7 +650,7 @@ async function offerOf(rig: ControlRig, worker: Session): Promise<Uint8Array> {
   return reply.correlationData;
 }
 
-Deno.test("D14.10 an answer on the Response Topic resolves the job, at any QoS", async () => {
+Deno.test("an answer on the Response Topic resolves the job, at any QoS", async () => {
   for (const qos of [0, 1, 2] as const) {
     const rig = await ControlRig.open();
     const worker = rig.session("worker");
@@ -665,7 +665,7 @@ Deno.test("D14.10 an answer on the Response Topic resolves the job, at any QoS",
   }
 });
 
-Deno.test("D14.12 an answer that applies to nothing is taken, and no grant is a refusal", async () => {
+Deno.test("an answer that applies to nothing is taken, and no grant is a refusal", async () => {
   const rig = await ControlRig.open();
   const worker = rig.session("worker");
   const correlationData = await offerOf(rig, worker);
@@ -688,7 +688,7 @@ Deno.test("D14.12 an answer that applies to nothing is taken, and no grant is a 
 
 const DISCONNECT = "$saguin/sessions/disconnect";
 
-Deno.test("06 12 hanging up another client, at QoS 0 too", async () => {
+Deno.test("hanging up another client, at QoS 0 too", async () => {
   const rig = await ControlRig.open();
   rig.connected.add("other/with/levels");
   const asker = rig.session("asker");
@@ -704,7 +704,7 @@ Deno.test("06 12 hanging up another client, at QoS 0 too", async () => {
   assert.deepEqual(rig.hungUp, ["other/with/levels", "nobody"]);
 });
 
-Deno.test("06 12 what a disconnect request is refused for", async () => {
+Deno.test("what a disconnect request is refused for", async () => {
   const rig = await ControlRig.open();
   rig.connected.add("other").add("asker");
   for (const payload of ["", "asker"]) {

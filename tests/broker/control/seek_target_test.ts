@@ -6,7 +6,7 @@ const NOW = 1_800_000_000_000_000_000n;
 const HOUR = 3_600_000_000_000n;
 const MS = 1_000_000n;
 
-Deno.test("D12.1 D12.2 D12.3 D12.7 digits are an offset, 0 the floor, -1 the end", () => {
+Deno.test("digits are an offset, 0 the floor, -1 the end", () => {
   assert.deepEqual(parseSeekTarget(bytes("0"), NOW), { kind: "floor" });
   assert.deepEqual(parseSeekTarget(bytes("000"), NOW), { kind: "floor" });
   assert.deepEqual(parseSeekTarget(bytes("-1"), NOW), { kind: "end" });
@@ -21,7 +21,7 @@ Deno.test("D12.1 D12.2 D12.3 D12.7 digits are an offset, 0 the floor, -1 the end
   }
 });
 
-Deno.test("D12.4 a duration counts back from now, whatever its sign", () => {
+Deno.test("a duration counts back from now, whatever its sign", () => {
   const rows: [string, bigint][] = [
     ["12h", NOW - 12n * HOUR],
     ["-12h", NOW - 12n * HOUR],
@@ -38,7 +38,7 @@ Deno.test("D12.4 a duration counts back from now, whatever its sign", () => {
   }
 });
 
-Deno.test("D12.5 an RFC 3339 moment", () => {
+Deno.test("an RFC 3339 moment", () => {
   const nine = BigInt(Date.UTC(2026, 7, 14, 9)) * MS;
   const rows: [string, bigint][] = [
     ["2026-08-14T09:00:00Z", nine],
@@ -59,7 +59,7 @@ Deno.test("D12.5 an RFC 3339 moment", () => {
   }
 });
 
-Deno.test("D12.6 everything else is malformed", () => {
+Deno.test("everything else is malformed", () => {
   const rows = [
     "",
     " ",

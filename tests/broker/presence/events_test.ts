@@ -66,7 +66,7 @@ operations:
   };
 
   await t.step(
-    "H4.1 the events have EMQX's topics and fields, and the state is retained",
+    "the events have EMQX's topics and fields, and the state is retained",
     async () => {
       const before = Date.now();
       using pump = await WireClient.connected(port, {
@@ -111,7 +111,7 @@ operations:
   );
 
   await t.step(
-    "H4.2 each end has its reason, and a CONNECT that fails changes nothing",
+    "each end has its reason, and a CONNECT that fails changes nothing",
     async () => {
       using _silent = await WireClient.connected(port, { clientId: "silent", keepAlive: 1 });
       const connect = (options = {}) => WireClient.connected(port, { clientId: "a", ...options });
@@ -136,7 +136,7 @@ operations:
     },
   );
 
-  await t.step("H4.3 every client id has one topic level of its own", async () => {
+  await t.step("every client id has one topic level of its own", async () => {
     const long = "x".repeat(1_500);
     const levels = {
       "a/b+c#d%e ü": "a%2Fb%2Bc%23d%25e ü",
@@ -162,7 +162,7 @@ operations:
     );
   });
 
-  await t.step("H4.4 nobody else publishes there, and # does not match", async () => {
+  await t.step("nobody else publishes there, and # does not match", async () => {
     using everything = await Watcher.at(port, "#");
     const will = { topic: `${STATES}pump`, payload: "{}", retain: true };
     using client = await WireClient.connected(port, { clientId: "writer", will });
@@ -182,7 +182,7 @@ operations:
     assert.equal((await retainedStates(port)).pump, "offline");
   });
 
-  await t.step("H4.5 a durable session and a shared subscription get the events", async () => {
+  await t.step("a durable session and a shared subscription get the events", async () => {
     const filter = "$SYS/brokers/+/clients/visitor/+";
     (await Watcher.at(port, filter, { clientId: "away", ...DURABLE }))[Symbol.dispose]();
     await watcher.expectState("away", "offline");
@@ -193,7 +193,7 @@ operations:
     await back.expectEvents("visitor", ["connected", "normal"]);
   });
 
-  await t.step("H4.6 AMQP connections are reported apart from MQTT clients", async () => {
+  await t.step("AMQP connections are reported apart from MQTT clients", async () => {
     using socket = await Deno.connect({ hostname: "127.0.0.1", port: amqpPort });
     await socket.write(amqp.join(amqp.HEADER, amqp.startOk(), amqp.tuneOk(0, 0, 30), amqp.open()));
     const id = `127.0.0.1:${socket.localAddr.port} -> tcp`;
@@ -208,7 +208,7 @@ operations:
     await watcher.expectEvents(id, ["connected", "normal"]);
   });
 
-  await t.step("H4.7 forgetting a session removes its state, and metrics count", async () => {
+  await t.step("forgetting a session removes its state, and metrics count", async () => {
     for (const id of ["pump", "visitor"]) {
       assert.equal(await act("forget-session", { client_id: id }), 200);
       await watcher.expectState(id, "removed");
@@ -225,7 +225,7 @@ operations:
     assert.equal(metrics.sum("saguin_presence_events_dropped_total"), 0);
   });
 
-  await t.step("H4.13 presence is neither in the page's topics nor unmatched", async () => {
+  await t.step("presence is neither in the page's topics nor unmatched", async () => {
     const read = async (path: string) =>
       await (await fetch(`http://127.0.0.1:${operations}${path}`, { headers: login })).text();
     const topics = await read("/v1/operations/topics");
@@ -236,7 +236,7 @@ operations:
   });
 });
 
-Deno.test("H4.7 H4.8 a reload switches presence, and offline states are bounded", async () => {
+Deno.test("a reload switches presence, and offline states are bounded", async () => {
   const options = (presence: string, more = "") =>
     ({
       provider: "memory",
@@ -290,7 +290,7 @@ Deno.test("H4.7 H4.8 a reload switches presence, and offline states are bounded"
   assert.doesNotMatch(broker.lines.join("\n"), /waits for a restart/);
 });
 
-Deno.test("H4.4 H4.9 a channel, a table and a bridge take the events, and the ACL guards them", async () => {
+Deno.test("a channel, a table and a bridge take the events, and the ACL guards them", async () => {
   await using peer = await start({ provider: "memory" });
   using central = await Watcher.at(peer.port, "site/#");
   await using broker = await BrokerProcess.start((place) => {
@@ -346,7 +346,7 @@ anonymous: [all, history]
   await client.expectSuback(1, filters.map(() => 0x87));
 });
 
-Deno.test("H4.9 --check-config says which filters under $SYS can be stored", async () => {
+Deno.test("--check-config says which filters under $SYS can be stored", async () => {
   const place = temporaryPlace();
   const said = async (filter: string, broker?: string) => {
     const file = `${place.directory}/saguin.yaml`;
@@ -360,7 +360,7 @@ Deno.test("H4.9 --check-config says which filters under $SYS can be stored", asy
   Deno.removeSync(place.directory, { recursive: true });
 });
 
-Deno.test("H4.2 H4.6 a login by token is reported by its name alone, and its expiry as not_authorized", async () => {
+Deno.test("a login by token is reported by its name alone, and its expiry as not_authorized", async () => {
   const [secret, amqpPort] = ["s".repeat(40), freePort()];
   await using broker = await start({
     broker: `presence: true

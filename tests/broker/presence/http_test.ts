@@ -7,7 +7,7 @@ import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { EVENTS, STATES } from "./watcher.ts";
 
-Deno.test("H4.4 H4.9 a webhook gets events and states through a kill, and HTTP callers can only read them", async () => {
+Deno.test("a webhook gets events and states through a kill, and HTTP callers can only read them", async () => {
   await using receiver = new Receiver();
   const http = freePort();
   await using broker = await BrokerProcess.start((place) =>

@@ -3,7 +3,7 @@ import { Presence } from "../../../src/broker/presence/presence.ts";
 import { type PresenceReport, timeOf } from "../../../src/broker/presence/reports.ts";
 import { fromMilliseconds } from "../../../src/platform/time/clock.ts";
 
-Deno.test("H4.2 a client's old connection is not dated to end after its new one began", () => {
+Deno.test("a client's old connection is not dated to end after its new one began", () => {
   // The clock moves whenever it is read.
   let now = 1_000_000;
   const clock = { wall: () => fromMilliseconds(now++), monotonic: () => 0 };

@@ -29,7 +29,7 @@ function subscriptionOf(random: Random, filter: string): StoredSubscription {
   } as StoredSubscription;
 }
 
-Deno.test("D4.6 a session of many filters is granted by those that match, and no others", () => {
+Deno.test("a session of many filters is granted by those that match, and no others", () => {
   const random = new Random(4);
   const filters = new SessionFilters({ access: undefined });
   const held = new Map<string, StoredSubscription>();
@@ -58,7 +58,7 @@ Deno.test("D4.6 a session of many filters is granted by those that match, and no
   }
 });
 
-Deno.test("F12 packed subscriptions read and match as they did before", () => {
+Deno.test("packed subscriptions read and match as they did before", () => {
   const random = new Random(5);
   for (let round = 0; round < 300; round++) {
     const filters = new SessionFilters({ access: undefined });

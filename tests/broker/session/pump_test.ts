@@ -56,7 +56,7 @@ Deno.test("a source that used its quantum goes on by itself", async () => {
   assert.equal(backlog.left, 0);
 });
 
-Deno.test("D21.2 a source with a full window waits for room, and is not asked meanwhile", async () => {
+Deno.test("a source with a full window waits for room, and is not asked meanwhile", async () => {
   const rig = new Rig();
   const session = rig.session("c");
   session.outbox.window.receiveMaximum = 3;

@@ -31,7 +31,7 @@ function entry(packetId: number, bytes = 10): WindowEntry {
   };
 }
 
-Deno.test("D21.1 a window finds, counts and frees what random traffic puts into it", (context) => {
+Deno.test("a window finds, counts and frees what random traffic puts into it", (context) => {
   const random = seeded(context.name);
   const window = new Window(Infinity);
   const model = new Map<number, WindowEntry>();
@@ -59,7 +59,7 @@ Deno.test("D21.1 a window finds, counts and frees what random traffic puts into 
   assert.deepEqual(window.entries(), [...model.values()]);
 });
 
-Deno.test("D21.1 a window takes every identifier there is", () => {
+Deno.test("a window takes every identifier there is", () => {
   const window = new Window(Infinity);
   const seen = new Set<number>();
   for (let i = 0; i < 65_535; i++) {

@@ -19,7 +19,7 @@ short: {type: append, retention_bytes: 40MiB}
 state: {type: latest}
 jobs: {type: queue}`;
 
-Deno.test("H2.6 reading records is bounded, and bad requests get a reason", async (test) => {
+Deno.test("reading records is bounded, and bad requests get a reason", async (test) => {
   await using gateway = await Gateway.start({}, { channels: CHANNELS });
   const { broker } = gateway.guarded;
   using writer = await WireClient.connected(broker.port, { clientId: "writer" });
@@ -28,7 +28,7 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
   await using silent = await new Records(gateway, "jobs__dlq").stream();
   await fill(writer, 3, () => "log/a");
 
-  await test.step("H2.6 a bad parameter or channel is refused with what to do", async () => {
+  await test.step("a bad parameter or channel is refused with what to do", async () => {
     const manyFilters = range(0, 100).map((n) => `filter=log/${n}`).join("&");
     for (
       const [query, status, reason] of [
@@ -62,7 +62,7 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
     assert.equal((await new Records(gateway, "jobs__dlq").page()).status, 200);
   });
 
-  await test.step("H2.7 a stream ends at its `to`, even if that is yet to come", async () => {
+  await test.step("a stream ends at its `to`, even if that is yet to come", async () => {
     await using toOffset = await log.stream("filter=log/a&from=3&to=6");
     for (const topic of ["log/a", "log/b", "log/a"]) await published(writer, topic, "x");
     assert.equal((await toOffset.last()).event, "end");
@@ -87,14 +87,14 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
     assert.ok(stream.startsWith(shown("Server-sent events", "text").split("id: 1-")[0]), stream);
   });
 
-  await test.step("H2.6 a page ends at its size", async () => {
+  await test.step("a page ends at its size", async () => {
     await fill(writer, 30, () => "wide/a", "x".repeat(100_000));
     const pages = await new Records(gateway, "wide").pages();
     assert.deepEqual(pages.flatMap(({ records }) => offsets(records)), range(1, 30));
     for (const { records } of pages) assert.ok((records.length - 1) * 100_000 < PAGE_BYTES);
   });
 
-  await test.step("H2.8 many streams each get every record", async () => {
+  await test.step("many streams each get every record", async () => {
     const held = async () =>
       (await gateway.operations("/v1/operations/memory")).json.holders
         .find(({ holder }: { holder: string }) => holder === "http_readers")?.bytes ?? 0;
@@ -109,7 +109,7 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
     await until("the streams of departed clients to be freed", async () => await held() <= before);
   });
 
-  await test.step("H2.8 nothing is queued for a stream that is not read, and it is told what it lost", async () => {
+  await test.step("nothing is queued for a stream that is not read, and it is told what it lost", async () => {
     const short = new Records(gateway, "short");
     const unread = await short.request();
     // No socket buffers hold the 32 MB that retention deletes.
@@ -123,14 +123,14 @@ Deno.test("H2.6 reading records is bounded, and bad requests get a reason", asyn
     await broker.line(/retention removed records an HTTP reader had not been sent/);
   });
 
-  await test.step("H2.4 an idle stream gets a heartbeat, with its new position if it has one", async () => {
+  await test.step("an idle stream gets a heartbeat, with its new position if it has one", async () => {
     const beaten = () => silent.comments > 0 && parseInt(quiet.lastId) >= 3;
     await until("the heartbeats", beaten, HEARTBEAT_MS + ANSWER_MS);
     assert.deepEqual([quiet.rows, quiet.ended, silent.ended], [[], false, false]);
   });
 });
 
-Deno.test("H2.6 a page that finds nothing ends early, and its cursor has moved on", async () => {
+Deno.test("a page that finds nothing ends early, and its cursor has moved on", async () => {
   await using gateway = await Gateway.start({
     users: ["plant", "guest"],
     acl: acl({

@@ -17,7 +17,7 @@ function token(claims: object): string {
   return `${text}.${createHmac("sha256", KEY).update(text).digest("base64url")}`;
 }
 
-Deno.test("H2.11 streams follow the rights of tokens and of a back end", async (test) => {
+Deno.test("streams follow the rights of tokens and of a back end", async (test) => {
   let down = false;
   await using backEnd = Deno.serve(
     { hostname: "127.0.0.1", port: 0, onListen() {} },
@@ -41,7 +41,7 @@ Deno.test("H2.11 streams follow the rights of tokens and of a back end", async (
   using writer = await gateway.guarded.client("plant");
   for (const topic of ["log/secret", "log/open"]) await published(writer, topic, "x");
 
-  await test.step("H2.11 a token's roles decide, and its expiry ends an idle stream", async () => {
+  await test.step("a token's roles decide, and its expiry ends an idle stream", async () => {
     const bearer = (seconds: number) => {
       const claims = { sub: "ada", roles: ["viewer"], exp: Math.ceil(Date.now() / 1000) + seconds };
       return new Records(gateway, "log", { authorization: `Bearer ${token(claims)}` });
@@ -58,7 +58,7 @@ Deno.test("H2.11 streams follow the rights of tokens and of a back end", async (
     assert.deepEqual([event, status], ["error", 401]);
   });
 
-  await test.step("H2.11 a back end decides each topic, and no record is skipped while it is down", async () => {
+  await test.step("a back end decides each topic, and no record is skipped while it is down", async () => {
     const log = new Records(gateway, "log", "grace");
     assert.deepEqual(offsets(await log.all()), [2]);
     await using events = await log.stream();

@@ -41,7 +41,7 @@ async function overMqtt(guarded: Guarded, filter: string): Promise<string[] | un
   }
 }
 
-Deno.test("H2.10 HTTP readers have the rights of an MQTT subscriber", async (test) => {
+Deno.test("HTTP readers have the rights of an MQTT subscriber", async (test) => {
   const users = ["plant", "guest"];
   const file = (guest: string[], rest = "") => acl({ plant: PLANT, guest }, rest);
   const READS = ["{channel: log, allow: [read]}", "{channel: inner, allow: [read]}"];
@@ -51,7 +51,7 @@ Deno.test("H2.10 HTTP readers have the rights of an MQTT subscriber", async (tes
   for (const topic of [...TOPICS, "log/z/z/z"]) await published(writer, topic, topic);
   const log = new Records(gateway, "log", "guest");
 
-  await test.step("H2.10 any ACL file gives the same records and the same refusals", async () => {
+  await test.step("any ACL file gives the same records and the same refusals", async () => {
     const marker = "{channel: log, filter: log/z/z/z, allow: [read]}";
     const outcomes = new Set<string>();
     const files = fc.tuple(fc.uniqueArray(rule, { minLength: 1, maxLength: 4 }), fc.boolean());
@@ -87,7 +87,7 @@ Deno.test("H2.10 HTTP readers have the rights of an MQTT subscriber", async (tes
 
   const deny = '{topic: "log/b", deny: [read]}';
 
-  await test.step("H2.11 a stream stops at a record that a reload has denied, and loses nothing", async () => {
+  await test.step("a stream stops at a record that a reload has denied, and loses nothing", async () => {
     await guarded.reload({ acl: file(READS) });
     await using events = await log.stream("from=-1");
     await guarded.reload({ acl: file([...READS, deny]) });
@@ -99,7 +99,7 @@ Deno.test("H2.10 HTTP readers have the rights of an MQTT subscriber", async (tes
     assert.deepEqual(offsets(await log.all("", events.lastId)), [10, 11]);
   });
 
-  await test.step("H2.11 with narrow filters a stream skips what a reload has denied", async () => {
+  await test.step("with narrow filters a stream skips what a reload has denied", async () => {
     await using events = await log.stream("from=-1");
     await guarded.reload({ acl: file([...READS, deny], "wide_filters: narrow") });
     for (const topic of ["log/b", "log/a"]) await published(writer, topic, "x");
@@ -124,7 +124,7 @@ Deno.test("H2.10 HTTP readers have the rights of an MQTT subscriber", async (tes
     assert.deepEqual(offsets(await new Records(gateway, "news", "plant").all()), [1, 2]);
   });
 
-  await test.step("H2.11 the idle stream of a removed user ends", async () => {
+  await test.step("the idle stream of a removed user ends", async () => {
     await using events = await log.stream("from=-1");
     await guarded.reload({ users: ["plant"] });
     const { event, status } = await events.last();

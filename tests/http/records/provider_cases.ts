@@ -39,7 +39,7 @@ operations:
   const log = new Records(gateway, "log");
   await fill(writer, 600, (n) => n % 250 === 0 ? `log/rare/${n}` : `log/${n % 3}/value`);
 
-  await test.step("H2.1 pages give each record of a range once, by offset, time and filter", async () => {
+  await test.step("pages give each record of a range once, by offset, time and filter", async () => {
     const pages = await log.pages("limit=250");
     assert.deepEqual(pages.map(({ records }) => records.length), [250, 250, 100]);
     const rows = pages.flatMap(({ records }) => records);
@@ -64,7 +64,7 @@ operations:
     );
   });
 
-  await test.step("H2.2 payloads and properties come back as they were published", async () => {
+  await test.step("payloads and properties come back as they were published", async () => {
     const payloads = [
       utf8(""),
       utf8('a\r\n\r\nid: 9\ndata: "x"\\\u2028\r'),
@@ -104,7 +104,7 @@ operations:
     });
   });
 
-  await test.step("H2.3 a stream that breaks again and again has no gap and no repeat", async () => {
+  await test.step("a stream that breaks again and again has no gap and no repeat", async () => {
     const live = new Records(gateway, "live");
     const writing = fill(writer, 600, (n) => `live/${n % 2}`);
     const got: number[] = [];
@@ -121,7 +121,7 @@ operations:
     assert.deepEqual(offsets(await byOffset.through(600)), [599, 600]);
   });
 
-  await test.step("H2.4 a position that retention has passed is refused, and an idle stream stays ahead of it", async () => {
+  await test.step("a position that retention has passed is refused, and an idle stream stays ahead of it", async () => {
     const short = new Records(gateway, "short");
     await published(writer, "short/busy", "first");
     const { next } = await short.page();
@@ -145,7 +145,7 @@ operations:
     assert.deepEqual(offsets(await idle.through(202)), [202]);
   });
 
-  await test.step("H2.5 erased records are left out, and a cursor at one goes on", async () => {
+  await test.step("erased records are left out, and a cursor at one goes on", async () => {
     const { next } = await log.page("filter=log/rare/250&limit=1");
     const erased = await askAt(
       gateway.operationsPort,

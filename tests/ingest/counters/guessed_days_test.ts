@@ -23,12 +23,12 @@ function assertNoWorse(wrong: readonly number[], released: Record<number, number
   assert.deepEqual(KINDS.filter((_, kind) => wrong[kind] > (released[kind] ?? 0)), [], `${wrong}`);
 }
 
-Deno.test("05 17.60 no kind that is read hourly or oftener has more wrong days than in 0.5.0", async () => {
+Deno.test("no kind that is read hourly or oftener has more wrong days than in 0.5.0", async () => {
   const wrong = await wrongByKind([365, 60], [12, 5], [8, 30]);
   assertNoWorse(wrong, { 6: 12, 19: 3, 26: 1, 29: 12, 30: 13, 31: 12, 32: 45 });
 });
 
-Deno.test("05 17.60 no kind has more wrong days from rollups than in 0.5.0", async () => {
+Deno.test("no kind has more wrong days from rollups than in 0.5.0", async () => {
   const wrong = await wrongByKind([45, 20, HOUR], [45, 20, DAY]);
   assertNoWorse(wrong, {
     2: 44,
@@ -53,7 +53,7 @@ Deno.test("05 17.60 no kind has more wrong days from rollups than in 0.5.0", asy
   });
 });
 
-Deno.test("05 17.60 counters that are read seldom have no more wrong days together than in 0.5.0", async () => {
+Deno.test("counters that are read seldom have no more wrong days together than in 0.5.0", async () => {
   const sizes = [6, 7, 10, 12, 18, 24].flatMap((hours) =>
     [4, 8, 90].map((days) => [days, 60 * hours])
   );

@@ -15,7 +15,7 @@ function hourly(days: number, valueAt: (day: number, hour: number) => number): H
 
 const yieldAt = (hour: number) => 100 * Math.min(12, Math.max(0, hour - 6));
 
-Deno.test("05 17.60 averaging loggers, rain and single draws have their true days, in any range", async () => {
+Deno.test("averaging loggers, rain and single draws have their true days, in any range", async () => {
   const random = new Random(91);
   for (const device of MISLEADING.filter((each) => !("dropout" in each))) {
     const name = JSON.stringify(device);
@@ -34,7 +34,7 @@ Deno.test("05 17.60 averaging loggers, rain and single draws have their true day
   }
 });
 
-Deno.test("05 17.60 two falls are one restart only within an hour, and at the time of the daily one", async () => {
+Deno.test("two falls are one restart only within an hour, and at the time of the daily one", async () => {
   const useOf = async (changed: Record<number, number>) => {
     const history = hourly(
       9,
@@ -48,7 +48,7 @@ Deno.test("05 17.60 two falls are one restart only within an hour, and at the ti
   assert.deepEqual(await useOf({ 20: 150, 21: 0, 22: 0, 23: 0 }), [1_350]);
 });
 
-Deno.test("05 17.60 an averaged inverter may restart at dusk on some days, and at midnight on others", async () => {
+Deno.test("an averaged inverter may restart at dusk on some days, and at midnight on others", async () => {
   const history = hourly(20, (day, hour) => {
     if (day % 2 === 1 && hour >= 19) return hour === 19 ? 450 : 0;
     return day % 2 === 1 && hour === 0 ? 150 : yieldAt(hour);
@@ -56,7 +56,7 @@ Deno.test("05 17.60 an averaged inverter may restart at dusk on some days, and a
   assert.deepEqual((await ask(history, "increase")).days, Array(20).fill(1_200));
 });
 
-Deno.test("05 17.60 draws at the same hour of each day count, and so do yields that are read once a day", async () => {
+Deno.test("draws at the same hour of each day count, and so do yields that are read once a day", async () => {
   const draws = hourly(9, (_, hour) => [50, 30][hour - 7] ?? 0);
   const yields = [0, 50, 30, 0, 60, 40, 20, 0, 50, 30, 0];
   const readings = yields.map((value, day) => [START + day * DAY + 23 * HOUR, value] as const);
@@ -64,7 +64,7 @@ Deno.test("05 17.60 draws at the same hour of each day count, and so do yields t
   assert.deepEqual((await ask({ readings, days: yields }, "increase_resetting")).days, yields);
 });
 
-Deno.test("05 17.60 a query for one day of an averaging logger or of draws reads at most four days", async () => {
+Deno.test("a query for one day of an averaging logger or of draws reads at most four days", async () => {
   const history = hourly(40, (_, hour) => hour === 0 ? 150 : yieldAt(hour));
   const draws = hourly(40, (day, hour) => [50, 30][hour - 7 - day % 9] ?? 0);
   for (const each of [history, draws]) {
@@ -73,12 +73,12 @@ Deno.test("05 17.60 a query for one day of an averaging logger or of draws reads
   }
 });
 
-Deno.test("05 17.60 two restarts show the time of a counter that climbs all day", async () => {
+Deno.test("two restarts show the time of a counter that climbs all day", async () => {
   const history = hourly(3, (day, hour) => day > 0 && hour === 0 ? 150 : yieldAt(hour));
   assert.deepEqual((await ask(history, "increase")).days, Array(3).fill(1_200));
 });
 
-Deno.test("05 17.60 a timer's draws count, also if one lasts for hours or stays until the next", async () => {
+Deno.test("a timer's draws count, also if one lasts for hours or stays until the next", async () => {
   const lasting = hourly(9, (_, hour) => [50, 50, 50, 30][hour - 6] ?? 0);
   for (const figure of INCREASES.slice(0, 2)) {
     assert.deepEqual((await ask(lasting, figure)).days, Array(9).fill(80), figure);
@@ -87,13 +87,13 @@ Deno.test("05 17.60 a timer's draws count, also if one lasts for hours or stays 
   assert.deepEqual((await ask(staying, "increase_resetting")).days, Array(9).fill(80));
 });
 
-Deno.test("05 17.60 the hours between a morning's draw and an evening's are no dropout", async () => {
+Deno.test("the hours between a morning's draw and an evening's are no dropout", async () => {
   const mornings = [10, 10, 30, 10, 10, 10];
   const history = hourly(6, (day, hour) => hour === 7 ? mornings[day] : hour === 17 ? 55 : 0);
   assert.deepEqual((await ask(history, "increase")).days, mornings.map((use) => use + 55));
 });
 
-Deno.test("05 17.60 two wild values that rise are no storm", async () => {
+Deno.test("two wild values that rise are no storm", async () => {
   for (const [from, ...wild] of [[2, 65_534, 65_535], [22, 32_767, 65_535], [12, 40_000, 52_000]]) {
     const history = hourly(9, (day, hour) => day === 5 && wild[hour - from] || yieldAt(hour));
     for (const range of [{}, oneDay(5)]) {
@@ -103,7 +103,7 @@ Deno.test("05 17.60 two wild values that rise are no storm", async () => {
   }
 });
 
-Deno.test("05 17.60 a storm counts if the rain goes on after midnight", async () => {
+Deno.test("a storm counts if the rain goes on after midnight", async () => {
   const history = hourly(
     9,
     (day, hour) => day === 5 && [24, 30, 31][hour - 21] || (day === 6 ? 2 : Math.min(2, hour)),
@@ -111,7 +111,7 @@ Deno.test("05 17.60 a storm counts if the rain goes on after midnight", async ()
   assert.equal((await ask(history, "increase_resetting")).days[5], 31);
 });
 
-Deno.test("05 17.60 rising readings count up to 100 times the usual, and a lone or repeated one up to 10", async () => {
+Deno.test("rising readings count up to 100 times the usual, and a lone or repeated one up to 10", async () => {
   const evenings = [
     [[24, 30, 31], 31],
     [[0, 24, 30], 30],
@@ -138,7 +138,7 @@ Deno.test("05 17.60 rising readings count up to 100 times the usual, and a lone 
   }
 });
 
-Deno.test("05 17.60 an answer says that it took a leap for a storm, and other days' answers do not", async () => {
+Deno.test("an answer says that it took a leap for a storm, and other days' answers do not", async () => {
   const history = hourly(
     9,
     (day, hour) => day === 5 && [24, 30, 31][hour - 21] || Math.min(2, hour),

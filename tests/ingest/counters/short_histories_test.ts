@@ -89,7 +89,7 @@ const MISLEADING = {
 };
 
 for (const [name, { hoursApart, days, day, use }] of Object.entries(MISLEADING)) {
-  Deno.test(`05 17.60 a day that a short history misjudges has a note: ${name}`, async () => {
+  Deno.test(`a day that a short history misjudges has a note: ${name}`, async () => {
     const history = historyOf(hoursApart, days);
     const { days: uses, guesses } = await ask(history, "increase");
     assert.ok(uses[day].toFixed(3) === use || guesses.size > 0, `${uses[day]} is not ${use}`);
@@ -128,7 +128,7 @@ const CONVINCING = {
 };
 
 for (const [name, { hoursApart, days, day, use }] of Object.entries(CONVINCING)) {
-  Deno.test(`05 17.60 the other days correct what a reading's neighbours suggest: ${name}`, async () => {
+  Deno.test(`the other days correct what a reading's neighbours suggest: ${name}`, async () => {
     const history = historyOf(hoursApart, days);
     assert.equal((await ask(history, "increase")).days[day].toFixed(3), use);
   });

@@ -23,7 +23,7 @@ function historyOf(device: Device, days: number): History {
   return simulate(device, days, () => random.fraction());
 }
 
-Deno.test("05 17.60 a year has its true days if the kind is declared", async () => {
+Deno.test("a year has its true days if the kind is declared", async () => {
   for (const { declared, history, name } of histories([365, 60], [120, 180], [12, 5], [8, 30])) {
     if (declared) {
       assert.deepEqual(wrongDays(history, (await ask(history, declared)).days), [], name);
@@ -31,7 +31,7 @@ Deno.test("05 17.60 a year has its true days if the kind is declared", async () 
   }
 });
 
-Deno.test("05 17.60 a daily counter that reads no false value needs no declaration, and has no note", async () => {
+Deno.test("a daily counter that reads no false value needs no declaration, and has no note", async () => {
   for (const { device, declared, history, name } of histories([365, 120])) {
     if (declared !== "increase_resetting" || device.wild) continue;
     const { days, guesses } = await ask(history, "increase");
@@ -42,7 +42,7 @@ Deno.test("05 17.60 a daily counter that reads no false value needs no declarati
   }
 });
 
-Deno.test("05 17.60 a query for one day, or for its night and morning, judges by the days around it", async () => {
+Deno.test("a query for one day, or for its night and morning, judges by the days around it", async () => {
   for (const { declared, history, name } of histories([40, 60])) {
     if (declared === undefined) continue;
     for (const figure of [declared, "increase"] as const) {
@@ -63,7 +63,7 @@ Deno.test("05 17.60 a query for one day, or for its night and morning, judges by
   }
 });
 
-Deno.test("05 17.60 rollups give the true days of a declared kind, as far as their buckets show them", async () => {
+Deno.test("rollups give the true days of a declared kind, as far as their buckets show them", async () => {
   for (const { device, declared, history, name } of histories([45, 20])) {
     for (const ms of [HOUR, DAY]) {
       const rollup = rolledUp(history, ms);
@@ -76,20 +76,20 @@ Deno.test("05 17.60 rollups give the true days of a declared kind, as far as the
   }
 });
 
-Deno.test("05 17.60 a daily rollup has the use of a meter that is a few days old", async () => {
+Deno.test("a daily rollup has the use of a meter that is a few days old", async () => {
   const history = historyOf({ habit: "inverter", total: 0, isOffAtNight: true, minutes: 30 }, 5);
   const { days } = await ask(history, "increase", { rollup: rolledUp(history, DAY) });
   assert.deepEqual(wrongDays(history, days).filter((day) => day > 0), []);
 });
 
-Deno.test("05 17.60 a history that is judged in parts has no seam", async () => {
+Deno.test("a history that is judged in parts has no seam", async () => {
   const history = historyOf({ habit: "house", total: 5_000, dropout: 5, minutes: 1 }, 70);
   for (const figure of ["increase", "increase_total"] as const) {
     assert.deepEqual(wrongDays(history, (await ask(history, figure)).days), [], figure);
   }
 });
 
-Deno.test("05 17.60 only zeros that are in doubt make a query read the days around its range", async () => {
+Deno.test("only zeros that are in doubt make a query read the days around its range", async () => {
   const rowsOfADay = 288;
   const daysRead = async (history: History) =>
     (await ask(history, "increase", oneDay(30))).read / rowsOfADay;
@@ -108,7 +108,7 @@ Deno.test("05 17.60 only zeros that are in doubt make a query read the days arou
   assert.ok(await daysRead(nightly) < 4.2);
 });
 
-Deno.test("05 17.60 a doubt that remains ends the search at two weeks or 10,000 readings on each side", async () => {
+Deno.test("a doubt that remains ends the search at two weeks or 10,000 readings on each side", async () => {
   /** Returns how many readings beyond the queried day are read, on average for one side. */
   const readOnASide = async (perDay: number) => {
     const readings = Array.from(
@@ -129,7 +129,7 @@ Deno.test("05 17.60 a doubt that remains ends the search at two weeks or 10,000 
   assert.ok(readings >= 10_000 && readings < 12_000, `${readings} readings`);
 });
 
-Deno.test("05 17.60 a wild value at the restart of a seldom read counter costs no day", async () => {
+Deno.test("a wild value at the restart of a seldom read counter costs no day", async () => {
   const cases = [
     [[0, 2.036, 2.043, 655_350], [0, 2.019, 2.026, 2.033]],
     [[0, 1.5, 655_350], [0, 1.5, 1.5]],

@@ -77,7 +77,7 @@ async function work(port: number): Promise<void> {
   }
 }
 
-Deno.test("A92 RabbitMQ's export behaves in saguin as in RabbitMQ, and RabbitMQ accepts saguin's export", async () => {
+Deno.test("RabbitMQ's export behaves in saguin as in RabbitMQ, and RabbitMQ accepts saguin's export", async () => {
   const http = freePort();
   await using peer = await rabbitmq.start(undefined, http);
   await using broker = await managedBroker(true);

@@ -272,7 +272,7 @@ async function allRights(installed: Installed, { listeners }: Drawn<typeof insta
   return rights;
 }
 
-Deno.test("R10 generated installations: saguin admits and permits nothing that mosquitto refuses", async () => {
+Deno.test("generated installations: saguin admits and permits nothing that mosquitto refuses", async () => {
   const seed = seeded("moved installations").below(2 ** 31);
   let [theirCount, ourCount] = [0, 0];
   const all = await fc.sample(installation, { seed, numRuns: 2 * CAMPAIGN, unbiased: true });

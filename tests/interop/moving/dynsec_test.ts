@@ -136,7 +136,7 @@ const ORDERED = `
   addClientRole bob mixed
 `;
 
-Deno.test("G4.2 G4.3 an installation made with mosquitto_ctrl dynsec moves over", async (t) => {
+Deno.test("an installation made with mosquitto_ctrl dynsec moves over", async (t) => {
   using installed = install("persistence true\npersistence_file mosquitto.db");
   const port = installed.port(1883);
   const away = { ...as(MAC, "away"), cleanStart: false, properties: { sessionExpiry: 3_600 } };
@@ -213,7 +213,7 @@ function reached(rights: ReadonlySet<string>): Set<string> {
   return new Set(others.map((right) => right.replace(/ by .*/, "")));
 }
 
-Deno.test("G4.2 dynamic security beside a password file and an ACL file, without stored state", async () => {
+Deno.test("dynamic security beside a password file and an ACL file, without stored state", async () => {
   using installed = install("password_file passwd\nacl_file acl");
   const acls = [
     { acltype: "publishClientSend", topic: "hall/key", allow: false },
@@ -255,7 +255,7 @@ Deno.test("G4.2 dynamic security beside a password file and an ACL file, without
   assert.ok(tables[0].has("both by the plugin: write hall/temp") && tables[0].has("lent: connect"));
 });
 
-Deno.test("G4.3 the model of dynamic security answers as mosquitto does", async () => {
+Deno.test("the model of dynamic security answers as mosquitto does", async () => {
   const seed = seeded("dynsec model").below(2 ** 31);
   const { TOPICS, FILTERS } = model;
   const options = { seed, numRuns: 4 * CAMPAIGN, unbiased: true };

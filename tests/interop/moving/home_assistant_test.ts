@@ -125,7 +125,7 @@ async function saveSession(installed: Installed, user: string, topic: string) {
   return away;
 }
 
-Deno.test("G4.4 Home Assistant's add-on moves over, and admits its users and nobody else", async () => {
+Deno.test("Home Assistant's add-on moves over, and admits its users and nobody else", async () => {
   await using nginx = supervisor();
   using installed = addOn(nginx.port);
   const away = await saveSession(installed, "maria", "door/bell");
@@ -149,7 +149,7 @@ Deno.test("G4.4 Home Assistant's add-on moves over, and admits its users and nob
   await sleeper.expectPublish("door/bell");
 });
 
-Deno.test("G4.4 the ACL file of a customized add-on holds for the users of both back ends", async () => {
+Deno.test("the ACL file of a customized add-on holds for the users of both back ends", async () => {
   await using nginx = supervisor();
   using installed = addOn(nginx.port, "include_dir share");
   Deno.mkdirSync(`${installed.directory}/share`);
@@ -163,7 +163,7 @@ Deno.test("G4.4 the ACL file of a customized add-on holds for the users of both 
   assert.deepEqual(await rights("tasmota"), ["connect", "subscribe #"]);
 });
 
-Deno.test("G4.4 the add-on's option acl_file holds, and the older acl_file line is ignored then", async () => {
+Deno.test("the add-on's option acl_file holds, and the older acl_file line is ignored then", async () => {
   await using nginx = backEnd((path, { password }) =>
     path === "/authentication" && password === "maria-pw"
   );
@@ -180,7 +180,7 @@ Deno.test("G4.4 the add-on's option acl_file holds, and the older acl_file line 
   assert.deepEqual(await rights("homeassistant"), EVERYTHING);
 });
 
-Deno.test("G4.4 another back end of mosquitto-go-auth still decides each topic of its users", async () => {
+Deno.test("another back end of mosquitto-go-auth still decides each topic of its users", async () => {
   await using service = backEnd((path, { username, topic, acc }) =>
     path === "/login" ? username === "maria" : path === "/acl" && topic === "tele/plug" && acc !== 2
   );

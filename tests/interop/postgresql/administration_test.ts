@@ -89,7 +89,7 @@ Deno.test("Q13 a standby does not wait for a lock on an ingest table", async () 
   await standby.close();
 });
 
-Deno.test("Q14 under an open snapshot, a commit visits no more pages as the commits add up", async () => {
+Deno.test("under an open snapshot, a commit visits no more pages as the commits add up", async () => {
   await using opened = await openProvider(server, TABLES);
   const { provider, schema } = opened;
   // A deferred trigger notes how many pages of the counters the session has read, at each commit.
@@ -119,7 +119,7 @@ Deno.test("Q14 under an open snapshot, a commit visits no more pages as the comm
   assert.ok(early > 0 && late < 2 * early, `${early} pages at first, and ${late} at the end`);
 });
 
-Deno.test("Q15 a granted DELETE and TRUNCATE are counted, also in a renamed schema", async () => {
+Deno.test("a granted DELETE and TRUNCATE are counted, also in a renamed schema", async () => {
   await using opened = await openProvider(server, TABLES);
   for (const table of [0, 0, 1]) assert.ifError(await publish(opened.provider, table));
   await opened.provider.close();
@@ -144,7 +144,7 @@ Deno.test("Q15 a granted DELETE and TRUNCATE are counted, also in a renamed sche
   assert.equal(renamed.provider.statistics().bytes, bytes, "a new count finds the same bytes");
 });
 
-Deno.test("Q15 a view that blocks a start is named, and lagging sequences are corrected", async () => {
+Deno.test("a view that blocks a start is named, and lagging sequences are corrected", async () => {
   await using opened = await openProvider(server, TABLES);
   await opened.sql("CREATE VIEW report AS SELECT * FROM one");
   // PostgreSQL drops a constraint or an index together with its column, so neither blocks a start.
@@ -172,7 +172,7 @@ Deno.test("Q15 a view that blocks a start is named, and lagging sequences are co
   );
 });
 
-Deno.test("Q15 the manual's commands back up a running broker and restore it", async () => {
+Deno.test("the manual's commands back up a running broker and restore it", async () => {
   await using opened = await openProvider(server, { ...TABLES, schema: "saguin" });
   assert.ifError(await publish(opened.provider, 0, '{"value": 1}'));
   const follow = async (heading: string) => {
@@ -196,7 +196,7 @@ Deno.test("Q15 the manual's commands back up a running broker and restore it", a
   assert.equal(restored.provider.append("events").next(), 3);
 });
 
-Deno.test("Q15 a pooler in transaction mode is refused, and one in session mode works", async () => {
+Deno.test("a pooler in transaction mode is refused, and one in session mode works", async () => {
   const [port, file] = [freePort(), `${server.folder}/pgbouncer.ini`];
   const to = `host=127.0.0.1 port=${server.port} dbname=postgres user=saguin password=${PASSWORD}`;
   Deno.writeTextFileSync(
@@ -224,7 +224,7 @@ Deno.test("Q15 a pooler in transaction mode is refused, and one in session mode 
   assert.ifError(await publish(opened.provider, 0));
 });
 
-Deno.test("Q11 a password works as with psql, whether SASLprep changes it or prohibits it", async () => {
+Deno.test("a password works as with psql, whether SASLprep changes it or prohibits it", async () => {
   for (const [i, password] of ["m\u00b2\u00a0\u00ads", "m\u00b2\u{1f511}"].entries()) {
     await server.sql("public", `CREATE USER meter${i} PASSWORD '${password}' IN ROLE saguin`);
     const { url } = targetOf(
@@ -296,7 +296,7 @@ Deno.test("Q16 a job takes two round trips, and a load of sessions is repeated i
   assert.deepEqual(await findingsIn(server, opened.schema), []);
 });
 
-Deno.test("Q1 a message is stored although its indexed texts exceed one index entry", async () => {
+Deno.test("a message is stored although its indexed texts exceed one index entry", async () => {
   const names = [..."abcdef"];
   const columns = new Map(names.map((name) => [name, "TEXT" as const]));
   await using opened = await openProvider(server, {

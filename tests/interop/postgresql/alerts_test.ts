@@ -21,7 +21,7 @@ import { serverOfFile } from "./support/server.ts";
 
 const server = await serverOfFile();
 
-Deno.test("K1 K2 K4 K6 on PostgreSQL, the published changes are those of a model", () =>
+Deno.test("K1 K2 K6 on PostgreSQL, the published changes are those of a model", () =>
   assertModel("alerts on PostgreSQL", {
     url: server.url,
     providerKeys: `schema: ${server.schema()}`,
@@ -70,7 +70,7 @@ const leaseEnded = (site: AlertSite) =>
   );
 const topicsAt = (phone: Receiver) => phone.accepted.map(({ topic }) => topic).sort();
 
-Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told", async () => {
+Deno.test("while PostgreSQL hangs, every permitted way in is judged and told", async () => {
   using phone = new Receiver();
   const [http, amqpPort] = [freePort(), freePort()];
   await using site = await AlertSite.start({ rules: HOT.rules }, {
@@ -126,7 +126,7 @@ Deno.test("K11 while PostgreSQL hangs, every permitted way in is judged and told
   assert.deepEqual(topicsAt(phone), ways.map((way) => `$SYS/alerts/hot/zigbee/${way}`));
 });
 
-Deno.test("K11 a broker that is replaced sends only the alert about its storage, and exits", async () => {
+Deno.test("a broker that is replaced sends only the alert about its storage, and exits", async () => {
   using phone = new Receiver();
   const schema = server.schema();
   await using site = await AlertSite.start(HOT, {
@@ -141,7 +141,7 @@ Deno.test("K11 a broker that is replaced sends only the alert about its storage,
   assert.deepEqual(topicsAt(phone), ["$SYS/alerts/broker/storage/store"]);
 });
 
-Deno.test("K11 a member of a pair keeps other alerts back until it has its lease again", async () => {
+Deno.test("a member of a pair keeps other alerts back until it has its lease again", async () => {
   using phone = new Receiver();
   await using site = await AlertSite.start({ rules: HOT.rules }, {
     url: server.url,

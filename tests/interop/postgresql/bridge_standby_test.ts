@@ -6,7 +6,7 @@ import { serverOfFile } from "./support/server.ts";
 
 const server = await serverOfFile();
 
-Deno.test("D18.40 a bridge follows a takeover, and each record crosses once", async () => {
+Deno.test("a bridge follows a takeover, and each record crosses once", async () => {
   const options = {
     url: server.url,
     providerKeys: `schema: ${server.schema()}`,

@@ -40,12 +40,12 @@ Deno.test("D18.11 topics are parked, skipped and retried on PostgreSQL", () =>
   parkSkipAndRetry({ url: server.url }));
 
 for (const way of ["pushed", "pulled"] as const) {
-  Deno.test(`D18.10 a ${way} record is stored once in PostgreSQL across a kill`, () =>
+  Deno.test(`a ${way} record is stored once in PostgreSQL across a kill`, () =>
     storeOnce(way, { url: server.url, providerKeys: `schema: ${server.schema()}` }));
 }
 
 Deno.test("D18.20 both sides converge if the centre stores in PostgreSQL", () =>
   converge(seeded("convergence on PostgreSQL"), PROVIDER_STEPS, schemaDisk()));
 
-Deno.test("D18.30 a centre fills again from a dump, with both sides on PostgreSQL", () =>
+Deno.test("a centre fills again from a dump, with both sides on PostgreSQL", () =>
   refillRows(schemaDisk(), schemaDisk().options));

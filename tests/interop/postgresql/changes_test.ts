@@ -7,7 +7,7 @@ import { assertRefused, check } from "../../support/forecast.ts";
 import { freePort } from "../../support/ports.ts";
 import { PASSWORD, Server, urlOf } from "./support/server.ts";
 
-Deno.test("S250 N33 N34 the check foretells a start on PostgreSQL", async (t) => {
+Deno.test("N34 the check foretells a start on PostgreSQL", async (t) => {
   await using server = await Server.start();
   const { url } = server;
   await t.step(

@@ -85,7 +85,7 @@ Deno.test("Q4 an owner that lives is not replaced, and one that is cut off is", 
   assert.deepEqual(await publish(next, "kept"), [1]);
 });
 
-Deno.test("Q6 publishes wait for a server that is gone, are then refused, and go on when it is back", async () => {
+Deno.test("publishes wait for a server that is gone, are then refused, and go on when it is back", async () => {
   await using patient = await openProvider(server);
   await using hasty = await openProvider(server, { waitMs: SOON_MS });
   await server.crash();
@@ -99,7 +99,7 @@ Deno.test("Q6 publishes wait for a server that is gone, are then refused, and go
   assert.equal(await window(hasty.provider.append("events"), 1), "1:b");
 });
 
-Deno.test("Q6 a database that has lost commits ends the provider", async () => {
+Deno.test("a database that has lost commits ends the provider", async () => {
   await using opened = await openProvider(server);
   await publish(opened, "a");
   await opened.sql("UPDATE saguin_owner SET mark = mark - 1");
@@ -109,7 +109,7 @@ Deno.test("Q6 a database that has lost commits ends the provider", async () => {
   assert.match(await until("its end", () => opened.fatal[0]), /has lost the last 1 transactions/);
 });
 
-Deno.test("Q7 a timeout, a lost permission and a full disk are one line each, and leave nothing", async () => {
+Deno.test("a timeout, a lost permission and a full disk are one line each, and leave nothing", async () => {
   await using opened = await openProvider(server, { statementTimeoutMs: SOON_MS });
   const admin = await server.session(opened.schema);
   const fails = async (cause: string[], fix: string, outcome: string, line: RegExp) => {
@@ -147,7 +147,7 @@ Deno.test("Q7 a timeout, a lost permission and a full disk are one line each, an
   await admin.end();
 });
 
-Deno.test("Q7 a start is refused in one line that shows no password", async () => {
+Deno.test("a start is refused in one line that shows no password", async () => {
   await server.sql("public", "CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
   const refused = (url: string, line: RegExp) =>
     assert.rejects(
@@ -182,7 +182,7 @@ Deno.test("Q2 a row that the server refuses fails its own publish, whole, and no
   );
 });
 
-Deno.test("Q11 TLS is verified as sslmode says, and the password comes from its file", async () => {
+Deno.test("TLS is verified as sslmode says, and the password comes from its file", async () => {
   const authority = Certified.authority("ours");
   const own = authority.issue({ commonName: "localhost", dns: ["localhost"] });
   const write = (name: string, text: string) => {

@@ -5,7 +5,7 @@ import { serverOfFile, targetOf, urlOf } from "./support/server.ts";
 
 const server = await serverOfFile();
 
-Deno.test("M32 a login succeeds over a slow link, unless the URL limits it", async () => {
+Deno.test("a login succeeds over a slow link, unless the URL limits it", async () => {
   using cable = new Cable(server);
   // The four round trips of a login exceed the time in which a dead server is given up.
   cable.delayMs = 1_000;

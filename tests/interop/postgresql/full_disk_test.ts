@@ -20,7 +20,7 @@ async function failWrites(code: string): Promise<AsyncDisposable> {
   return { [Symbol.asyncDispose]: () => alter("DROP CONSTRAINT disk") };
 }
 
-Deno.test("D8.20 D8.21 D8.22 a full disk of the server refuses, passes QoS 0 on, and lets a session drain", async () => {
+Deno.test("D8.20 D8.21 a full disk of the server refuses, passes QoS 0 on, and lets a session drain", async () => {
   await using broker = await member({ url: server.url });
   await serving(broker);
   const properties = { sessionExpiry: 3_600, receiveMaximum: 2 };
@@ -47,7 +47,7 @@ Deno.test("D8.20 D8.21 D8.22 a full disk of the server refuses, passes QoS 0 on,
   assert.ok(!broker.lines.some((line) => line.includes("broadcasts are not kept")));
 });
 
-Deno.test("D8.22 a broker that was killed with a session connected starts on a full disk", async () => {
+Deno.test("a broker that was killed with a session connected starts on a full disk", async () => {
   await using broker = await member({ url: server.url });
   await serving(broker);
   const kept = { clientId: "kept", cleanStart: false, properties: { sessionExpiry: 3_600 } };

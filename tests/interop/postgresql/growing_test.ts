@@ -10,7 +10,7 @@ import {
 import { Plant } from "../../ingest/plant.ts";
 import { Server } from "./support/server.ts";
 
-Deno.test("Q1 N32 tables and rollups grow as they do in a file", async (t) => {
+Deno.test("tables and rollups grow as they do in a file", async (t) => {
   await using server = await Server.start();
   const site: Site = { url: server.url, sql: (_, statement) => server.sql("saguin", statement) };
   const step = async (name: string, run: (site: Site) => Promise<void>) => {

@@ -21,7 +21,7 @@ const server = await serverOfFile();
 const KEPT = { clientId: "kept", cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
 Deno.test({
-  name: "Q12 a rolling upgrade from release 6d4f713 behind HAProxy under load loses nothing",
+  name: "a rolling upgrade from release 6d4f713 behind HAProxy under load loses nothing",
   ignore: !hasHistory(),
   async fn() {
     const schema = server.schema();
@@ -68,7 +68,7 @@ Deno.test({
   },
 });
 
-Deno.test("Q4 Q6 HAProxy keeps the clients of an owner without a database, until the other broker serves", async () => {
+Deno.test("Q4 HAProxy keeps the clients of an owner without a database, until the other broker serves", async () => {
   using cable = new Cable(server);
   const schema = server.schema();
   await using one = await member({
@@ -102,7 +102,7 @@ Deno.test("Q4 Q6 HAProxy keeps the clients of an owner without a database, until
   await published(moved, "crash/a", "a");
 });
 
-Deno.test("Q12 a stop acknowledges what it stores, and no Will fires for a client that returns", async () => {
+Deno.test("a stop acknowledges what it stores, and no Will fires for a client that returns", async () => {
   const schema = server.schema();
   const parts = { url: server.url, providerKeys: `schema: ${schema}\nlease: 2m` };
   await using broker = await BrokerProcess.start((place) =>
@@ -142,7 +142,7 @@ Deno.test("Q12 a stop acknowledges what it stores, and no Will fires for a clien
   assert.equal((await broker.stop()).code, 0);
 });
 
-Deno.test("Q12 a waiting standby finds what would fail its takeover, and keeps connections ready", async () => {
+Deno.test("a waiting standby finds what would fail its takeover, and keeps connections ready", async () => {
   await using owner = await openProvider(server);
   const { schema } = owner;
   const { url } = targetOf(`${server.url}?application_name=${schema}`);

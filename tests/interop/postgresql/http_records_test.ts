@@ -10,10 +10,10 @@ import { serverOfFile, urlOf } from "./support/server.ts";
 
 const server = await serverOfFile();
 
-Deno.test("H2.1 records are read over HTTP from PostgreSQL", (test) =>
+Deno.test("records are read over HTTP from PostgreSQL", (test) =>
   checkRecords(test, { url: urlOf(server) }));
 
-Deno.test("H1.1 H2.9 a standby has every answered publish, and a stream resumes there", async () => {
+Deno.test("H2.9 a standby has every answered publish, and a stream resumes there", async () => {
   const providerKeys = `schema: ${server.schema()}\nlease: 2m`;
   const start = async (state: string) => {
     const [port, operations] = [freePort(), freePort()];

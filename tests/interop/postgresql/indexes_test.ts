@@ -1,7 +1,7 @@
 import { assertIndexesChangeNothing } from "../../ingest/indexes.ts";
 import { Server } from "./support/server.ts";
 
-Deno.test("Q1 N11 an index never changes a query's answer", async () => {
+Deno.test("N11 an index never changes a query's answer", async () => {
   await using server = await Server.start(
     undefined,
     "fsync = off\nenable_seqscan = off\njit = off",

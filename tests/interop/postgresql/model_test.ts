@@ -8,11 +8,11 @@ import { subjectOn } from "./support/subject.ts";
 for (const version of versions(CAMPAIGN)) {
   const server = await serverOfFile(version);
   for (let seed = 1; seed <= 4 * CAMPAIGN; seed++) {
-    Deno.test(`Q1 memory and postgresql ${version} answer alike, seed ${seed}`, () =>
+    Deno.test(`memory and postgresql ${version} answer alike, seed ${seed}`, () =>
       answersAsMemory(subjectOn(server, version), seed));
   }
 
-  Deno.test(`Q1 the invariants hold over SIGKILL on postgresql ${version}`, async () => {
+  Deno.test(`the invariants hold over SIGKILL on postgresql ${version}`, async () => {
     const first = seeded("schedules on PostgreSQL").seed;
     for (let seed = first; seed < first + CAMPAIGN; seed++) {
       // The model expects of it all that it expects of a file.

@@ -21,7 +21,7 @@ async function migrate(schema: string, ...args: string[]): Promise<void> {
 }
 
 for (const end of ["stop", "kill"] as const) {
-  Deno.test(`Q8 S160 clients see a migration into PostgreSQL after a ${end}, and back, as a restart`, async () => {
+  Deno.test(`clients see a migration into PostgreSQL after a ${end}, and back, as a restart`, async () => {
     await using broker = await BrokerProcess.start(
       configuration({ providerKeys: "page_size: 512" }),
     );
@@ -37,7 +37,7 @@ for (const end of ["stop", "kill"] as const) {
   });
 }
 
-Deno.test("Q8 S160 clients see a migration out of PostgreSQL, and back, as a restart", async () => {
+Deno.test("clients see a migration out of PostgreSQL, and back, as a restart", async () => {
   const [first, second] = [server.schema(), server.schema()];
   const place = temporaryPlace();
   await using broker = await BrokerProcess.start(configuration(inSchema(first)), place);

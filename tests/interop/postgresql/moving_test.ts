@@ -75,7 +75,7 @@ Deno.test("a file with a damaged page is not moved in part", async () => {
   assert.deepEqual(Deno.readFileSync(path), damaged);
 });
 
-Deno.test("Q8 everything moves in and out again, and never over something that is there or in use", async () => {
+Deno.test("everything moves in and out again, and never over something that is there or in use", async () => {
   const [schema, first, second] = [
     server.schema(),
     `${server.folder}/first.db`,
@@ -102,7 +102,7 @@ Deno.test("Q8 everything moves in and out again, and never over something that i
   assert.deepEqual(await contents(back.provider), after);
 });
 
-Deno.test("Q8 a file that the first release left at a kill moves in, and stays as it was", async () => {
+Deno.test("a file that the first release left at a kill moves in, and stays as it was", async () => {
   const [schema, path] = [server.schema(), `${server.folder}/old.db`];
   for (const suffix of ["", "-wal"]) {
     const packed = new URL(
@@ -135,7 +135,7 @@ Deno.test("S360 a channel with a gap does not move in as a sound one", async () 
   await says(1, refusal, schema, "--sqlite-to-postgresql", path, url);
 });
 
-Deno.test("Q8 S233 the check finds nothing beside busy sessions", async () => {
+Deno.test("S233 the check finds nothing beside busy sessions", async () => {
   const schema = server.schema();
   const keys = { providerKeys: `schema: ${schema}`, channels: "log: {type: append}" };
   await using broker = await member({ url: server.url, ...keys });
@@ -143,7 +143,7 @@ Deno.test("Q8 S233 the check finds nothing beside busy sessions", async () => {
   await expectNoFindingWhileBusy(broker.port, () => findingsIn(server, schema));
 });
 
-Deno.test("Q8 --check-storage finds what another program has broken", async () => {
+Deno.test("--check-storage finds what another program has broken", async () => {
   await using opened = await openProvider(server);
   const { provider, schema } = opened;
   const [events, sent] = [provider.append("events"), message("t", "x")];
@@ -161,7 +161,7 @@ Deno.test("Q8 --check-storage finds what another program has broken", async () =
   await says(1, /has no tables of a broker/, "nowhere", "--check-storage", url);
 });
 
-Deno.test("Q1 the manual's SQL runs in psql", async () => {
+Deno.test("the manual's SQL runs in psql", async () => {
   const columns = new Map([["value", "REAL"], ["unit", "TEXT"]] as const);
   await using opened = await openProvider(server, {
     schema: "saguin",

@@ -45,7 +45,7 @@ Deno.test("Q2 a dead letter that cannot be stored holds up no other", async () =
   await plant.has("amqp-messages?queue=kept", 4);
 });
 
-Deno.test("Q1 bindings whose arguments exceed an index entry are stored and removed", async () => {
+Deno.test("bindings whose arguments exceed an index entry are stored and removed", async () => {
   await using opened = await openProvider(server, EXTENSIONS);
   const store = opened.provider.amqp();
   const queue = { id: 1, name: "q", autoDelete: false, args: Uint8Array.of(), declaredBy: null };
@@ -61,7 +61,7 @@ Deno.test("Q1 bindings whose arguments exceed an index entry are stored and remo
   }
 });
 
-Deno.test("Q10 the view of documents takes a NUL and half a surrogate pair", async () => {
+Deno.test("the view of documents takes a NUL and half a surrogate pair", async () => {
   await using opened = await openProvider(server, EXTENSIONS);
   const texts = ["21.5\0", '"\\uD800 \\udc00"', '"\\ud83d\\ude00"', "\\u0000\\\0"];
   for (const text of texts) await ingest(opened.provider, "p/a", text);
@@ -71,7 +71,7 @@ Deno.test("Q10 the view of documents takes a NUL and half a surrogate pair", asy
   );
 });
 
-Deno.test("Q8 Q10 a group that is too long for an index stops neither a move nor its rollup", async () => {
+Deno.test("a group that is too long for an index stops neither a move nor its rollup", async () => {
   const by = [..."abcdef"];
   const ingest = `routes:\n- {filter: p, table: readings, columns: {value: REAL, ${
     by.map((name) => `${name}: TEXT`)

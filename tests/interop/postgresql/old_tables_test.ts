@@ -6,12 +6,12 @@ import { openProvider } from "./support/subject.ts";
 
 const server = await serverOfFile();
 
-Deno.test("Q1 N70 idle rollups share one read, and wake for new rows and expired buckets", async () => {
+Deno.test("idle rollups share one read, and wake for new rows and expired buckets", async () => {
   await using opened = await openProvider(server, { ingest: TABLES });
   await assertIdleRollupsRest(opened.provider);
 });
 
-Deno.test("Q1 N71 the last values by a level need few rows", async () => {
+Deno.test("the last values by a level need few rows", async () => {
   const ROWS = 20_000;
   await using opened = await openProvider(server, { ingest: TABLES });
   const assertLastValues = await longTable(opened.provider, ROWS);

@@ -7,7 +7,7 @@ import { findingsIn } from "./support/subject.ts";
 
 const server = await serverOfFile();
 
-Deno.test("05 17.3, 05 17.10 actions and the history on PostgreSQL", async () => {
+Deno.test("actions and the history on PostgreSQL", async () => {
   await using plant = await Plant.open({ url: server.url });
   for (const payload of ["4", "5"]) {
     await plant.act("publish", { topic: "plant/press/readings", payload }, by("tester"));
@@ -33,7 +33,7 @@ Deno.test("05 17.3, 05 17.10 actions and the history on PostgreSQL", async () =>
   assert.deepEqual(await plant.act("purge-jobs", { queue: "welds", all: true }), [200, 2]);
 });
 
-Deno.test("05 17.23 the suggested table works on PostgreSQL, and takes no name that is in use", async () => {
+Deno.test("the suggested table works on PostgreSQL, and takes no name that is in use", async () => {
   await using hour = new FirstHour();
   const login = { userName: "ada", password: "secret" };
   const provider = JSON.stringify({ url: server.url, schema: server.schema() });

@@ -13,13 +13,13 @@ import { assertPacedWalksMissNothing } from "../../storage/paced_walks.ts";
 import { Server, targetOf } from "./support/server.ts";
 import { openProvider } from "./support/subject.ts";
 
-Deno.test("Q1 N24 walks through jobs and dead letters miss none", async () => {
+Deno.test("walks through jobs and dead letters miss none", async () => {
   await using server = await Server.start();
   await using opened = await openProvider(server);
   await assertPacedWalksMissNothing(opened.provider);
 });
 
-Deno.test("Q1 N24 N25 work on ingest tables misses no row", async (t) => {
+Deno.test("work on ingest tables misses no row", async (t) => {
   await using server = await Server.start();
   for (const check of [assertScansMissNoRow, assertRollupCountsEachRow]) {
     await t.step(check.name, async () => {

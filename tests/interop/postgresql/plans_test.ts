@@ -5,7 +5,7 @@ import { Server } from "./support/server.ts";
 import { openProvider } from "./support/subject.ts";
 
 for (const off of ["enable_seqscan", "enable_indexscan"]) {
-  Deno.test(`Q1 N17 N24 plots give the figures of the rows without ${off}`, async () => {
+  Deno.test(`plots give the figures of the rows without ${off}`, async () => {
     await using server = await Server.start(
       undefined,
       `fsync = off\nenable_bitmapscan = off\n${off} = off`,

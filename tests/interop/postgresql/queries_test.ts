@@ -14,7 +14,7 @@ const QUERIES = [
   "series?by=site&every=1d",
 ];
 
-Deno.test("Q1 questions, rollups and a deletion over HTTP come to the same as on a file", async () => {
+Deno.test("questions, rollups and a deletion over HTTP come to the same as on a file", async () => {
   const parts = {
     channels: "plant: {type: append}",
     ingest: readings(
@@ -53,7 +53,7 @@ Deno.test("Q1 questions, rollups and a deletion over HTTP come to the same as on
   assert.deepEqual(await findingsIn(server, "saguin"), []);
 });
 
-Deno.test("Q1 N18 an answer that is too large for memory arrives whole", async () => {
+Deno.test("an answer that is too large for memory arrives whole", async () => {
   await using server = await Server.start();
   await using plant = await Plant.start({ ingest: readings(), url: server.url });
   await server.sql(
@@ -65,7 +65,7 @@ Deno.test("Q1 N18 an answer that is too large for memory arrives whole", async (
   await assertLargeAnswers(plant);
 });
 
-Deno.test("Q1 N21 a deletion goes through a table piece by piece", async () => {
+Deno.test("a deletion goes through a table piece by piece", async () => {
   await using server = await Server.start();
   await using opened = await openProvider(server, { ingest: [WITH_COLUMNS] });
   await assertRemovesInPieces(opened.provider);

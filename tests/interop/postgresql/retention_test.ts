@@ -5,7 +5,7 @@ import { openProvider } from "./support/subject.ts";
 
 const server = await serverOfFile();
 
-Deno.test("Q9 retention goes by offset, also when newer records fill the pages that a vacuum has freed", async () => {
+Deno.test("retention goes by offset, also when newer records fill the pages that a vacuum has freed", async () => {
   await using opened = await openProvider(server);
   const events = opened.provider.append("events");
   const publish = (count: number, timestamp: bigint) =>

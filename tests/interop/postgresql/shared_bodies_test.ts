@@ -29,7 +29,7 @@ async function succeeds(...args: string[]): Promise<void> {
   assert.equal(code, 0, stdout + stderr);
 }
 
-Deno.test("T9 D17.16 a shared body is stored once, moves to SQLite and back, and goes with its last receiver", async () => {
+Deno.test("D17.16 a shared body is stored once, moves to SQLite and back, and goes with its last receiver", async () => {
   const [first, second] = [server.schema(), server.schema()];
   const on = (schema: string) => ({
     url: server.url,

@@ -98,7 +98,7 @@ Deno.test("Q4 Q5 an owner that stood still past its lease writes and acknowledge
   await load.check(server, schema);
 });
 
-Deno.test("Q6 a broker without its database serves its other providers, refuses by code, and can be stopped", async () => {
+Deno.test("a broker without its database serves its other providers, refuses by code, and can be stopped", async () => {
   using cable = new Cable(server);
   await using broker = await member({
     url: urlOf(cable),
@@ -127,7 +127,7 @@ Deno.test("Q6 a broker without its database serves its other providers, refuses 
   assert.doesNotMatch(broker.lines.join("\n"), new RegExp(`${PASSWORD}|Uncaught|does not start`));
 });
 
-Deno.test("Q6 with acknowledge: replicated, nothing is acknowledged or delivered that no replica has", async () => {
+Deno.test("with acknowledge: replicated, nothing is acknowledged or delivered that no replica has", async () => {
   await using replica = await server.replica();
   await server.set("synchronous_standby_names", "*");
   await using opened = await openProvider(server, { acknowledge: "replicated", waitMs: 4_000 });

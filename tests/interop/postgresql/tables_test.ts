@@ -20,7 +20,7 @@ import {
 
 const server = await serverOfFile(versions(CAMPAIGN).at(-1));
 
-Deno.test("Q1 ingest tables, rollups and the AMQP tables answer as those of a file", async () => {
+Deno.test("ingest tables, rollups and the AMQP tables answer as those of a file", async () => {
   await using file = await openFile(`${server.folder}/twin.db`);
   await using opened = await openProvider(server, { ...EXTENSIONS, maxBytes: 1e9 });
   const { seed } = seeded("tables of twins");
@@ -43,7 +43,7 @@ Deno.test("Q1 ingest tables, rollups and the AMQP tables answer as those of a fi
   );
 });
 
-Deno.test("Q10 a new column and its index are made beside publishes and over a restart, and no payload is refused", async () => {
+Deno.test("a new column and its index are made beside publishes and over a restart, and no payload is refused", async () => {
   await using opened = await openProvider(server, {
     ingest: [{ name: READINGS.name, columns: new Map(), index: [] }],
   });
@@ -74,7 +74,7 @@ Deno.test("Q10 a new column and its index are made beside publishes and over a r
   assert.deepEqual(await opened.sql(made), [[10_500, false]]);
 });
 
-Deno.test("Q1 stored times follow a step of the clock", async () => {
+Deno.test("stored times follow a step of the clock", async () => {
   await using opened = await openProvider(server, EXTENSIONS);
   const { provider } = opened;
   const events = provider.append("events");
@@ -100,7 +100,7 @@ Deno.test("Q1 stored times follow a step of the clock", async () => {
   assert.deepEqual(await events.firstAtOrAfter(6_000_000n), { offset: 1, found: true });
 });
 
-Deno.test("Q9 the server's own vacuum keeps a busy queue and a trimmed log from growing", async () => {
+Deno.test("the server's own vacuum keeps a busy queue and a trimmed log from growing", async () => {
   await server.set("autovacuum_naptime", "1s");
   await using opened = await openProvider(server);
   const { provider } = opened;
@@ -133,7 +133,7 @@ Deno.test("Q9 the server's own vacuum keeps a busy queue and a trimmed log from 
   assert.ok(sizes[3] < 2.5 * sizes[0], `${sizes}`);
 });
 
-Deno.test("Q9 plans that were made for empty tables do not read whole channels later", async () => {
+Deno.test("plans that were made for empty tables do not read whole channels later", async () => {
   const settings = "fsync = off\nautovacuum = off\nshared_preload_libraries = 'pg_stat_statements'";
   await using own = await Server.start(versions(CAMPAIGN)[0], settings);
   await using opened = await openProvider(own);

@@ -64,7 +64,7 @@ for (const version of versions(CAMPAIGN)) {
     assert.deepEqual(records.map((_, i) => reader.delivered.get(i + 1)?.sequence), records);
   });
 
-  Deno.test(`Q6 Q7 the broker follows a promoted replica, and its clients lose nothing, on ${version}`, async () => {
+  Deno.test(`the broker follows a promoted replica, and its clients lose nothing, on ${version}`, async () => {
     const random = seeded("failovers");
     await using primary = await Server.start(version);
     await using replica = await primary.replica();

@@ -8,7 +8,7 @@ import { findingsIn } from "./support/subject.ts";
 
 const server = await serverOfFile();
 
-Deno.test("G1.5 keys and logins move from memory through SQLite to PostgreSQL and its standby", async () => {
+Deno.test("keys and logins move from memory through SQLite to PostgreSQL and its standby", async () => {
   const [first, second] = ["1", "2"].map((kid) => new Signer("ES256", kid));
   const down = () => new Response("", { status: 503 });
   await using issuer = new KeySetServer(() => new Response(keySet(first)));

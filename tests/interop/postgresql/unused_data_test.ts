@@ -8,7 +8,7 @@ import { serverOfFile, urlOf, versions } from "./support/server.ts";
 
 const server = await serverOfFile(versions(false).at(-1));
 
-Deno.test("S240 an empty PostgreSQL schema beside an unused database is warned of", async () => {
+Deno.test("an empty PostgreSQL schema beside an unused database is warned of", async () => {
   const schema = server.schema();
   await using broker = await BrokerProcess.start((place) => {
     Deno.mkdirSync(`${place.directory}/saguin-data`);

@@ -53,7 +53,7 @@ Deno.test("G3.10 users move into PostgreSQL and back, and a standby takes over w
   assert.deepEqual(await Promise.all(names.map((name) => old.code(name))), [0, 0, 0x86, 0x86]);
 });
 
-Deno.test("G3.2 PostgreSQL at its max_bytes still locks a user out", async () => {
+Deno.test("PostgreSQL at its max_bytes still locks a user out", async () => {
   await using site = await Site.open({
     url: server.url,
     providerKeys: `schema: ${server.schema()}\nmax_bytes: 64KiB`,

@@ -24,7 +24,7 @@ import { findingsIn, openProvider } from "./support/subject.ts";
 
 const server = await serverOfFile(versions(CAMPAIGN).at(-1));
 
-Deno.test("N14 the payloads of real devices give the same columns, and break no view", async () => {
+Deno.test("the payloads of real devices give the same columns, and break no view", async () => {
   await using opened = await openProvider(server, { ingest: SAMPLE_TABLES });
   await checkSamples(opened.provider);
   const views = SAMPLE_TABLES.map(({ name }) =>
@@ -42,7 +42,7 @@ Deno.test("N14 the payloads of real devices give the same columns, and break no 
 
 const dropSchema = () => server.sql("public", "DROP SCHEMA IF EXISTS saguin CASCADE");
 
-Deno.test("N26 queries take keys and both spellings, and say what they lack", async () => {
+Deno.test("queries take keys and both spellings, and say what they lack", async () => {
   await dropSchema();
   await assertAnswers(server.url);
 });
@@ -52,7 +52,7 @@ Deno.test("a path means the same in a column and in a query", async () => {
   await assertPaths(server.url);
 });
 
-Deno.test("N27, N28, N29 several readings become rows, and births outlive a kill", async () => {
+Deno.test("N27, N29 several readings become rows, and births outlive a kill", async () => {
   await dropSchema();
   await assertReadings(server.url);
 });
@@ -62,7 +62,7 @@ Deno.test("N82, N83 a value of bad quality is no reading", async () => {
   await assertQuality(server.url);
 });
 
-Deno.test("F6 N14 the columns and the view of the release get today's values", async () => {
+Deno.test("F6 the columns and the view of the release get today's values", async () => {
   await dropSchema();
   await restore(server, fixture("schema-21", "columns.sql"));
   await using _plant = await Plant.start({ ingest: routesOf(21), url: server.url });
@@ -73,7 +73,7 @@ Deno.test("F6 N14 the columns and the view of the release get today's values", a
   assert.equal((await server.sql("saguin", "SELECT doc::text FROM things_doc, names")).length, 9);
 });
 
-Deno.test("Q1 a rollup that is too wide for one row is stored, queried and moved", async () => {
+Deno.test("a rollup that is too wide for one row is stored, queried and moved", async () => {
   await dropSchema();
   const names = Array.from({ length: 177 }, (_, i) => `r${i}`);
   const columns = names.map((name) => `${name}: REAL`).join(", ");

@@ -16,7 +16,7 @@ const DEFINITIONS = {
   bindings: [{ vhost: "shop", source: "amq.fanout", destination: "q" }],
 };
 
-Deno.test("A90 a virtual host keeps its policy and messages, through SQLite and back", async () => {
+Deno.test("a virtual host keeps its policy and messages, through SQLite and back", async () => {
   const [first, second, port] = [server.schema(), server.schema(), freePort()];
   const start = async (schema: string, definitions: object) => {
     const broker = await BrokerProcess.start((place) => {

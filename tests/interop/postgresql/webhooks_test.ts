@@ -10,7 +10,7 @@ import { findingsIn } from "./support/subject.ts";
 
 const server = await serverOfFile();
 
-Deno.test("H3.1 a standby that takes over posts what MQTT and AMQP publishers sent", async () => {
+Deno.test("a standby that takes over posts what MQTT and AMQP publishers sent", async () => {
   using receiver = new Receiver();
   const schema = server.schema();
   const options = {

@@ -6,7 +6,7 @@ import { ROOT } from "../../manual/pages.ts";
 /** Only root can be somebody else. */
 const READER = Deno.uid() === 0 ? { uid: 65_534, gid: 65_534 } : {};
 
-Deno.test("N23 a member of file_group reads every panel of the dashboard of readings", async () => {
+Deno.test("a member of file_group reads every panel of the dashboard of readings", async () => {
   const gid = READER.gid ?? Deno.gid();
   const directory = Deno.makeTempDirSync({ dir: "/var/tmp" });
   using stack = new DisposableStack();

@@ -6,7 +6,7 @@ const CHILD = fileURLToPath(
   new URL("../../storage/sqlite/support/full_disk_child.ts", import.meta.url),
 );
 
-Deno.test("S178 a full disk refuses with full, loses nothing, is said once, and ends when there is room", () =>
+Deno.test("a full disk refuses with full, loses nothing, is said once, and ends when there is room", () =>
   inTempDir(async (_, dir) => {
     // In a mount namespace of its own, so that neither root nor cleaning up is needed.
     const script = 'mount -t tmpfs -o size=8m tmpfs "$1" && exec "$2" run --no-check ' +
@@ -27,7 +27,7 @@ Deno.test("S178 a full disk refuses with full, loses nothing, is said once, and 
     assert.equal(read, stored);
   }));
 
-Deno.test("S155 a lock is taken on a full disk too, and keeps a second broker out", () =>
+Deno.test("a lock is taken on a full disk too, and keeps a second broker out", () =>
   inTempDir(async (_, dir) => {
     const child = fileURLToPath(
       new URL("../../storage/sqlite/support/full_lock_child.ts", import.meta.url),

@@ -17,7 +17,7 @@ async function sqlite3(...args: string[]): Promise<string> {
   return new TextDecoder().decode(output.stdout).trim();
 }
 
-Deno.test("S149 sqlite3 reads the running file, what is not checkpointed included", () =>
+Deno.test("sqlite3 reads the running file, what is not checkpointed included", () =>
   inTempDir((file, dir) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const store = provider.append("readings");
@@ -38,7 +38,7 @@ Deno.test("S149 sqlite3 reads the running file, what is not checkpointed include
     })
   ));
 
-Deno.test("S81 S158 a program that holds the write lock for a moment delays a publish and fails none", () =>
+Deno.test("a program that holds the write lock for a moment delays a publish and fails none", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const other = openDatabase(file);
@@ -52,7 +52,7 @@ Deno.test("S81 S158 a program that holds the write lock for a moment delays a pu
     })
   ));
 
-Deno.test("X36 S119 a writer that dies fails what it was given and what waits, and says so once", () =>
+Deno.test("X36 a writer that dies fails what it was given and what waits, and says so once", () =>
   inTempDir(async (file) => {
     const workers: Worker[] = [];
     await withProvider(file, SPECS, async ({ provider, fatal }) => {
@@ -128,7 +128,7 @@ Deno.test("S182 the log stays within its bound under load while consumers read",
     })
   ));
 
-Deno.test("S197 with acknowledge synced nothing is settled before the flush that covers its commit has ended", () =>
+Deno.test("with acknowledge synced nothing is settled before the flush that covers its commit has ended", () =>
   inTempDir(async (file) => {
     const flushes: { end(): void; fail(error: Error): void }[] = [];
     await withProvider(file, SPECS, async ({ provider, log }) => {

@@ -54,7 +54,7 @@ Deno.test("S291 a kill before any rename of a salvage loses nothing more", async
   }
 });
 
-Deno.test("S292 without room a broker keeps its damaged file and runs, until there is room", async () => {
+Deno.test("without room a broker keeps its damaged file and runs, until there is room", async () => {
   await using disk = await SmallDisk.mount("1m");
   await using broker = await BrokerProcess.start(salvaging());
   await fill(broker, "events");

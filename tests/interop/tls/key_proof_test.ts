@@ -37,7 +37,7 @@ function openssl(place, cert, key, args) {
 }
 
 for (const [name, rewrite, isChecked] of ENCODINGS) {
-  Deno.test(`R21 a server whose certificate has ${name} needs its key`, async () => {
+  Deno.test(`a server whose certificate has ${name} needs its key`, async () => {
     const place = temporaryPlace();
     using _ = { [Symbol.dispose]: () => Deno.removeSync(place.directory, { recursive: true }) };
     const { cert, key } = servers.issue({ commonName: "localhost", rewrite });
@@ -68,7 +68,7 @@ for (const [name, rewrite, isChecked] of ENCODINGS) {
   });
 }
 
-Deno.test("R20 a copy of a client certificate is refused where the runtime cannot judge its chain", async () => {
+Deno.test("a copy of a client certificate is refused where the runtime cannot judge its chain", async () => {
   const authority = Certified.authority("plant").writingItsName(printable("Plant"));
   const devices = ENCODINGS.map(([name, rewrite, isChecked]) => ({
     ...authority.issue({ commonName: name, rewrite }),

@@ -193,7 +193,7 @@ async function opensslVerdict({ presented, trusted, list, host }, cwd) {
   return { success, said };
 }
 
-Deno.test("R10 R20 verdicts on chains, revocation lists and name constraints are those of OpenSSL", async () => {
+Deno.test("verdicts on chains, revocation lists and name constraints are those of OpenSSL", async () => {
   const folder = Deno.makeTempDirSync();
   using _ = { [Symbol.dispose]: () => Deno.removeSync(folder, { recursive: true }) };
   const clients = [...chainCases(1, "client"), ...chainCases(3, "client")];

@@ -77,7 +77,7 @@ for (const [name, begin] of Object.entries(OUTAGES)) {
   });
 }
 
-Deno.test("M32 an address that answers late wins, while the name's other one fails", async () => {
+Deno.test("an address that answers late wins, while the name's other one fails", async () => {
   uplink.dropPackets();
   const tcp = connectTcp("slow.example", 1883, signal);
   const conn = connectConn("slow.example", 1883, signal);
@@ -89,13 +89,13 @@ Deno.test("M32 an address that answers late wins, while the name's other one fai
   (await within("the connection", conn)).close();
 });
 
-Deno.test("M32 the error of a name gives the reason of each address", async () => {
+Deno.test("the error of a name gives the reason of each address", async () => {
   const reason = await connectTcp("closed.example", 9, signal).catch(errorText);
   assert.match(reason, /ECONNREFUSED 192\.0\.2\.2/);
   assert.match(reason, /2001:db8::2/);
 });
 
-Deno.test("M31 silent names hold up neither files nor a name of the hosts file", async () => {
+Deno.test("silent names hold up neither files nor a name of the hosts file", async () => {
   const names = Array.from({ length: 40 }, (_, n) => `name${n}`);
   // Some of the names have answered before.
   for (const name of names.slice(4, 20)) await addressesOf(`${name}.example`);

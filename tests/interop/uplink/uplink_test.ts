@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 
-Deno.test("M30 to M32 outages of the uplink, in a network namespace of their own", async () => {
+Deno.test("M30 outages of the uplink, in a network namespace of their own", async () => {
   const scenario = fileURLToPath(new URL("./scenario.ts", import.meta.url));
   const root = Deno.uid() === 0 ? [] : ["--map-root-user"];
   const test = [Deno.execPath(), "test", "--allow-all", "--cached-only", "--no-check", scenario];

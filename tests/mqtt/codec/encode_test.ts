@@ -139,7 +139,7 @@ Deno.test("3.3 a PUBLISH has the labels ahead of the publisher's User Properties
   }]);
 });
 
-Deno.test("D14.8 a queue offer's reply stands for the publisher's Response Topic", () => {
+Deno.test("a queue offer's reply stands for the publisher's Response Topic", () => {
   const writer = writerAt(5);
   put(writer, { ...FULL, reply: { responseTopic: "$saguin/r", correlationData: hex("beef") } });
   const [publish] = parsed(writer);

@@ -103,7 +103,7 @@ Deno.test("3.2.2.3.6 a packet over the Maximum Packet Size is refused on its hea
   assert.deepEqual(fault?.answer, { packet: "disconnect", code: 0x95 });
 });
 
-Deno.test("02a 13.3 a CONNECT over max_connect_size is refused as soon as its level is read", () => {
+Deno.test("a CONNECT over max_connect_size is refused as soon as its level is read", () => {
   const limits = { maximumPacketSize: 1000, maximumConnectSize: 100 };
   const sized = (level: number, total: number) =>
     packet(0x10, text("MQTT"), [level, 2, 0, 0], new Uint8Array(total - 2 - 10));
@@ -123,7 +123,7 @@ Deno.test("02a 13.3 a CONNECT over max_connect_size is refused as soon as its le
   assert.equal(other?.answer, undefined);
 });
 
-Deno.test("02a 13.3 max_connect_size holds for the CONNECT only", () => {
+Deno.test("max_connect_size holds for the CONNECT only", () => {
   const limits = { maximumPacketSize: 1000, maximumConnectSize: 100 };
   const large = encodePublish({ topic: "t", payload: new Uint8Array(500) });
   assert.equal(decodeAll([encodeConnect(), large], limits).fault, undefined);
@@ -235,7 +235,7 @@ Deno.test("an error of the packet handler passes through", () => {
 
 // --------------------------------------------------------------------------------------- opening
 
-Deno.test("02a 13.3 readOpening finds the level in the first bytes of a CONNECT", () => {
+Deno.test("readOpening finds the level in the first bytes of a CONNECT", () => {
   for (const level of [4, 5] as const) {
     const connect = encodeConnect({ level, clientId: "c".repeat(500) });
     for (let length = 0; length < 10; length++) {
@@ -248,7 +248,7 @@ Deno.test("02a 13.3 readOpening finds the level in the first bytes of a CONNECT"
   assert.deepEqual(readOpening(packet(0x10, text("MQIsdp"), [3])), { state: "level", level: 3 });
 });
 
-Deno.test("02a 13.3 readOpening refuses what is no CONNECT", () => {
+Deno.test("readOpening refuses what is no CONNECT", () => {
   for (const bytes of [hex("c000"), hex("11 0a 0004"), hex("10 ffffffff"), hex("474554202f")]) {
     const opening = readOpening(bytes);
     assert.equal(opening.state, "fault");

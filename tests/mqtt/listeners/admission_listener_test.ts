@@ -59,7 +59,7 @@ async function unhurried<T>(broker: BrokerProcess, speak: () => Promise<T>): Pro
   }
 }
 
-Deno.test("02a 13.3 with every slot taken a CONNECT gets 0x89, or 0x03 in MQTT 3.1.1, unasked who it is", async () => {
+Deno.test("with every slot taken a CONNECT gets 0x89, or 0x03 in MQTT 3.1.1, unasked who it is", async () => {
   await using broker = await start("max_connections: 2");
   await allFree(broker);
   using first = await connected(broker, "first");
@@ -90,7 +90,7 @@ Deno.test("02a 13.3 with every slot taken a CONNECT gets 0x89, or 0x03 in MQTT 3
   await second.expectPingresp();
 });
 
-Deno.test("02a 13.3 the opening bytes are enough for the answer, and needed for it", async () => {
+Deno.test("the opening bytes are enough for the answer, and needed for it", async () => {
   await using broker = await start("max_connections: 1");
   await allFree(broker);
   using _first = await connected(broker, "first");
@@ -113,7 +113,7 @@ Deno.test("02a 13.3 the opening bytes are enough for the answer, and needed for 
   }
 });
 
-Deno.test("02a 13.3 a slot that comes free within 50 ms goes to whoever waits", async () => {
+Deno.test("a slot that comes free within 50 ms goes to whoever waits", async () => {
   await using broker = await start("max_connections: 1");
   await allFree(broker);
   let given = 0;
@@ -133,7 +133,7 @@ Deno.test("02a 13.3 a slot that comes free within 50 ms goes to whoever waits", 
   }
 });
 
-Deno.test("02a 13.3 beyond the overflow places a socket is closed at once", async () => {
+Deno.test("beyond the overflow places a socket is closed at once", async () => {
   await using broker = await start("max_connections: 1");
   await allFree(broker);
   using _holder = await connected(broker, "holder");
@@ -154,7 +154,7 @@ Deno.test("02a 13.3 beyond the overflow places a socket is closed at once", asyn
   }
 });
 
-Deno.test("02a 13.3 all listeners share the count; a ws socket without a slot is closed bare", async () => {
+Deno.test("all listeners share the count; a ws socket without a slot is closed bare", async () => {
   const port = freePort();
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {
@@ -192,7 +192,7 @@ Deno.test("02a 13.3 all listeners share the count; a ws socket without a slot is
   }
 });
 
-Deno.test("02a 13.3 a TLS client without a slot is told in TLS", async () => {
+Deno.test("a TLS client without a slot is told in TLS", async () => {
   const authority = Certified.authority("servers");
   const own = authority.issue({ commonName: "broker", dns: ["localhost"] });
   const port = freePort();
@@ -232,7 +232,7 @@ Deno.test("02a 13.3 a TLS client without a slot is told in TLS", async () => {
   }, 10_000);
 });
 
-Deno.test("02a 13.3 a slot is free before the refusing CONNACK and the DISCONNECT are written", async () => {
+Deno.test("a slot is free before the refusing CONNACK and the DISCONNECT are written", async () => {
   await using broker = await start("max_connections: 1");
   await allFree(broker);
   for (let round = 0; round < 10; round++) {
@@ -246,7 +246,7 @@ Deno.test("02a 13.3 a slot is free before the refusing CONNACK and the DISCONNEC
   }
 });
 
-Deno.test("02a 13.3 max_connect_rate: the excess waits in the accept queue, per listener, and nobody is refused", async () => {
+Deno.test("max_connect_rate: the excess waits in the accept queue, per listener, and nobody is refused", async () => {
   const other = freePort();
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {
@@ -278,7 +278,7 @@ Deno.test("02a 13.3 max_connect_rate: the excess waits in the accept queue, per 
   assert.ok(otherAt < last, `the other listener was behind this one: ${otherAt} ms of ${last}`);
 });
 
-Deno.test("02a 13.3 connect_timeout closes who has sent no whole CONNECT, and only those", async () => {
+Deno.test("connect_timeout closes who has sent no whole CONNECT, and only those", async () => {
   await using broker = await start("connect_timeout: 1s");
   using good = await WireClient.connected(broker.port, { clientId: "good", keepAlive: 0 });
   const begun = performance.now();
@@ -305,7 +305,7 @@ Deno.test("02a 13.3 connect_timeout closes who has sent no whole CONNECT, and on
   await good.expectPingresp();
 });
 
-Deno.test("02a 13.3 a stopping broker closes those who have sent no CONNECT", async () => {
+Deno.test("a stopping broker closes those who have sent no CONNECT", async () => {
   await using broker = await start("max_connections: 2");
   await allFree(broker);
   const silent = await tcpConnection(broker.port);

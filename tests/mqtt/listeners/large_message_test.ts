@@ -10,7 +10,7 @@ import { tcpConnection, tlsConnection, WebSocketCarriage } from "./clients.ts";
 
 const FIRMWARE = Array.from({ length: 100_000 }, (_, n) => n).join();
 
-Deno.test("T10 a large retained message arrives whole over TCP, TLS and WebSocket at once", async () => {
+Deno.test("a large retained message arrives whole over TCP, TLS and WebSocket at once", async () => {
   const [tlsPort, wsPort] = [freePort(), freePort()];
   await using broker = await BrokerProcess.start((place) =>
     configurationText(place, {

@@ -106,7 +106,7 @@ async function assertRefused(port: number, certified?: Certified): Promise<void>
   }
 }
 
-Deno.test("02a 16.3 MQTT runs over TLS, with RSA and with ECDSA certificates", async () => {
+Deno.test("MQTT runs over TLS, with RSA and with ECDSA certificates", async () => {
   const { broker, port } = await start({
     ecdsa: (place) => tlsKeys(place, "ecdsa", server("ecdsa")),
     rsa: (place) => tlsKeys(place, "rsa", server("rsa")),
@@ -120,7 +120,7 @@ Deno.test("02a 16.3 MQTT runs over TLS, with RSA and with ECDSA certificates", a
   }
 });
 
-Deno.test("02a 16.3 06 13 the listener sends exactly the chain of cert_file", async () => {
+Deno.test("the listener sends exactly the chain of cert_file", async () => {
   const between = authority.issue({ commonName: "between", authority: true });
   const own = between.issue({ commonName: "broker", dns: ["localhost"] });
   const { broker, port } = await start({
@@ -154,7 +154,7 @@ function negotiated(port: number, highest: "TLSv1.2" | "TLSv1.3"): Promise<strin
   });
 }
 
-Deno.test("02a 16.3 min_version is the oldest TLS that is accepted", async () => {
+Deno.test("min_version is the oldest TLS that is accepted", async () => {
   const { broker, port } = await start({
     usual: (place) => tlsKeys(place, "server", server()),
     strict: (place) => [...tlsKeys(place, "server", server()), 'min_version: "1.3"'],
@@ -166,7 +166,7 @@ Deno.test("02a 16.3 min_version is the oldest TLS that is accepted", async () =>
   assert.equal(await negotiated(port("strict"), "TLSv1.3"), "TLSv1.3");
 });
 
-Deno.test("02a 16.3 without client_ca_file client certificates are not asked for", async () => {
+Deno.test("without client_ca_file client certificates are not asked for", async () => {
   const { broker, port } = await start({
     open: (place) => tlsKeys(place, "server", server()),
   });
@@ -176,7 +176,7 @@ Deno.test("02a 16.3 without client_ca_file client certificates are not asked for
   await exchange(client, "unexamined");
 });
 
-Deno.test("02a 16.3 06 13 with client_ca_file a client needs a certificate of its authorities", async () => {
+Deno.test("with client_ca_file a client needs a certificate of its authorities", async () => {
   const { broker, port } = await start({ mutual: mutual() });
   await using _ = broker;
   for (const algorithm of ["ecdsa", "rsa"] as const) {
@@ -221,7 +221,7 @@ Deno.test("02a 16.3 06 13 with client_ca_file a client needs a certificate of it
   assert.ok(!broker.lines.some((line) => line.includes("client=refused")));
 });
 
-Deno.test("02a 16.3 with require_certificate: false no certificate is needed, and a wrong one is refused", async () => {
+Deno.test("with require_certificate: false no certificate is needed, and a wrong one is refused", async () => {
   const { broker, port } = await start({ lenient: mutual(false) });
   await using _ = broker;
   using without = await tlsClient(port("lenient"), { trust: authority });
@@ -235,7 +235,7 @@ Deno.test("02a 16.3 with require_certificate: false no certificate is needed, an
   );
 });
 
-Deno.test("02b 4.4 a certificate's name takes the place of the CONNECT's, control characters and all", async () => {
+Deno.test("a certificate's name takes the place of the CONNECT's, control characters and all", async () => {
   const { broker, port } = await start({ mutual: mutual() });
   await using _ = broker;
   for (const subject of [{ commonName: "a\u0007b" }, { dns: ["a\u0085b"] }]) {
@@ -250,7 +250,7 @@ Deno.test("02b 4.4 a certificate's name takes the place of the CONNECT's, contro
   await client.expectConnack(0);
 });
 
-Deno.test("02b 4.4 a certificate's name is a full identity, for which permissions are granted", async () => {
+Deno.test("a certificate's name is a full identity, for which permissions are granted", async () => {
   const port = freePort();
   await using _broker = await BrokerProcess.start((place) => {
     Deno.writeTextFileSync(
@@ -272,7 +272,7 @@ Deno.test("02b 4.4 a certificate's name is a full identity, for which permission
   await client.expectPuback(2, 0x87);
 });
 
-Deno.test("02b 4.4 a verified certificate that names nobody is let in, and said", async () => {
+Deno.test("a verified certificate that names nobody is let in, and said", async () => {
   const { broker, port } = await start({ mutual: mutual() });
   await using _ = broker;
   using client = await tlsClient(port("mutual"), {
@@ -283,7 +283,7 @@ Deno.test("02b 4.4 a verified certificate that names nobody is let in, and said"
   await broker.line(/names nobody" listener=mutual /);
 });
 
-Deno.test("02b 17 SIGHUP: the next handshake gets the new certificate, open connections stay", async () => {
+Deno.test("SIGHUP: the next handshake gets the new certificate, open connections stay", async () => {
   const { broker, port } = await start({ listener: mutual() });
   await using _ = broker;
   const certified = devices.issue({ commonName: "device-1" });
@@ -318,7 +318,7 @@ Deno.test("02b 17 SIGHUP: the next handshake gets the new certificate, open conn
   );
 });
 
-Deno.test("02b 17 SIGHUP with one bad file changes nothing at any listener", async () => {
+Deno.test("SIGHUP with one bad file changes nothing at any listener", async () => {
   const { broker, port } = await start({
     first: (place) => tlsKeys(place, "first", server()),
     second: (place) => tlsKeys(place, "second", server()),
@@ -358,7 +358,7 @@ Deno.test("a client that leaves, or speaks no TLS, in its handshake costs a line
   await exchange(client, "afterwards");
 });
 
-Deno.test("02a 13.3 connect_timeout runs over the handshake and the CONNECT together", async () => {
+Deno.test("connect_timeout runs over the handshake and the CONNECT together", async () => {
   const { broker, port } = await start(
     { listener: (place) => tlsKeys(place, "server", server()) },
     "connect_timeout: 3s",
@@ -402,7 +402,7 @@ Deno.test("the end of a connection is said in TLS too", async () => {
   conn.close();
 });
 
-Deno.test("02a 13.2 a client that stops reading holds its backlog here, is timed out, and costs no memory", async () => {
+Deno.test("a client that stops reading holds its backlog here, is timed out, and costs no memory", async () => {
   const { broker, port } = await start(
     { listener: (place) => tlsKeys(place, "server", server()) },
     "write_timeout: 1s\nburst_bytes: 1MiB",
@@ -452,7 +452,7 @@ Deno.test("a client whose publishes wait is not read ahead of, over TLS as over 
   await writing;
 });
 
-Deno.test("02a 16.3 a bad file stops the start before a port opens, naming listener, key and file", async () => {
+Deno.test("a bad file stops the start before a port opens, naming listener, key and file", async () => {
   const place = temporaryPlace();
   const write = (name: string, text: string) => {
     Deno.writeTextFileSync(`${place.directory}/${name}`, text);

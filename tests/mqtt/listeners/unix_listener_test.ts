@@ -56,7 +56,7 @@ function exists(path: string): boolean {
   }
 }
 
-Deno.test("02b 4.2 MQTT runs over a Unix socket, whose permissions are those of its mode", async () => {
+Deno.test("MQTT runs over a Unix socket, whose permissions are those of its mode", async () => {
   for (
     const [mode, bits] of [[undefined, 0o660], ['mode: "0600"', 0o600], ['mode: "0666"', 0o666]]
   ) {
@@ -72,7 +72,7 @@ Deno.test("02b 4.2 MQTT runs over a Unix socket, whose permissions are those of 
   }
 });
 
-Deno.test("02b 4.2 at the stop the socket goes and the lock file stays", async () => {
+Deno.test("at the stop the socket goes and the lock file stays", async () => {
   await using broker = await start();
   const path = socketPath(broker.place);
   assert.ok(exists(path) && exists(path + ".lock"));
@@ -82,7 +82,7 @@ Deno.test("02b 4.2 at the stop the socket goes and the lock file stays", async (
   (await connected(path, "again")).close();
 });
 
-Deno.test("02b 4.2 a socket that a killed broker left is replaced", async () => {
+Deno.test("a socket that a killed broker left is replaced", async () => {
   await using broker = await start();
   const path = socketPath(broker.place);
   await broker.kill();
@@ -104,7 +104,7 @@ async function refused(path: string, more: string[][] = []) {
   return outcome.stderr;
 }
 
-Deno.test("02b 4.2 a socket in use refuses the start, naming the lock", async () => {
+Deno.test("a socket in use refuses the start, naming the lock", async () => {
   await using broker = await start();
   const path = socketPath(broker.place);
   const says = await refused(path);
@@ -113,7 +113,7 @@ Deno.test("02b 4.2 a socket in use refuses the start, naming the lock", async ()
   (await connected(path, "undisturbed")).close();
 });
 
-Deno.test("02b 4.2 anything else at the path refuses the start and is left alone", async () => {
+Deno.test("anything else at the path refuses the start and is left alone", async () => {
   const { directory } = temporaryPlace();
   const path = directory + "/thing";
   Deno.writeTextFileSync(path, "precious");
@@ -151,7 +151,7 @@ Deno.test("a refused start leaves neither socket nor lock of the listeners it ha
   await Deno.remove(place.directory, { recursive: true });
 });
 
-Deno.test("02b 4.2 an abstract name takes no file and no lock", async () => {
+Deno.test("an abstract name takes no file and no lock", async () => {
   const name = `@saguin-test-${crypto.randomUUID()}`;
   await using broker = await BrokerProcess.start((place) =>
     withSockets(place, [[`path: "${name}"`]])
@@ -213,7 +213,7 @@ async function behind(broker: BrokerProcess, header: Uint8Array): Promise<WireCl
   return WireClient.over(conn);
 }
 
-Deno.test("02a 18.1 the address in the header is the client's in the log", async () => {
+Deno.test("the address in the header is the client's in the log", async () => {
   await using broker = await start(PROXY);
   for (
     const [header, address] of [
@@ -241,7 +241,7 @@ Deno.test("02a 18.1 the address in the header is the client's in the log", async
   await broker.line(/vouches for a client" listener=unix .* principal=device-2$/);
 });
 
-Deno.test("02a 18.1 header and CONNECT may come in one piece, or byte by byte", async () => {
+Deno.test("header and CONNECT may come in one piece, or byte by byte", async () => {
   await using broker = await start(PROXY);
   const bytes = join(nginx("device-1"), encodeConnect({ level: 5, clientId: "c" }));
   using whole = await behind(broker, bytes);
@@ -272,7 +272,7 @@ Deno.test("02b 4.5 a believed name takes the place of the CONNECT's, an unbeliev
   assert.equal(await answered(notShown, "harmless"), 0);
 });
 
-Deno.test("02a 18.1 no header, a version 1 header and a spoiled one are refused", async () => {
+Deno.test("no header, a version 1 header and a spoiled one are refused", async () => {
   await using broker = await start(PROXY);
   const cases: [Uint8Array, RegExp][] = [
     [encodeConnect({ level: 4, clientId: "" }), /does not begin with a PROXY protocol version 2/],
@@ -294,7 +294,7 @@ Deno.test("02a 18.1 no header, a version 1 header and a spoiled one are refused"
   }
 });
 
-Deno.test("02a 18.1 a header that is not complete in five seconds closes the connection", async () => {
+Deno.test("a header that is not complete in five seconds closes the connection", async () => {
   await using broker = await start(PROXY);
   const begun = performance.now();
   const conn = await open(socketPath(broker.place));

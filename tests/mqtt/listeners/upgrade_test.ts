@@ -101,7 +101,7 @@ Deno.test("MQTT-6.0.0-3 a client that does not offer mqtt is refused", async () 
   }
 });
 
-Deno.test("02a 13.3 what asks for no WebSocket is answered, and told what to ask for", async () => {
+Deno.test("what asks for no WebSocket is answered, and told what to ask for", async () => {
   for (
     const fields of [
       { "Upgrade": undefined },
@@ -124,7 +124,7 @@ Deno.test("02a 13.3 what asks for no WebSocket is answered, and told what to ask
   assert.match(text, /^Allow: GET\r$/m);
 });
 
-Deno.test("02a 13.3 a ws listener is HTTP/1.1 only", async () => {
+Deno.test("a ws listener is HTTP/1.1 only", async () => {
   assert.equal(await status(request({}, "GET / HTTP/1.0")), 505);
   assert.equal(await status(raw("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")), 505);
 });
@@ -174,7 +174,7 @@ Deno.test("a stream that ends before its head does is not answered", async () =>
   assert.equal(await status(request().slice(0, -1)), 0);
 });
 
-Deno.test("02b 4.3 same_origin compares host and port with the request's own", async () => {
+Deno.test("same_origin compares host and port with the request's own", async () => {
   const cases: [string | undefined, string, number][] = [
     [undefined, "broker.example:8083", 101],
     ["http://broker.example:8083", "broker.example:8083", 101],
@@ -200,14 +200,14 @@ Deno.test("02b 4.3 same_origin compares host and port with the request's own", a
   }
 });
 
-Deno.test("02b 4.3 a refused page's origin is told, for the log", async () => {
+Deno.test("a refused page's origin is told, for the log", async () => {
   const bytes = request({ "Origin": "http://evil.example" });
   assert.equal((await answer(bytes, { rules: SAME })).origin, "http://evil.example");
   const twice = request({ "Origin": ["http://broker.example:8083", "http://evil.example"] });
   assert.equal(await status(twice, { rules: SAME }), 403);
 });
 
-Deno.test("02b 4.3 allowed_origins lists pages, port included", async () => {
+Deno.test("allowed_origins lists pages, port included", async () => {
   const rules = {
     sameOrigin: false,
     allowedOrigins: ["https://panel.example", "http://panel.example:8080"],
@@ -227,7 +227,7 @@ Deno.test("02b 4.3 allowed_origins lists pages, port included", async () => {
   }
 });
 
-Deno.test("02b 4.3 an app's origin can be listed, and is never the same origin", async () => {
+Deno.test("an app's origin can be listed, and is never the same origin", async () => {
   const rules = { sameOrigin: true, allowedOrigins: ["capacitor://LocalHost"] };
   const page = (origin: string) => status(request({ "Origin": origin }), { rules });
   assert.equal(await page("capacitor://localhost"), 101);
@@ -238,7 +238,7 @@ Deno.test("02b 4.3 an app's origin can be listed, and is never the same origin",
   }
 });
 
-Deno.test("02b 4.3 with both rules either is enough, with neither every page is admitted", async () => {
+Deno.test("with both rules either is enough, with neither every page is admitted", async () => {
   const both = { sameOrigin: true, allowedOrigins: ["http://panel.example"] };
   const own = { sameOrigin: true, allowedOrigins: ["http://broker.example:8083"] };
   const page = (origin: string) => request({ "Origin": origin });

@@ -21,7 +21,7 @@ function layered(request: Uint8Array) {
   return { pipe, carried, release, closings: () => closings };
 }
 
-Deno.test("02a 13.3 a request that is not upgraded has given its place back before it is answered", async () => {
+Deno.test("a request that is not upgraded has given its place back before it is answered", async () => {
   const { pipe, carried, release, closings } = layered(
     new TextEncoder().encode("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
   );

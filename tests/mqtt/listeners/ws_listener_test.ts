@@ -159,7 +159,7 @@ Deno.test("the broker's end of a connection is said in MQTT, then in WebSocket",
   assert.equal(carriage.closeCode, 1000);
 });
 
-Deno.test("02b 4.3 06 13 pages of other origins get 403 and a line with their origin", async () => {
+Deno.test("pages of other origins get 403 and a line with their origin", async () => {
   const { broker, port, rewrite } = await start();
   await using _ = broker;
   const host = { "Host": `127.0.0.1:${port}` };
@@ -205,7 +205,7 @@ Deno.test("02b 4.3 06 13 pages of other origins get 403 and a line with their or
   }
 });
 
-Deno.test("02a 13.3 a request that is not upgraded is answered and closed", async () => {
+Deno.test("a request that is not upgraded is answered and closed", async () => {
   const { broker, port } = await start();
   await using _ = broker;
   const requests: [string, number][] = [
@@ -263,7 +263,7 @@ Deno.test("a message of any length passes, since MQTT alone says what a packet i
   client.close();
 });
 
-Deno.test("02a 13.2 a client that stops reading is timed out over WebSocket too", async () => {
+Deno.test("a client that stops reading is timed out over WebSocket too", async () => {
   const { broker, port } = await start({ limits: "write_timeout: 1s\nburst_bytes: 1MiB" });
   await using _ = broker;
   const { client } = await connected(port, "stuck");

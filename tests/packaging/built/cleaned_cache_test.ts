@@ -5,7 +5,7 @@ import { freePort } from "../../support/ports.ts";
 import { within } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
-Deno.test("M37 a running broker starts threads and loads features after its cache was cleaned", async () => {
+Deno.test("a running broker starts threads and loads features after its cache was cleaned", async () => {
   const text = (place) => configurationText(place, { channels: "events: {type: append}" });
   await using broker = await BrokerProcess.start(text, undefined, (directory) => {
     Deno.mkdirSync(`${directory}/cache`, { mode: 0o700 });

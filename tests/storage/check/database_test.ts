@@ -93,13 +93,13 @@ async function filled(path: string): Promise<void> {
 /** What is done to the file by hand, and what the checker then says. */
 const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string[]])[] = [
   [
-    "S29 records that went missing",
+    "records that went missing",
     "DELETE FROM records WHERE channel = 'events' AND offset = 2",
     "channel events misses records: 1 of those from 1 to 3",
     "channel events counts its bytes wrongly: 21, not 14",
   ],
   [
-    "S31 a counter that stands behind its records",
+    "a counter that stands behind its records",
     "UPDATE channels SET next = 3 WHERE name = 'events'",
     "channel events has entries past its next offset 3: 3",
   ],
@@ -115,18 +115,18 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
     "channel jobs__dlq has entries below its floor 9: 1",
   ],
   [
-    "S108 a floor of the log that is not its lowest",
+    "a floor of the log that is not its lowest",
     `DELETE FROM records WHERE channel = '${BROADCAST_LOG}' AND offset = 1`,
     `channel ${BROADCAST_LOG} has a floor that is not its lowest record: 1, not 2`,
     `channel ${BROADCAST_LOG} counts its bytes wrongly: 15, not 10`,
   ],
   [
-    "S175 bytes that do not add up",
+    "bytes that do not add up",
     "UPDATE channels SET bytes = bytes + 1 WHERE name = 'events'",
     "channel events counts its bytes wrongly: 22, not 21",
   ],
   [
-    "S38 a position that leads",
+    "a position that leads",
     "UPDATE positions SET offset = 5 WHERE channel = 'events'",
     "channel events has positions past its end 4: bridge:up at 5",
   ],
@@ -136,27 +136,27 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
     "channel events has a position with impossible acknowledgements: group:g/#",
   ],
   [
-    "S37 a reader of no scheme",
+    "a reader of no scheme",
     "UPDATE positions SET reader = 'up' WHERE channel = 'events'",
     "channel events has a reader of no scheme: up",
   ],
   [
-    "S143 a job that is queued and dead",
+    "a job that is queued and dead",
     "UPDATE records SET headers = '[[\"saguin-dlq-offset\",\"2\"]]' WHERE channel = 'jobs__dlq'",
     "channel jobs__dlq has dead letters of jobs that are still queued: 1 of 2",
   ],
   [
-    "S143 a letter of no job",
+    "a letter of no job",
     "UPDATE records SET headers = '[[\"saguin-dlq-offset\",\"9\"]]' WHERE channel = 'jobs__dlq'",
     "channel jobs__dlq has dead letters of jobs that never were: 1 of 9",
   ],
   [
-    "S32 a job with a history that cannot be",
+    "a job with a history that cannot be",
     "UPDATE queue_items SET attempts = 1 WHERE offset = 2",
     "channel jobs has jobs with an impossible history: offset 2, attempts 1",
   ],
   [
-    "S94 headers that are no JSON",
+    "headers that are no JSON",
     "UPDATE records SET headers = '[[' WHERE channel = 'events' AND offset = 1",
     "channel events has damaged headers or properties: at offset 1",
     "channel events counts its bytes wrongly: 21, not 14",
@@ -167,7 +167,7 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
     "channel state is of no known type: heap",
   ],
   [
-    "S78 rows of another type",
+    "rows of another type",
     "UPDATE channels SET kind = 'latest', bytes = 0 WHERE name = 'events'",
     "channel events is of type latest and has rows elsewhere: records",
     "channel events is of type latest and has positions: 1",
@@ -185,22 +185,22 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
     "channel audit has an offset out of range: 9007199254740993",
   ],
   [
-    "D17 a retained value without a payload",
+    "a retained value without a payload",
     `UPDATE latest_values SET payload = x'' WHERE channel = '${RETAINED}' AND topic = 't/2'`,
     `channel ${RETAINED} holds a value that says nothing: of topic t/2`,
   ],
   [
-    "D17 a QoS that is none",
+    "a QoS that is none",
     "UPDATE latest_values SET qos = 3 WHERE channel = 'state' AND topic = 't/1'",
     "channel state has a QoS that is none: 3",
   ],
   [
-    "S42 a session without its cursor",
+    "a session without its cursor",
     `DELETE FROM positions WHERE channel = '${BROADCAST_LOG}'`,
     "sessions have no cursor in the broadcast log: c",
   ],
   [
-    "S42 S101 what an ended session left",
+    "what an ended session left",
     "DELETE FROM sessions",
     "sessions have left subscriptions: c",
     "sessions have left a cursor in the broadcast log: mqtt:c",
@@ -208,36 +208,36 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
     `shared groups have no member: ${FILTER}`,
   ],
   [
-    "S98 more in flight than the window",
+    "more in flight than the window",
     "INSERT INTO session_inflight VALUES ('c', 2, 3, 1, 'sent', NULL), " +
     "('c', 3, 1, 1, 'sent', '$share/g/a')",
     "sessions have more in flight than their window: c, 3 of 2",
   ],
   [
-    "S65 in flight what was acknowledged",
+    "in flight what was acknowledged",
     "UPDATE session_inflight SET offset = 1",
     "sessions have in flight what they acknowledged: packet 1 of c, offset 1, cursor 2",
   ],
   [
-    "S98 in flight what the log never held",
+    "in flight what the log never held",
     "UPDATE session_inflight SET offset = 4",
     "sessions have in flight what the log never held: packet 1 of c, offset 4, log's next 4",
   ],
   [
-    "S98 a message in flight that another program deleted",
+    "a message in flight that another program deleted",
     `DELETE FROM records WHERE channel = '${BROADCAST_LOG}' AND offset = 2`,
     `channel ${BROADCAST_LOG} counts its bytes wrongly: 15, not 10`,
     "sessions have in flight what the log no longer holds: packet 1 of c, offset 2",
   ],
   [
-    "S98 a message in flight twice, in no state, at no QoS",
+    "a message in flight twice, in no state, at no QoS",
     "INSERT INTO session_inflight VALUES ('c', 2, 2, 0, 'lost', NULL)",
     "sessions have an impossible message in flight: packet 2 of c, offset 2, QoS 0",
     "sessions have a message in flight in no known state: packet 2 of c, offset 2, lost",
     "sessions have a message in flight twice: 2 of c",
   ],
   [
-    "S97 a session that cannot be read",
+    "a session that cannot be read",
     "UPDATE saguin_subscriptions SET options = '['; UPDATE sessions SET will = '{', window = 0",
     "sessions have damaged subscriptions: c",
     "sessions have a damaged Will: c",
@@ -246,13 +246,13 @@ const BROKEN: readonly (readonly [name: string, sql: string, ...findings: string
     `shared groups have no member: ${FILTER}`,
   ],
   [
-    "S99 S100 groups",
+    "groups",
     "UPDATE share_groups SET cursor = 9; INSERT INTO share_returned VALUES ('$share/x/a', 9)",
     `shared groups have a cursor past the broadcast log: ${FILTER} at 9`,
     "shared groups were returned what never was in the log: 9 to $share/x/a",
     "shared groups that are gone were returned messages: 9 to $share/x/a",
   ],
-  ["S88 a table that is gone", "DROP TABLE meta", "the file lacks a table: meta"],
+  ["a table that is gone", "DROP TABLE meta", "the file lacks a table: meta"],
 ];
 
 for (const [name, sql, ...findings] of BROKEN) {

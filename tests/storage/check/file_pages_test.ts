@@ -41,7 +41,7 @@ function fill(path: string, pageSize: number, vacuum: string, random: Random): v
   database.exec("DELETE FROM a WHERE id % 3 = 0; DELETE FROM b WHERE length(v) % 3 = 0; COMMIT");
 }
 
-Deno.test("S270 the check of pages agrees with SQLite on sound files and on broken pages", async () => {
+Deno.test("the check of pages agrees with SQLite on sound files and on broken pages", async () => {
   const folder = Deno.makeTempDirSync();
   const path = `${folder}/file.db`;
   const holds = (pageSize, vacuum, seed) => {
@@ -80,7 +80,7 @@ Deno.test("S270 the check of pages agrees with SQLite on sound files and on brok
   }
 });
 
-Deno.test("S270 a scheduled backup with the check of pages is refused for a broken page", async () => {
+Deno.test("a scheduled backup with the check of pages is refused for a broken page", async () => {
   await using broker = await BrokerProcess.start((place) => {
     Deno.mkdirSync(`${place.directory}/backups`);
     return configurationText(place, {

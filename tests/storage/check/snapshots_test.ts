@@ -62,7 +62,7 @@ async function findings(state: Partial<ProviderState>, change?: (path: string) =
   return (await said(state, change)).findings;
 }
 
-Deno.test("S57 the checker names every contradiction of a channel", async () => {
+Deno.test("the checker names every contradiction of a channel", async () => {
   const position = { reader: "mqtt:a", expiry: 0, lastSeen: 0n };
   const contradicting = channel("events", {
     next: 3,
@@ -80,7 +80,7 @@ Deno.test("S57 the checker names every contradiction of a channel", async () => 
   ]);
 });
 
-Deno.test("S29 S108 the checker finds holes in a channel, and not in the log", async () => {
+Deno.test("the checker finds holes in a channel, and not in the log", async () => {
   const [hole, gap] = [{ records: records(1, 3) }, { records: records(2) }];
   assert.deepEqual(await findings({ channels: [channel("events", hole)] }), [
     "events.snapshot: channel events misses records: 1 of those from 1 to 3",
@@ -93,7 +93,7 @@ Deno.test("S29 S108 the checker finds holes in a channel, and not in the log", a
   assert.deepEqual(await findings({ channels: [values] }), []);
 });
 
-Deno.test("S143 D17 the checker finds jobs that are queued and dead, and empty retained values", async () => {
+Deno.test("the checker finds jobs that are queued and dead, and empty retained values", async () => {
   const [{ message: deadLetter }] = records(1);
   const dead = (offset: string) => ({
     ...deadLetter,
@@ -120,7 +120,7 @@ Deno.test("S143 D17 the checker finds jobs that are queued and dead, and empty r
   ]);
 });
 
-Deno.test("S65 the checker holds sessions and groups against the log beside them", async () => {
+Deno.test("the checker holds sessions and groups against the log beside them", async () => {
   const sent = { packetId: 1, offset: 9, qos: 1, state: "sent", group: "" } as const;
   const log = channel(BROADCAST_LOG);
   const group = { name: "$share/g/a", cursor: 5, returned: [7] };
@@ -161,7 +161,7 @@ Deno.test("Y12 Y13 the checker names every file that is damaged, foreign or out 
   );
 });
 
-Deno.test("S77 what a start would warn of is a note", async () => {
+Deno.test("what a start would warn of is a note", async () => {
   const channels = [channel("a"), channel("b")];
   const first = new Date(Number(STAMP.now / 1_000_000n)).toISOString();
   const { findings, notes } = await said({ channels }, (path) => {

@@ -35,7 +35,7 @@ export function appendScript(subject: Subject): void {
     assert.equal(await window(provider.append("audit"), 1), "1:x");
   });
 
-  Deno.test(`${name}: S12 a channel's store is one object, however often it is asked for`, async () => {
+  Deno.test(`${name}: a channel's store is one object, however often it is asked for`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     assert.equal(provider.append("events"), provider.append("events"));
@@ -43,7 +43,7 @@ export function appendScript(subject: Subject): void {
     assert.equal(provider.queue("jobs"), provider.queue("jobs"));
   });
 
-  Deno.test(`${name}: S10 a window is bounded by records and by bytes, and has one record at least`, async () => {
+  Deno.test(`${name}: a window is bounded by records and by bytes, and has one record at least`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.append("events");
     await fill(opened.provider, store, 5);
@@ -54,7 +54,7 @@ export function appendScript(subject: Subject): void {
     assert.equal(await window(store, 6), "");
   });
 
-  Deno.test(`${name}: S43 S44 a record comes back as it was published`, async () => {
+  Deno.test(`${name}: S44 a record comes back as it was published`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.append("events");
     const whole: Message = message("a/b\u{1f600}", "payload", {
@@ -91,7 +91,7 @@ export function appendScript(subject: Subject): void {
     ]);
   });
 
-  Deno.test(`${name}: S9 S28 a trimmed log refuses reads below its floor and keeps its counters`, async () => {
+  Deno.test(`${name}: S28 a trimmed log refuses reads below its floor and keeps its counters`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.append("events");
     await fill(opened.provider, store, 6);
@@ -113,7 +113,7 @@ export function appendScript(subject: Subject): void {
     assert.equal(counters(opened.provider.append("events")), "next=8 floor=8 bytes=0");
   });
 
-  Deno.test(`${name}: S190 S191 an age trim stops at the first record that stays`, async () => {
+  Deno.test(`${name}: S190 an age trim stops at the first record that stays`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.append("events");
     for (const timestamp of [10n, 20n, 0n, 5n, 40n]) {
@@ -128,7 +128,7 @@ export function appendScript(subject: Subject): void {
     assert.equal(counters(store), "next=6 floor=6 bytes=0");
   });
 
-  Deno.test(`${name}: S11 the first record at or after a moment, with times running backwards`, async () => {
+  Deno.test(`${name}: the first record at or after a moment, with times running backwards`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.append("events");
     assert.deepEqual(await store.firstAtOrAfter(0n), { offset: 1, found: false });
@@ -144,7 +144,7 @@ export function appendScript(subject: Subject): void {
     assert.deepEqual(await store.firstAtOrAfter(201n), { offset: 5, found: true });
   });
 
-  Deno.test(`${name}: S9 invariant 9 everything keeps its offset over a restart`, async () => {
+  Deno.test(`${name}: invariant 9 everything keeps its offset over a restart`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider, opened.provider.append("events"), 4);
     await opened.provider.append("events").trim(0n, 2 * SIZE);

@@ -76,7 +76,7 @@ export function boundsScript(subject: Subject): void {
     assert.deepEqual(await submit(provider, rows.slice(0, 2)), [1, 2]);
   });
 
-  Deno.test(`${name}: D14.20 a full queue takes jobs again as work resolves`, async () => {
+  Deno.test(`${name}: a full queue takes jobs again as work resolves`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const queue = provider.queue("jobs");
@@ -92,7 +92,7 @@ export function boundsScript(subject: Subject): void {
     assert.deepEqual(await enqueue(), [3]);
   });
 
-  Deno.test(`${name}: S178 S185 a full provider refuses publishes and lets relief through`, async () => {
+  Deno.test(`${name}: S185 a full provider refuses publishes but still lets jobs finish and messages be deleted`, async () => {
     await using opened = await subject.open(subject.bound);
     const { provider } = opened;
     const queue = provider.queue("jobs");
@@ -137,7 +137,7 @@ export function boundsScript(subject: Subject): void {
     assert.deepEqual(await submit(provider, [appended(provider.append("events"), full)]), [next]);
   });
 
-  Deno.test(`${name}: S109 the broadcast log makes room for other writes, sparing what is on a wire`, async () => {
+  Deno.test(`${name}: the broadcast log makes room for other writes, sparing what is on a wire`, async () => {
     await using opened = await subject.open(subject.bound);
     const { provider } = opened;
     const log = provider.append(BROADCAST_LOG);
@@ -170,7 +170,7 @@ export function boundsScript(subject: Subject): void {
     assert.equal(await submit(provider, [appended(log, message("t", KILOBYTE))]), "full");
   });
 
-  Deno.test(`${name}: S6 a refused entry leaves nothing, whichever of its rows is refused`, async () => {
+  Deno.test(`${name}: a refused entry leaves nothing, whichever of its rows is refused`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const queue = provider.queue("jobs");

@@ -19,7 +19,7 @@ const SIZE = 4;
 export function holdsScript(subject: Subject): void {
   const { name } = subject;
 
-  Deno.test(`${name}: S103 S104 a hold is invisible until its release writes the record and drops it`, async () => {
+  Deno.test(`${name}: a hold is invisible until its release writes the record and drops it`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const store = provider.append("events");
@@ -45,7 +45,7 @@ export function holdsScript(subject: Subject): void {
     assert.equal(counters(store), `next=3 floor=1 bytes=${2 * SIZE}`);
   });
 
-  Deno.test(`${name}: D20.1 a release is heard of before what is stored after it`, async () => {
+  Deno.test(`${name}: a release is heard of before what is stored after it`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const store = provider.append("events");
@@ -77,7 +77,7 @@ export function holdsScript(subject: Subject): void {
     assert.equal(heard.length, 40);
   });
 
-  Deno.test(`${name}: D5.8 expiry and release of one hold: one of them finds it`, async () => {
+  Deno.test(`${name}: expiry and release of one hold: one of them finds it`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const store = provider.append("events");
@@ -87,7 +87,7 @@ export function holdsScript(subject: Subject): void {
     assert.equal(counters(store), "next=1 floor=1 bytes=0");
   });
 
-  Deno.test(`${name}: D5.9 there is one hold of an identifier, and it is the first`, async () => {
+  Deno.test(`${name}: there is one hold of an identifier, and it is the first`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const store = provider.append("events");
@@ -120,7 +120,7 @@ export function holdsScript(subject: Subject): void {
     assert.equal(text((await provider.queue("jobs").offer(0))!.message), "h");
   });
 
-  Deno.test(`${name}: D5.3 a hold of a latest channel becomes its topic's value`, async () => {
+  Deno.test(`${name}: a hold of a latest channel becomes its topic's value`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const store = provider.latest("state");
@@ -138,7 +138,7 @@ export function holdsScript(subject: Subject): void {
     assert.equal(store.next(), 4);
   });
 
-  Deno.test(`${name}: S66 S105 S106 holds are recovered at the start, those refused abandoned`, async () => {
+  Deno.test(`${name}: holds are recovered at the start, those refused abandoned`, async () => {
     await using opened = await subject.open();
     let { provider } = opened;
     await submit(provider, [held(provider.append("events"), "kept", 1, message("t", "a"))]);

@@ -94,7 +94,7 @@ function offsetsOf(records: readonly StoredRecord[]): number[] {
 export function indexesScript(subject: Subject): void {
   const { name } = subject;
 
-  Deno.test(`${name}: F1 F2 records are found by filters and by time, across trims and restarts`, async () => {
+  Deno.test(`${name}: F2 records are found by filters and by time, across trims and restarts`, async () => {
     await using opened = await subject.open();
     const random = seeded("records by index");
     const seeds = new Random(random.uint32());
@@ -137,7 +137,7 @@ export function indexesScript(subject: Subject): void {
     }
   });
 
-  Deno.test(`${name}: F1 a read below the floor leaves the reads beside it their own records`, async () => {
+  Deno.test(`${name}: a read below the floor leaves the reads beside it their own records`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.append("events");
     const messages = ["a", "a", "b", "c", "b"].map((topic) => message(topic, "x"));
@@ -153,7 +153,7 @@ export function indexesScript(subject: Subject): void {
     );
   });
 
-  Deno.test(`${name}: F3 F4 values are found by filter, offset, age and expiry while they change`, async () => {
+  Deno.test(`${name}: values are found by filter, offset, age and expiry while they change`, async () => {
     await using opened = await subject.open();
     const random = seeded("values by index");
     const all = new Map<string, StoredRecord>();
@@ -206,7 +206,7 @@ export function indexesScript(subject: Subject): void {
     }
   });
 
-  Deno.test(`${name}: F4 a retained value under a $ topic expires too`, async () => {
+  Deno.test(`${name}: a retained value under a $ topic expires too`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.latest("$saguin/retained");
     const value = message("$aws/x", "x", { timestamp: SECOND, properties: { messageExpiry: 5 } });
@@ -215,7 +215,7 @@ export function indexesScript(subject: Subject): void {
     assert.equal((await store.removeExpired(6n * SECOND)).removed, 1);
   });
 
-  Deno.test(`${name}: F4 overdue jobs are found wherever they stand in a long queue`, async () => {
+  Deno.test(`${name}: overdue jobs are found wherever they stand in a long queue`, async () => {
     await using opened = await subject.open();
     const queue = opened.provider.queue("jobs");
     queue.setMaxAttempts(5);
@@ -233,7 +233,7 @@ export function indexesScript(subject: Subject): void {
     assert.deepEqual(await overdue(0n), [1]);
   });
 
-  Deno.test(`${name}: F5 filters are added, replaced and dropped one by one, and keep their order`, async () => {
+  Deno.test(`${name}: filters are added, replaced and dropped one by one, and keep their order`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.sessions();
     const filter = (filter: string, qos: 0 | 1 = 1) =>

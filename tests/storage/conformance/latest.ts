@@ -5,7 +5,7 @@ import { message, retained, set, type Subject, submit, text, values } from "./su
 export function latestScript(subject: Subject): void {
   const { name } = subject;
 
-  Deno.test(`${name}: D13.1 a value replaces its topic's value and takes a new offset`, async () => {
+  Deno.test(`${name}: a value replaces its topic's value and takes a new offset`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.latest("state");
     const put = (topic: string, payload: string) =>
@@ -22,7 +22,7 @@ export function latestScript(subject: Subject): void {
     assert.equal(await values(store, "#"), "a/b=3@3 a/c=2@2");
   });
 
-  Deno.test(`${name}: D13.3 D13.4 a deletion is stored where there was a value, and only there`, async () => {
+  Deno.test(`${name}: a deletion is stored where there was a value, and only there`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.latest("state");
     const put = (topic: string, payload: string) =>
@@ -63,7 +63,7 @@ export function latestScript(subject: Subject): void {
     }
   });
 
-  Deno.test(`${name}: 05 8.3 topics are counted as values come and go, deletions included`, async () => {
+  Deno.test(`${name}: topics are counted as values come and go, deletions included`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const store = provider.latest("state");
@@ -88,7 +88,7 @@ export function latestScript(subject: Subject): void {
     assert.equal(opened.provider.latest("state").size(), 0);
   });
 
-  Deno.test(`${name}: D13.14 a scan answers what its filter matches, at or above the mark, in pages`, async () => {
+  Deno.test(`${name}: a scan answers what its filter matches, at or above the mark, in pages`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.latest("state");
     const topics = ["a/b", "a/c", "a/b/d", "a%/b", "a_/b", "\u{e9}/b", "A/b", "a{b}"];
@@ -105,7 +105,7 @@ export function latestScript(subject: Subject): void {
     assert.equal(await values(store, "#", { page: 3 }), await values(store, "#"));
   });
 
-  Deno.test(`${name}: S196 values and stored deletions go at ages of their own`, async () => {
+  Deno.test(`${name}: values and stored deletions go at ages of their own`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.latest("state");
     const put = (topic: string, payload: string, timestamp: bigint) =>
@@ -145,7 +145,7 @@ export function latestScript(subject: Subject): void {
     assert.equal(store.next(), 4);
   });
 
-  Deno.test(`${name}: D17 an empty retained message takes the value out and leaves nothing`, async () => {
+  Deno.test(`${name}: an empty retained message takes the value out and leaves nothing`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.latest(RETAINED);
     const put = (topic: string, payload: string) =>

@@ -7,7 +7,7 @@ const SIZE = 4;
 export function logScript(subject: Subject): void {
   const { name } = subject;
 
-  Deno.test(`${name}: S108 messages leave the broadcast log wherever they stand, and reads pass the gaps`, async () => {
+  Deno.test(`${name}: messages leave the broadcast log wherever they stand, and reads pass the gaps`, async () => {
     await using opened = await subject.open();
     let log = opened.provider.append(BROADCAST_LOG);
     for (const payload of ["a", "b", "c", "d", "e", "f"]) {

@@ -34,7 +34,7 @@ export function positionsScript(subject: Subject): void {
     }
   });
 
-  Deno.test(`${name}: S36 S88 a position is set, replaced, read and dropped by its reader`, async () => {
+  Deno.test(`${name}: a position is set, replaced, read and dropped by its reader`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider);
     const store = opened.provider.append("events");
@@ -54,7 +54,7 @@ export function positionsScript(subject: Subject): void {
     assert.equal(await opened.provider.append("audit").position(sessionReader("c2")), undefined);
   });
 
-  Deno.test(`${name}: S40 positions of ended sessions go, those held and those of bridges stay`, async () => {
+  Deno.test(`${name}: positions of ended sessions go, those held and those of bridges stay`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider);
     const { provider } = opened;
@@ -77,7 +77,7 @@ export function positionsScript(subject: Subject): void {
     assert.equal((await events.position("bridge:up"))?.offset, 1);
   });
 
-  Deno.test(`${name}: 05 7.3 positions are counted, and listed from the one furthest behind`, async () => {
+  Deno.test(`${name}: positions are counted, and listed from the one furthest behind`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider);
     const store = opened.provider.append("events");
@@ -100,7 +100,7 @@ export function positionsScript(subject: Subject): void {
     );
   });
 
-  Deno.test(`${name}: S38 positions outlive a graceful stop`, async () => {
+  Deno.test(`${name}: positions outlive a graceful stop`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider);
     const kept = at("bridge:up", 4, 0, 1_789_012_345_678_901_234n);

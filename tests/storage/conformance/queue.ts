@@ -28,7 +28,7 @@ const SIZE = 4;
 export function queueScript(subject: Subject): void {
   const { name } = subject;
 
-  Deno.test(`${name}: S13 a job goes from offer over lease to resolution`, async () => {
+  Deno.test(`${name}: a job goes from offer over lease to resolution`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b", "c");
     assert.equal(counters(queue), `next=4 floor=1 bytes=${3 * SIZE} depth=3`);
@@ -46,7 +46,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(await shown(queue), "none");
   });
 
-  Deno.test(`${name}: 05 7.5 jobs are listed from the most attempts on, and none is taken by it`, async () => {
+  Deno.test(`${name}: jobs are listed from the most attempts on, and none is taken by it`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b", "c", "d");
     for (const attempts of [1, 2]) {
@@ -72,7 +72,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(await shown(queue, 3), "a#1");
   });
 
-  Deno.test(`${name}: D14.14 S142 an answer before the PUBACK resolves, or counts its attempt once`, async () => {
+  Deno.test(`${name}: D14.14 an answer before the PUBACK resolves, or counts its attempt once`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b");
     const first = await take(queue);
@@ -82,7 +82,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(await shown(queue), "b#2");
   });
 
-  Deno.test(`${name}: D14.3 S35 a return makes the old delivery dead`, async () => {
+  Deno.test(`${name}: a return makes the old delivery dead`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a");
     const old = await take(queue);
@@ -101,7 +101,7 @@ export function queueScript(subject: Subject): void {
     assert.equal((await queue.job(again))?.attempts, 0);
   });
 
-  Deno.test(`${name}: D14.1 a lease that lapses has spent its attempt`, async () => {
+  Deno.test(`${name}: a lease that lapses has spent its attempt`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b");
     const delivering = await take(queue);
@@ -112,7 +112,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(await shown(queue, 500), "b#2");
   });
 
-  Deno.test(`${name}: D14.16 D14.17 the gap is consulted from where it is told to run`, async () => {
+  Deno.test(`${name}: D14.17 the gap is consulted from where it is told to run`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b");
     queue.setBackoff({ kind: "exponential", baseMs: 100 });
@@ -138,7 +138,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(await queue.resolve(b), true);
   });
 
-  Deno.test(`${name}: D14.18 later jobs are offered past those that are out or wait`, async () => {
+  Deno.test(`${name}: later jobs are offered past those that are out or wait`, async () => {
     await using opened = await subject.open();
     const payloads = Array.from({ length: 60 }, (_, i) => `${i}`);
     const queue = await enqueue(opened.provider, ...payloads);
@@ -185,7 +185,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(queue.depth(), 1);
   });
 
-  Deno.test(`${name}: D14.15 S143 a job without attempts left is moved with its history`, async () => {
+  Deno.test(`${name}: a job without attempts left is moved with its history`, async () => {
     await using opened = await subject.open();
     const queue = await enqueue(opened.provider, "a", "b");
     const deadLetters = opened.provider.append("jobs__dlq");
@@ -216,7 +216,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(deadLetters.next(), 2);
   });
 
-  Deno.test(`${name}: D14.25 overdue jobs are those too old and those spent, none out with a worker`, async () => {
+  Deno.test(`${name}: overdue jobs are those too old and those spent, none out with a worker`, async () => {
     await using opened = await subject.open();
     const { provider } = opened;
     const queue = provider.queue("jobs");
@@ -249,7 +249,7 @@ export function queueScript(subject: Subject): void {
     assert.equal(queue.depth(), 4);
   });
 
-  Deno.test(`${name}: S33 S34 D14.28 after a restart every job is available with its attempts`, async () => {
+  Deno.test(`${name}: after a restart every job is available with its attempts`, async () => {
     await using opened = await subject.open();
     let queue = await enqueue(opened.provider, "a", "b", "c");
     queue.setBackoff({ kind: "linear", baseMs: 1e9 });

@@ -15,6 +15,6 @@ async function seeds(): Promise<number[]> {
 }
 
 for (const seed of await seeds()) {
-  Deno.test(`S13 memory and sqlite answer alike, seed ${seed}`, () =>
+  Deno.test(`memory and sqlite answer alike, seed ${seed}`, () =>
     answersAsMemory(seed % 2 === 0 ? sqliteWithReaders : sqliteWithoutReaders, seed));
 }

@@ -69,7 +69,7 @@ const GROUP = "$share/workers/t/#";
 export function sessionsScript(subject: Subject): void {
   const { name } = subject;
 
-  Deno.test(`${name}: S97 a session that was connected when it was kept is away from the start`, async () => {
+  Deno.test(`${name}: a session that was connected when it was kept is away from the start`, async () => {
     await using opened = await subject.open();
     const store = opened.provider.sessions();
     const before = BigInt(Date.now()) * 1_000_000n;
@@ -80,7 +80,7 @@ export function sessionsScript(subject: Subject): void {
     assert.equal(b.record.awaySince, 7n);
   });
 
-  Deno.test(`${name}: F11 sessions that are loaded in pages are the same as those loaded at once`, async () => {
+  Deno.test(`${name}: sessions that are loaded in pages are the same as those loaded at once`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -99,7 +99,7 @@ export function sessionsScript(subject: Subject): void {
     }
   });
 
-  Deno.test(`${name}: S97 a session comes back as it was begun and saved`, async () => {
+  Deno.test(`${name}: a session comes back as it was begun and saved`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -146,7 +146,7 @@ export function sessionsScript(subject: Subject): void {
     ]);
   });
 
-  Deno.test(`${name}: S97 in-flight rows of channels come back, whatever the broadcast log holds`, async () => {
+  Deno.test(`${name}: in-flight rows of channels come back, whatever the broadcast log holds`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -162,7 +162,7 @@ export function sessionsScript(subject: Subject): void {
     assert.deepEqual((await sessionsOf(store))[0].inFlight, put);
   });
 
-  Deno.test(`${name}: S137 a write for a session that is not held is refused, its neighbours go on`, async () => {
+  Deno.test(`${name}: a write for a session that is not held is refused, its neighbours go on`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -195,7 +195,7 @@ export function sessionsScript(subject: Subject): void {
     assert.deepEqual(inFlight, [sent(1, 1), sent(4, 4)]);
   });
 
-  Deno.test(`${name}: S101 an acknowledgement drops the entry it names and moves the cursor`, async () => {
+  Deno.test(`${name}: an acknowledgement drops the entry it names and moves the cursor`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -224,7 +224,7 @@ export function sessionsScript(subject: Subject): void {
     ]);
   });
 
-  Deno.test(`${name}: D6.5 a session begun anew inherits nothing of the one before`, async () => {
+  Deno.test(`${name}: a session begun anew inherits nothing of the one before`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -238,7 +238,7 @@ export function sessionsScript(subject: Subject): void {
     assert.deepEqual(await sessionsOf(store), []);
   });
 
-  Deno.test(`${name}: S98 a window that grew smaller under its messages does not refuse the next start`, async () => {
+  Deno.test(`${name}: a window that grew smaller under its messages does not refuse the next start`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -255,7 +255,7 @@ export function sessionsScript(subject: Subject): void {
     assert.deepEqual(image.inFlight, put);
   });
 
-  Deno.test(`${name}: S100 a delivery that returns to an ended group is not kept for a later one`, async () => {
+  Deno.test(`${name}: a delivery that returns to an ended group is not kept for a later one`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -266,7 +266,7 @@ export function sessionsScript(subject: Subject): void {
     assert.equal(await groupsOf(store), `${GROUP}@4[]`);
   });
 
-  Deno.test(`${name}: S99 S100 a group's cursor moves by hand-overs, and returns come ahead of it`, async () => {
+  Deno.test(`${name}: a group's cursor moves by hand-overs, and returns come ahead of it`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();
@@ -338,7 +338,7 @@ export function sessionsScript(subject: Subject): void {
     assert.equal(await groupsOf(store), "");
   });
 
-  Deno.test(`${name}: S65 S98 a restart drops what the cursor passed and keeps what a group handed over`, async () => {
+  Deno.test(`${name}: a restart drops what the cursor passed and keeps what a group handed over`, async () => {
     await using opened = await subject.open();
     await fillLog(opened.provider);
     const store = opened.provider.sessions();

@@ -36,7 +36,7 @@ function session(clientId: string, filters: string[] = []): SessionRecord {
   };
 }
 
-Deno.test("S177 S183 one counter for every store, and every removal gives its bytes back", async () => {
+Deno.test("one counter for every store, and every removal gives its bytes back", async () => {
   await using opened = await memory.open();
   const { provider } = opened;
   /** Only `bytes` count against max_bytes; the messages kept as objects add to the estimate. */
@@ -75,7 +75,7 @@ Deno.test("S177 S183 one counter for every store, and every removal gives its by
   holds(0, 0);
 });
 
-Deno.test("S22 S184 S188 publishes stop at the reserve, relief does not ask", () => {
+Deno.test("S184 publishes stop at the reserve, relief does not ask", () => {
   const count = new ByteCount(100, 20, () => false);
   assert.equal(count.charge(80), true);
   assert.equal(count.charge(1), false);
@@ -87,7 +87,7 @@ Deno.test("S22 S184 S188 publishes stop at the reserve, relief does not ask", ()
   assert.equal(count.charge(1), false);
 });
 
-Deno.test("S109 room is asked for only when it is missing, and no more than that", () => {
+Deno.test("room is asked for only when it is missing, and no more than that", () => {
   const asked: number[] = [];
   const count = new ByteCount(100, 0, (bytes) => {
     asked.push(bytes);
@@ -138,7 +138,7 @@ Deno.test("S185 a full session store refuses what grows it and takes what does n
   await store.begin(session("c"), 1, "answering");
 });
 
-Deno.test("D6.5 a session begun anew ends the group it was the last member of", async () => {
+Deno.test("a session begun anew ends the group it was the last member of", async () => {
   const store = new MemorySessionStore(
     new ByteCount(undefined, 0, () => false),
     systemClock,
@@ -154,7 +154,7 @@ Deno.test("D6.5 a session begun anew ends the group it was the last member of", 
   assert.equal((await store.load()).groups.length, 0);
 });
 
-Deno.test("D14.22 a dead letter for another provider's channel is refused, and the job stays", async () => {
+Deno.test("a dead letter for another provider's channel is refused, and the job stays", async () => {
   await using opened = await memory.open();
   await using other = await memory.open();
   const queue = opened.provider.queue("jobs");

@@ -16,7 +16,7 @@ async function open(): Promise<MemoryProvider> {
   return provider;
 }
 
-Deno.test("S23 a dead letter leaves its queue and enters its channel in the turn of the call", async () => {
+Deno.test("a dead letter leaves its queue and enters its channel in the turn of the call", async () => {
   const provider = await open();
   const [queue, deadLetters] = [provider.queue("jobs"), provider.append("jobs__dlq")];
   await submit(provider, [enqueued(queue, message("t", "job"))]);
@@ -34,7 +34,7 @@ Deno.test("S23 a dead letter leaves its queue and enters its channel in the turn
   assert.deepEqual(seen.at(-1), [0, 1]);
 });
 
-Deno.test("S24 the copy for a snapshot is one turn, and what comes after it is not in it", async () => {
+Deno.test("the copy for a snapshot is one turn, and what comes after it is not in it", async () => {
   const provider = await open();
   const store = provider.append("events");
   for (const payload of ["a", "b"]) {

@@ -88,7 +88,7 @@ async function step(random: Random, twins: Twins): Promise<void> {
   }
 }
 
-Deno.test("S28 S57 S75 S192 a log that a snapshot brought back answers as the one it was written from", async () => {
+Deno.test("S28 a log that a snapshot brought back answers as the one it was written from", async () => {
   const random = seeded("packed records");
   const fixture = new SnapshotFixture();
   const [path, otherPath] = [await Deno.makeTempDir(), await Deno.makeTempDir()];

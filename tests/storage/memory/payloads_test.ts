@@ -9,7 +9,7 @@ function view(bytes: number[]): { buffer: Uint8Array; message: Message } {
   return { buffer, message: message("t", "", { payload: buffer.subarray(10, 10 + bytes.length) }) };
 }
 
-Deno.test("S7 nothing stored shares memory with the buffer it was read into", async () => {
+Deno.test("nothing stored shares memory with the buffer it was read into", async () => {
   await using opened = await memory.open();
   const { provider } = opened;
   const { buffer, message } = view([1, 2, 3]);
@@ -32,7 +32,7 @@ Deno.test("S7 nothing stored shares memory with the buffer it was read into", as
   for (const { payload } of kept) assert.deepEqual([...payload], [1, 2, 3]);
 });
 
-Deno.test("S183 the buffers of a log are little more than its records, however few retention leaves", async () => {
+Deno.test("the buffers of a log are little more than its records, however few retention leaves", async () => {
   await using opened = await memory.open();
   const store = opened.provider.append("events");
   for (const [records, retentionBytes] of [[1, undefined], [3_000, 4_000], [3_000, undefined]]) {

@@ -17,7 +17,7 @@ function offsets(records: RecordList<Entry>, from: number): number[] {
   return seen;
 }
 
-Deno.test("S192 a removal clears its slot at once, and every reader passes it", () => {
+Deno.test("a removal clears its slot at once, and every reader passes it", () => {
   const records = list(10);
   assert.equal(records.remove(4)?.offset, 4);
   assert.equal(records.remove(4), undefined);
@@ -30,7 +30,7 @@ Deno.test("S192 a removal clears its slot at once, and every reader passes it", 
   assert.equal(records.slots, 10);
 });
 
-Deno.test("S192 half of the slots dead: they are given back", () => {
+Deno.test("half of the slots dead: they are given back", () => {
   const records = list(1_000);
   for (let i = 0; i < 499; i++) records.shift();
   assert.equal(records.slots, 1_000);
@@ -45,7 +45,7 @@ Deno.test("S192 half of the slots dead: they are given back", () => {
   assert.ok(records.slots < 64);
 });
 
-Deno.test("S10 records are found by offset with and without gaps", () => {
+Deno.test("records are found by offset with and without gaps", () => {
   const records = list(300);
   for (let offset = 3; offset <= 300; offset += 3) records.remove(offset);
   for (let from = 0; from <= 301; from++) {
@@ -56,7 +56,7 @@ Deno.test("S10 records are found by offset with and without gaps", () => {
   assert.equal(records.replace({ offset: 9 }), false);
 });
 
-Deno.test("S192 a removal costs the same however many records are held", () => {
+Deno.test("a removal costs the same however many records are held", () => {
   const slotsMoved = (count: number) => {
     const records = list(count);
     const before = records.slots;

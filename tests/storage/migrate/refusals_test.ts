@@ -59,7 +59,7 @@ async function bothForms(path: string): Promise<void> {
   await snapshotsToSqlite(`${path}/snapshots`, `${path}/full.db`, STAMP, new RecordedReport());
 }
 
-Deno.test("S162 a destination that is there is refused, whatever it is", () =>
+Deno.test("a destination that is there is refused, whatever it is", () =>
   inDirectory(async (path) => {
     await bothForms(path);
     await Deno.mkdir(`${path}/other`);
@@ -117,7 +117,7 @@ Deno.test("a source that is not there, or is something else, is refused", () =>
     assert.equal(await database("text"), "text: is not a SQLite database");
   }));
 
-Deno.test("S89 a database of another version is refused with its version and its build", () =>
+Deno.test("a database of another version is refused with its version and its build", () =>
   inDirectory(async (path) => {
     const file = openDatabase(`${path}/old.db`);
     file.exec(`CREATE TABLE meta (created_by TEXT, created_at INTEGER); PRAGMA user_version = 5;
@@ -138,7 +138,7 @@ Deno.test("S89 a database of another version is refused with its version and its
     );
   }));
 
-Deno.test("S163 a provider that a broker holds is refused on either side, naming the lock", () =>
+Deno.test("a provider that a broker holds is refused on either side, naming the lock", () =>
   inDirectory(async (path) => {
     await bothForms(path);
     await Deno.mkdir(`${path}/served`);
@@ -169,7 +169,7 @@ Deno.test("S163 a provider that a broker holds is refused on either side, naming
     );
   }));
 
-Deno.test("S165 where there is nothing to move nothing is created", () =>
+Deno.test("where there is nothing to move nothing is created", () =>
   inDirectory(async (path) => {
     await Deno.mkdir(`${path}/empty`);
     await Deno.mkdir(`${path}/target`);
@@ -205,7 +205,7 @@ Deno.test("S165 where there is nothing to move nothing is created", () =>
     assert.deepEqual(everythingBelow(path), before);
   }));
 
-Deno.test("S166 a snapshot file that cannot be moved is reported, and the others are moved", () =>
+Deno.test("a snapshot file that cannot be moved is reported, and the others are moved", () =>
   inDirectory(async (path) => {
     const from = `${path}/snapshots`;
     const state = drawState(new Dice(4));
@@ -232,7 +232,7 @@ Deno.test("S166 a snapshot file that cannot be moved is reported, and the others
     assert.ok(names.includes("events") && names.includes("jobs__dlq") && !names.includes("state"));
   }));
 
-Deno.test("S165 where every file fails nothing is created either", () =>
+Deno.test("where every file fails nothing is created either", () =>
   inDirectory(async (path) => {
     await writeSnapshots(`${path}/snapshots`, drawState(new Dice(4)));
     for (const name of contents(`${path}/snapshots`).keys()) {
@@ -245,7 +245,7 @@ Deno.test("S165 where every file fails nothing is created either", () =>
     assert.deepEqual([...contents(path).keys()], []);
   }));
 
-Deno.test("S166 a queue and its dead letters arrive together or not at all", () =>
+Deno.test("a queue and its dead letters arrive together or not at all", () =>
   inDirectory(async (path) => {
     const state = drawState(new Dice(8), 3);
     const channels = state.channels.filter(({ name }) => name.startsWith("jobs"));
@@ -268,7 +268,7 @@ Deno.test("S166 a queue and its dead letters arrive together or not at all", () 
     assert.equal(rowsOf(`${path}/new.db`).channels.length, 3);
   }));
 
-Deno.test("S77 what the last stop did not write is said, and what is there is moved", () =>
+Deno.test("what the last stop did not write is said, and what is there is moved", () =>
   inDirectory(async (path) => {
     const from = `${path}/snapshots`;
     const state = drawState(new Dice(6));
@@ -295,7 +295,7 @@ Deno.test("S77 what the last stop did not write is said, and what is there is mo
     ));
   }));
 
-Deno.test("S166 a channel of a database that contradicts itself is reported, and the others are moved", () =>
+Deno.test("a channel of a database that contradicts itself is reported, and the others are moved", () =>
   inDirectory(async (path) => {
     await writeSnapshots(`${path}/snapshots`, drawState(new Dice(9)));
     const from = `${path}/full.db`;
@@ -356,7 +356,7 @@ Deno.test("S166 a channel of a database that contradicts itself is reported, and
     );
   }));
 
-Deno.test("S164 a database with a log beside it is read with it, and neither is changed", () =>
+Deno.test("a database with a log beside it is read with it, and neither is changed", () =>
   inDirectory(async (path) => {
     const opened = testProvider(`${path}/live.db`);
     await opened.provider.open([{ channel: "events", kind: "append" }]);

@@ -29,7 +29,7 @@ import { openDatabase } from "../../support/database.ts";
 const SEEDS = 25;
 
 for (let seed = 1; seed <= SEEDS; seed++) {
-  Deno.test(`S160 snapshots come back from a database as they went in, seed ${seed}`, () =>
+  Deno.test(`snapshots come back from a database as they went in, seed ${seed}`, () =>
     inDirectory(async (path) => {
       const [from, database, back] = [`${path}/from`, `${path}/a.db`, `${path}/back`];
       const state = drawState(new Dice(seed));
@@ -55,7 +55,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
 const STEPS = 250;
 
 for (let seed = 1; seed <= 6; seed++) {
-  Deno.test(`S160 a database comes back from snapshots as it went in, seed ${seed}`, () =>
+  Deno.test(`a database comes back from snapshots as it went in, seed ${seed}`, () =>
     inDirectory(async (path) => {
       const [from, directory, back] = [`${path}/from.db`, `${path}/snapshots`, `${path}/back.db`];
       const opened = testProvider(from);
@@ -91,7 +91,7 @@ function comparableRows(path: string) {
   return rows;
 }
 
-Deno.test("S160 a provider opens what was moved and goes on, both ways", () =>
+Deno.test("a provider opens what was moved and goes on, both ways", () =>
   inDirectory(async (path) => {
     const [from, database, back] = [`${path}/from`, `${path}/a.db`, `${path}/back`];
     await Deno.mkdir(from);
@@ -168,7 +168,7 @@ async function sessionsIn(path: string) {
   return await source.read("saguin.broadcast");
 }
 
-Deno.test("S160 sessions, in-flight rows, groups, the broadcast log and holds cross both ways", () =>
+Deno.test("sessions, in-flight rows, groups, the broadcast log and holds cross both ways", () =>
   inDirectory(async (path) => {
     const [from, database, back] = [`${path}/from`, `${path}/a.db`, `${path}/back`];
     const state = busyState();
@@ -190,7 +190,7 @@ Deno.test("S160 sessions, in-flight rows, groups, the broadcast log and holds cr
     assert.deepEqual(returned, await sessionsIn(from));
   }));
 
-Deno.test("S160 a session or a held publish is moved even if no channel ever had a record", () =>
+Deno.test("a session or a held publish is moved even if no channel ever had a record", () =>
   inDirectory(async (path) => {
     const { channels, sessions } = busyState();
     const empty = {
@@ -223,7 +223,7 @@ Deno.test("S160 a session or a held publish is moved even if no channel ever had
     }
   }));
 
-Deno.test("S160 the holds of a file that is older than the last stop stay behind, as at a start", () =>
+Deno.test("the holds of a file that is older than the last stop stay behind, as at a start", () =>
   inDirectory(async (path) => {
     const from = `${path}/from`;
     await writeSnapshots(from, busyState());
@@ -244,7 +244,7 @@ Deno.test("S160 the holds of a file that is older than the last stop stay behind
     }
   }));
 
-Deno.test("S166 damaged sessions, or sessions without their log, are reported and the channels are moved", () =>
+Deno.test("damaged sessions, or sessions without their log, are reported and the channels are moved", () =>
   inDirectory(async (path) => {
     const damages: Record<string, (from: string) => void> = {
       "is damaged": (from) => Deno.writeTextFileSync(`${from}/saguin.sessions`, "cut"),
@@ -270,7 +270,7 @@ function entry(state: ReturnType<typeof drawState>) {
   return state.channels.flatMap(({ records }) => records)[0].message;
 }
 
-Deno.test("S164 positions that a start would drop are carried", () =>
+Deno.test("positions that a start would drop are carried", () =>
   inDirectory(async (path) => {
     const [from, database] = [`${path}/from`, `${path}/a.db`];
     const ended = { reader: "mqtt:gone", offset: 1, expiry: 0, lastSeen: 1n };

@@ -30,7 +30,7 @@ function zero({ damaged }: Site, numbers: number[], byte = 0): void {
   for (const page of numbers) overwrite(damaged, (page - 1) * PAGE, PAGE, byte);
 }
 
-Deno.test("S310 the files of every release are salvaged whole, and stay as they were", async () => {
+Deno.test("the files of every release are salvaged whole, and stay as they were", async () => {
   for (const { folder, schema } of RELEASES) {
     using site = stored("killed", folder);
     Deno.writeTextFileSync(`${site.damaged}-shm`, "stale");
@@ -44,7 +44,7 @@ Deno.test("S310 the files of every release are salvaged whole, and stay as they 
   }
 });
 
-Deno.test("S310 --salvage names the lost offsets, and refuses a file that exists, is in use or has nothing", async () => {
+Deno.test("--salvage names the lost offsets, and refuses a file that exists, is in use or has nothing", async () => {
   using site = stored();
   const { damaged, database } = site;
   const refuses = async (from: string, to: string, why: RegExp) => {
@@ -69,7 +69,7 @@ Deno.test("S310 --salvage names the lost offsets, and refuses a file that exists
   await refuses(database, `${database}2`, /is held by another broker/);
 });
 
-Deno.test("S310 a killed salvage leaves no new file, and the next one cleans up", async () => {
+Deno.test("a killed salvage leaves no new file, and the next one cleans up", async () => {
   using site = stored();
   change(site.damaged, `CREATE TABLE many AS ${upTo(50_000)} SELECT i FROM n`);
   const args = ["--salvage", site.damaged, site.database];
@@ -87,7 +87,7 @@ Deno.test("S310 a killed salvage leaves no new file, and the next one cleans up"
   assert.deepEqual(query(site.database, "SELECT count(*) FROM many"), [50_000]);
 });
 
-Deno.test("S310 damaged indexes and free pages cost nothing, and the user's objects are kept", async () => {
+Deno.test("damaged indexes and free pages cost nothing, and the user's objects are kept", async () => {
   using site = stored();
   change(
     site.damaged,
@@ -112,7 +112,7 @@ Deno.test("S310 damaged indexes and free pages cost nothing, and the user's obje
   assert.deepEqual(contents(site.database), before);
 });
 
-Deno.test("S310 a payload whose last page is damaged is lost, and not changed", async () => {
+Deno.test("a payload whose last page is damaged is lost, and not changed", async () => {
   for (const byte of [0, 7]) {
     using site = stored();
     enlarge(site.damaged);
@@ -131,7 +131,7 @@ Deno.test("S310 a payload whose last page is damaged is lost, and not changed", 
   }
 });
 
-Deno.test("S310 sound blobs that end in zeros are kept", async () => {
+Deno.test("sound blobs that end in zeros are kept", async () => {
   for (const zeros of ["1980 + i", PAGE - 4]) {
     using site = stored();
     const blob = `unhex(printf('%.6000c', '7') || hex(zeroblob(${zeros})))`;
@@ -141,7 +141,7 @@ Deno.test("S310 sound blobs that end in zeros are kept", async () => {
   }
 });
 
-Deno.test("S310 a report marks partial counts, names doubtful channels, and counts no placeholder", async () => {
+Deno.test("a report marks partial counts, names doubtful channels, and counts no placeholder", async () => {
   using site = stored();
   enlarge(site.damaged);
   const { entries } = await salvaged(site);
@@ -162,7 +162,7 @@ Deno.test("S310 a report marks partial counts, names doubtful channels, and coun
   assert.equal(said.match(/cannot tell how many/g)!.length, 1);
 });
 
-Deno.test("S310 records with far rowids are found between a lost first and last page", async () => {
+Deno.test("records with far rowids are found between a lost first and last page", async () => {
   using site = stored();
   change(site.damaged, "UPDATE records SET rowid = rowid + 1e9");
   const leaves = pages(site, "name = 'records' AND pagetype = 'leaf'");
@@ -173,7 +173,7 @@ Deno.test("S310 records with far rowids are found between a lost first and last 
   assert.equal(lostRecords.reduce((sum, loss) => sum + loss.count, 0), count);
 });
 
-Deno.test("S310 a cut within a page changes no row", async () => {
+Deno.test("a cut within a page changes no row", async () => {
   using site = stored();
   change(site.damaged, `CREATE TABLE many AS ${upTo(5_000)} SELECT 1111111 AS n FROM n`);
   Deno.truncateSync(site.damaged, Deno.statSync(site.damaged).size - 1);
@@ -181,7 +181,7 @@ Deno.test("S310 a cut within a page changes no row", async () => {
   assert.deepEqual(query(site.database, "SELECT DISTINCT n FROM many"), [1_111_111]);
 });
 
-Deno.test("S310 no single page of the schema but the first costs the records", async () => {
+Deno.test("no single page of the schema but the first costs the records", async () => {
   using sound = stored();
   for (const page of pages(sound, "name = 'sqlite_schema'").slice(1)) {
     using site = stored();
@@ -222,7 +222,7 @@ Deno.test("S311 wild offsets make no placeholders", async () => {
   }
 });
 
-Deno.test("S312 rights are at risk only if users or restrictions may be among the losses", async () => {
+Deno.test("rights are at risk only if users or restrictions may be among the losses", async () => {
   const values = "name GLOB '*latest_values*' AND path = '/'";
   for (
     const [sql, where, rights] of [
@@ -247,7 +247,7 @@ Deno.test("S312 rights are at risk only if users or restrictions may be among th
   }
 });
 
-Deno.test("S312 commits behind damage in the -wal are a loss, and a torn last one is a doubt", async () => {
+Deno.test("commits behind damage in the -wal are a loss, and a torn last one is a doubt", async () => {
   using site = stored();
   const log = `${site.damaged}-wal`;
   const database = openDatabase(site.damaged);

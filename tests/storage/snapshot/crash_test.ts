@@ -114,7 +114,7 @@ for (const how of ["killed", "power cut", "power cut, names kept"] as const) {
     }));
 }
 
-Deno.test("Y1 S68 a run that never stops leaves what the last graceful stop left", () =>
+Deno.test("Y1 a run that never stops leaves what the last graceful stop left", () =>
   inDirectory(async (path) => {
     const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
@@ -152,7 +152,7 @@ Deno.test("Y9 the first stop ever, dead after its manifest: what it lists is war
     await fixture.stop(second);
   }));
 
-Deno.test("Y10 S71 S72 writes that fail are all reported, and their predecessors stay", () =>
+Deno.test("Y10 writes that fail are all reported, and their predecessors stay", () =>
   inDirectory(async (path) => {
     const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
@@ -215,7 +215,7 @@ Deno.test("S63 Y8 where the log cannot be written the sessions are not, and the 
     await fixture.stop(third);
   }));
 
-Deno.test("S71 a manifest that cannot be written is reported, and everything else is written", () =>
+Deno.test("a manifest that cannot be written is reported, and everything else is written", () =>
   inDirectory(async (path) => {
     const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
@@ -236,7 +236,7 @@ Deno.test("S71 a manifest that cannot be written is reported, and everything els
     await fixture.stop(third);
   }));
 
-Deno.test("Y11 S50 S63 S69 S70 a stop writes in its order, four files at a time", () =>
+Deno.test("Y11 S63 S69 S70 a stop writes in its order, four files at a time", () =>
   inDirectory(async (path) => {
     const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);
@@ -272,7 +272,7 @@ Deno.test("Y11 S50 S63 S69 S70 a stop writes in its order, four files at a time"
     await fixture.stop(second);
   }));
 
-Deno.test("S50 a clock that went back does not make a stop look older than the one before", () =>
+Deno.test("a clock that went back does not make a stop look older than the one before", () =>
   inDirectory(async (path) => {
     const fixture = new SnapshotFixture();
     const directory = new ForgetfulDirectory(path);

@@ -20,14 +20,14 @@ import { Dice } from "../conformance/random_steps.ts";
 
 const encoder = new TextEncoder();
 
-Deno.test("S48 the checksum is CRC32C", () => {
+Deno.test("the checksum is CRC32C", () => {
   assert.equal(crc32c(encoder.encode("123456789")), 0xe3069283);
   assert.equal(crc32c(new Uint8Array(0)), 0);
   assert.equal(crc32c(new Uint8Array(32)), 0x8a9136aa);
   assert.equal(crc32c(new Uint8Array(32).fill(0xff)), 0x62a8ab43);
 });
 
-Deno.test("S48 a checksum taken in pieces is that of the whole", () => {
+Deno.test("a checksum taken in pieces is that of the whole", () => {
   const dice = new Dice(7);
   const bytes = Uint8Array.from({ length: 1_000 }, () => dice.roll(256));
   const bitwise = (bytes: Uint8Array) => {
@@ -45,7 +45,7 @@ Deno.test("S48 a checksum taken in pieces is that of the whole", () => {
   }
 });
 
-Deno.test("S47 the header stands where every version has it", () => {
+Deno.test("the header stands where every version has it", () => {
   const header = headerBytes({
     kind: FileKind.Manifest,
     writer: "0123456789abcdef0123456789abcdef",
@@ -88,7 +88,7 @@ function fault(read: () => unknown): string {
   return "no fault";
 }
 
-Deno.test("S51 S53 a file is refused by the first thing that is wrong with it", () => {
+Deno.test("S53 a file is refused by the first thing that is wrong with it", () => {
   const open = (bytes: Uint8Array) => fault(() => openFile(bytes, FileKind.Channels));
   const good = file(FileKind.Channels, [0, 0, 0, 0]);
   assert.equal(open(good), "no fault");
@@ -111,7 +111,7 @@ Deno.test("S51 S53 a file is refused by the first thing that is wrong with it", 
   assert.match(open(file(9, [])), /is of an unknown kind, 9/);
 });
 
-Deno.test("S54 nothing is made of a count or a length before it is held against what is left", () => {
+Deno.test("nothing is made of a count or a length before it is held against what is left", () => {
   const lie = [0xff, 0xff, 0xff, 0xff];
   assert.match(fault(() => decodeChannels(Uint8Array.from(lie))), /announces 4294967295 items/);
   const reader = () => new ByteReader(Uint8Array.from([...lie, 1, 2, 3]));
@@ -131,7 +131,7 @@ Deno.test("S53 nothing may follow what was read", () => {
   assert.equal(fault(() => decodeSessions(Uint8Array.from(two))), "no fault");
 });
 
-Deno.test("S45 S55 S44 primitives come back, and values no writer makes are refused", () => {
+Deno.test("S45 S44 primitives come back, and values no writer makes are refused", () => {
   const writer = new ByteWriter();
   writer.offset(Number.MAX_SAFE_INTEGER);
   writer.time(-1n);
@@ -161,7 +161,7 @@ Deno.test("S45 S55 S44 primitives come back, and values no writer makes are refu
   assert.match(fault(() => of([1]).end()), /1 bytes follow its contents/);
 });
 
-Deno.test("S60 every channel has a file of its own, whatever its name is", () => {
+Deno.test("every channel has a file of its own, whatever its name is", () => {
   assert.equal(channelFile("events"), "events.snapshot");
   assert.equal(channelFile("a.b"), "a%2Eb.snapshot");
   assert.equal(channelFile(".."), "%2E%2E.snapshot");
@@ -171,7 +171,7 @@ Deno.test("S60 every channel has a file of its own, whatever its name is", () =>
   assert.equal(channelFile("A_b-9"), "A_b-9.snapshot");
 });
 
-Deno.test("S59 a temporary file is told from what is kept", () => {
+Deno.test("a temporary file is told from what is kept", () => {
   for (const file of ["events.snapshot", "a%2Eb.snapshot", "saguin.manifest", "saguin.sessions"]) {
     assert.equal(isTemporaryFile(temporaryFile(file)), true, file);
     assert.ok(temporaryFile(file).length <= Math.max(file.length, 20));
@@ -182,7 +182,7 @@ Deno.test("S59 a temporary file is told from what is kept", () => {
   }
 });
 
-Deno.test("S58 S59 a queue shares a file with its dead letters, and nothing else does", () => {
+Deno.test("a queue shares a file with its dead letters, and nothing else does", () => {
   const files = channelsFiles([
     { channel: "jobs__dlq", kind: "append" },
     { channel: "jobs", kind: "queue" },
@@ -200,7 +200,7 @@ Deno.test("S58 S59 a queue shares a file with its dead letters, and nothing else
   ]);
 });
 
-Deno.test("S56 a channels file has its fields in this order and of these widths", () => {
+Deno.test("a channels file has its fields in this order and of these widths", () => {
   const out = new ByteWriter();
   const body = {
     messageId: "id",

@@ -78,7 +78,7 @@ function sameEitherWay(body: Uint8Array): void {
 /** How often a lie is told before what was taken counts as its doing. */
 const LOOKS = 3;
 
-Deno.test("S54 no lie of a snapshot makes its reader take more memory than twice the file", () => {
+Deno.test("no lie of a snapshot makes its reader take more memory than twice the file", () => {
   const payload = new Uint8Array(LARGE_PAYLOAD_BYTES);
   const out = new ByteWriter();
   const records = Array.from({ length: 4 }, (_, i) => ({
@@ -120,7 +120,7 @@ Deno.test("S54 no lie of a snapshot makes its reader take more memory than twice
   assert.ok(faults > 100, `only ${faults} faults`);
 });
 
-Deno.test("S46 S54 spoiled snapshots are named faults or whole, never anything else", async () => {
+Deno.test("spoiled snapshots are named faults or whole, never anything else", async () => {
   const path = await Deno.makeTempDir({ prefix: "saguin-snapshot-" });
   try {
     const fixture = new SnapshotFixture();

@@ -91,7 +91,7 @@ for (
     "saguin.sessions",
   ]
 ) {
-  Deno.test(`S52 S76 Y12 a byte flipped or a cut anywhere in ${name} refuses the start and names it`, () =>
+  Deno.test(`Y12 a byte flipped or a cut anywhere in ${name} refuses the start and names it`, () =>
     stopped(async (stage) => {
       const { directory, path } = stage;
       const whole = directory.get(name)!;
@@ -127,7 +127,7 @@ for (
     }));
 }
 
-Deno.test("S77 Y12 a manifest that is damaged, absent or of another format is a warning", () =>
+Deno.test("Y12 a manifest that is damaged, absent or of another format is a warning", () =>
   stopped(async (stage) => {
     const { fixture, directory } = stage;
     const whole = directory.get("saguin.manifest")!;
@@ -164,7 +164,7 @@ Deno.test("S67 without a manifest the newest file says which holds are stale", (
     await fixture.stop(again);
   }));
 
-Deno.test("S62 S77 files that are missing are warned of, and those of no channel are not", () =>
+Deno.test("files that are missing are warned of, and those of no channel are not", () =>
   stopped(async ({ fixture, directory }) => {
     directory.delete("events.snapshot");
     directory.put("notes.snapshot", new Uint8Array(100));
@@ -179,7 +179,7 @@ Deno.test("S62 S77 files that are missing are warned of, and those of no channel
     assert.ok(directory.names().includes("notes.snapshot"));
   }));
 
-Deno.test("S64 Y8 sessions without their log refuse the start, a log without sessions does not", () =>
+Deno.test("Y8 sessions without their log refuse the start, a log without sessions does not", () =>
   stopped(async (stage) => {
     const { fixture, directory } = stage;
     const log = directory.get("saguin.broadcast")!;
@@ -197,7 +197,7 @@ Deno.test("S64 Y8 sessions without their log refuse the start, a log without ses
     await fixture.stop(provider);
   }));
 
-Deno.test("S78 a channel that is configured as another type refuses the start", () =>
+Deno.test("a channel that is configured as another type refuses the start", () =>
   stopped(async (stage) => {
     const as = (channel: string, kind: StoreSpec["kind"]) => refusal(stage, [{ channel, kind }]);
     assert.match(
@@ -208,7 +208,7 @@ Deno.test("S78 a channel that is configured as another type refuses the start", 
     assert.match(await as("jobs", "append"), /holds channel jobs as queue/);
   }));
 
-Deno.test("S76 a file under another channel's name refuses the start", () =>
+Deno.test("a file under another channel's name refuses the start", () =>
   stopped(async (stage) => {
     const { directory } = stage;
     directory.put("events.snapshot", directory.get("audit.snapshot")!);
@@ -217,7 +217,7 @@ Deno.test("S76 a file under another channel's name refuses the start", () =>
     assert.match(await refusal(stage), /events\.snapshot holds no channel, not events/);
   }));
 
-Deno.test("S57 what contradicts itself refuses the start, whatever its checksum says", () =>
+Deno.test("what contradicts itself refuses the start, whatever its checksum says", () =>
   stopped(async (stage) => {
     const { directory } = stage;
     const says = async (fields: Partial<ChannelSnapshot>) => {
@@ -271,7 +271,7 @@ Deno.test("S57 what contradicts itself refuses the start, whatever its checksum 
     );
   }));
 
-Deno.test("S65 sessions are held against the log beside them", () =>
+Deno.test("sessions are held against the log beside them", () =>
   stopped(async (stage) => {
     const { fixture, directory } = stage;
     const sent = (packetId: number, offset: number, group = ""): InFlight => ({
@@ -344,7 +344,7 @@ Deno.test("S79 a snapshot over the bound loads whole, is charged, and is reporte
     await fixture.stop(provider);
   }));
 
-Deno.test("S61 a file name that does not fit, and a directory that is not there, refuse the start", () =>
+Deno.test("a file name that does not fit, and a directory that is not there, refuse the start", () =>
   stopped(async (stage) => {
     const long = "\u{e9}".repeat(42);
     assert.match(
@@ -374,7 +374,7 @@ Deno.test("two channels that one file would serve are refused by name", () =>
     );
   }));
 
-Deno.test("S153 S156 a second broker on the directory is refused before it reads anything", async () => {
+Deno.test("S156 a second broker on the directory is refused before it reads anything", async () => {
   const path = await Deno.makeTempDir({ prefix: "saguin-snapshot-" });
   try {
     const fixture = new SnapshotFixture();

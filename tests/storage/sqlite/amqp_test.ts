@@ -56,7 +56,7 @@ async function seqs(store: AmqpStore): Promise<number[][]> {
   return found;
 }
 
-Deno.test("T7, A59 what is declared and stored is found again, byte for byte and in order", async () => {
+Deno.test("what is declared and stored is found again, byte for byte and in order", async () => {
   await using house = await openProvider();
   const { provider, store } = house;
   assert.deepEqual(await store.load(), {
@@ -131,7 +131,7 @@ Deno.test("a read gives the messages that were asked for, as far as they are the
   assert.deepEqual(await store.read(2, [1]), []);
 });
 
-Deno.test("A46 a copy for a queue that is gone is left out, and its neighbours are kept", async () => {
+Deno.test("a copy for a queue that is gone is left out, and its neighbours are kept", async () => {
   await using house = await openProvider();
   const { provider, store } = house;
   await declare(store, 1, "q");
@@ -140,7 +140,7 @@ Deno.test("A46 a copy for a queue that is gone is left out, and its neighbours a
   assert.deepEqual(await seqs(store), [[1, 2, 4]]);
 });
 
-Deno.test("A42 a removal may go with a publish, and what a limit drops is counted once", async () => {
+Deno.test("a removal may go with a publish, and what a limit drops is counted once", async () => {
   await using house = await openProvider();
   const { provider, store } = house;
   await declare(store, 1, "q");
@@ -199,7 +199,7 @@ Deno.test("removals and deletions take rows, and a deletion takes bindings and m
   assert.deepEqual(await seqs(house.store), []);
 });
 
-Deno.test("T8 a queue left over under another number gives way to the one declared now", async () => {
+Deno.test("a queue left over under another number gives way to the one declared now", async () => {
   await using house = await openProvider();
   const { provider, store } = house;
   await declare(store, 1, "q");
@@ -210,7 +210,7 @@ Deno.test("T8 a queue left over under another number gives way to the one declar
   assert.deepEqual((await store.load()).queues.map(({ id }) => id), [2]);
 });
 
-Deno.test("A59 a message whose queue was taken away is deleted and counted", async () => {
+Deno.test("a message whose queue was taken away is deleted and counted", async () => {
   await using house = await openProvider();
   await declare(house.store, 1, "q");
   await submit(house.provider, copy(1, 1, "m"), copy(1, 2, "n"));
@@ -223,7 +223,7 @@ Deno.test("A59 a message whose queue was taken away is deleted and counted", asy
   assert.deepEqual(await seqs(house.store), []);
 });
 
-Deno.test("A17, T3 a probe fails while publishes have no room, and passes once an ack has made some", async () => {
+Deno.test("a probe fails while publishes have no room, and passes once an ack has made some", async () => {
   await using house = await openProvider({ maxBytes: 400 * 1024, reserveBytes: 64 * 1024 });
   const { provider, store } = house;
   await declare(store, 1, "q");
@@ -244,7 +244,7 @@ Deno.test("A17, T3 a probe fails while publishes have no room, and passes once a
   await store.probe(16 * 1024);
 });
 
-Deno.test("T1, S198 a file without AMQP has none of its tables, and the version stays 20", async () => {
+Deno.test("T1 a file without AMQP has none of its tables, and the version stays 20", async () => {
   await using house = await openProvider({ amqp: false });
   assert.throws(() => house.provider.amqp(), /without the AMQP tables/);
   const names = () =>

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { SqliteTransactions } from "../../../src/storage/sqlite/workers/writes/transactions.ts";
 
-Deno.test("S200 each share of a full disk's reserve has the limit that was last measured for it", () => {
+Deno.test("each share of a full disk's reserve has the limit that was last measured for it", () => {
   using database = new DatabaseSync(":memory:");
   const transactions = new SqliteTransactions(database, undefined);
   const limits = { none: 100, half: 200, all: 300 };

@@ -28,7 +28,7 @@ function rowsOf(file: string, sql: string): unknown[] {
   }
 }
 
-Deno.test("S80 the runtime's own SQLite has what the file needs", () =>
+Deno.test("the runtime's own SQLite has what the file needs", () =>
   inTempDir((file) => {
     const database = openDatabase(file);
     const one = (sql: string) => Object.values(database.prepare(sql).get()!)[0];
@@ -47,7 +47,7 @@ Deno.test("S80 the runtime's own SQLite has what the file needs", () =>
     return Promise.resolve();
   }));
 
-Deno.test("S87 S88 S152 no statement attaches, compacts, or replaces a row unseen, but for the lock's own", () => {
+Deno.test("no statement attaches, compacts, or replaces a row unseen, but for the lock's own", () => {
   const found: string[] = [];
   for (const path of sources(SOURCES)) {
     const code = Deno.readTextFileSync(path).replaceAll(/^\s*(?:\/\/|\*|\/\*).*$/gm, "");
@@ -64,7 +64,7 @@ Deno.test("S87 S88 S152 no statement attaches, compacts, or replaces a row unsee
   ]);
 });
 
-Deno.test("S93 S96 tables that a publish writes have their key and no other index, and the log and the retained store are rows of them", () =>
+Deno.test("tables that a publish writes have their key and no other index, and the log and the retained store are rows of them", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, async ({ provider }) => {
       const log = provider.append(BROADCAST_LOG);
@@ -88,7 +88,7 @@ Deno.test("S93 S96 tables that a publish writes have their key and no other inde
     assert.deepEqual(rowsOf(file, "SELECT channel FROM latest_values"), [[RETAINED]]);
   }));
 
-Deno.test("S179 pages are of 2 KiB in a file made here, and of the file's own size in one made elsewhere", () =>
+Deno.test("pages are of 2 KiB in a file made here, and of the file's own size in one made elsewhere", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, () => Promise.resolve());
     assert.deepEqual(rowsOf(file, "PRAGMA page_size"), [[2048]]);

@@ -27,14 +27,14 @@ function takeAway(filePath: string): void {
   for (const suffix of ["", "-wal"]) Deno.removeSync(filePath + suffix);
 }
 
-Deno.test("S6 a database that goes with its log in the middle of a look is the file that is named", () =>
+Deno.test("a database that goes with its log in the middle of a look is the file that is named", () =>
   inTempDir(async (file) => {
     using watch = watched(file, 1, () => takeAway(file));
     const failure = await watch.check();
     assert.equal(failure?.message, `storage ${file}: there is no file at ${file} any more`);
   }));
 
-Deno.test("S6 the late answer to an earlier look does not bring a missing database back", () =>
+Deno.test("the late answer to an earlier look does not bring a missing database back", () =>
   inTempDir(async (file) => {
     using watch = watched(file, 2, (watch) => {
       takeAway(file);

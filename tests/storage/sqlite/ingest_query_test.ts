@@ -7,7 +7,7 @@ import { type AmqpHouse, openProvider } from "./support/amqp_provider.ts";
 import { filled, PLAIN, rowOf, stored, WITH_COLUMNS } from "./support/ingest.ts";
 import { openDatabase } from "../../support/database.ts";
 
-Deno.test("N12 a query answers the newest rows that meet its conditions, and where they go on", async () => {
+Deno.test("a query answers the newest rows that meet its conditions, and where they go on", async () => {
   await using house = await openProvider({ ingest: [WITH_COLUMNS] });
   await filled(house, 10);
   const store = house.provider.ingest();
@@ -57,7 +57,7 @@ async function allIds(
 }
 
 for (const readConnections of [0, 1]) {
-  Deno.test(`N12 pages hold every row once, by index or by time, over ${readConnections} readers`, async () => {
+  Deno.test(`pages hold every row once, by index or by time, over ${readConnections} readers`, async () => {
     await using house = await openProvider({ ingest: [WITH_COLUMNS], readConnections });
     // Fifty rows of each moment: pages and pieces end among them.
     const count = 5_000;
@@ -93,7 +93,7 @@ for (const readConnections of [0, 1]) {
   });
 }
 
-Deno.test("N12 a column leads where its index leaves few rows, and nowhere else: a piece has its price", async () => {
+Deno.test("a column leads where its index leaves few rows, and nowhere else: a piece has its price", async () => {
   await using house = await openProvider({ ingest: [WITH_COLUMNS] });
   await filled(house, 4_000);
   await house.close();
@@ -118,7 +118,7 @@ Deno.test("N12 a column leads where its index leaves few rows, and nowhere else:
   });
 });
 
-Deno.test("N12 values are values: SQL in one finds nothing and changes nothing", async () => {
+Deno.test("values are values: SQL in one finds nothing and changes nothing", async () => {
   await using house = await openProvider({ ingest: [WITH_COLUMNS] });
   await filled(house, 3);
   const store = house.provider.ingest();
@@ -145,7 +145,7 @@ Deno.test("N12 values are values: SQL in one finds nothing and changes nothing",
   assert.equal(house.rows("SELECT 1 FROM readings").length, 3);
 });
 
-Deno.test("N12 the connection that reads refuses to write", () => {
+Deno.test("the connection that reads refuses to write", () => {
   const path = Deno.makeTempFileSync({ dir: "/var/tmp", suffix: ".db" });
   try {
     using writing = openDatabase(path);
@@ -160,7 +160,7 @@ Deno.test("N12 the connection that reads refuses to write", () => {
   }
 });
 
-Deno.test("N12 an answer is bounded in size, and queries that fail leave the next one alone", async () => {
+Deno.test("an answer is bounded in size, and queries that fail leave the next one alone", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
   const { provider } = house;
   for (let i = 0; i < 3; i++) {
@@ -178,7 +178,7 @@ Deno.test("N12 an answer is bounded in size, and queries that fail leave the nex
   assert.deepEqual(await allIds(house, { table: 0, conditions: [], limit: 10 }), [3, 2, 1]);
 });
 
-Deno.test("N12 a query that finds nothing for long says how far it came", async () => {
+Deno.test("a query that finds nothing for long says how far it came", async () => {
   // Every look at the clock is a second later.
   let now = 0;
   const clock = { monotonic: () => now += 1_000, wall: () => 0n };

@@ -12,7 +12,7 @@ import { openProvider } from "./support/amqp_provider.ts";
 import { bytes, filled, PLAIN, rowOf, stored, submit, WITH_COLUMNS } from "./support/ingest.ts";
 import { openDatabase } from "../../support/database.ts";
 
-Deno.test("N6, 11.3 a row keeps topic, receipt in ms, Message ID and document; _id is never used again", async () => {
+Deno.test("N6 a row keeps topic, receipt in ms, Message ID and document; _id is never used again", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
   const { provider } = house;
   await stored(house, rowOf(provider, '{"value":412,"unit":"C"}', { messageId: "m-1" }));
@@ -91,7 +91,7 @@ Deno.test("every kind of payload becomes the document it says", () => {
   }
 });
 
-Deno.test("N7, N8 what SQLite calls no JSON is kept as text", () => {
+Deno.test("what SQLite calls no JSON is kept as text", () => {
   using database = new DatabaseSync(":memory:");
   createIngestTables(database, [PLAIN]);
   // As a version of SQLite that has its own opinion.
@@ -107,7 +107,7 @@ Deno.test("N7, N8 what SQLite calls no JSON is kept as text", () => {
   ]);
 });
 
-Deno.test("N7 integers above 2^53 keep their digits in the table", async () => {
+Deno.test("integers above 2^53 keep their digits in the table", async () => {
   await using house = await openProvider({
     ingest: [{ ...PLAIN, columns: new Map([["n", "INTEGER"]]), index: ["n"] }],
   });
@@ -129,7 +129,7 @@ Deno.test("N6 the broker's _topic and _received_at win in the document view", as
   });
 });
 
-Deno.test("N10, N11 columns are typed keys of the payload, and a condition on one uses its index", async () => {
+Deno.test("N11 columns are typed keys of the payload, and a condition on one uses its index", async () => {
   await using house = await openProvider({ ingest: [WITH_COLUMNS] });
   const { provider } = house;
   await stored(house, rowOf(provider, '{"value":412,"unit":"C","pos":{"lat":48.5}}'));
@@ -147,7 +147,7 @@ Deno.test("N10, N11 columns are typed keys of the payload, and a condition on on
   assert.match(detail as string, /USING INDEX readings__value/);
 });
 
-Deno.test("N10 columns and indexes follow the configuration over a table with rows", async () => {
+Deno.test("columns and indexes follow the configuration over a table with rows", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
   await stored(house, rowOf(house.provider, '{"value":1,"pos":{"lat":2},"pos_lat":3}'));
   await house.again({ ingest: [WITH_COLUMNS] });
@@ -173,7 +173,7 @@ Deno.test("N10 columns and indexes follow the configuration over a table with ro
   assert.deepEqual(columns, ["_id", "_topic", "_received_at", "_message_id", "doc"]);
 });
 
-Deno.test("N10 what an operator added to a table stays", async () => {
+Deno.test("what an operator added to a table stays", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
   await house.close();
   {
@@ -212,7 +212,7 @@ for (
     ],
   ] as const
 ) {
-  Deno.test(`N2, N10 a table that ${what} refuses the start by name, and nothing is changed`, async () => {
+  Deno.test(`a table that ${what} refuses the start by name, and nothing is changed`, async () => {
     await using house = await openProvider({ ingest: [] });
     await house.close();
     {
@@ -286,7 +286,7 @@ Deno.test("N9 a row that cannot be inserted fails its publish and no other one",
   ]);
 });
 
-Deno.test("N5 a trim takes the oldest rows, a thousand at a time", async () => {
+Deno.test("a trim takes the oldest rows, a thousand at a time", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
   const { provider } = house;
   const rows = Array.from({ length: 1_500 }, (_, i) => rowOf(provider, String(i), { at: i }));
@@ -300,7 +300,7 @@ Deno.test("N5 a trim takes the oldest rows, a thousand at a time", async () => {
   assert.equal(left[0].receivedAt, 1_499);
   assert.equal(left[99].receivedAt, 1_400);
 });
-Deno.test("S198 the checker counts rows of ingest tables, and names what another program broke", async () => {
+Deno.test("the checker counts rows of ingest tables, and names what another program broke", async () => {
   await using house = await openProvider({ ingest: [PLAIN] });
   await filled(house, 3);
   await house.close();
@@ -331,7 +331,7 @@ Deno.test("S198 the checker counts rows of ingest tables, and names what another
   });
 });
 
-Deno.test("S160, S198 a migration leaves rows of ingest tables behind and says so", async () => {
+Deno.test("a migration leaves rows of ingest tables behind and says so", async () => {
   await using house = await openProvider({ ingest: [PLAIN], amqp: false });
   await filled(house, 3);
   await house.close();
@@ -349,7 +349,7 @@ Deno.test("S160, S198 a migration leaves rows of ingest tables behind and says s
   ]);
 });
 
-Deno.test("N10 a number column of an earlier version comes to hold only numbers, unless a view leans on it", () => {
+Deno.test("a number column of an earlier version comes to hold only numbers, unless a view leans on it", () => {
   using database = new DatabaseSync(":memory:");
   createIngestTables(database, [PLAIN]);
   for (const key of ["v", "w"]) {

@@ -53,7 +53,7 @@ class Rig {
   }
 }
 
-Deno.test("S83 the log is flushed once an interval, and only when something was committed", async () => {
+Deno.test("the log is flushed once an interval, and only when something was committed", async () => {
   const rig = new Rig();
   rig.pass(10 * INTERVAL_MS);
   assert.equal(rig.started, 0);
@@ -89,7 +89,7 @@ Deno.test("S27 a commit that comes while a flush runs is covered by the next one
   rig.stop();
 });
 
-Deno.test("X35 S85 every failed flush is counted, one line opens a streak, and each interval tries again", async () => {
+Deno.test("X35 every failed flush is counted, one line opens a streak, and each interval tries again", async () => {
   const rig = new Rig();
   const outcomes: (StorageFailure | undefined)[] = [];
   rig.flusher.committed();
@@ -117,7 +117,7 @@ Deno.test("X35 S85 every failed flush is counted, one line opens a streak, and e
   rig.stop();
 });
 
-Deno.test("05 9 the age of what is not on the disk: from the oldest commit that no flush covers", async () => {
+Deno.test("the age of what is not on the disk: from the oldest commit that no flush covers", async () => {
   const rig = new Rig();
   assert.equal(rig.flusher.unflushedMs, 0);
   rig.flusher.committed();

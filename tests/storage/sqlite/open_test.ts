@@ -44,7 +44,7 @@ function query(filePath: string, sql: string): Record<string, unknown>[] {
   }
 }
 
-Deno.test("S88 S91 a new file has its tables, all STRICT, at user_version 22", () =>
+Deno.test("a new file has its tables, all STRICT, at user_version 22", () =>
   inTempDir(async (file) => {
     await withProvider(file, [], () => Promise.resolve());
     assert.deepEqual(query(file, "PRAGMA user_version"), [{ __proto__: null, user_version: 22 }]);
@@ -74,7 +74,7 @@ Deno.test("S88 S91 a new file has its tables, all STRICT, at user_version 22", (
     assert.ok(BigInt(meta.at as string) > 1_700_000_000_000_000_000n);
   }));
 
-Deno.test("S92 an empty file has the pages that the configuration's check of max_bytes is told, and one for each later table and index", () =>
+Deno.test("an empty file has the pages that the configuration's check of max_bytes is told, and one for each later table and index", () =>
   inTempDir(async (file) => {
     await withProvider(file, [], () => Promise.resolve(), { maxBytes: 1_000_000 });
     const [{ later }] = query(
@@ -85,7 +85,7 @@ Deno.test("S92 an empty file has the pages that the configuration's check of max
     assert.equal(query(file, "PRAGMA page_size")[0].page_size, BOUNDED_PAGE_SIZE);
   }));
 
-Deno.test("S145 database and lock are their owner's alone", () =>
+Deno.test("database and lock are their owner's alone", () =>
   inTempDir(async (file) => {
     await withProvider(file, READINGS, () => {
       for (const path of [file, `${file}-wal`, `${file}-shm`, `${file}.lock`]) {
@@ -95,14 +95,14 @@ Deno.test("S145 database and lock are their owner's alone", () =>
     });
   }));
 
-Deno.test("S146 an empty file that states no version is new", () =>
+Deno.test("an empty file that states no version is new", () =>
   inTempDir(async (file) => {
     Deno.writeFileSync(file, new Uint8Array());
     assert.equal(await refusal(file), "opened");
     assert.equal(await refusal(file), "opened");
   }));
 
-Deno.test("S89 another version is refused with its version, its build and its day, and left alone", () =>
+Deno.test("another version is refused with its version, its build and its day, and left alone", () =>
   inTempDir(async (file, dir) => {
     await withProvider(file, READINGS, () => Promise.resolve());
     query(file, "PRAGMA user_version=19");
@@ -118,7 +118,7 @@ Deno.test("S89 another version is refused with its version, its build and its da
     assert.deepEqual(names(dir), ["plant.db"]);
   }));
 
-Deno.test("S89 a file with a log beside it is refused without taking the log in", () =>
+Deno.test("a file with a log beside it is refused without taking the log in", () =>
   inTempDir(async (file) => {
     const other = openDatabase(file);
     other.exec("PRAGMA journal_mode=WAL; CREATE TABLE notes (a); PRAGMA user_version=7");
@@ -135,7 +135,7 @@ Deno.test("S89 a file with a log beside it is refused without taking the log in"
     assert.deepEqual(Deno.readFileSync(`${file}.copy-wal`), log);
   }));
 
-Deno.test("S89 tables without a version are refused", () =>
+Deno.test("tables without a version are refused", () =>
   inTempDir(async (file) => {
     query(file, "CREATE TABLE notes (a)");
     assert.equal(
@@ -144,13 +144,13 @@ Deno.test("S89 tables without a version are refused", () =>
     );
   }));
 
-Deno.test("S89 what is no database is refused by name", () =>
+Deno.test("what is no database is refused by name", () =>
   inTempDir(async (file) => {
     Deno.writeTextFileSync(file, "a diary, not a database. ".repeat(400));
     assert.match(await refusal(file), /^storage FILE: is not a SQLite database; saguin --salvage/);
   }));
 
-Deno.test("S78 a channel stored as another type stops the open and changes nothing", () =>
+Deno.test("a channel stored as another type stops the open and changes nothing", () =>
   inTempDir(async (file) => {
     await withProvider(file, READINGS, () => Promise.resolve());
     assert.equal(
@@ -173,7 +173,7 @@ Deno.test("S180 a bound that leaves publishes no page is refused, and nothing is
     assert.deepEqual(names(dir), []);
   }));
 
-Deno.test("S181 what the bound came to is said once, in bytes of whole pages", () =>
+Deno.test("what the bound came to is said once, in bytes of whole pages", () =>
   inTempDir((file) =>
     withProvider(file, READINGS, ({ log }) => {
       const lines = log.lines.filter((line) => line.msg === "storage is bounded");
@@ -184,7 +184,7 @@ Deno.test("S181 what the bound came to is said once, in bytes of whole pages", (
     }, { maxBytes: 921_000, reserveBytes: 10_000 })
   ));
 
-Deno.test("S102 what is kept of channels that are not configured is said once, and left alone", () =>
+Deno.test("what is kept of channels that are not configured is said once, and left alone", () =>
   inTempDir(async (file) => {
     const before: StoreSpec[] = [
       { channel: BROADCAST_LOG, kind: "append" },
@@ -244,7 +244,7 @@ Deno.test("a directory that is not there is one sentence naming it", () =>
     assert.deepEqual(names(dir), []);
   }));
 
-Deno.test("S153 S156 a second open is refused naming provider and lock, and the first goes on", () =>
+Deno.test("S156 a second open is refused naming provider and lock, and the first goes on", () =>
   inTempDir(async (file) => {
     await withProvider(file, READINGS, async ({ provider }) => {
       assert.equal(
@@ -258,7 +258,7 @@ Deno.test("S153 S156 a second open is refused naming provider and lock, and the 
     assert.equal(await refusal(file), "opened");
   }));
 
-Deno.test("S155 S157 what stands in the lock's place and is none is named, and left as it is", () =>
+Deno.test("what stands in the lock's place and is none is named, and left as it is", () =>
   inTempDir(async (file) => {
     const text = "somebody's notes, longer than the header of a database".repeat(10);
     Deno.writeTextFileSync(file + ".lock", text);
@@ -271,7 +271,7 @@ Deno.test("S155 S157 what stands in the lock's place and is none is named, and l
     assert.equal(await refusal(file), "opened");
   }));
 
-Deno.test("S154 S155 a held lock keeps another process out too, and one left behind keeps nobody out", () =>
+Deno.test("a held lock keeps another process out too, and one left behind keeps nobody out", () =>
   inTempDir(async (file) => {
     const holder = new Deno.Command(Deno.execPath(), {
       args: [
@@ -295,7 +295,7 @@ Deno.test("S154 S155 a held lock keeps another process out too, and one left beh
     assert.equal(await refusal(file), "opened");
   }));
 
-Deno.test("X33 S147 S148 after a clean close the main file alone is the whole database", () =>
+Deno.test("X33 S147 after a clean close the main file alone is the whole database", () =>
   inTempDir(async (file, dir) => {
     await withProvider(file, READINGS, async ({ provider }) => {
       const row = appendRow(provider.append("readings"), message("t", "kept"));
@@ -310,7 +310,7 @@ Deno.test("X33 S147 S148 after a clean close the main file alone is the whole da
     });
   }));
 
-Deno.test("S81 the file is kept with a write-ahead log", () =>
+Deno.test("the file is kept with a write-ahead log", () =>
   inTempDir((file) =>
     withProvider(file, READINGS, () => {
       assert.equal(query(file, "PRAGMA journal_mode")[0].journal_mode, "wal");

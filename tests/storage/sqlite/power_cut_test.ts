@@ -82,7 +82,7 @@ async function written(path: string, dir: string): Promise<Flushed[]> {
   return flushed;
 }
 
-Deno.test("X32 S84 S197 whatever of the log a power cut leaves, a prefix of the commits is there", () =>
+Deno.test("X32 whatever of the log a power cut leaves, a prefix of the commits is there", () =>
   inTempDir(async (path, dir) => {
     const flushed = await written(path, dir);
     const flushes = new Set(flushed.map(({ bytes }) => bytes)).size;

@@ -24,7 +24,7 @@ function kinds(outcomes: readonly (StorageFailure | undefined)[]): string {
   return outcomes.map((failure) => failure?.kind ?? "stored").join(" ");
 }
 
-Deno.test("S123 S124 offsets rise in the order of submission, per channel, over several groups", () =>
+Deno.test("offsets rise in the order of submission, per channel, over several groups", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const rows: PublishRow[] = [];
@@ -106,7 +106,7 @@ Deno.test("S16 S126 a group that finds no room takes no offset, and one that fit
     }, { maxBytes: 60 * 4096, reserveBytes: 10 * 4096 })
   ));
 
-Deno.test("S186 S187 a relief write that grows the file does not lend its room to publishes", () =>
+Deno.test("a relief write that grows the file does not lend its room to publishes", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const store = provider.append("readings");
@@ -140,7 +140,7 @@ Deno.test("S186 S187 a relief write that grows the file does not lend its room t
     }, { maxBytes: 80 * 4096, reserveBytes: 12 * 4096 })
   ));
 
-Deno.test("S28 S31 counters come back after trimming everything, and no offset is used again", () =>
+Deno.test("S28 counters come back after trimming everything, and no offset is used again", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, async ({ provider }) => {
       const store = provider.append("readings");
@@ -159,7 +159,7 @@ Deno.test("S28 S31 counters come back after trimming everything, and no offset i
     });
   }));
 
-Deno.test("S30 S102 a channel that is no longer configured keeps counters and records", () =>
+Deno.test("S30 a channel that is no longer configured keeps counters and records", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, async ({ provider }) => {
       await publish(provider, appendRow(provider.append("readings"), message("t", "x")));
@@ -171,7 +171,7 @@ Deno.test("S30 S102 a channel that is no longer configured keeps counters and re
     });
   }));
 
-Deno.test("S144 S176 depth and bytes of a queue are summed at open", () =>
+Deno.test("depth and bytes of a queue are summed at open", () =>
   inTempDir(async (file) => {
     let bytes = 0;
     await withProvider(file, SPECS, async ({ provider }) => {
@@ -206,7 +206,7 @@ Deno.test("S45 an offset past 2^53-1 is refused, never rounded", () =>
     await assert.rejects(withProvider(file, SPECS, () => Promise.resolve()), /9007199254740993/);
   }));
 
-Deno.test("S44 S94 S95 times, headers and properties are stored as an operator reads them", () =>
+Deno.test("S44 times, headers and properties are stored as an operator reads them", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const row = appendRow(
@@ -237,7 +237,7 @@ Deno.test("S44 S94 S95 times, headers and properties are stored as an operator r
     })
   ));
 
-Deno.test("05 9 publish transactions are counted by what closed them, with the entries they stored", () => {
+Deno.test("publish transactions are counted by what closed them, with the entries they stored", () => {
   const counted = (publishCommit: PublishCommit, publishes: number) =>
     inTempDir((file) =>
       withProvider(file, SPECS, async ({ provider }) => {
@@ -264,7 +264,7 @@ Deno.test("05 9 publish transactions are counted by what closed them, with the e
   })();
 });
 
-Deno.test("05 9 what a bound or SQLite turned away is no stored entry, and a failed read is an error", () =>
+Deno.test("what a bound or SQLite turned away is no stored entry, and a failed read is an error", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const store = provider.append("readings");
@@ -288,7 +288,7 @@ Deno.test("05 9 what a bound or SQLite turned away is no stored entry, and a fai
     })
   ));
 
-Deno.test("D18.9 a database with max_bytes reports its size after each large publish", () =>
+Deno.test("a database with max_bytes reports its size after each large publish", () =>
   inTempDir((file) =>
     withProvider(file, [{ channel: "log", kind: "append" }], async ({ provider }) => {
       const store = provider.append("log");

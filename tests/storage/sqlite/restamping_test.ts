@@ -24,7 +24,7 @@ Deno.test("M1 a seek by time finds records of a stored segment after the clock w
   assert.deepEqual(await log.firstAtOrAfter(THEN + 9n * DAY), { offset: 1, found: true });
 });
 
-Deno.test("M2 sweeps find every value and job after the clock was set back", async () => {
+Deno.test("sweeps find every value and job after the clock was set back", async () => {
   await using opened = await sqliteWithoutReaders.open();
   const { provider } = opened;
   const [values, jobs] = [provider.latest("state"), provider.queue("jobs")];

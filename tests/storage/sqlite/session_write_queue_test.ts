@@ -6,7 +6,7 @@ import { SessionWriteQueue } from "../../../src/storage/database/writes/session_
 /** Groups before a connected write: four answering before each of four departed, four more before its own. */
 const MOST_BEFORE = 24;
 
-Deno.test("S135 S132 a connected write waits for 24 groups at most, however much of the others comes", () => {
+Deno.test("S135 a connected write waits for 24 groups at most, however much of the others comes", () => {
   const turns = new SessionWriteQueue();
   const push = (priority: Priority, count: number) => {
     for (let i = 0; i < count; i++) {

@@ -132,7 +132,7 @@ Deno.test("S185 endings and acknowledgements of a full provider go into the rese
     }, { maxBytes: 60 * 4096, reserveBytes: 8 * 4096 })
   ));
 
-Deno.test("S109 a full file takes room from the oldest of the broadcast log, sparing what is on a wire", () =>
+Deno.test("a full file takes room from the oldest of the broadcast log, sparing what is on a wire", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const log = provider.append(BROADCAST_LOG);
@@ -157,7 +157,7 @@ Deno.test("S109 a full file takes room from the oldest of the broadcast log, spa
     }, { maxBytes: 68 * 4096, reserveBytes: 8 * 4096 })
   ));
 
-Deno.test("S42 S65 S98 at the start half-kept sessions are put right", () =>
+Deno.test("at the start half-kept sessions are put right", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, async ({ provider }) => {
       const sessions = provider.sessions();
@@ -210,7 +210,7 @@ for (
     ],
   ] as const
 ) {
-  Deno.test(`S65 S98 sessions with ${what} are refused by name`, () =>
+  Deno.test(`sessions with ${what} are refused by name`, () =>
     inTempDir(async (file) => {
       await withProvider(file, SPECS, async ({ provider }) => {
         const log = provider.append(BROADCAST_LOG);
@@ -224,7 +224,7 @@ for (
     }));
 }
 
-Deno.test("S98 in-flight rows without a broadcast log are refused by name", () =>
+Deno.test("in-flight rows without a broadcast log are refused by name", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, async ({ provider }) => {
       await publish(provider, appendRow(provider.append(BROADCAST_LOG), message("t", "x")));
@@ -240,7 +240,7 @@ Deno.test("S98 in-flight rows without a broadcast log are refused by name", () =
     });
   }));
 
-Deno.test("D6.5 what others hold is read once for a session that is replaced, whatever it shares", () =>
+Deno.test("what others hold is read once for a session that is replaced, whatever it shares", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const sessions = provider.sessions();

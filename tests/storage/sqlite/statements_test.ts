@@ -11,7 +11,7 @@ import { temporaryPlace } from "../../support/broker_process.ts";
 import { STORES } from "../conformance/subject.ts";
 import { testProvider } from "./support/provider.ts";
 
-Deno.test("L13 the statement cache keeps what is in use, and evicts the rest at its limit", () => {
+Deno.test("the statement cache keeps what is in use, and evicts the rest at its limit", () => {
   using database = new DatabaseSync(":memory:");
   const [used, unused] = [cached(database, "SELECT 'used'"), cached(database, "SELECT 'unused'")];
   for (let i = 0; i < 2 * MOST_STATEMENTS; i++) {
@@ -45,7 +45,7 @@ Deno.test("an iteration that SQLite cannot finish throws, also if the error does
   assert.throws(() => second("json(next_text())"), /a read failed after 1 rows/);
 });
 
-Deno.test("L13 a cached pragma takes effect each time it runs", () => {
+Deno.test("a cached pragma takes effect each time it runs", () => {
   using database = new DatabaseSync(":memory:");
   for (const name of ["busy_timeout", "max_page_count", "journal_size_limit", "cache_size"]) {
     for (const value of [100, 200, 100, 200]) {

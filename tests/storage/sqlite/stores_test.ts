@@ -46,7 +46,7 @@ async function pages(store: LatestStore, filter: string, max: number): Promise<s
 }
 
 for (const readConnections of [0, 3]) {
-  Deno.test(`S116 S189 S191 a long trim is several transactions, floor and bytes right after each (${readConnections} read connections)`, () =>
+  Deno.test(`a long trim is several transactions, floor and bytes right after each (${readConnections} read connections)`, () =>
     inTempDir((file) =>
       withProvider(file, SPECS, async ({ provider }) => {
         await fill(provider, 3100, (i) => BigInt(i));
@@ -67,7 +67,7 @@ for (const readConnections of [0, 3]) {
     ));
 }
 
-Deno.test("S11 a search by time looks at every record, past one read's share", () =>
+Deno.test("a search by time looks at every record, past one read's share", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       // Times run backwards: only the last record is late enough, and bisection would miss it.
@@ -79,7 +79,7 @@ Deno.test("S11 a search by time looks at every record, past one read's share", (
     })
   ));
 
-Deno.test("S10 a scan goes on over any number of values that do not match", () =>
+Deno.test("a scan goes on over any number of values that do not match", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const others = Array.from({ length: 9000 }, (_, i) =>
@@ -95,7 +95,7 @@ Deno.test("S10 a scan goes on over any number of values that do not match", () =
     })
   ));
 
-Deno.test("S10 a page of large values is bounded in bytes, and the next one goes on where it ended", () =>
+Deno.test("a page of large values is bounded in bytes, and the next one goes on where it ended", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const topics = ["a", "b", "c", "d", "e"];
@@ -105,7 +105,7 @@ Deno.test("S10 a page of large values is bounded in bytes, and the next one goes
     })
   ));
 
-Deno.test("S112 reads that would wait start further workers, up to read_connections", () =>
+Deno.test("reads that would wait start further workers, up to read_connections", () =>
   inTempDir(async (file) => {
     const started: string[] = [];
     await withProvider(file, SPECS, async ({ provider }) => {
@@ -137,7 +137,7 @@ Deno.test("S112 reads that would wait start further workers, up to read_connecti
     });
   }));
 
-Deno.test("S113 S18 a read started after a publish was answered sees it", () =>
+Deno.test("S113 a read started after a publish was answered sees it", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async ({ provider }) => {
       const store = provider.append("readings");
@@ -150,7 +150,7 @@ Deno.test("S113 S18 a read started after a publish was answered sees it", () =>
     })
   ));
 
-Deno.test("S6 a reader thread that starts after the database was replaced leaves the other file alone", () =>
+Deno.test("a reader thread that starts after the database was replaced leaves the other file alone", () =>
   inTempDir(async (file) => {
     const other = new Uint8Array(4096).fill(7);
     let readers = 0;

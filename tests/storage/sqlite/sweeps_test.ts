@@ -48,7 +48,7 @@ async function filled({ provider }: TestProvider, records: number): Promise<Appe
   return store;
 }
 
-Deno.test("S194 S195 a size sweep under its bound asks nothing of the file, an age sweep one read", () =>
+Deno.test("a size sweep under its bound asks nothing of the file, an age sweep one read", () =>
   inTempDir(async (file) => {
     const { asked, spawn } = counted();
     await withProvider(file, SPECS, async (opened) => {
@@ -63,7 +63,7 @@ Deno.test("S194 S195 a size sweep under its bound asks nothing of the file, an a
     }, { spawn });
   }));
 
-Deno.test("S25 a publish that comes while a long trim runs is stored before the trim has ended", () =>
+Deno.test("a publish that comes while a long trim runs is stored before the trim has ended", () =>
   inTempDir((file) =>
     withProvider(file, SPECS, async (opened) => {
       const store = await filled(opened, 5_000);
@@ -76,7 +76,7 @@ Deno.test("S25 a publish that comes while a long trim runs is stored before the 
     })
   ));
 
-Deno.test("S17 S16 whatever moves counters at once, they agree with the rows in the end", () =>
+Deno.test("S16 whatever moves counters at once, they agree with the rows in the end", () =>
   inTempDir(async (file) => {
     await withProvider(file, SPECS, async (opened) => {
       const { provider } = opened;

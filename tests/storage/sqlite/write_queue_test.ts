@@ -145,7 +145,7 @@ function turn(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }
 
-Deno.test("S121 a lone publish is stored at once, and what arrives meanwhile shares the next transaction", async () => {
+Deno.test("a lone publish is stored at once, and what arrives meanwhile shares the next transaction", async () => {
   const rig = new Rig();
   rig.publish("a");
   await turn();
@@ -162,7 +162,7 @@ Deno.test("S121 a lone publish is stored at once, and what arrives meanwhile sha
   assert.equal(rig.running, false);
 });
 
-Deno.test("S121 what is submitted in one turn of the loop is one group, of 256 entries at most", async () => {
+Deno.test("what is submitted in one turn of the loop is one group, of 256 entries at most", async () => {
   const rig = new Rig();
   for (let i = 0; i < 600; i++) rig.publish(String(i));
   const groups: number[] = [];
@@ -176,7 +176,7 @@ Deno.test("S121 what is submitted in one turn of the loop is one group, of 256 e
   assert.equal(rig.settled[599], "599@600");
 });
 
-Deno.test("S121 publish_commit_interval none is one transaction a publish", async () => {
+Deno.test("publish_commit_interval none is one transaction a publish", async () => {
   const rig = new Rig({ kind: "each" });
   rig.publish("a");
   rig.publish("b");
@@ -188,7 +188,7 @@ Deno.test("S121 publish_commit_interval none is one transaction a publish", asyn
   assert.equal(rig.requests.length, 2);
 });
 
-Deno.test("S121 an interval closes a batch at its count or when it is over, counted from its opening", async () => {
+Deno.test("an interval closes a batch at its count or when it is over, counted from its opening", async () => {
   const rig = new Rig({ kind: "interval", intervalMs: 10, maxRecords: 3 });
   rig.publish("a");
   await turn();
@@ -215,7 +215,7 @@ Deno.test("S121 an interval closes a batch at its count or when it is over, coun
   rig.timers.stop();
 });
 
-Deno.test("S8 S15 S122 the counters of an answer are applied before anybody hears of it, and outcomes follow in order", async () => {
+Deno.test("S15 the counters of an answer are applied before anybody hears of it, and outcomes follow in order", async () => {
   const rig = new Rig();
   const seen: number[] = [];
   const row = {
@@ -260,7 +260,7 @@ Deno.test("S125 a failed transaction fails everybody in it, each as it would alo
   assert.equal(rig.settled[2], "c@1");
 });
 
-Deno.test("S128 session writes that wait share a transaction of eight at most", async () => {
+Deno.test("session writes that wait share a transaction of eight at most", async () => {
   const rig = new Rig();
   for (let i = 0; i < 10; i++) rig.write("connected", `c${i}`);
   await turn();
@@ -270,7 +270,7 @@ Deno.test("S128 session writes that wait share a transaction of eight at most", 
   await rig.commit();
 });
 
-Deno.test("S110 S127 S129 publish groups and session groups take turns and share nothing", async () => {
+Deno.test("publish groups and session groups take turns and share nothing", async () => {
   const rig = new Rig();
   for (let i = 0; i < 300; i++) rig.publish("p");
   for (let i = 0; i < 20; i++) rig.write("connected", `c${i}`);
@@ -296,7 +296,7 @@ Deno.test("S130 the writer sees that a publish waits while a session transaction
   await rig.commit();
 });
 
-Deno.test("S131 what gave way is first in line at the next session turn, before what came meanwhile", async () => {
+Deno.test("what gave way is first in line at the next session turn, before what came meanwhile", async () => {
   const rig = new Rig();
   for (const id of ["a", "b", "c"]) rig.write("departed", id);
   await turn();
@@ -350,7 +350,7 @@ Deno.test("S133 a mark moves the client's queued writes ahead, and those that jo
   await rig.commit();
 });
 
-Deno.test("S120 S139 relief and maintenance take publish turns", async () => {
+Deno.test("relief and maintenance take publish turns", async () => {
   const rig = new Rig();
   rig.publish("p");
   await turn();
@@ -390,7 +390,7 @@ Deno.test("accepting ends at the bound on what waits and begins again at half", 
   assert.equal(rig.queue.waiting.bytes, 0);
 });
 
-Deno.test("S197 with acknowledge synced a publish is settled when its commit is on the disk, session writes at once", async () => {
+Deno.test("with acknowledge synced a publish is settled when its commit is on the disk, session writes at once", async () => {
   const waiting: ((failure: StorageFailure | undefined) => void)[] = [];
   const rig = new Rig({ kind: "collecting" }, (then) => waiting.push(then));
   rig.publish("a");
@@ -428,7 +428,7 @@ Deno.test("I16 publishes that reach very many are settled in turns, and what was
   assert.deepEqual(rig.settled, ["a@1", "b@2", "c@3", "r", "d@5"]);
 });
 
-Deno.test("S197 with acknowledge synced a release is heard of before what was committed after it", async () => {
+Deno.test("with acknowledge synced a release is heard of before what was committed after it", async () => {
   const waiting: ((failure: StorageFailure | undefined) => void)[] = [];
   const rig = new Rig({ kind: "collecting" }, (then) => waiting.push(then));
   rig.release("r");
@@ -452,7 +452,7 @@ Deno.test("S147 a drain waits for publishes that are settled in turns", async ()
   assert.deepEqual(rig.settled, ["a@1", "b@2", "c@3", "drained"]);
 });
 
-Deno.test("S119 a writer that is gone leaves nobody untold of what it had committed", async () => {
+Deno.test("a writer that is gone leaves nobody untold of what it had committed", async () => {
   const rig = new Rig();
   for (const name of ["a", "b", "c"]) rig.publish(name, 10, MANY);
   await turn();
@@ -462,7 +462,7 @@ Deno.test("S119 a writer that is gone leaves nobody untold of what it had commit
   assert.deepEqual(rig.settled.slice(0, 3), ["a@1", "b@2", "c@3"]);
 });
 
-Deno.test("S119 when the writer is gone everything queued and running fails", async () => {
+Deno.test("when the writer is gone everything queued and running fails", async () => {
   const rig = new Rig();
   rig.publish("a");
   await turn();
@@ -477,7 +477,7 @@ Deno.test("S119 when the writer is gone everything queued and running fails", as
   await assert.rejects(rig.write("answering", "later"), failure);
 });
 
-Deno.test("D20.1 a release is heard of before the publishes that one flush answers with it", async () => {
+Deno.test("a release is heard of before the publishes that one flush answers with it", async () => {
   const waiting: ((failure: StorageFailure | undefined) => void)[] = [];
   const rig = new Rig({ kind: "collecting" }, (then) => waiting.push(then));
   const heard = rig.settled;

@@ -28,13 +28,13 @@ async function writing() {
   return { queue, write, answered: await asked.promise };
 }
 
-Deno.test("S119 the write that the writer dies in fails with the cause", async () => {
+Deno.test("the write that the writer dies in fails with the cause", async () => {
   const { write, answered } = await writing();
   answered(undefined, new Error("out of memory"));
   await assert.rejects(write, /plant\.db: the writer ended: out of memory/);
 });
 
-Deno.test("S119 a stop that waits for the writer ends when the writer is given up", async () => {
+Deno.test("a stop that waits for the writer ends when the writer is given up", async () => {
   const { queue } = await writing();
   const drained = queue.drain(new StorageFailure("failed", "closed"));
   queue.fail(new StorageFailure("failed", "the writer ended"));

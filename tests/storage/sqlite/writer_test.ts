@@ -111,7 +111,7 @@ Deno.test("S16 offsets of a group that failed are taken again, counters as befor
     assert.deepEqual(next.counters, [0, 3, 1, 76, 0]);
   }));
 
-Deno.test("S124 records past one INSERT of eight keep their order and their fields", () =>
+Deno.test("records past one INSERT of eight keep their order and their fields", () =>
   withWriter((writer) => {
     const packer = new Packer();
     for (let i = 0; i < 21; i++) {

@@ -27,7 +27,7 @@ async function entry(client: WireClient, name: string): Promise<Record<string, u
 }
 
 rules("the catalogue", { channels: CHANNELS }, {
-  "06 3 the filter is as written, braces kept; verbs are the type's; queues have a pin": async (
+  "the filter is as written, braces kept; verbs are the type's; queues have a pin": async (
     house,
   ) => {
     using client = await house.client({ clientId: "3 entries" });
@@ -52,7 +52,7 @@ rules("the catalogue", { channels: CHANNELS }, {
     });
   },
 
-  "06 3 dead-letter channels answer with the filter that was derived": async (house) => {
+  "dead-letter channels answer with the filter that was derived": async (house) => {
     using client = await house.client({ clientId: "3 letters" });
     const jobs = await entry(client, "jobs__dlq");
     assert.deepEqual([jobs.type, jobs.filter], ["append", "work/+/jobs/+/__dlq"]);
@@ -60,16 +60,17 @@ rules("the catalogue", { channels: CHANNELS }, {
     assert.deepEqual([bulk.type, bulk.filter], ["append", "bulk/__dlq/#"]);
   },
 
-  "06 3 a channel that is not there has the empty answer; a name of two levels is no such form":
-    async (house) => {
-      using client = await house.client({ clientId: "3 unknown" });
-      const { reply, code } = await request(client, "$saguin/catalogue/nosuch", "");
-      assert.deepEqual([reply!.payload.length, code], [0, 0]);
-      assert.equal((await refused(client, "$saguin/catalogue/log/a")).code, 0x90);
-      assert.equal((await refused(client, "$saguin/catalogue/log", "", {})).code, 0x83);
-    },
+  "a channel that is not there has the empty answer; a name of two levels is no such form": async (
+    house,
+  ) => {
+    using client = await house.client({ clientId: "3 unknown" });
+    const { reply, code } = await request(client, "$saguin/catalogue/nosuch", "");
+    assert.deepEqual([reply!.payload.length, code], [0, 0]);
+    assert.equal((await refused(client, "$saguin/catalogue/log/a")).code, 0x90);
+    assert.equal((await refused(client, "$saguin/catalogue/log", "", {})).code, 0x83);
+  },
 
-  "06 3 what a library fills in from a filter reaches the channel, and only it": async (house) => {
+  "what a library fills in from a filter reaches the channel, and only it": async (house) => {
     using client = await house.client({ clientId: "3 library" });
     const { filter } = await entry(client, "log");
     assert.equal(filter, "log/{a,b}/+/#");

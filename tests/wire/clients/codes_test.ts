@@ -24,7 +24,7 @@ const FILTERS: readonly [filter: string, qos: number, code: number][] = [
 ];
 
 overBoth(
-  "06 16 I10 each code with its sentence; with Request Problem Information 0 the code alone",
+  "I10 each code with its sentence; with Request Problem Information 0 the code alone",
   { channels: CHANNELS, limits: "max_subscriptions: 2" },
   async (house) => {
     for (const requestProblemInformation of [undefined, 1, 0]) {
@@ -49,7 +49,7 @@ overBoth(
 );
 
 overBoth(
-  "06 16 DISCONNECT says why: taken over, hung up, a record larger than the client takes",
+  "DISCONNECT says why: taken over, hung up, a record larger than the client takes",
   { channels: CHANNELS },
   async (house) => {
     const first = (await durable(house, "16")).client;

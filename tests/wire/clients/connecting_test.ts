@@ -4,7 +4,7 @@ import { Guarded } from "../../support/guarded.ts";
 import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
 import { WireClient } from "../../support/wire.ts";
 
-Deno.test("06 13 a bad, missing or malformed credential is 0x86 (3.1.1: 4), then the close", async () => {
+Deno.test("a bad, missing or malformed credential is 0x86 (3.1.1: 4), then the close", async () => {
   await using guarded = await Guarded.start({ users: ["ann"] });
   const wrong: ConnectOptions[] = [
     {},
@@ -27,7 +27,7 @@ Deno.test("06 13 a bad, missing or malformed credential is 0x86 (3.1.1: 4), then
   }
 });
 
-Deno.test("02a 17 a CONNECT below min_protocol_version gets return code 1", async () => {
+Deno.test("a CONNECT below min_protocol_version gets return code 1", async () => {
   const old = Uint8Array.of(
     0x10,
     15,

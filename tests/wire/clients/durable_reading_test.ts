@@ -32,7 +32,7 @@ async function written(house: House, topic: string, ...payloads: string[]): Prom
 }
 
 rules("durable reading", { channels: CHANNELS }, {
-  "06 9 each filter has its own code; one refused blocks no other, and the sentence covers the packet":
+  "each filter has its own code; one refused blocks no other, and the sentence covers the packet":
     async (house) => {
       using client = await house.client({ clientId: "9 codes" });
       await client.subscribe({
@@ -48,7 +48,7 @@ rules("durable reading", { channels: CHANNELS }, {
       await taken(client, "log/9", "served");
     },
 
-  "06 9 I11 a wide filter is served from channels and broadcast, never from a queue": async (
+  "I11 a wide filter is served from channels and broadcast, never from a queue": async (
     house,
   ) => {
     using client = await house.client({ clientId: "9 wide" });
@@ -62,52 +62,51 @@ rules("durable reading", { channels: CHANNELS }, {
     await nothingMore(client);
   },
 
-  "06 9 a capped expiry is told in the CONNACK": async (house) => {
+  "a capped expiry is told in the CONNACK": async (house) => {
     using client = await WireClient.open(house.port);
     const expiry = Math.floor(house.configuration.limits.maxSessionExpiryMs / 1_000);
     await client.connect({ clientId: "9 capped", properties: { sessionExpiry: expiry + 1 } });
     assert.equal((await client.expectConnack()).properties.sessionExpiry, expiry);
   },
 
-  "06 9.1 the position moves on PUBACK, PUBCOMP or the write at QoS 0, and only contiguously":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "9.1w" });
-      const { client } = await durable(house, "9.1");
-      const position = () => {
-        const channel = house.broker.routes.channel("log");
-        assert.ok(channel?.kind === "append");
-        return channel.consumer(house.broker.sessions.get("9.1")!)!.position;
-      };
-      await subscribed(client, "log/9.1/+", 2);
-      for (const topic of ["one", "two"]) await published(writer, `log/9.1/${topic}`, topic);
-      await publishedTwice(writer, "log/9.1/three", "three");
-      const [one, two, three] = [
-        await client.expectPublish(),
-        await client.expectPublish(),
-        await client.expectPublish(),
-      ];
-      const first = position();
-      await client.puback(two.packetId);
-      await nothingMore(client);
-      assert.equal(position(), first);
-      await client.puback(one.packetId);
-      await nothingMore(client);
-      assert.equal(position(), first + 2);
-      await client.pubrec(three.packetId);
-      await client.expectPubrel(three.packetId);
-      assert.equal(position(), first + 2);
-      await client.pubcomp(three.packetId);
-      await nothingMore(client);
-      assert.equal(position(), first + 3);
-      await published(writer, "log/9.1/four", "four", { qos: 0 });
-      await client.expectPublish("log/9.1/four", "four");
-      assert.equal(position(), first + 4);
-      client.close();
-    },
+  "the position moves on PUBACK, PUBCOMP or the write at QoS 0, and only contiguously": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "9.1w" });
+    const { client } = await durable(house, "9.1");
+    const position = () => {
+      const channel = house.broker.routes.channel("log");
+      assert.ok(channel?.kind === "append");
+      return channel.consumer(house.broker.sessions.get("9.1")!)!.position;
+    };
+    await subscribed(client, "log/9.1/+", 2);
+    for (const topic of ["one", "two"]) await published(writer, `log/9.1/${topic}`, topic);
+    await publishedTwice(writer, "log/9.1/three", "three");
+    const [one, two, three] = [
+      await client.expectPublish(),
+      await client.expectPublish(),
+      await client.expectPublish(),
+    ];
+    const first = position();
+    await client.puback(two.packetId);
+    await nothingMore(client);
+    assert.equal(position(), first);
+    await client.puback(one.packetId);
+    await nothingMore(client);
+    assert.equal(position(), first + 2);
+    await client.pubrec(three.packetId);
+    await client.expectPubrel(three.packetId);
+    assert.equal(position(), first + 2);
+    await client.pubcomp(three.packetId);
+    await nothingMore(client);
+    assert.equal(position(), first + 3);
+    await published(writer, "log/9.1/four", "four", { qos: 0 });
+    await client.expectPublish("log/9.1/four", "four");
+    assert.equal(position(), first + 4);
+    client.close();
+  },
 
-  "06 9.2 it is the session's: UNSUBSCRIBE, DISCONNECT, SUBSCRIBE again resume at it": async (
+  "it is the session's: UNSUBSCRIBE, DISCONNECT, SUBSCRIBE again resume at it": async (
     house,
   ) => {
     for (const level of LEVELS) {
@@ -131,28 +130,29 @@ rules("durable reading", { channels: CHANNELS }, {
     }
   },
 
-  "06 9.4 06 9.5 unacknowledged ones again with DUP, then what follows; unasked, each once, in order":
-    async (house) => {
-      for (const level of LEVELS) {
-        const id = `9.4 ${level}`;
-        const topic = `log/9.4/${level}`;
-        const { client } = await durable(house, id, { level });
-        await subscribed(client, topic);
-        await written(house, topic, "A");
-        await client.expectPublish(topic, "A");
-        client.close();
-        await house.away(id);
-        await written(house, topic, "B");
-        const again = (await durable(house, id, { level })).client;
-        const first = await taken(again, topic, "A");
-        const second = await taken(again, topic, "B");
-        assert.deepEqual([first.dup, second.dup], [true, false]);
-        await nothingMore(again);
-        again.close();
-      }
-    },
+  "unacknowledged ones again with DUP, then what follows; unasked, each once, in order": async (
+    house,
+  ) => {
+    for (const level of LEVELS) {
+      const id = `9.4 ${level}`;
+      const topic = `log/9.4/${level}`;
+      const { client } = await durable(house, id, { level });
+      await subscribed(client, topic);
+      await written(house, topic, "A");
+      await client.expectPublish(topic, "A");
+      client.close();
+      await house.away(id);
+      await written(house, topic, "B");
+      const again = (await durable(house, id, { level })).client;
+      const first = await taken(again, topic, "A");
+      const second = await taken(again, topic, "B");
+      assert.deepEqual([first.dup, second.dup], [true, false]);
+      await nothingMore(again);
+      again.close();
+    }
+  },
 
-  "06 9.6 SUBSCRIBE again neither rewinds nor copies; another filter does not reach back": async (
+  "SUBSCRIBE again neither rewinds nor copies; another filter does not reach back": async (
     house,
   ) => {
     for (const level of LEVELS) {
@@ -174,7 +174,7 @@ rules("durable reading", { channels: CHANNELS }, {
     }
   },
 
-  "06 9.7 a session without expiry is gone with its connection": async (house) => {
+  "a session without expiry is gone with its connection": async (house) => {
     for (const level of LEVELS) {
       const clientId = `9.7 ${level}`;
       const client = await house.client({ level, clientId });
@@ -189,7 +189,7 @@ rules("durable reading", { channels: CHANNELS }, {
     }
   },
 
-  "06 9.9 nothing comes under a filter after its UNSUBACK": async (house) => {
+  "nothing comes under a filter after its UNSUBACK": async (house) => {
     for (const topic of ["log/9.9", "values/9.9", "plain/9.9"]) {
       using client = await house.client({
         clientId: "9.9",
@@ -205,50 +205,52 @@ rules("durable reading", { channels: CHANNELS }, {
     }
   },
 
-  "06 9.10 latest: the state to a SUBSCRIBE, changes to a resumed session, deletions if asked for":
-    async (house) => {
-      await written(house, "values/9.10/a", "a");
-      await written(house, "values/9.10/b", "b");
-      const { client } = await durable(house, "9.10");
-      await subscribed(client, "values/9.10/+");
-      assert.deepEqual((await takenAll(client, 2)).map(text).sort(), ["a", "b"]);
-      await left(client);
-      await written(house, "values/9.10/a", "changed");
-      const again = (await durable(house, "9.10")).client;
-      await taken(again, "values/9.10/a", "changed");
+  "latest: the state to a SUBSCRIBE, changes to a resumed session, deletions if asked for": async (
+    house,
+  ) => {
+    await written(house, "values/9.10/a", "a");
+    await written(house, "values/9.10/b", "b");
+    const { client } = await durable(house, "9.10");
+    await subscribed(client, "values/9.10/+");
+    assert.deepEqual((await takenAll(client, 2)).map(text).sort(), ["a", "b"]);
+    await left(client);
+    await written(house, "values/9.10/a", "changed");
+    const again = (await durable(house, "9.10")).client;
+    await taken(again, "values/9.10/a", "changed");
+    await nothingMore(again);
+    await written(house, "values/9.10/b", "");
+    await taken(again, "values/9.10/b", "");
+    await again.subscribe({
+      subscriptions: [{ filter: "values/9.10/+", qos: 1 }],
+      properties: { userProperties: [["saguin-deletions", ""]] },
+    });
+    await again.expectSuback(1, [1]);
+    assert.deepEqual((await takenAll(again, 2)).map(text).sort(), ["", "changed"]);
+    again.close();
+  },
+
+  "broadcast to a durable session: what it missed, and exactly what was unacknowledged": async (
+    house,
+  ) => {
+    for (const level of LEVELS) {
+      const id = `9.11 ${level}`;
+      const topic = `plain/9.11/${level}`;
+      const { client } = await durable(house, id, { level });
+      await subscribed(client, topic);
+      await written(house, topic, "1", "2");
+      await taken(client, topic, "1");
+      await client.expectPublish(topic, "2");
+      client.close();
+      await house.away(id);
+      await written(house, topic, "3");
+      const again = (await durable(house, id, { level })).client;
+      assert.deepEqual((await takenAll(again, 2)).map(text), ["2", "3"]);
       await nothingMore(again);
-      await written(house, "values/9.10/b", "");
-      await taken(again, "values/9.10/b", "");
-      await again.subscribe({
-        subscriptions: [{ filter: "values/9.10/+", qos: 1 }],
-        properties: { userProperties: [["saguin-deletions", ""]] },
-      });
-      await again.expectSuback(1, [1]);
-      assert.deepEqual((await takenAll(again, 2)).map(text).sort(), ["", "changed"]);
       again.close();
-    },
+    }
+  },
 
-  "06 9.11 broadcast to a durable session: what it missed, and exactly what was unacknowledged":
-    async (house) => {
-      for (const level of LEVELS) {
-        const id = `9.11 ${level}`;
-        const topic = `plain/9.11/${level}`;
-        const { client } = await durable(house, id, { level });
-        await subscribed(client, topic);
-        await written(house, topic, "1", "2");
-        await taken(client, topic, "1");
-        await client.expectPublish(topic, "2");
-        client.close();
-        await house.away(id);
-        await written(house, topic, "3");
-        const again = (await durable(house, id, { level })).client;
-        assert.deepEqual((await takenAll(again, 2)).map(text), ["2", "3"]);
-        await nothingMore(again);
-        again.close();
-      }
-    },
-
-  "06 9.12 a PUBACK for what this connection was not sent is ignored": async (house) => {
+  "a PUBACK for what this connection was not sent is ignored": async (house) => {
     const { client } = await durable(house, "9.12");
     await subscribed(client, "log/9.12");
     for (const id of [1, 2, 65_535]) await client.puback(id);
@@ -263,7 +265,7 @@ rules("durable reading", { channels: CHANNELS }, {
     again.close();
   },
 
-  "06 9.13 PUBACKs held back for minutes only fill the Receive Maximum": async (house) => {
+  "PUBACKs held back for minutes only fill the Receive Maximum": async (house) => {
     using client = await house.client({ clientId: "9.13", properties: { receiveMaximum: 3 } });
     await subscribed(client, "log/9.13");
     await written(house, "log/9.13", "1", "2", "3", "4");
@@ -297,7 +299,7 @@ overBoth(
 );
 
 overBoth(
-  "06 9.8 a position below the floor: Session Present 0, and from the start again",
+  "a position below the floor: Session Present 0, and from the start again",
   { channels: CHANNELS.replace("log/#", "log/#\n  retention_period: 10s") },
   async (house) => {
     for (const level of LEVELS) {

@@ -54,7 +54,7 @@ channels:
 `;
 }
 
-Deno.test("06 14 --passwd add makes the file, --check-config judges, -config starts, SIGTERM ends it", async () => {
+Deno.test("--passwd add makes the file, --check-config judges, -config starts, SIGTERM ends it", async () => {
   const place = temporaryPlace();
   const passwords = `${place.directory}/passwords`;
   const file = `${place.directory}/harness.yaml`;

@@ -8,33 +8,32 @@ const CHANNELS = "log:\n  type: append\n  filter: log/#\njobs:\n  type: queue\n 
 const VERB = "$saguin/sessions/disconnect";
 
 rules("hanging up", { channels: CHANNELS }, {
-  "06 12 the target hears 0x98, or its socket closes; its session, position and filters stay":
-    async (
-      house,
-    ) => {
-      using admin = await house.client({ clientId: "12 admin" });
-      using writer = await house.client({ clientId: "12w" });
-      for (const level of [5, 4] as const) {
-        const id = `12 ${level}`;
-        const topic = `log/12/${level}`;
-        const { client } = await durable(house, id, { level });
-        await subscribed(client, topic);
-        await published(writer, topic, "before");
-        await taken(client, topic, "before");
-        const { reply, code } = await request(admin, VERB, id);
-        assert.deepEqual([text(reply!), code], ["hung-up", 0]);
-        if (level === 5) await client.expectClose(0x98);
-        else await client.expectClose();
-        await published(writer, topic, "after");
-        const again = await durable(house, id, { level });
-        assert.equal(again.present, true);
-        await taken(again.client, topic, "after");
-        await nothingMore(again.client);
-        again.client.close();
-      }
-    },
+  "the target hears 0x98, or its socket closes; its session, position and filters stay": async (
+    house,
+  ) => {
+    using admin = await house.client({ clientId: "12 admin" });
+    using writer = await house.client({ clientId: "12w" });
+    for (const level of [5, 4] as const) {
+      const id = `12 ${level}`;
+      const topic = `log/12/${level}`;
+      const { client } = await durable(house, id, { level });
+      await subscribed(client, topic);
+      await published(writer, topic, "before");
+      await taken(client, topic, "before");
+      const { reply, code } = await request(admin, VERB, id);
+      assert.deepEqual([text(reply!), code], ["hung-up", 0]);
+      if (level === 5) await client.expectClose(0x98);
+      else await client.expectClose();
+      await published(writer, topic, "after");
+      const again = await durable(house, id, { level });
+      assert.equal(again.present, true);
+      await taken(again.client, topic, "after");
+      await nothingMore(again.client);
+      again.client.close();
+    }
+  },
 
-  "06 12 a job that the target held goes back": async (house) => {
+  "a job that the target held goes back": async (house) => {
     using admin = await house.client({ clientId: "12 jobs admin" });
     using holder = await house.client({ clientId: "12 holder" });
     await subscribed(holder, "$saguin/queue/jobs");
@@ -51,7 +50,7 @@ rules("hanging up", { channels: CHANNELS }, {
     await request(next, responseTopic!, "ack", { correlationData });
   },
 
-  "06 12 nobody of that id, and what is refused": async (house) => {
+  "nobody of that id, and what is refused": async (house) => {
     using admin = await house.client({ clientId: "12 refused" });
     const { client } = await durable(house, "12 away");
     client.close();

@@ -18,7 +18,7 @@ jobs:
 const GET = "$saguin/kv/get";
 
 rules("kv/get", { channels: CHANNELS, limits: "max_topic_levels: 4" }, {
-  "06 4 the value, from publishers of both protocols; empty when there is none": async (house) => {
+  "the value, from publishers of both protocols; empty when there is none": async (house) => {
     using client = await house.client({ clientId: "4 reader" });
     using old = await house.client({ level: 4, clientId: "4 writer" });
     const value = async (key: string) => {
@@ -36,7 +36,7 @@ rules("kv/get", { channels: CHANNELS, limits: "max_topic_levels: 4" }, {
     assert.equal(await value("values/4"), "");
   },
 
-  "06 4 whoever asks becomes no subscriber": async (house) => {
+  "whoever asks becomes no subscriber": async (house) => {
     using client = await house.client({ clientId: "4 asks" });
     using writer = await house.client({ clientId: "4 changes" });
     await request(client, GET, "values/4 asks");
@@ -44,7 +44,7 @@ rules("kv/get", { channels: CHANNELS, limits: "max_topic_levels: 4" }, {
     await nothingMore(client);
   },
 
-  "06 4 a key that cannot be read says why on its PUBACK": async (house) => {
+  "a key that cannot be read says why on its PUBACK": async (house) => {
     using client = await house.client({ clientId: "4 refused" });
     assert.equal((await refused(client, GET, "")).code, 0x83);
     assert.equal((await refused(client, GET, "values/x", {})).code, 0x83);

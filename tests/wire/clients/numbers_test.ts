@@ -17,7 +17,7 @@ jobs:
 `;
 
 rules("numbers", { channels: CHANNELS }, {
-  "06 15 D14.7 a new job reaches an idle worker while no time passes": async (house) => {
+  "a new job reaches an idle worker while no time passes": async (house) => {
     using writer = await house.client({ clientId: "15w" });
     using worker = await house.client({ clientId: "15" });
     await subscribed(worker, "$saguin/queue/jobs");
@@ -33,7 +33,7 @@ rules("numbers", { channels: CHANNELS }, {
     await taken(reader, "jobs/__dlq/15", "work");
   },
 
-  "06 15 a position is stored 200 ms after the first acknowledgement, while connected": async (
+  "a position is stored 200 ms after the first acknowledgement, while connected": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "15 position w" });
@@ -55,7 +55,7 @@ rules("numbers", { channels: CHANNELS }, {
     client.close();
   },
 
-  "06 15 a client that is hung up sees its socket close well under 5 s": async (house) => {
+  "a client that is hung up sees its socket close well under 5 s": async (house) => {
     using admin = await house.client({ clientId: "15 admin" });
     for (const level of [5, 4] as const) {
       using client = await house.client({ level, clientId: "15 target" });

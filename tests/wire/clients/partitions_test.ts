@@ -36,7 +36,7 @@ async function declared(client: WireClient, filter: string, ...values: string[])
 }
 
 rules("declared slices", { channels: CHANNELS }, {
-  "06 10 the table of the hash": () => {
+  "the table of the hash": () => {
     const table: [string, number, number][] = [
       ["iot/depot/events/dev-1", 1, 0],
       ["iot/water/w-7/inspect", 2, 4],
@@ -49,7 +49,7 @@ rules("declared slices", { channels: CHANNELS }, {
     return Promise.resolve();
   },
 
-  "06 10 members of all slices get everything once: live, replayed, state and retained": async (
+  "members of all slices get everything once: live, replayed, state and retained": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "10w" });
@@ -77,7 +77,7 @@ rules("declared slices", { channels: CHANNELS }, {
     }
   },
 
-  "06 10 repeated is either; a declaration is resumed with its session": async (house) => {
+  "repeated is either; a declaration is resumed with its session": async (house) => {
     using writer = await house.client({ clientId: "10 either w" });
     const topics = Array.from({ length: 12 }, (_, i) => `log/10 either/${i}`);
     const mine = topics.filter((topic) => slice(topic, 3) !== 1);
@@ -94,7 +94,7 @@ rules("declared slices", { channels: CHANNELS }, {
     again.close();
   },
 
-  "06 10 an undeclared subscription of the client is owed everything": async (house) => {
+  "an undeclared subscription of the client is owed everything": async (house) => {
     using writer = await house.client({ clientId: "10 both w" });
     using client = await house.client({ clientId: "10 both" });
     await declared(client, "log/10 both/#", "topic_hash(2, 0)");
@@ -104,7 +104,7 @@ rules("declared slices", { channels: CHANNELS }, {
     await nothingMore(client);
   },
 
-  "06 10 what is no declaration is refused with the form; four faults have four sentences": async (
+  "what is no declaration is refused with the form; four faults have four sentences": async (
     house,
   ) => {
     using client = await house.client({ clientId: "10 refused" });

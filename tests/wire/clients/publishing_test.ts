@@ -20,7 +20,7 @@ small:
 const LIMITS = "max_topic_levels: 4\nmax_header_count: 2\nmax_header_bytes: 100";
 
 rules("publishing", { channels: CHANNELS, limits: LIMITS }, {
-  "06 8 an id is kept verbatim and never deduplicated; other reserved names are stripped": async (
+  "an id is kept verbatim and never deduplicated; other reserved names are stripped": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "8w" });
@@ -38,7 +38,7 @@ rules("publishing", { channels: CHANNELS, limits: LIMITS }, {
     assert.notDeepEqual(property(one, "saguin-offset"), property(two, "saguin-offset"));
   },
 
-  "06 8 reserved names elsewhere: CONNECT and SUBSCRIBE are refused, UNSUBSCRIBE says what it did not read":
+  "reserved names elsewhere: CONNECT and SUBSCRIBE are refused, UNSUBSCRIBE says what it did not read":
     async (house) => {
       const userProperties = [["saguin-nosuch", "1"]] as const;
       const refusedClient = await WireClient.open(house.port);
@@ -58,7 +58,7 @@ rules("publishing", { channels: CHANNELS, limits: LIMITS }, {
       assert.deepEqual(unsuback.properties.userProperties, [["saguin-unread", "saguin-nosuch"]]);
     },
 
-  "06 8 each refusal has its code and sentence, and the connection goes on": async (house) => {
+  "each refusal has its code and sentence, and the connection goes on": async (house) => {
     using client = await house.client({ clientId: "8 codes" });
     const cases: [
       topic: string,
@@ -87,7 +87,7 @@ rules("publishing", { channels: CHANNELS, limits: LIMITS }, {
     await published(client, "log/x", "served");
   },
 
-  "06 8 a topic that nobody claims or listens to is a success, in both protocols": async (
+  "a topic that nobody claims or listens to is a success, in both protocols": async (
     house,
   ) => {
     for (const level of [5, 4] as const) {
@@ -96,13 +96,13 @@ rules("publishing", { channels: CHANNELS, limits: LIMITS }, {
     }
   },
 
-  "06 8 a refused publish of a 3.1.1 client costs its connection": async (house) => {
+  "a refused publish of a 3.1.1 client costs its connection": async (house) => {
     using client = await house.client({ level: 4, clientId: "8 old" });
     await client.publish({ topic: "jobs/__dlq/x", payload: "x", qos: 1, packetId: 3 });
     await client.expectClose();
   },
 
-  "06 8 the delivered QoS is the lower of publish and subscription": async (house) => {
+  "the delivered QoS is the lower of publish and subscription": async (house) => {
     using writer = await house.client({ clientId: "8 qos w" });
     for (const topic of ["log/8 qos", "plain/8 qos"]) {
       for (const granted of [0, 1]) {

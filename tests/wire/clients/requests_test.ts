@@ -30,7 +30,7 @@ function durableClient(house: House, clientId: string): Promise<WireClient> {
 }
 
 rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB\nslowest_reader: none" }, {
-  "06 2.1 a request becomes no record, is not fanned out and not retained": async (house) => {
+  "a request becomes no record, is not fanned out and not retained": async (house) => {
     using client = await durableClient(house, "2.1");
     using other = await house.client({ clientId: "2.1 other" });
     await subscribed(other, "#");
@@ -53,7 +53,7 @@ rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB\nslowes
     await nothingMore(late);
   },
 
-  "06 2.2 the PUBACK is where a request is refused, and then nothing is replied": async (house) => {
+  "the PUBACK is where a request is refused, and then nothing is replied": async (house) => {
     using client = await durableClient(house, "2.2");
     for (const topic of ["$saguin/kv/get", "$saguin/sessions/disconnect"]) {
       assert.equal((await refused(client, topic)).code, 0x83, topic);
@@ -89,7 +89,7 @@ rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB\nslowes
       client.close();
     },
 
-  "06 2.4 Correlation Data comes back byte for byte, or not at all": async (house) => {
+  "Correlation Data comes back byte for byte, or not at all": async (house) => {
     using client = await durableClient(house, "2.4");
     const correlationData = Uint8Array.from({ length: 256 }, (_, i) => i);
     for (const [topic, payload] of VERBS) {
@@ -118,7 +118,7 @@ rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB\nslowes
     }
   },
 
-  "06 2.6 an answer does not queue behind deliveries": async (house) => {
+  "an answer does not queue behind deliveries": async (house) => {
     using writer = await house.client({ clientId: "2.6w" });
     for (let i = 0; i < 50; i++) await published(writer, "log/2.6", String(i));
     using client = await house.client({
@@ -132,7 +132,7 @@ rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB\nslowes
     assert.match(text(reply!), /"append"/);
   },
 
-  "06 2.7 without a Response Topic three verbs do nothing; a seek and an answer need none": async (
+  "without a Response Topic three verbs do nothing; a seek and an answer need none": async (
     house,
   ) => {
     using client = await durableClient(house, "2.7");
@@ -175,32 +175,31 @@ rules("requests", { channels: CHANNELS, limits: "max_message_size: 64KiB\nslowes
     await nothingMore(client);
   },
 
-  "06 2.9 MQTT 3.1.1: three verbs cost the connection, a seek works and is told by its reply":
-    async (
-      house,
-    ) => {
-      for (
-        const [topic, payload] of [
-          ["$saguin/catalogue/log", ""],
-          ["$saguin/kv/get", "values/x"],
-          ["$saguin/sessions/disconnect", "nobody"],
-        ]
-      ) {
-        using client = await house.client({ level: 4, clientId: "2.9" });
-        await client.publish({ topic, payload, qos: 1, packetId: 1 });
-        await client.expectClose();
-      }
-      using client = await house.client({ level: 4, clientId: "2.9 seek", cleanStart: false });
-      const seek = async (payload: string, reply: string) => {
-        await client.publish({ topic: SEEK, payload, qos: 1, packetId: 1 });
-        await client.expectPublish(SEEK + "/reply", reply);
-        await client.expectPuback(1);
-      };
-      await seek("nonsense", "malformed");
-      await seek("-1", String(house.broker.routes.channel("log")!.store.next()));
-    },
+  "MQTT 3.1.1: three verbs cost the connection, a seek works and is told by its reply": async (
+    house,
+  ) => {
+    for (
+      const [topic, payload] of [
+        ["$saguin/catalogue/log", ""],
+        ["$saguin/kv/get", "values/x"],
+        ["$saguin/sessions/disconnect", "nobody"],
+      ]
+    ) {
+      using client = await house.client({ level: 4, clientId: "2.9" });
+      await client.publish({ topic, payload, qos: 1, packetId: 1 });
+      await client.expectClose();
+    }
+    using client = await house.client({ level: 4, clientId: "2.9 seek", cleanStart: false });
+    const seek = async (payload: string, reply: string) => {
+      await client.publish({ topic: SEEK, payload, qos: 1, packetId: 1 });
+      await client.expectPublish(SEEK + "/reply", reply);
+      await client.expectPuback(1);
+    };
+    await seek("nonsense", "malformed");
+    await seek("-1", String(house.broker.routes.channel("log")!.store.next()));
+  },
 
-  "06 2.10 an asker that reads no answers is disconnected, and delays nobody": async (house) => {
+  "an asker that reads no answers is disconnected, and delays nobody": async (house) => {
     using deaf = await house.client({ clientId: "2.10" });
     using writer = await house.client({ clientId: "2.10w" });
     await published(writer, "values/2.10", "x".repeat(30_000));

@@ -19,7 +19,7 @@ jobs:
 const NOT_DEFINED = "this is not a topic saguin defines";
 
 rules("the reserved space", { channels: CHANNELS }, {
-  "06 1 a publish to any other topic of it is refused with the words that clients compare": async (
+  "a publish to any other topic of it is refused with the words that clients compare": async (
     house,
   ) => {
     using client = await house.client({ clientId: "1 publish" });
@@ -43,7 +43,7 @@ rules("the reserved space", { channels: CHANNELS }, {
     }
   },
 
-  "06 1 a seek or an answer that names no channel, or one of another type, is told which": async (
+  "a seek or an answer that names no channel, or one of another type, is told which": async (
     house,
   ) => {
     using client = await house.client({ clientId: "1 names", properties: { sessionExpiry: 60 } });
@@ -62,7 +62,7 @@ rules("the reserved space", { channels: CHANNELS }, {
     }
   },
 
-  "06 1 filters: a queue's pin and one's own seek answers, nothing else": async (house) => {
+  "filters: a queue's pin and one's own seek answers, nothing else": async (house) => {
     const cases: [string, number][] = [
       ["$saguin/queue/jobs", 0x01],
       ["$saguin/consumer/log/seek/reply", 0x01],
@@ -88,7 +88,7 @@ rules("the reserved space", { channels: CHANNELS }, {
     }
   },
 
-  "06 1 no wildcard reaches it": async (house) => {
+  "no wildcard reaches it": async (house) => {
     using all = await house.client({ clientId: "1 all", properties: { sessionExpiry: 60 } });
     for (const filter of ["#", "+/#", "+/catalogue/+"]) await subscribed(all, filter);
     using asking = await house.client({ clientId: "1 asking" });
@@ -101,18 +101,19 @@ rules("the reserved space", { channels: CHANNELS }, {
     await nothingMore(all);
   },
 
-  "06 1 a Will aimed at it refuses the CONNECT; a publish costs a 3.1.1 client its connection":
-    async (house) => {
-      for (const topic of ["$saguin/kv/get", "$saguin/queue/jobs/response", "$saguin/else"]) {
-        for (const level of [5, 4] as const) {
-          const client = await WireClient.open(house.port, level);
-          await client.connect({ level, clientId: "1 will", will: { topic, payload: "x" } });
-          await client.expectConnack(level === 5 ? 0x90 : 0x05);
-          await client.expectClose();
-        }
+  "a Will aimed at it refuses the CONNECT; a publish costs a 3.1.1 client its connection": async (
+    house,
+  ) => {
+    for (const topic of ["$saguin/kv/get", "$saguin/queue/jobs/response", "$saguin/else"]) {
+      for (const level of [5, 4] as const) {
+        const client = await WireClient.open(house.port, level);
+        await client.connect({ level, clientId: "1 will", will: { topic, payload: "x" } });
+        await client.expectConnack(level === 5 ? 0x90 : 0x05);
+        await client.expectClose();
       }
-      using four = await house.client({ level: 4, clientId: "1 closed" });
-      await four.publish({ topic: "$saguin/else", payload: "x", qos: 1, packetId: 9 });
-      await four.expectClose();
-    },
+    }
+    using four = await house.client({ level: 4, clientId: "1 closed" });
+    await four.publish({ topic: "$saguin/else", payload: "x", qos: 1, packetId: 9 });
+    await four.expectClose();
+  },
 });

@@ -18,7 +18,7 @@ jobs:
 const SCHEMA = `{"type":"record","name":"reading","fields":[]}`;
 
 rules("schemas", { channels: CHANNELS }, {
-  "06 11 registered, named by a producer, fetched by a consumer, retired": async (house) => {
+  "registered, named by a producer, fetched by a consumer, retired": async (house) => {
     using client = await house.client({ clientId: "11" });
     await published(client, "schemas/reading/1", SCHEMA);
     for (const topic of ["log/11", "schemas/x", "plain/11", "jobs/11"]) {

@@ -31,7 +31,7 @@ async function next(house: House): Promise<number> {
 }
 
 rules("seek", { channels: CHANNELS }, {
-  "06 5 each form of a position, and its answer": async (house) => {
+  "each form of a position, and its answer": async (house) => {
     using writer = await house.client({ clientId: "5w" });
     const { client } = await durable(house, "5 forms");
     const first = await next(house);
@@ -55,16 +55,16 @@ rules("seek", { channels: CHANNELS }, {
     client.close();
   },
 
-  "D11.3 D12.12 a position holds for a session that is resumed for its connection alone": async (
+  "a position holds for a session that is resumed for its connection alone": async (
     house,
   ) => {
-    const { client } = await durable(house, "D12.12 alone");
+    const { client } = await durable(house, "alone");
     using writer = await house.client({ clientId: "D12.12w" });
     await published(writer, "log/d12.12", "before");
     assert.equal((await asked(client, "-1")).code, 0);
     client.close();
-    await house.away("D12.12 alone");
-    const { client: again, present } = await durable(house, "D12.12 alone", { expiry: 0 });
+    await house.away("alone");
+    const { client: again, present } = await durable(house, "alone", { expiry: 0 });
     assert.equal(present, true);
     await subscribed(again, "log/d12.12");
     await published(writer, "log/d12.12", "after");
@@ -72,25 +72,24 @@ rules("seek", { channels: CHANNELS }, {
     again.close();
   },
 
-  "D11.18 a position that a client moved and does not read from is below the floor like any other":
-    async (
-      house,
-    ) => {
-      const log = house.broker.routes.channel("log");
-      assert.ok(log?.kind === "append");
-      using writer = await house.client({ clientId: "d11.18w" });
-      const { client } = await durable(house, "d11.18 moved");
-      await published(writer, "log/d11.18", "lost");
-      assert.equal((await asked(client, "0")).code, 0);
-      await log.store.removeMany(Array.from({ length: log.store.next() - 1 }, (_, i) => i + 1));
-      client.close();
-      await house.away("d11.18 moved");
-      const { client: again, present } = await durable(house, "d11.18 moved");
-      assert.equal(present, false);
-      again.close();
-    },
+  "a position that a client moved and does not read from is below the floor like any other": async (
+    house,
+  ) => {
+    const log = house.broker.routes.channel("log");
+    assert.ok(log?.kind === "append");
+    using writer = await house.client({ clientId: "d11.18w" });
+    const { client } = await durable(house, "d11.18 moved");
+    await published(writer, "log/d11.18", "lost");
+    assert.equal((await asked(client, "0")).code, 0);
+    await log.store.removeMany(Array.from({ length: log.store.next() - 1 }, (_, i) => i + 1));
+    client.close();
+    await house.away("d11.18 moved");
+    const { client: again, present } = await durable(house, "d11.18 moved");
+    assert.equal(present, false);
+    again.close();
+  },
 
-  "06 5 refusals: the word, the figure that helps, and 0x83 with a reason": async (house) => {
+  "refusals: the word, the figure that helps, and 0x83 with a reason": async (house) => {
     const { client } = await durable(house, "5 refused");
     const end = await next(house);
     const beyond = await asked(client, String(end + 1));
@@ -111,7 +110,7 @@ rules("seek", { channels: CHANNELS }, {
     client.close();
   },
 
-  "06 5 before it ever subscribed: the position waits for the SUBSCRIBE": async (house) => {
+  "before it ever subscribed: the position waits for the SUBSCRIBE": async (house) => {
     using writer = await house.client({ clientId: "5 early w" });
     const { client } = await durable(house, "5 early");
     await published(writer, "log/5 early", "old");
@@ -125,7 +124,7 @@ rules("seek", { channels: CHANNELS }, {
     client.close();
   },
 
-  "06 5 MQTT 3.1.1 seeks too: the answers come on the channel's own reply topic": async (house) => {
+  "MQTT 3.1.1 seeks too: the answers come on the channel's own reply topic": async (house) => {
     using writer = await house.client({ clientId: "5 old w" });
     const { client } = await durable(house, "5 old", { level: 4 });
     await subscribed(client, "log/5 old");
@@ -144,7 +143,7 @@ rules("seek", { channels: CHANNELS }, {
     client.close();
   },
 
-  "06 5 a seek concerns its asker alone": async (house) => {
+  "a seek concerns its asker alone": async (house) => {
     using writer = await house.client({ clientId: "5 alone w" });
     const one = (await durable(house, "5 one")).client;
     const two = (await durable(house, "5 two")).client;

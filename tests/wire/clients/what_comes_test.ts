@@ -18,7 +18,7 @@ const OWN = ["saguin-id", "saguin-offset", "saguin-timestamp"];
 const HEADERS = [["k", "1"], ["", ""], ["k", "2"]] as const;
 
 rules("deliveries", { channels: CHANNELS }, {
-  "06 7 the broker's labels once each, the publisher's properties whole, empty ones too": async (
+  "the broker's labels once each, the publisher's properties whole, empty ones too": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "7w" });
@@ -49,7 +49,7 @@ rules("deliveries", { channels: CHANNELS }, {
     }
   },
 
-  "06 7 forms: a UUIDv7, decimal offsets, Unix milliseconds": async (house) => {
+  "forms: a UUIDv7, decimal offsets, Unix milliseconds": async (house) => {
     using writer = await house.client({ clientId: "7 forms w" });
     using reader = await house.client({ clientId: "7 forms" });
     await subscribed(reader, "log/7 forms");
@@ -63,7 +63,7 @@ rules("deliveries", { channels: CHANNELS }, {
     assert.deepEqual([Number(timestamp), Number(expires)], [at, at + 60_000]);
   },
 
-  "06 7 the channel's name where the filter reaches more than one": async (house) => {
+  "the channel's name where the filter reaches more than one": async (house) => {
     using writer = await house.client({ clientId: "7 name w" });
     using reader = await house.client({ clientId: "7 name" });
     await subscribed(reader, "+/7 name");
@@ -77,7 +77,7 @@ rules("deliveries", { channels: CHANNELS }, {
     assert.deepEqual(property(await taken(narrow), "saguin-channel"), []);
   },
 
-  "06 7 broadcast has no offset, and an id only from its publisher": async (house) => {
+  "broadcast has no offset, and an id only from its publisher": async (house) => {
     using writer = await house.client({ clientId: "7 plain w" });
     using reader = await house.client({ clientId: "7 plain" });
     await subscribed(reader, "plain/#");
@@ -88,7 +88,7 @@ rules("deliveries", { channels: CHANNELS }, {
     assert.deepEqual(properties.userProperties, [["saguin-id", "mine"]]);
   },
 
-  "06 7 a 3.1.1 reader has topic and payload": async (house) => {
+  "a 3.1.1 reader has topic and payload": async (house) => {
     using writer = await house.client({ clientId: "7 old w" });
     using reader = await house.client({ level: 4, clientId: "7 old" });
     for (const topic of ["log/7 old", "values/7 old", "plain/7 old"]) {
@@ -98,22 +98,21 @@ rules("deliveries", { channels: CHANNELS }, {
     }
   },
 
-  "06 7 latest: RETAIN with the state, not with a change; a higher offset; a deletion is empty":
-    async (house) => {
-      using writer = await house.client({ level: 4, clientId: "7 state w" });
-      using reader = await house.client({ clientId: "7 state" });
-      await published(writer, "values/7 state", "one");
-      await subscribed(reader, "values/7 state");
-      const state = await taken(reader, "values/7 state", "one");
-      await published(writer, "values/7 state", "two");
-      const change = await taken(reader, "values/7 state", "two");
-      await published(writer, "values/7 state", "");
-      const gone = await taken(reader, "values/7 state", "");
-      assert.deepEqual([state.retain, change.retain, gone.retain], [true, false, false]);
-      const offsets = [state, change, gone].map((each) =>
-        Number(property(each, "saguin-offset")[0])
-      );
-      assert.deepEqual(offsets, [...offsets].sort((a, b) => a - b));
-      assert.equal(new Set(offsets).size, 3);
-    },
+  "latest: RETAIN with the state, not with a change; a higher offset; a deletion is empty": async (
+    house,
+  ) => {
+    using writer = await house.client({ level: 4, clientId: "7 state w" });
+    using reader = await house.client({ clientId: "7 state" });
+    await published(writer, "values/7 state", "one");
+    await subscribed(reader, "values/7 state");
+    const state = await taken(reader, "values/7 state", "one");
+    await published(writer, "values/7 state", "two");
+    const change = await taken(reader, "values/7 state", "two");
+    await published(writer, "values/7 state", "");
+    const gone = await taken(reader, "values/7 state", "");
+    assert.deepEqual([state.retain, change.retain, gone.retain], [true, false, false]);
+    const offsets = [state, change, gone].map((each) => Number(property(each, "saguin-offset")[0]));
+    assert.deepEqual(offsets, [...offsets].sort((a, b) => a - b));
+    assert.equal(new Set(offsets).size, 3);
+  },
 });

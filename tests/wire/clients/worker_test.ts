@@ -52,7 +52,7 @@ const attempt = (offer: Offer) => Number(property(offer, "saguin-attempt")[0]);
 
 /** Each rule leaves the queue empty. */
 rules("workers", { channels: CHANNELS }, {
-  "06 6.1 one form at QoS 1; QoS 2 is granted 1; 3.1.1 is no worker": async (house) => {
+  "one form at QoS 1; QoS 2 is granted 1; 3.1.1 is no worker": async (house) => {
     using client = await house.client({ clientId: "6.1" });
     const declared = { userProperties: [["saguin-filter", "topic_hash(2, 0)"] as const] };
     const cases: [string, { qos: number; noLocal?: boolean }, number, boolean?][] = [
@@ -78,34 +78,33 @@ rules("workers", { channels: CHANNELS }, {
     await old.expectSuback(1, [0x80]);
   },
 
-  "06 6.2 an offer: the job's own topic, the publisher's headers, the broker's reply address":
-    async (
-      house,
-    ) => {
-      using client = await worker(house, "6.2");
-      using writer = await house.client({ clientId: "6.2w" });
-      await published(writer, "jobs/6.2", "work", {
-        properties: {
-          responseTopic: "theirs",
-          correlationData: new Uint8Array([9]),
-          messageExpiry: 60,
-          userProperties: [["a", "1"], ["a", "2"]],
-        } as never,
-      });
-      const offer = await offered(house, client, "work");
-      assert.deepEqual([offer.topic, offer.qos], ["jobs/6.2", 1]);
-      const { responseTopic, correlationData } = offer.properties;
-      assert.equal(responseTopic, PIN + "/response");
-      assert.ok(correlationData!.length >= 1 && correlationData!.length <= 32);
-      assert.deepEqual(property(offer, "a"), ["1", "2"]);
-      for (const name of ["id", "offset", "timestamp", "attempt", "expires"]) {
-        assert.equal(property(offer, `saguin-${name}`).length, 1, name);
-      }
-      assert.deepEqual(property(offer, "saguin-channel"), []);
-      await answer(client, offer, "ack");
-    },
+  "an offer: the job's own topic, the publisher's headers, the broker's reply address": async (
+    house,
+  ) => {
+    using client = await worker(house, "6.2");
+    using writer = await house.client({ clientId: "6.2w" });
+    await published(writer, "jobs/6.2", "work", {
+      properties: {
+        responseTopic: "theirs",
+        correlationData: new Uint8Array([9]),
+        messageExpiry: 60,
+        userProperties: [["a", "1"], ["a", "2"]],
+      } as never,
+    });
+    const offer = await offered(house, client, "work");
+    assert.deepEqual([offer.topic, offer.qos], ["jobs/6.2", 1]);
+    const { responseTopic, correlationData } = offer.properties;
+    assert.equal(responseTopic, PIN + "/response");
+    assert.ok(correlationData!.length >= 1 && correlationData!.length <= 32);
+    assert.deepEqual(property(offer, "a"), ["1", "2"]);
+    for (const name of ["id", "offset", "timestamp", "attempt", "expires"]) {
+      assert.equal(property(offer, `saguin-${name}`).length, 1, name);
+    }
+    assert.deepEqual(property(offer, "saguin-channel"), []);
+    await answer(client, offer, "ack");
+  },
 
-  "06 6.3 06 6.4 one job a worker; an answer brings the next at once": async (
+  "one job a worker; an answer brings the next at once": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "6.3w" });
@@ -124,33 +123,32 @@ rules("workers", { channels: CHANNELS }, {
     await answer(two, fourth, "ack");
   },
 
-  "06 6.5 06 6.8 an answer applies to a current id of its own session, with one of two words":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "6.5w" });
-      using client = await worker(house, "6.5");
-      using other = await house.client({ clientId: "6.5 other" });
-      await published(writer, "jobs/6.5", "work");
-      const offer = await offered(house, client, "work");
-      await answer(other, offer, "ack");
-      for (const word of ["Ack", "ack ", "done", ""]) await answer(client, offer, word);
-      const unknown = { ...offer, properties: { ...offer.properties } };
-      unknown.properties.correlationData = new Uint8Array([1, 2, 3]);
-      await answer(client, unknown, "ack");
-      // Still held: nobody else gets it.
-      using second = await worker(house, "6.5 second");
-      await house.time.pass(TICK_MS);
-      await nothingMore(second);
-      await answer(client, offer, "ack");
-      // And gone.
-      client.close();
-      await house.away("6.5");
-      await house.time.pass(TICK_MS);
-      await nothingMore(second);
-    },
+  "an answer applies to a current id of its own session, with one of two words": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "6.5w" });
+    using client = await worker(house, "6.5");
+    using other = await house.client({ clientId: "6.5 other" });
+    await published(writer, "jobs/6.5", "work");
+    const offer = await offered(house, client, "work");
+    await answer(other, offer, "ack");
+    for (const word of ["Ack", "ack ", "done", ""]) await answer(client, offer, word);
+    const unknown = { ...offer, properties: { ...offer.properties } };
+    unknown.properties.correlationData = new Uint8Array([1, 2, 3]);
+    await answer(client, unknown, "ack");
+    // Still held: nobody else gets it.
+    using second = await worker(house, "6.5 second");
+    await house.time.pass(TICK_MS);
+    await nothingMore(second);
+    await answer(client, offer, "ack");
+    // And gone.
+    client.close();
+    await house.away("6.5");
+    await house.time.pass(TICK_MS);
+    await nothingMore(second);
+  },
 
-  "06 6.6 06 6.7 PUBACK and answer in either order; the attempt is spent at the first": async (
+  "PUBACK and answer in either order; the attempt is spent at the first": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "6.6w" });
@@ -184,7 +182,7 @@ rules("workers", { channels: CHANNELS }, {
     await answer(last, fifth, "ack");
   },
 
-  "06 6.7 I7 the visibility timeout starts at PUBACK": async (house) => {
+  "I7 the visibility timeout starts at PUBACK": async (house) => {
     using writer = await house.client({ clientId: "6.7w" });
     using client = await worker(house, "6.7");
     await published(writer, "jobs/6.7", "work");
@@ -203,7 +201,7 @@ rules("workers", { channels: CHANNELS }, {
     await answer(second, again, "ack");
   },
 
-  "06 6.9 a returned job waits out its gap, and is stepped over meanwhile": async (house) => {
+  "a returned job waits out its gap, and is stepped over meanwhile": async (house) => {
     using writer = await house.client({ clientId: "6.9w" });
     using client = await worker(house, "6.9");
     await published(writer, "jobs/6.9", "failing");
@@ -257,7 +255,7 @@ rules("workers", { channels: CHANNELS }, {
     await nothingMore(second);
   },
 
-  "06 6.11 a connection's end gives its job back, and it is not sent again on resume": async (
+  "a connection's end gives its job back, and it is not sent again on resume": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "6.11w" });
@@ -280,7 +278,7 @@ rules("workers", { channels: CHANNELS }, {
     await left(resumed);
   },
 
-  "06 6.9 max_attempts 1: a dead letter at once, and redriving makes a new job of the same identity":
+  "max_attempts 1: a dead letter at once, and redriving makes a new job of the same identity":
     async (house) => {
       using writer = await house.client({ clientId: "6 dlq w" });
       using client = await worker(house, "6 dlq", "once");
@@ -307,7 +305,7 @@ rules("workers", { channels: CHANNELS }, {
 });
 
 overBoth(
-  "06 6.12 after a restart held jobs are there at once, ids are dead, attempts are kept",
+  "after a restart held jobs are there at once, ids are dead, attempts are kept",
   { channels: CHANNELS, snapshots: true },
   async (house) => {
     using writer = await house.client({ clientId: "w" });

@@ -47,7 +47,7 @@ overBoth(
 );
 
 overBoth(
-  "D11.18 I1 retention that passes where a reader began while the broker is down ends its session",
+  "I1 retention that passes where a reader began while the broker is down ends its session",
   { channels: CHANNELS },
   async (house) => {
     const { client } = await durable(house, "r");
@@ -85,7 +85,7 @@ overBoth("D12.13 what waits to be sent again is given up by a seek", {
   again.close();
 });
 
-overBoth("D20.1 a record at QoS 0 waits for what is sent again before it", {
+overBoth("a record at QoS 0 waits for what is sent again before it", {
   channels: CHANNELS,
 }, async (house) => {
   const { client } = await durable(house, "r");
@@ -106,7 +106,7 @@ overBoth("D20.1 a record at QoS 0 waits for what is sent again before it", {
   again.close();
 });
 
-overBoth("D9.5 I8 a group's copy of a value keeps its identity over a restart", {
+overBoth("I8 a group's copy of a value keeps its identity over a restart", {
   channels: "log:\n  type: latest\n  filter: log/#",
   snapshots: true,
 }, async (house) => {
@@ -124,7 +124,7 @@ overBoth("D9.5 I8 a group's copy of a value keeps its identity over a restart", 
   again.close();
 });
 
-overBoth("D8.5 I18 subscribing again forgets nothing that is owed, over a restart", {
+overBoth("I18 subscribing again forgets nothing that is owed, over a restart", {
   channels: CHANNELS,
   snapshots: true,
 }, async (house) => {

@@ -39,20 +39,19 @@ async function payloads(client: WireClient, count: number): Promise<string[]> {
 }
 
 rules("append channels", { channels: CHANNELS }, {
-  "D11.1 D11.3 D20.1 without a position a reader starts at the floor, in offset order, for both protocols":
-    async (
-      house,
-    ) => {
-      await filled(house, "d11.1w", "log/d11.1", 300);
-      for (const level of [5, 4] as const) {
-        using client = await house.client({ level, clientId: `d11.1-${level}` });
-        await subscribed(client, "log/d11.1");
-        for (let i = 1; i <= 300; i++) await taken(client, "log/d11.1", String(i));
-        await nothingMore(client);
-      }
-    },
+  "without a position a reader starts at the floor, in offset order, for both protocols": async (
+    house,
+  ) => {
+    await filled(house, "d11.1w", "log/d11.1", 300);
+    for (const level of [5, 4] as const) {
+      using client = await house.client({ level, clientId: `d11.1-${level}` });
+      await subscribed(client, "log/d11.1");
+      for (let i = 1; i <= 300; i++) await taken(client, "log/d11.1", String(i));
+      await nothingMore(client);
+    }
+  },
 
-  "D11.2 D11.17 no RETAIN, in replay or live, unless RAP asked for the publisher's": async (
+  "no RETAIN, in replay or live, unless RAP asked for the publisher's": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d11.2w" });
@@ -67,7 +66,7 @@ rules("append channels", { channels: CHANNELS }, {
     }
   },
 
-  "D11.3 start: tail serves what arrives next": async (house) => {
+  "start: tail serves what arrives next": async (house) => {
     await filled(house, "d11.3w", "tail/d11.3", 3);
     const { client } = await durable(house, "d11.3");
     await subscribed(client, "tail/#");
@@ -82,7 +81,7 @@ rules("append channels", { channels: CHANNELS }, {
     again.close();
   },
 
-  "D11.8 history of a start: tail channel takes a durable session and a seek": async (house) => {
+  "history of a start: tail channel takes a durable session and a seek": async (house) => {
     const { client } = await durable(house, "d11.8");
     await subscribed(client, "tail/#");
     await client.publish({
@@ -102,7 +101,7 @@ rules("append channels", { channels: CHANNELS }, {
     client.close();
   },
 
-  "D11.4 the filters of one SUBSCRIBE are all recorded before any of them replays": async (
+  "the filters of one SUBSCRIBE are all recorded before any of them replays": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d11.4w" });
@@ -117,7 +116,7 @@ rules("append channels", { channels: CHANNELS }, {
     assert.deepEqual(await payloads(client, 4), ["two/a/x", "two/b/x", "two/a/x", "two/b/x"]);
   },
 
-  "D11.5 06 9.6 a later filter does not reach back, and subscribing again neither rewinds nor repeats":
+  "D11.5 a later filter does not reach back, and subscribing again neither rewinds nor repeats":
     async (
       house,
     ) => {
@@ -142,76 +141,76 @@ rules("append channels", { channels: CHANNELS }, {
       client.close();
     },
 
-  "D11.6 D11.7 Retain Handling 2 is from now on, position stored at the head; 0 and 1 replay":
-    async (house) => {
-      await filled(house, "d11.6w", "log/d11.6", 3);
-      for (const retainHandling of [0, 1]) {
-        using client = await house.client({ clientId: "d11.6a" });
-        await subscribed(client, "log/d11.6", 1, { retainHandling });
-        assert.deepEqual(await payloads(client, 3), ["1", "2", "3"]);
-        await subscribed(client, "log/d11.6", 1, { retainHandling });
-        await nothingMore(client);
-      }
-      const { client } = await durable(house, "d11.6");
-      await subscribed(client, "log/d11.6", 1, { retainHandling: 2 });
+  "D11.7 Retain Handling 2 is from now on, position stored at the head; 0 and 1 replay": async (
+    house,
+  ) => {
+    await filled(house, "d11.6w", "log/d11.6", 3);
+    for (const retainHandling of [0, 1]) {
+      using client = await house.client({ clientId: "d11.6a" });
+      await subscribed(client, "log/d11.6", 1, { retainHandling });
+      assert.deepEqual(await payloads(client, 3), ["1", "2", "3"]);
+      await subscribed(client, "log/d11.6", 1, { retainHandling });
       await nothingMore(client);
-      await filled(house, "d11.6w", "log/d11.6", 2);
-      assert.deepEqual(await payloads(client, 2), ["1", "2"]);
-      client.close();
-      await house.away("d11.6");
-      await filled(house, "d11.6w", "log/d11.6", 2);
-      // With a position: it is committed at the head, and the backlog dropped.
-      const { client: again } = await durable(house, "d11.6", {
-        properties: { receiveMaximum: 1 },
-      });
-      await again.expectPublish("log/d11.6", "1");
-      await subscribed(again, "log/d11.6", 1, { retainHandling: 2 });
-      again.close();
-      await house.away("d11.6");
-      const { client: last } = await durable(house, "d11.6");
-      await nothingMore(last);
-      last.close();
-      using ephemeral = await house.client({ clientId: "d11.6e" });
-      await subscribed(ephemeral, "log/d11.6", 1, { retainHandling: 2 });
-      await nothingMore(ephemeral);
-    },
+    }
+    const { client } = await durable(house, "d11.6");
+    await subscribed(client, "log/d11.6", 1, { retainHandling: 2 });
+    await nothingMore(client);
+    await filled(house, "d11.6w", "log/d11.6", 2);
+    assert.deepEqual(await payloads(client, 2), ["1", "2"]);
+    client.close();
+    await house.away("d11.6");
+    await filled(house, "d11.6w", "log/d11.6", 2);
+    // With a position: it is committed at the head, and the backlog dropped.
+    const { client: again } = await durable(house, "d11.6", {
+      properties: { receiveMaximum: 1 },
+    });
+    await again.expectPublish("log/d11.6", "1");
+    await subscribed(again, "log/d11.6", 1, { retainHandling: 2 });
+    again.close();
+    await house.away("d11.6");
+    const { client: last } = await durable(house, "d11.6");
+    await nothingMore(last);
+    last.close();
+    using ephemeral = await house.client({ clientId: "d11.6e" });
+    await subscribed(ephemeral, "log/d11.6", 1, { retainHandling: 2 });
+    await nothingMore(ephemeral);
+  },
 
-  "D11.10 D11.11 D11.12 a durable consumer resumes at its lowest unacknowledged offset, at every QoS":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "d11.10w" });
-      for (const qos of [1, 2]) {
-        const id = `d11.10-${qos}`;
-        for (let i = 1; i <= 4; i++) await publishedTwice(writer, `log/${id}`, String(i));
-        const { client } = await durable(house, id, { properties: { receiveMaximum: 3 } });
-        await subscribed(client, `log/${id}`, qos);
-        const sent: Received<"publish">[] = [];
-        for (let i = 1; i <= 3; i++) sent.push(await client.expectPublish(`log/${id}`, String(i)));
-        // The second is done, the first is not; the window has room for the fourth.
-        const { packetId } = sent[1];
-        if (qos === 1) await client.puback(packetId);
-        else {
-          await client.pubrec(packetId);
-          await client.expectPubrel(packetId);
-          await client.pubcomp(packetId);
-        }
-        await client.expectPublish(`log/${id}`, "4");
-        await nothingMore(client);
-        client.close();
-        await house.away(id);
-        const log = house.broker.routes.channel("log");
-        assert.ok(log?.kind === "append");
-        const consumer = log.consumer(house.broker.sessions.get(id)!)!;
-        assert.equal(consumer.position, offset(sent[0]));
-        const { client: again } = await durable(house, id);
-        const first = await again.expectPublish(`log/${id}`, "1");
-        assert.deepEqual([first.packetId, first.dup], [sent[0].packetId, true]);
-        again.close();
+  "a durable consumer resumes at its lowest unacknowledged offset, at every QoS": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d11.10w" });
+    for (const qos of [1, 2]) {
+      const id = `d11.10-${qos}`;
+      for (let i = 1; i <= 4; i++) await publishedTwice(writer, `log/${id}`, String(i));
+      const { client } = await durable(house, id, { properties: { receiveMaximum: 3 } });
+      await subscribed(client, `log/${id}`, qos);
+      const sent: Received<"publish">[] = [];
+      for (let i = 1; i <= 3; i++) sent.push(await client.expectPublish(`log/${id}`, String(i)));
+      // The second is done, the first is not; the window has room for the fourth.
+      const { packetId } = sent[1];
+      if (qos === 1) await client.puback(packetId);
+      else {
+        await client.pubrec(packetId);
+        await client.expectPubrel(packetId);
+        await client.pubcomp(packetId);
       }
-    },
+      await client.expectPublish(`log/${id}`, "4");
+      await nothingMore(client);
+      client.close();
+      await house.away(id);
+      const log = house.broker.routes.channel("log");
+      assert.ok(log?.kind === "append");
+      const consumer = log.consumer(house.broker.sessions.get(id)!)!;
+      assert.equal(consumer.position, offset(sent[0]));
+      const { client: again } = await durable(house, id);
+      const first = await again.expectPublish(`log/${id}`, "1");
+      assert.deepEqual([first.packetId, first.dup], [sent[0].packetId, true]);
+      again.close();
+    }
+  },
 
-  "D11.12 at QoS 0 the position moves with the write": async (house) => {
+  "at QoS 0 the position moves with the write": async (house) => {
     await filled(house, "d11.12w", "log/d11.12", 3);
     const { client } = await durable(house, "d11.12");
     await subscribed(client, "log/d11.12", 0);
@@ -223,7 +222,7 @@ rules("append channels", { channels: CHANNELS }, {
     again.close();
   },
 
-  "D11.13 the position moves past what is stepped over": async (house) => {
+  "the position moves past what is stepped over": async (house) => {
     using writer = await house.client({ clientId: "d11.13w" });
     const { client } = await durable(house, "d11.13");
     await subscribed(client, "log/d11.13", 1, { noLocal: true });
@@ -252,28 +251,27 @@ rules("append channels", { channels: CHANNELS }, {
     assert.equal(stored!.offset, offset(got[2]) + 1);
   },
 
-  "D11.16 06 9.4 on resume the session re-sends what is unacknowledged, and the channel continues above":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "d11.16w" });
-      const { client } = await durable(house, "d11.16");
-      await subscribed(client, "log/d11.16");
-      await published(writer, "log/d11.16", "A");
-      const first = await client.expectPublish("log/d11.16", "A");
-      client.close();
-      await house.away("d11.16");
-      await published(writer, "log/d11.16", "B");
-      const { client: again } = await durable(house, "d11.16");
-      const a = await again.expectPublish("log/d11.16", "A");
-      assert.deepEqual([a.dup, a.packetId, offset(a)], [true, first.packetId, offset(first)]);
-      const b = await again.expectPublish("log/d11.16", "B");
-      assert.deepEqual([b.dup, offset(b)], [false, offset(a) + 1]);
-      await nothingMore(again);
-      again.close();
-    },
+  "on resume the session re-sends what is unacknowledged, and the channel continues above": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d11.16w" });
+    const { client } = await durable(house, "d11.16");
+    await subscribed(client, "log/d11.16");
+    await published(writer, "log/d11.16", "A");
+    const first = await client.expectPublish("log/d11.16", "A");
+    client.close();
+    await house.away("d11.16");
+    await published(writer, "log/d11.16", "B");
+    const { client: again } = await durable(house, "d11.16");
+    const a = await again.expectPublish("log/d11.16", "A");
+    assert.deepEqual([a.dup, a.packetId, offset(a)], [true, first.packetId, offset(first)]);
+    const b = await again.expectPublish("log/d11.16", "B");
+    assert.deepEqual([b.dup, offset(b)], [false, offset(a) + 1]);
+    await nothingMore(again);
+    again.close();
+  },
 
-  "06 9.2 the position is the session's: it outlives UNSUBSCRIBE and clean DISCONNECT": async (
+  "the position is the session's: it outlives UNSUBSCRIBE and clean DISCONNECT": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "9.2w" });
@@ -295,42 +293,41 @@ rules("append channels", { channels: CHANNELS }, {
     again.close();
   },
 
-  "D11.18 D11.20 a position below the floor is told at CONNECT by Session Present 0; others are kept":
-    async (
-      house,
-    ) => {
-      const log = house.broker.routes.channel("log");
-      assert.ok(log?.kind === "append");
-      for (const level of [5, 4] as const) {
-        const id = `d11.18-${level}`;
-        using writer = await house.client({ clientId: "d11.18w" });
-        const { client } = await durable(house, id, { level });
-        await client.subscribe({
-          subscriptions: [{ filter: `log/${id}`, qos: 1 }, { filter: `two/a/${id}`, qos: 1 }],
-        });
-        await client.expectSuback(1, [1, 1]);
-        await published(writer, `two/a/${id}`, "read before");
-        await taken(client, `two/a/${id}`, "read before");
-        await client.disconnect();
-        for (const payload of ["lost", "kept"]) await published(writer, `log/${id}`, payload);
-        await log.store.removeMany(
-          Array.from({ length: log.store.next() - 2 }, (_, i) => i + 1),
-        );
-        const { client: again, present } = await durable(house, id, { level });
-        assert.equal(present, false);
-        await nothingMore(again);
-        await again.subscribe({
-          subscriptions: [{ filter: `log/${id}`, qos: 1 }, { filter: `two/a/${id}`, qos: 1 }],
-        });
-        await again.expectSuback(1, [1, 1]);
-        await taken(again, `log/${id}`, "kept");
-        await nothingMore(again);
-        again.close();
-        await house.away(id);
-      }
-    },
+  "a position below the floor is told at CONNECT by Session Present 0; others are kept": async (
+    house,
+  ) => {
+    const log = house.broker.routes.channel("log");
+    assert.ok(log?.kind === "append");
+    for (const level of [5, 4] as const) {
+      const id = `d11.18-${level}`;
+      using writer = await house.client({ clientId: "d11.18w" });
+      const { client } = await durable(house, id, { level });
+      await client.subscribe({
+        subscriptions: [{ filter: `log/${id}`, qos: 1 }, { filter: `two/a/${id}`, qos: 1 }],
+      });
+      await client.expectSuback(1, [1, 1]);
+      await published(writer, `two/a/${id}`, "read before");
+      await taken(client, `two/a/${id}`, "read before");
+      await client.disconnect();
+      for (const payload of ["lost", "kept"]) await published(writer, `log/${id}`, payload);
+      await log.store.removeMany(
+        Array.from({ length: log.store.next() - 2 }, (_, i) => i + 1),
+      );
+      const { client: again, present } = await durable(house, id, { level });
+      assert.equal(present, false);
+      await nothingMore(again);
+      await again.subscribe({
+        subscriptions: [{ filter: `log/${id}`, qos: 1 }, { filter: `two/a/${id}`, qos: 1 }],
+      });
+      await again.expectSuback(1, [1, 1]);
+      await taken(again, `log/${id}`, "kept");
+      await nothingMore(again);
+      again.close();
+      await house.away(id);
+    }
+  },
 
-  "D11.19 D16.1 a connected consumer that retention overtakes goes on at the floor, and the loss is logged":
+  "D11.19 a connected consumer that retention overtakes goes on at the floor, and the loss is logged":
     async (
       house,
     ) => {
@@ -354,7 +351,7 @@ rules("append channels", { channels: CHANNELS }, {
 });
 
 overBoth(
-  "D11.15 D11.22 D22.4 after a kill unacknowledged records come again as new packets, from the stored position",
+  "D11.22 after a kill unacknowledged records come again as new packets, from the stored position",
   {
     channels: CHANNELS,
   },

@@ -13,7 +13,7 @@ import { overBoth, text } from "../../support/house.ts";
 import { until } from "../../support/wait.ts";
 
 overBoth(
-  "D8.7 D22.5 after a kill unacknowledged messages go again under their identifiers, stored or not",
+  "after a kill unacknowledged messages go again under their identifiers, stored or not",
   {},
   async (house) => {
     const { client } = await durable(house, "a");
@@ -137,7 +137,7 @@ overBoth(
 );
 
 overBoth(
-  "D8.13 a message is not kept for a session or a group that ended while it was being stored",
+  "a message is not kept for a session or a group that ended while it was being stored",
   {},
   async (house) => {
     for (const filter of ["t", "$share/g/t"]) {
@@ -158,7 +158,7 @@ overBoth(
 );
 
 overBoth(
-  "D21.1 D6.7 a takeover with a smaller Receive Maximum holds for what was being stored for the old connection",
+  "D6.7 a takeover with a smaller Receive Maximum holds for what was being stored for the old connection",
   {},
   async (house) => {
     const { client } = await durable(house, "reader", { properties: { receiveMaximum: 10 } });

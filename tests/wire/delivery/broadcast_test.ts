@@ -28,7 +28,7 @@ rules(
       "session_queue_bytes: 64KiB\nmax_message_size: 32KiB\nburst_bytes: 0\nslowest_reader: none",
   },
   {
-    "D8.1 D4.6 live deliveries go to whoever is subscribed when it is published, one copy each at the lower QoS":
+    "live deliveries go to whoever is subscribed when it is published, one copy each at the lower QoS":
       async (
         house,
       ) => {
@@ -58,7 +58,7 @@ rules(
         await nothingMore(late);
       },
 
-    "D8.13 nobody owes a message to a session that ended while it was stored": async (house) => {
+    "nobody owes a message to a session that ended while it was stored": async (house) => {
       const id = "d8.13e";
       const { client } = await durable(house, id);
       await subscribed(client, `${id}/#`);
@@ -75,7 +75,7 @@ rules(
       client.close();
     },
 
-    "D8.5 D8.13 a message is in the log once, until every durable session has had it": async (
+    "a message is in the log once, until every durable session has had it": async (
       house,
     ) => {
       const clients: WireClient[] = [];
@@ -97,7 +97,7 @@ rules(
       }
     },
 
-    "D8.5 a later subscription does not reach back": async (house) => {
+    "a later subscription does not reach back": async (house) => {
       const { client } = await durable(house, "d8.5d");
       await subscribed(client, "d8.5d/a");
       client.close();
@@ -112,7 +112,7 @@ rules(
       again.close();
     },
 
-    "D8.6 PUBACK waits for the log's write, and for no session": async (house, provider) => {
+    "PUBACK waits for the log's write, and for no session": async (house, provider) => {
       if (provider === "memory") return;
       const { client } = await durable(house, "d8.6");
       await subscribed(client, "d8.6/#");
@@ -128,7 +128,7 @@ rules(
       client.close();
     },
 
-    "D8.8 acknowledgements are written within ack_commit_interval, and before a clean DISCONNECT closes":
+    "acknowledgements are written within ack_commit_interval, and before a clean DISCONNECT closes":
       async (
         house,
         provider,
@@ -157,7 +157,7 @@ rules(
         assert.equal(rows(), 0, "stored before the close");
       },
 
-    "D8.9 no more than a Receive Maximum is sent before acknowledgements are written": async (
+    "no more than a Receive Maximum is sent before acknowledgements are written": async (
       house,
     ) => {
       const { client } = await durable(house, "d8.9", { properties: { receiveMaximum: 3 } });
@@ -244,7 +244,7 @@ rules(
         client.close();
       },
 
-    "07 P6 a QoS 2 identifier is stored before its PUBLISH is sent": async (house) => {
+    "a QoS 2 identifier is stored before its PUBLISH is sent": async (house) => {
       const { client } = await durable(house, "p6");
       await subscribed(client, "p6/#", 2);
       using writer = await house.client({ clientId: "p6w" });
@@ -262,7 +262,7 @@ rules(
       client.close();
     },
 
-    "D8.11 options are those of the moment of sending": async (house) => {
+    "options are those of the moment of sending": async (house) => {
       const { client } = await durable(house, "d8.11", { properties: { receiveMaximum: 1 } });
       await subscribed(client, "d8.11/#", 2);
       using writer = await house.client({ clientId: "d8.11w" });
@@ -283,7 +283,7 @@ rules(
       client.close();
     },
 
-    "D8.12 what no subscription reaches any more is let go": async (house) => {
+    "what no subscription reaches any more is let go": async (house) => {
       const { client } = await durable(house, "d8.12", { properties: { receiveMaximum: 1 } });
       await subscribed(client, "d8.12/#");
       using writer = await house.client({ clientId: "d8.12w" });
@@ -299,33 +299,34 @@ rules(
       client.close();
     },
 
-    "D4.13 D8.16 an expired entry is skipped and counted, and stays for whoever is behind it":
-      async (house) => {
-        const before = house.counters.deliveriesExpired;
-        const ids = ["d4.13a", "d4.13b"];
-        for (const id of ids) {
-          const { client } = await durable(house, id);
-          await subscribed(client, "d4.13/#");
-          client.close();
-          await house.away(id);
-        }
-        using writer = await house.client({ clientId: "d4.13w" });
-        await published(writer, "d4.13/x", "short", { properties: { messageExpiry: 10 } });
-        await published(writer, "d4.13/x", "long", { properties: { messageExpiry: 100 } });
-        await house.time.leap(4_000);
-        const { client: first } = await durable(house, ids[0]);
-        assert.equal((await taken(first, "d4.13/x", "short")).properties.messageExpiry, 6);
-        assert.equal((await taken(first, "d4.13/x", "long")).properties.messageExpiry, 96);
-        first.close();
-        await house.time.leap(10_000);
-        const { client: second } = await durable(house, ids[1]);
-        assert.equal((await taken(second, "d4.13/x", "long")).properties.messageExpiry, 86);
-        await nothingMore(second);
-        assert.equal(house.counters.deliveriesExpired, before + 1);
-        second.close();
-      },
+    "an expired entry is skipped and counted, and stays for whoever is behind it": async (
+      house,
+    ) => {
+      const before = house.counters.deliveriesExpired;
+      const ids = ["d4.13a", "d4.13b"];
+      for (const id of ids) {
+        const { client } = await durable(house, id);
+        await subscribed(client, "d4.13/#");
+        client.close();
+        await house.away(id);
+      }
+      using writer = await house.client({ clientId: "d4.13w" });
+      await published(writer, "d4.13/x", "short", { properties: { messageExpiry: 10 } });
+      await published(writer, "d4.13/x", "long", { properties: { messageExpiry: 100 } });
+      await house.time.leap(4_000);
+      const { client: first } = await durable(house, ids[0]);
+      assert.equal((await taken(first, "d4.13/x", "short")).properties.messageExpiry, 6);
+      assert.equal((await taken(first, "d4.13/x", "long")).properties.messageExpiry, 96);
+      first.close();
+      await house.time.leap(10_000);
+      const { client: second } = await durable(house, ids[1]);
+      assert.equal((await taken(second, "d4.13/x", "long")).properties.messageExpiry, 86);
+      await nothingMore(second);
+      assert.equal(house.counters.deliveriesExpired, before + 1);
+      second.close();
+    },
 
-    "D8.14 past session_queue_bytes the oldest owed messages of that session go, and nobody else's":
+    "past session_queue_bytes the oldest owed messages of that session go, and nobody else's":
       async (
         house,
       ) => {
@@ -354,7 +355,7 @@ rules(
         other.close();
       },
 
-    "D8.14 a flood of tiny messages to an away session stays within the bound by its entries' cost":
+    "a flood of tiny messages to an away session stays within the bound by its entries' cost":
       async (
         house,
       ) => {
@@ -377,7 +378,7 @@ rules(
         );
       },
 
-    "D8.2 a full outbound buffer sheds QoS 0 and counts it; QoS 1 waits in the session": async (
+    "a full outbound buffer sheds QoS 0 and counts it; QoS 1 waits in the session": async (
       house,
     ) => {
       const before = house.counters.deliveriesDropped;
@@ -402,7 +403,7 @@ rules(
       await nothingMore(deaf);
     },
 
-    "D8.3 a socket that takes nothing for write_timeout is disconnected, whatever the QoS": async (
+    "a socket that takes nothing for write_timeout is disconnected, whatever the QoS": async (
       house,
     ) => {
       using deaf = await house.client({ clientId: "d8.3" });
@@ -416,7 +417,7 @@ rules(
       assert.equal(house.lines("disconnected a consumer that stopped reading").length, 1);
     },
 
-    "06 9.9 nothing is delivered under a filter after its UNSUBACK": async (house) => {
+    "nothing is delivered under a filter after its UNSUBACK": async (house) => {
       using reader = await house.client({ clientId: "9.9", properties: { receiveMaximum: 1 } });
       await subscribed(reader, "9.9/a");
       await subscribed(reader, "9.9/b");
@@ -430,7 +431,7 @@ rules(
       await nothingMore(reader);
     },
 
-    "D20.4 MQTT-4.6.0-5 what is stored first is not overtaken by its client's next publish": async (
+    "MQTT-4.6.0-5 what is stored first is not overtaken by its client's next publish": async (
       house,
     ) => {
       using reader = await house.client({ clientId: "order" });
@@ -454,7 +455,7 @@ rules(
       await taken(reader, "order/x", "5");
     },
 
-    "D20.4 a subscriber gets broadcasts in the order they were published, resumed or not": async (
+    "a subscriber gets broadcasts in the order they were published, resumed or not": async (
       house,
     ) => {
       const { client } = await durable(house, "d20.4", { properties: { receiveMaximum: 5 } });

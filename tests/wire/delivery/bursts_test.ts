@@ -43,16 +43,16 @@ function wholeBurst(share: string, expiry: number, qos: number): Rule {
 }
 
 rules("a burst arrives whole", {}, {
-  "D8.17 at a clean session": wholeBurst("", 0, 1),
-  "D8.17 at a durable session": wholeBurst("", 60, 1),
-  "D8.17 at QoS 0": wholeBurst("", 0, 0),
-  "D8.17 at a group of clean sessions": wholeBurst("$share/g/", 0, 1),
-  "D8.17 at a group of durable sessions": wholeBurst("$share/g/", 60, 1),
-  "D8.17 at a group at QoS 0": wholeBurst("$share/g/", 60, 0),
+  "at a clean session": wholeBurst("", 0, 1),
+  "at a durable session": wholeBurst("", 60, 1),
+  "at QoS 0": wholeBurst("", 0, 0),
+  "at a group of clean sessions": wholeBurst("$share/g/", 0, 1),
+  "at a group of durable sessions": wholeBurst("$share/g/", 60, 1),
+  "at a group at QoS 0": wholeBurst("$share/g/", 60, 0),
 });
 
 overBoth(
-  "D8.17 a slow reader is waited for, and one that reads nothing is not",
+  "a slow reader is waited for, and one that reads nothing is not",
   {},
   async (house) => {
     using slow = await reader(house, "x", 60, "slow");
@@ -72,7 +72,7 @@ overBoth(
 );
 
 overBoth(
-  "D8.18 burst_bytes counts a message once, and past it whoever is furthest behind loses",
+  "burst_bytes counts a message once, and past it whoever is furthest behind loses",
   { limits: "burst_bytes: 2MiB" },
   async (house) => {
     using _one = await reader(house, "much", 0, "one");
@@ -88,7 +88,7 @@ overBoth(
   ["memory"],
 );
 
-overBoth("D9.16 a group at its bound is named in the log once", {}, async (house) => {
+overBoth("a group at its bound is named in the log once", {}, async (house) => {
   (await reader(house, "$share/g/x", 60, "member")).close();
   await house.away("member");
   await burst(house, "x", 30);
@@ -100,7 +100,7 @@ overBoth("D9.16 a group at its bound is named in the log once", {}, async (house
 }, ["memory"]);
 
 overBoth(
-  "D8.3 a full socket is given the time that a slow reader needs for it, and no more",
+  "a full socket is given the time that a slow reader needs for it, and no more",
   {},
   async (house) => {
     using _client = await reader(house, "x", 0, "slow");
@@ -115,7 +115,7 @@ overBoth(
 );
 
 overBoth(
-  "D8.18 a client that shows no sign of reading gets half of burst_bytes",
+  "a client that shows no sign of reading gets half of burst_bytes",
   {},
   async (house) => {
     using _deaf = await reader(house, "x");

@@ -23,7 +23,7 @@ brief:
 };
 
 rules("consumer groups", CONFIG, {
-  "D9.17 a group is bound by nothing but retention, and nothing is copied for it": async (
+  "a group is bound by nothing but retention, and nothing is copied for it": async (
     house,
   ) => {
     await left(await member(house, "away", "$share/g/log/away", { expiry: 60 }));
@@ -34,7 +34,7 @@ rules("consumer groups", CONFIG, {
     await gets(back, ...records);
   },
 
-  "D9.18 a new group begins where each of its channels starts, and serves them in turn": async (
+  "a new group begins where each of its channels starts, and serves them in turn": async (
     house,
   ) => {
     await written(house, "log/new", "1", "2", "3", "4", "5");
@@ -47,7 +47,7 @@ rules("consumer groups", CONFIG, {
     assert.ok(channels.slice(0, 5).includes("fresh"), `${channels}`);
   },
 
-  "D9.18 a position that cannot be stored refuses the SUBSCRIBE": async (house) => {
+  "a position that cannot be stored refuses the SUBSCRIBE": async (house) => {
     using client = await house.client({ clientId: "refused" });
     house.faults.refuse("log.savePosition");
     await client.subscribe({ subscriptions: [{ filter: "$share/g/log/refused", qos: 1 }] });
@@ -56,7 +56,7 @@ rules("consumer groups", CONFIG, {
     assert.equal(house.broker.shares.get("$share/g/log/refused"), undefined);
   },
 
-  "D9.19 a member that loses its link gives its records back in order, and is not sent them again":
+  "a member that loses its link gives its records back in order, and is not sent them again":
     async (house) => {
       await written(house, "log/back", "1", "2", "3", "4", "5");
       using first = await member(house, "first", "$share/g/log/back", { expiry: 60, window: 3 });
@@ -71,7 +71,7 @@ rules("consumer groups", CONFIG, {
       await gets(again);
     },
 
-  "D9.20 a record counts as done when it is sent at QoS 0, and waits for a member before": async (
+  "a record counts as done when it is sent at QoS 0, and waits for a member before": async (
     house,
   ) => {
     for (const payload of ["1", "2"]) {
@@ -82,7 +82,7 @@ rules("consumer groups", CONFIG, {
     }
   },
 
-  "D9.22 a member moves its group, and an acknowledgement from before counts for nothing": async (
+  "a member moves its group, and an acknowledgement from before counts for nothing": async (
     house,
   ) => {
     await written(house, "log/seek", "1", "2");
@@ -98,7 +98,7 @@ rules("consumer groups", CONFIG, {
     await gets(next, "2");
   },
 
-  "D9.22 anybody who may join a group moves it by name, and forgets it once it is empty": async (
+  "anybody who may join a group moves it by name, and forgets it once it is empty": async (
     house,
   ) => {
     await written(house, "log/named", "1");
@@ -115,7 +115,7 @@ rules("consumer groups", CONFIG, {
     await gets(anew, "1");
   },
 
-  "D9.23 a topic of an ordered group moves only when its member has nothing of it, and holds up no other":
+  "a topic of an ordered group moves only when its member has nothing of it, and holds up no other":
     async (house) => {
       const filter = "$share/g:ordered/log/order/+";
       const topics = Array.from({ length: 8 }, (_, i) => `log/order/${i}`);
@@ -141,7 +141,7 @@ rules("consumer groups", CONFIG, {
       }
     },
 
-  "D9.17 a failed read is tried again": async (house) => {
+  "a failed read is tried again": async (house) => {
     await written(house, "log/failing", "1");
     house.broker.channels.forEach((channel) => channel.kind === "append" && channel.tail.clear());
     house.faults.refuse("log.readFrom", "failed", 1);
@@ -173,7 +173,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.24 a position outlives the last member by max_session_expiry",
+  "a position outlives the last member by max_session_expiry",
   CONFIG,
   async (house) => {
     await left(await member(house, "a", "$share/g/log/#"));
@@ -189,7 +189,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.24 of more than a thousand groups without a member the oldest are forgotten",
+  "of more than a thousand groups without a member the oldest are forgotten",
   { channels: CONFIG.channels },
   async (house) => {
     using client = await house.client({ clientId: "many" });
@@ -207,7 +207,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.25 retention that passes a group is reported, unless it took only records of others",
+  "retention that passes a group is reported, unless it took only records of others",
   CONFIG,
   async (house) => {
     for (const level of ["mine", "quiet"]) {
@@ -253,7 +253,7 @@ overBoth("D9.21 a position that the store refused is written later", CONFIG, asy
 }, ["memory"]);
 
 overBoth(
-  "D9.24 members have time to return after a stop that outlasted max_session_expiry",
+  "members have time to return after a stop that outlasted max_session_expiry",
   CONFIG,
   async (house) => {
     using client = await member(house, "a", "$share/g/fresh/x");
@@ -269,7 +269,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.18 a stored group without a position, as the first release left it, replays nothing",
+  "a stored group without a position, as the first release left it, replays nothing",
   CONFIG,
   async (house) => {
     using client = await member(house, "a", "$share/g/log/x", { expiry: 600 });

@@ -27,7 +27,7 @@ async function pass(house: House, hours: number): Promise<void> {
 }
 
 for (const hasReader of [false, true]) {
-  const name = `S33 a dead letter's retention counts from its death${
+  const name = `a dead letter's retention counts from its death${
     hasReader ? ", with a reader" : ""
   }`;
   overBoth(name, { channels, snapshots: true }, async (house) => {

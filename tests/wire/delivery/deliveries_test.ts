@@ -41,7 +41,7 @@ async function reading(
 }
 
 rules("what a delivery carries", { channels: CHANNELS }, {
-  "D4.1 the receipt time in Unix milliseconds, on every channel delivery": async (house) => {
+  "the receipt time in Unix milliseconds, on every channel delivery": async (house) => {
     using writer = await house.client({ clientId: "d4.1w" });
     const received = String(house.time.wall() / 1_000_000n);
     for (const topic of ["log/d4.1", "values/d4.1"]) await published(writer, topic, "p");
@@ -52,7 +52,7 @@ rules("what a delivery carries", { channels: CHANNELS }, {
     }
   },
 
-  "I2 D4.2 D4.10 the expiry's moment stays when its countdown is over, and the record is delivered":
+  "I2 D4.10 the expiry's moment stays when its countdown is over, and the record is delivered":
     async (
       house,
     ) => {
@@ -73,7 +73,7 @@ rules("what a delivery carries", { channels: CHANNELS }, {
       }
     },
 
-  "D4.3 no expiry and no Subscription Identifier that nobody set": async (house) => {
+  "no expiry and no Subscription Identifier that nobody set": async (house) => {
     using writer = await house.client({ clientId: "d4.3w" });
     for (const topic of ["log/d4.3", "values/d4.3", "plain/d4.3"]) {
       using reader = await reading(house, "d4.3r", topic);
@@ -85,7 +85,7 @@ rules("what a delivery carries", { channels: CHANNELS }, {
     }
   },
 
-  "D4.4 the channel's name only where the filter reaches more than one": async (house) => {
+  "the channel's name only where the filter reaches more than one": async (house) => {
     using writer = await house.client({ clientId: "d4.4w" });
     await published(writer, "log/d4.4", "p");
     await published(writer, "values/d4.4", "p");
@@ -105,7 +105,7 @@ rules("what a delivery carries", { channels: CHANNELS }, {
     }
   },
 
-  "D4.5 a dead letter may carry its own channel's name beside its queue's": async (house) => {
+  "a dead letter may carry its own channel's name beside its queue's": async (house) => {
     using writer = await house.client({ clientId: "d4.5w" });
     await published(writer, "jobs/d4.5", "p");
     using worker = await house.client({ clientId: "d4.5k" });
@@ -130,7 +130,7 @@ rules("what a delivery carries", { channels: CHANNELS }, {
     assert.deepEqual(property(again, "saguin-dlq-channel"), ["jobs"]);
   },
 
-  "D4.6 several matching subscriptions, one copy: the highest QoS, every identifier, RAP if any asked":
+  "several matching subscriptions, one copy: the highest QoS, every identifier, RAP if any asked":
     async (
       house,
     ) => {
@@ -194,7 +194,7 @@ rules("what a delivery carries", { channels: CHANNELS }, {
       assert.deepEqual([...deadLetter.properties.correlationData!], [1, 2]);
     },
 
-  "D4.8 a 3.1.1 subscriber gets topic, payload and flags, of every kind": async (house) => {
+  "a 3.1.1 subscriber gets topic, payload and flags, of every kind": async (house) => {
     using writer = await house.client({ clientId: "d4.8w" });
     const options = { properties: { contentType: "t", messageExpiry: 100 } };
     for (const topic of ["log/d4.8", "values/d4.8"]) await published(writer, topic, "p", options);
@@ -235,7 +235,7 @@ rules("what a delivery carries", { channels: CHANNELS }, {
     client.close();
   },
 
-  "D4.11 a job past its publisher's expiry is offered all the same": async (house) => {
+  "a job past its publisher's expiry is offered all the same": async (house) => {
     using writer = await house.client({ clientId: "d4.11w" });
     await published(writer, "jobs/d4.11", "p", { properties: { messageExpiry: 5 } });
     await house.time.leap(10_000);

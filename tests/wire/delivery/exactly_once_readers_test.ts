@@ -134,7 +134,7 @@ overBoth(
 );
 
 overBoth(
-  "D11.1 D11.22 a window of QoS 1 and QoS 2 records comes again in order",
+  "D11.22 a window of QoS 1 and QoS 2 records comes again in order",
   CONFIG,
   async (house, provider) => {
     using client = await reader(house, "events/#");
@@ -156,7 +156,7 @@ overBoth(
 );
 
 overBoth(
-  "D11.1 nothing overtakes a QoS 2 delivery that waits for its row",
+  "nothing overtakes a QoS 2 delivery that waits for its row",
   CONFIG,
   async (house) => {
     using client = await reader(house, "events/#", "values/#");
@@ -175,7 +175,7 @@ overBoth(
 );
 
 overBoth(
-  "D11.15 a completed QoS 2 record keeps its row until the position is stored",
+  "a completed QoS 2 record keeps its row until the position is stored",
   CONFIG,
   async (house) => {
     using client = await reader(house, "events/#");
@@ -197,7 +197,7 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth("D11.23 a reader at QoS 1 stores no in-flight rows", CONFIG, async (house) => {
+overBoth("a reader at QoS 1 stores no in-flight rows", CONFIG, async (house) => {
   const { client } = await durable(house, "reader");
   await subscribed(client, "events/#", 1);
   await subscribed(client, "values/#", 1);
@@ -240,7 +240,7 @@ overBoth(
 );
 
 overBoth(
-  "D17.9 a retained message at QoS 2 arrives once over a restart",
+  "a retained message at QoS 2 arrives once over a restart",
   CONFIG,
   async (house, provider) => {
     using writer = await house.client();
@@ -309,7 +309,7 @@ overBoth(
 );
 
 overBoth(
-  "D11.18 a reader whose unanswered QoS 2 record was removed gets Session Present 0",
+  "a reader whose unanswered QoS 2 record was removed gets Session Present 0",
   CONFIG,
   async (house) => {
     using client = await reader(house, "events/#");
@@ -358,7 +358,7 @@ async function readSome(house: House, client: WireClient, receiver: Receiver, an
   }
 }
 
-Deno.test("D11.15 D11.22 QoS 2 arrives once and in order, whatever is lost in kills, stops and takeovers", async () => {
+Deno.test("D11.22 QoS 2 arrives once and in order, whatever is lost in kills, stops and takeovers", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 15, maxLength: 30 }), async (steps) => {
       let house = await House.open({ channels: CHANNELS, provider: "sqlite" });

@@ -50,7 +50,7 @@ async function afterwards(house: House, check: (next: House) => Promise<void>): 
 }
 
 overBoth(
-  "D5.16 stopped while held: the session returns, and its PUBREL writes the record",
+  "stopped while held: the session returns, and its PUBREL writes the record",
   RESTARTS,
   async (
     house,
@@ -85,7 +85,7 @@ overBoth(
 );
 
 overBoth(
-  "D5.17 stopped while held, the session does not return: dropped, counted, and a retry lands once",
+  "stopped while held, the session does not return: dropped, counted, and a retry lands once",
   RESTARTS,
   async (
     house,
@@ -108,7 +108,7 @@ overBoth(
 );
 
 overBoth(
-  "D5.18 stopped after the release: the record is there, and the repeated PUBREL gets 0x92",
+  "stopped after the release: the record is there, and the repeated PUBREL gets 0x92",
   RESTARTS,
   async (
     house,
@@ -131,7 +131,7 @@ overBoth(
 );
 
 overBoth(
-  "D5.19 a broadcast in the log that no session had counted is delivered once after a kill",
+  "a broadcast in the log that no session had counted is delivered once after a kill",
   RESTARTS,
   async (
     house,
@@ -156,7 +156,7 @@ overBoth(
 );
 
 overBoth(
-  "D5.20 D5.23 a channel gone from the configuration takes its holds with it, counted",
+  "a channel gone from the configuration takes its holds with it, counted",
   RESTARTS,
   async (
     house,
@@ -178,7 +178,7 @@ overBoth(
 );
 
 overBoth(
-  "D5.8 D22.8 the age of an exchange counts the time the broker was stopped",
+  "the age of an exchange counts the time the broker was stopped",
   RESTARTS,
   async (house) => {
     const { client } = await durable(house, "a");

@@ -38,7 +38,7 @@ async function held(client: WireClient, topic: string, payload: string, packetId
 }
 
 rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
-  "D5.1 D5.3 D5.6 the record is written at PUBREL, and nobody sees it before": async (house) => {
+  "D5.1 the record is written at PUBREL, and nobody sees it before": async (house) => {
     using reader = await house.client({ clientId: "d5.1r" });
     await subscribed(reader, "log/d5.1", 2);
     using writer = await house.client({ clientId: "d5.1w" });
@@ -54,7 +54,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     assert.equal(offset(second), offset(first) + 1, "the offset is the release's");
   },
 
-  "D5.9 a repeated PUBLISH is answered again and held once": async (house) => {
+  "a repeated PUBLISH is answered again and held once": async (house) => {
     using reader = await house.client({ clientId: "d5.9r" });
     await subscribed(reader, "log/d5.9");
     using writer = await house.client({ clientId: "d5.9w" });
@@ -69,7 +69,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     await nothingMore(reader);
   },
 
-  "D5.9 repeats that come before the hold is stored are held once too": async (house, provider) => {
+  "repeats that come before the hold is stored are held once too": async (house, provider) => {
     if (provider === "memory") return;
     using writer = await house.client({ clientId: "d5.9b" });
     const gate = house.faults.hold("submit");
@@ -96,7 +96,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     await old.expectPubcomp(33);
   },
 
-  "D5.12 unreleased exchanges of one client are bounded, broadcast ones included": async (
+  "unreleased exchanges of one client are bounded, broadcast ones included": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d5.12" });
@@ -151,7 +151,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
       again.client.close();
     },
 
-  "D5.6 no PUBCOMP for a PUBREL of a connection that was taken over; the new one's hears the outcome":
+  "no PUBCOMP for a PUBREL of a connection that was taken over; the new one's hears the outcome":
     async (
       house,
     ) => {
@@ -173,7 +173,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
       client.close();
     },
 
-  "D5.8 an exchange older than expires_after is abandoned, and its PUBREL told 0x92": async (
+  "an exchange older than expires_after is abandoned, and its PUBREL told 0x92": async (
     house,
   ) => {
     const before = house.counters.qos2Abandoned;
@@ -191,7 +191,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     assert.equal(house.counters.qos2Abandoned, before + 1, "what was released does not expire");
   },
 
-  "D5.8 a release under way does not expire": async (house) => {
+  "a release under way does not expire": async (house) => {
     const before = house.counters.qos2Abandoned;
     using writer = await house.client({ clientId: "d5.8b" });
     await held(writer, "log/d5.8b", "in time");
@@ -204,7 +204,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     assert.equal(house.counters.qos2Abandoned, before);
   },
 
-  "D5.10 D5.13 subscribers of every kind see it at release": async (house) => {
+  "subscribers of every kind see it at release": async (house) => {
     using live = await house.client({ clientId: "d5.13l" });
     await subscribed(live, "plain/d5.13", 2);
     const { client: kept } = await durable(house, "d5.13k");
@@ -226,7 +226,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     kept.close();
   },
 
-  "D5.13 a broadcast is held whether or not anybody will keep it": async (house) => {
+  "a broadcast is held whether or not anybody will keep it": async (house) => {
     using writer = await house.client({ clientId: "d5.13n" });
     await held(writer, "plain/nobody", "x");
     await writer.pubrel(1);
@@ -235,7 +235,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     await writer.expectPubcomp(1, 0x92);
   },
 
-  "D5.14 a retained broadcast is retained at release": async (house) => {
+  "a retained broadcast is retained at release": async (house) => {
     using writer = await house.client({ clientId: "d5.14w" });
     await writer.publish({ topic: "plain/d5.14", payload: "r", qos: 2, retain: true });
     await writer.expectPubrec(1);
@@ -250,7 +250,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     assert.equal((await taken(late, "plain/d5.14", "r")).retain, true);
   },
 
-  "D5.14 a release that was refused has retained nothing": async (
+  "a release that was refused has retained nothing": async (
     house,
   ) => {
     const { client } = await durable(house, "d5.14b", { expiry: 10 });
@@ -268,7 +268,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     await nothingMore(late);
   },
 
-  "D5.15 a retained value that finds no room refuses the release": async (house) => {
+  "a retained value that finds no room refuses the release": async (house) => {
     const { client } = await durable(house, "d5.15");
     await client.publish({ topic: "plain/d5.15", payload: "r", qos: 2, retain: true });
     await client.expectPubrec(1);
@@ -311,7 +311,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     await writer.expectPubcomp(1);
   },
 
-  "D6.19 the exchanges of a session move with it, and end counted when it does": async (house) => {
+  "the exchanges of a session move with it, and end counted when it does": async (house) => {
     const { client: old } = await durable(house, "d6.19");
     await held(old, "log/d6.19", "moves", 1);
     const { client } = await durable(house, "d6.19");
@@ -330,7 +330,7 @@ rules("exactly once", { channels: CHANNELS, broker: QOS2 }, {
     clean.close();
   },
 
-  "D6.19 the exchanges of a session without expiry end with its connection": async (house) => {
+  "the exchanges of a session without expiry end with its connection": async (house) => {
     const before = house.counters.qos2Abandoned;
     const old = await house.client({ clientId: "d6.19e" });
     await held(old, "log/d6.19e", "ends", 2);
@@ -382,7 +382,7 @@ overBoth("D5.2 a hold counts against its provider and not against its channel", 
 });
 
 overBoth(
-  "D5.11 a Will at QoS 2 is written at once, without a hold",
+  "a Will at QoS 2 is written at once, without a hold",
   { channels: CHANNELS },
   async (house) => {
     using reader = await house.client({ clientId: "r" });
@@ -397,7 +397,7 @@ overBoth(
 );
 
 overBoth(
-  "D5.6 02a 13 a PUBREL repeated while its release is being stored is read no further than a bound",
+  "a PUBREL repeated while its release is being stored is read no further than a bound",
   { channels: CHANNELS },
   async (house) => {
     const repeats = 5_000;

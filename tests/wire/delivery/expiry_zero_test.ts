@@ -42,7 +42,7 @@ function sent(writer: WireClient, topic: string, payload: string, qos = 1, retai
 }
 
 rules("expiry 0", { channels: "log: {type: append}\nvalues: {type: latest}" }, {
-  "D4.14 a connected subscriber gets it at every QoS": async (house) => {
+  "a connected subscriber gets it at every QoS": async (house) => {
     using writer = await house.client({ clientId: "" });
     for (const { id, filter, expiry, topic } of subscribers("idle")) {
       using client = await member(house, id, filter, { qos: 2, expiry });
@@ -53,7 +53,7 @@ rules("expiry 0", { channels: "log: {type: append}\nvalues: {type: latest}" }, {
     }
   },
 
-  "D4.14 a subscriber at its Receive Maximum does not get it later": async (house) => {
+  "a subscriber at its Receive Maximum does not get it later": async (house) => {
     using writer = await house.client({ clientId: "" });
     for (const { id, filter, expiry, topic } of subscribers("busy")) {
       using client = await member(house, id, filter, { expiry, window: 1 });
@@ -66,7 +66,7 @@ rules("expiry 0", { channels: "log: {type: append}\nvalues: {type: latest}" }, {
     }
   },
 
-  "D4.14 an offline subscriber does not get it, however soon it returns": async (house) => {
+  "an offline subscriber does not get it, however soon it returns": async (house) => {
     using writer = await house.client({ clientId: "" });
     for (const { id, filter, expiry, topic } of subscribers("away")) {
       if (expiry === 0) continue;
@@ -79,7 +79,7 @@ rules("expiry 0", { channels: "log: {type: append}\nvalues: {type: latest}" }, {
     }
   },
 
-  "D4.14 with RETAIN, and as a Will, it reaches present subscribers only": async (house) => {
+  "with RETAIN, and as a Will, it reaches present subscribers only": async (house) => {
     using present = await member(house, "present", "plain/r", { expiry: 600 });
     using writer = await house.client({
       clientId: "",
@@ -94,7 +94,7 @@ rules("expiry 0", { channels: "log: {type: append}\nvalues: {type: latest}" }, {
     await nothingMore(later);
   },
 
-  "D4.14 it has expired if its PUBREL comes much later": async (house) => {
+  "it has expired if its PUBREL comes much later": async (house) => {
     using client = await member(house, "waits", "plain/slow");
     using writer = await house.client({ clientId: "", keepAlive: 0 });
     await writer.publish({ topic: "plain/slow", qos: 2, packetId: 1, properties });

@@ -104,7 +104,7 @@ overBoth("D8.21 a durable subscriber gets retained values without the log", {}, 
 });
 
 overBoth(
-  "D8.22 a stored session is resumed and drained on a full disk",
+  "a stored session is resumed and drained on a full disk",
   {},
   async (house, provider) => {
     const { client } = await durable(house, "a");
@@ -136,7 +136,7 @@ overBoth(
 );
 
 overBoth(
-  "D8.22 MQTT 3.1.1 is refused a session that a full disk cannot keep",
+  "MQTT 3.1.1 is refused a session that a full disk cannot keep",
   {},
   async (house) => {
     house.faults.refuse("sessions.begin", "disk");
@@ -147,7 +147,7 @@ overBoth(
   },
 );
 
-overBoth("D8.22 a session drains its channels and groups on a full disk", {
+overBoth("a session drains its channels and groups on a full disk", {
   channels: "events: {type: append}",
 }, async (house) => {
   const filters = { "events/a": "events/a", "events/b": "$share/g/events/b", t: "$share/g/t" };
@@ -356,7 +356,7 @@ overBoth("D13.12 a reload sends no stored value after an unstored one", CHANNELS
 });
 
 overBoth(
-  "D8.22 a changed prefetch is refused on a full disk, and a repeated one is granted",
+  "a changed prefetch is refused on a full disk, and a repeated one is granted",
   { channels: "jobs:\n  type: queue" },
   async (house) => {
     const { client } = await durable(house, "a");

@@ -244,7 +244,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.23 D9.28 a slice stays with a connected member until its PUBCOMP",
+  "D9.28 a slice stays with a connected member until its PUBCOMP",
   CONFIG,
   async (house) => {
     const filter = "$share/g:ordered/log/x";
@@ -264,7 +264,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.22 D9.28 a restart after a seek hands out what was sent before the seek",
+  "D9.28 a restart after a seek hands out what was sent before the seek",
   CONFIG,
   async (house, provider) => {
     using client = await member(house, "a", GROUP, { ...DURABLE, window: 3 });

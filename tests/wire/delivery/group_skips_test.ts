@@ -27,7 +27,7 @@ const expired = ({ counters }: House) => counters.sharesDropped.get("expired");
 
 for (const [filter, qos] of [[GROUP, 0], [GROUP, 1], ["$share/g:ordered/log/x", 1]] as const) {
   overBoth(
-    `D9.30 clean sessions skip and count a record that fits none of them (${filter}, QoS ${qos})`,
+    `clean sessions skip and count a record that fits none of them (${filter}, QoS ${qos})`,
     CONFIG,
     async (house) => {
       using small = await smallMember(house, filter, 0, qos);
@@ -42,7 +42,7 @@ for (const [filter, qos] of [[GROUP, 0], [GROUP, 1], ["$share/g:ordered/log/x", 
   );
 }
 
-overBoth("D9.30 a record waits for a clean member that fits and is busy", CONFIG, async (house) => {
+overBoth("a record waits for a clean member that fits and is busy", CONFIG, async (house) => {
   using large = await member(house, "large", GROUP, { window: 1 });
   await written(house, "log/x", "1");
   const { packetId } = await large.expectPublish("log/x", "1");
@@ -53,7 +53,7 @@ overBoth("D9.30 a record waits for a clean member that fits and is busy", CONFIG
   assert.equal(unfit(house), 0);
 });
 
-overBoth("D9.30 a durable member that is away keeps a large record", CONFIG, async (house) => {
+overBoth("a durable member that is away keeps a large record", CONFIG, async (house) => {
   await left(await member(house, "large", GROUP, { expiry: 600 }));
   using _small = await smallMember(house, GROUP, 0);
   await written(house, "log/x", LARGE);
@@ -65,7 +65,7 @@ overBoth("D9.30 a durable member that is away keeps a large record", CONFIG, asy
 });
 
 overBoth(
-  "D9.30 the group goes on when its last durable member unsubscribes",
+  "the group goes on when its last durable member unsubscribes",
   CONFIG,
   async (house) => {
     using stored = await smallMember(house, GROUP, 600);
@@ -80,7 +80,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.31 a group skips an expired record, which others still read",
+  "a group skips an expired record, which others still read",
   CONFIG,
   async (house) => {
     await left(await member(house, "a", GROUP, { expiry: 600 }));
@@ -95,7 +95,7 @@ overBoth(
   },
 );
 
-overBoth("D9.31 a group that waits at a record goes on when it expires", CONFIG, async (house) => {
+overBoth("a group that waits at a record goes on when it expires", CONFIG, async (house) => {
   using small = await smallMember(house, GROUP, 600);
   await writtenToExpire(house, LARGE, 10);
   await written(house, "log/x", "behind");
@@ -106,7 +106,7 @@ overBoth("D9.31 a group that waits at a record goes on when it expires", CONFIG,
 });
 
 overBoth(
-  "D9.31 a group skips what is older than expires_after",
+  "a group skips what is older than expires_after",
   { ...CONFIG, broker: "share: {expires_after: 20s}" },
   async (house) => {
     await left(await member(house, "a", GROUP));
@@ -123,7 +123,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.31 with deliver_expired a group gets every record, and still no expired broadcast",
+  "with deliver_expired a group gets every record, and still no expired broadcast",
   { ...CONFIG, broker: "share: {expires_after: 20s, deliver_expired: true}" },
   async (house) => {
     await left(await member(house, "a", "$share/g/+/x", { expiry: 600 }));

@@ -101,7 +101,7 @@ overBoth("D5.25 of several messages with one identifier, the last stays", CONFIG
 });
 
 overBoth(
-  "D5.12 D5.24 holds count against their session's bound after a restart",
+  "D5.24 holds count against their session's bound after a restart",
   {
     ...CONFIG,
     broker: "qos2: {max_inflight_per_client: 2}",

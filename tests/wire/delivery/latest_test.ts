@@ -23,7 +23,7 @@ schemas:
 `;
 
 rules("latest channels", { channels: CHANNELS }, {
-  "D13.1 D13.8 state with RETAIN 1, then changes with 0 and rising offsets": async (house) => {
+  "state with RETAIN 1, then changes with 0 and rising offsets": async (house) => {
     using writer = await house.client({ clientId: "d13.1w" });
     for (const payload of ["old", "new"]) await published(writer, "values/d13.1/a", payload);
     using reader = await house.client({ clientId: "d13.1" });
@@ -38,7 +38,7 @@ rules("latest channels", { channels: CHANNELS }, {
     await nothingMore(reader);
   },
 
-  "D13.2 D13.5 a deletion is delivered live, and later only to who asks for deletions": async (
+  "a deletion is delivered live, and later only to who asks for deletions": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d13.2w" });
@@ -59,7 +59,7 @@ rules("latest channels", { channels: CHANNELS }, {
     assert.equal(property(deletion, "saguin-offset").length, 1);
   },
 
-  "D13.9 Retain Handling: 0 each time, 1 when new, 2 never; 3.1.1 full each time": async (
+  "Retain Handling: 0 each time, 1 when new, 2 never; 3.1.1 full each time": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d13.9w" });
@@ -77,7 +77,7 @@ rules("latest channels", { channels: CHANNELS }, {
     }
   },
 
-  "D13.10 a shared subscription gets changes only": async (house) => {
+  "a shared subscription gets changes only": async (house) => {
     using writer = await house.client({ clientId: "d13.10w" });
     await published(writer, "values/d13.10", "state");
     using member = await house.client({ clientId: "d13.10" });
@@ -88,7 +88,7 @@ rules("latest channels", { channels: CHANNELS }, {
     assert.deepEqual((await takenAll(member, 2)).map(text), ["change", ""]);
   },
 
-  "D13.11 D21.2 values wait for the window, one a topic, the newest": async (house) => {
+  "values wait for the window, one a topic, the newest": async (house) => {
     using writer = await house.client({ clientId: "d13.11w" });
     using reader = await house.client({ clientId: "d13.11", properties: { receiveMaximum: 1 } });
     await subscribed(reader, "values/d13.11/#");
@@ -105,14 +105,14 @@ rules("latest channels", { channels: CHANNELS }, {
     await nothingMore(reader);
   },
 
-  "D13.13 the publisher waits for storage, not for a viewer": async (house) => {
+  "the publisher waits for storage, not for a viewer": async (house) => {
     using writer = await house.client({ clientId: "d13.13w" });
     using deaf = await house.client({ clientId: "d13.13", properties: { receiveMaximum: 1 } });
     await subscribed(deaf, "values/d13.13");
     for (let i = 0; i < 50; i++) await published(writer, "values/d13.13", String(i));
   },
 
-  "D13.14 D20.2 a resumed session gets what changed meanwhile, and no topic goes back": async (
+  "a resumed session gets what changed meanwhile, and no topic goes back": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d13.14w" });
@@ -130,7 +130,7 @@ rules("latest channels", { channels: CHANNELS }, {
     again.close();
   },
 
-  "D13.25 refused point reads are counted like refused publishes": async (house) => {
+  "refused point reads are counted like refused publishes": async (house) => {
     using client = await house.client({ clientId: "d13.25" });
     const refused = () =>
       [...house.counters.publishRefused.entries()].reduce((sum, [, count]) => sum + count, 0);
@@ -146,7 +146,7 @@ rules("latest channels", { channels: CHANNELS }, {
     assert.equal(refused(), before + 1);
   },
 
-  "D13.26 06 11 a schema and its reference pass through unread": async (house) => {
+  "a schema and its reference pass through unread": async (house) => {
     using writer = await house.client({ clientId: "d13.26w" });
     await published(writer, "schemas/reading/1", "{not checked");
     using reader = await house.client({ clientId: "d13.26" });
@@ -175,7 +175,7 @@ rules("latest channels", { channels: CHANNELS }, {
 });
 
 overBoth(
-  "D13.20 D22.6 after a restart the whole state is served, at resume where the session came back",
+  "D13.20 after a restart the whole state is served, at resume where the session came back",
   {
     channels: CHANNELS,
   },

@@ -20,7 +20,7 @@ async function leaveSession(house: House): Promise<void> {
   house.change({ limits: "max_session_expiry: 10s" });
 }
 
-overBoth("S41 a stored session ends when a lowered limit has passed", config, async (house) => {
+overBoth("a stored session ends when a lowered limit has passed", config, async (house) => {
   await leaveSession(house);
   await house.restart(4_000);
   await house.time.pass(5_000);
@@ -32,7 +32,7 @@ overBoth("S41 a stored session ends when a lowered limit has passed", config, as
   assert.equal(present, false);
 });
 
-overBoth("S41 a start ends the sessions that a lowered limit has passed", config, async (house) => {
+overBoth("a start ends the sessions that a lowered limit has passed", config, async (house) => {
   await leaveSession(house);
   await house.restart(11_000);
   assert.deepEqual([house.broker.sessions.get("old"), await hasPosition(house)], [
@@ -42,7 +42,7 @@ overBoth("S41 a start ends the sessions that a lowered limit has passed", config
 });
 
 overBoth(
-  "S41 a lowered limit also applies to a position without a session",
+  "a lowered limit also applies to a position without a session",
   config,
   async (house) => {
     await leaveSession(house);

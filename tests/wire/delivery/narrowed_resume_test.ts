@@ -22,7 +22,7 @@ function loadAcl(house: House, wideFilters: string, ...denials: string[]): void 
 }
 
 for (const narrowed of ["before", "after"]) {
-  const name = `R7 a denied record in flight is skipped if filters narrow ${narrowed} the resume`;
+  const name = `a denied record in flight is skipped if filters narrow ${narrowed} the resume`;
   overBoth(name, CHANNELS, async (house) => {
     loadAcl(house, "refuse");
     using writer = await house.client({ clientId: "w" });

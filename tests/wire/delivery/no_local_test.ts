@@ -24,30 +24,29 @@ jobs:
 const NO_LOCAL = { noLocal: true };
 
 rules("No Local", { channels: CHANNELS }, {
-  "D10.1 D10.2 D10.3 a client's own broadcasts, records, values and retained values are withheld":
-    async (
-      house,
-    ) => {
-      for (const expiry of [0, 100]) {
-        const id = `d10.1-${expiry}`;
-        const { client } = await durable(house, id, { expiry });
-        using other = await house.client({ clientId: `${id}o` });
-        await client.subscribe({ subscriptions: [{ filter: `+/${id}`, qos: 2, noLocal: true }] });
-        await client.expectSuback(1, [2]);
-        for (const topic of [`plain/${id}`, `log/${id}`, `values/${id}`]) {
-          await published(client, topic, "own");
-          await publishedTwice(client, topic, "own, twice");
-          await published(other, topic, "other's", { retain: true });
-          await taken(client, topic, "other's");
-          await published(client, topic, "own", { retain: true });
-        }
-        await nothingMore(client);
-        await client.subscribe({ subscriptions: [{ filter: `+/${id}`, qos: 2, noLocal: true }] });
-        await client.expectSuback(1, [2]);
-        await nothingMore(client);
-        client.close();
+  "a client's own broadcasts, records, values and retained values are withheld": async (
+    house,
+  ) => {
+    for (const expiry of [0, 100]) {
+      const id = `d10.1-${expiry}`;
+      const { client } = await durable(house, id, { expiry });
+      using other = await house.client({ clientId: `${id}o` });
+      await client.subscribe({ subscriptions: [{ filter: `+/${id}`, qos: 2, noLocal: true }] });
+      await client.expectSuback(1, [2]);
+      for (const topic of [`plain/${id}`, `log/${id}`, `values/${id}`]) {
+        await published(client, topic, "own");
+        await publishedTwice(client, topic, "own, twice");
+        await published(other, topic, "other's", { retain: true });
+        await taken(client, topic, "other's");
+        await published(client, topic, "own", { retain: true });
       }
-    },
+      await nothingMore(client);
+      await client.subscribe({ subscriptions: [{ filter: `+/${id}`, qos: 2, noLocal: true }] });
+      await client.expectSuback(1, [2]);
+      await nothingMore(client);
+      client.close();
+    }
+  },
 
   "D10.5 one matching subscription without it delivers; what was withheld is stepped over for good":
     async (
@@ -66,7 +65,7 @@ rules("No Local", { channels: CHANNELS }, {
       client.close();
     },
 
-  "D10.6 a Will is its arming client's own, after resumption too": async (house) => {
+  "a Will is its arming client's own, after resumption too": async (house) => {
     const { client } = await durable(house, "d10.6", {
       will: { topic: "plain/d10.6", payload: "will", properties: { willDelay: 10 } },
     });
@@ -84,7 +83,7 @@ rules("No Local", { channels: CHANNELS }, {
     again.close();
   },
 
-  "D10.4 on a queue it refuses the filter, naming it, and the connection stays": async (house) => {
+  "on a queue it refuses the filter, naming it, and the connection stays": async (house) => {
     using client = await house.client({ clientId: "d10.4" });
     await client.subscribe({
       subscriptions: [{ filter: "$saguin/queue/jobs", qos: 1, noLocal: true }],
@@ -94,7 +93,7 @@ rules("No Local", { channels: CHANNELS }, {
     await nothingMore(client);
   },
 
-  "D10.7 on a shared subscription it ends the connection 0x82": async (house) => {
+  "on a shared subscription it ends the connection 0x82": async (house) => {
     using client = await house.client({ clientId: "d10.7" });
     await client.subscribe({ subscriptions: [{ filter: "$share/g/x", qos: 1, noLocal: true }] });
     await client.expectClose(0x82);

@@ -131,7 +131,7 @@ rules("too large for the subscriber", { channels: CHANNELS }, {
     assert.deepEqual(property(offer, "saguin-attempt"), ["1"]);
   },
 
-  "D7.4 a group passes a member over that it does not fit, without a word": async (house) => {
+  "a group passes a member over that it does not fit, without a word": async (house) => {
     using writer = await house.client({ clientId: "d7.4w" });
     using small = await house.client({ clientId: "d7.4a", properties: SMALL });
     using able = await house.client({ clientId: "d7.4b" });
@@ -153,7 +153,7 @@ rules("too large for the subscriber", { channels: CHANNELS }, {
     assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before + 1);
   },
 
-  "D7.4 a group with a durable member holds it for one that it fits": async (house) => {
+  "a group with a durable member holds it for one that it fits": async (house) => {
     using writer = await house.client({ clientId: "d7.4dw" });
     const { client: small } = await durable(house, "d7.4da", { properties: SMALL });
     await subscribed(small, "$share/g/d7.4d/#");
@@ -171,7 +171,7 @@ rules("too large for the subscriber", { channels: CHANNELS }, {
     small.close();
   },
 
-  "D7.5 a value replaced while it waited for room is not too large": async (house) => {
+  "a value replaced while it waited for room is not too large": async (house) => {
     using writer = await house.client({ clientId: "d7.5w" });
     using client = await house.client({
       clientId: "d7.5",

@@ -54,7 +54,7 @@ async function publishAll(house: House, topics: readonly string[], retain = fals
 }
 
 rules("declared slices", { channels: CHANNELS }, {
-  "D15.5 D15.10 the slice holds for broadcast live and retained, records replayed and live, values and changes":
+  "the slice holds for broadcast live and retained, records replayed and live, values and changes":
     async (
       house,
     ) => {
@@ -82,23 +82,24 @@ rules("declared slices", { channels: CHANNELS }, {
       }
     },
 
-  "D15.1 several slices are an OR, and the declaration holds for that packet's filters only":
-    async (house) => {
-      using client = await house.client({ clientId: "d15.1" });
-      await declared(client, "plain/d15.1/#", [
-        "topic_hash(4, 1)",
-        "topic_hash(4, 3)",
-        "topic_hash( 004 ,\t1 )",
-      ]);
-      await subscribed(client, "plain/other/#");
-      const topics = [...topicsOf("plain/d15.1", 20), ...topicsOf("plain/other", 5)];
-      await publishAll(house, topics);
-      const mine = topics.filter((topic) => topic.includes("other") || slice(topic, 4) % 2 === 1);
-      assert.deepEqual((await takenAll(client, mine.length)).map(text), mine);
-      await nothingMore(client);
-    },
+  "several slices are an OR, and the declaration holds for that packet's filters only": async (
+    house,
+  ) => {
+    using client = await house.client({ clientId: "d15.1" });
+    await declared(client, "plain/d15.1/#", [
+      "topic_hash(4, 1)",
+      "topic_hash(4, 3)",
+      "topic_hash( 004 ,\t1 )",
+    ]);
+    await subscribed(client, "plain/other/#");
+    const topics = [...topicsOf("plain/d15.1", 20), ...topicsOf("plain/other", 5)];
+    await publishAll(house, topics);
+    const mine = topics.filter((topic) => topic.includes("other") || slice(topic, 4) % 2 === 1);
+    assert.deepEqual((await takenAll(client, mine.length)).map(text), mine);
+    await nothingMore(client);
+  },
 
-  "D15.6 overlapping declared and undeclared subscriptions are a union, each record once": async (
+  "overlapping declared and undeclared subscriptions are a union, each record once": async (
     house,
   ) => {
     using client = await house.client({ clientId: "d15.6" });
@@ -112,45 +113,47 @@ rules("declared slices", { channels: CHANNELS }, {
     await nothingMore(client);
   },
 
-  "D15.8 a position steps over what is outside its slice, and widening does not bring it back":
-    async (house) => {
-      const { client } = await durable(house, "d15.8");
-      await declared(client, "log/d15.8/#", ["topic_hash(2, 0)"]);
-      const topics = topicsOf("log/d15.8", 10);
-      await publishAll(house, topics);
-      const mine = topics.filter((topic) => slice(topic, 2) === 0);
-      await takenAll(client, mine.length);
-      await subscribed(client, "log/d15.8/#");
-      await nothingMore(client);
-      await client.disconnect();
-      const log = house.broker.routes.channel("log");
-      assert.ok(log?.kind === "append");
-      assert.equal((await log.store.position("mqtt:d15.8"))!.offset, log.store.next());
-    },
+  "a position steps over what is outside its slice, and widening does not bring it back": async (
+    house,
+  ) => {
+    const { client } = await durable(house, "d15.8");
+    await declared(client, "log/d15.8/#", ["topic_hash(2, 0)"]);
+    const topics = topicsOf("log/d15.8", 10);
+    await publishAll(house, topics);
+    const mine = topics.filter((topic) => slice(topic, 2) === 0);
+    await takenAll(client, mine.length);
+    await subscribed(client, "log/d15.8/#");
+    await nothingMore(client);
+    await client.disconnect();
+    const log = house.broker.routes.channel("log");
+    assert.ok(log?.kind === "append");
+    assert.equal((await log.store.position("mqtt:d15.8"))!.offset, log.store.next());
+  },
 
-  "D15.9 two clients that count differently on one filter cause one warning that names both":
-    async (house) => {
-      const lines = () =>
-        house.lines("two clients divide the same filter into different numbers of partitions");
-      using a = await house.client({ clientId: "d15.9a" });
-      using b = await house.client({ clientId: "d15.9b" });
-      using c = await house.client({ clientId: "d15.9c" });
-      await declared(a, "plain/d15.9/#", ["topic_hash(3, 0)"]);
-      await declared(b, "plain/d15.9/#", ["topic_hash(3, 1)"]);
-      await declared(b, "plain/d15.9/+", ["topic_hash(4, 1)"]);
-      assert.equal(lines().length, 0);
-      await declared(c, "plain/d15.9/#", ["topic_hash(4, 1)"]);
-      await declared(c, "plain/d15.9/#", ["topic_hash(5, 1)"]);
-      assert.equal(lines().length, 1);
-      const { fields } = lines()[0];
-      assert.deepEqual([fields.client, fields.other, fields.filter], [
-        "d15.9c",
-        "d15.9a",
-        "plain/d15.9/#",
-      ]);
-    },
+  "two clients that count differently on one filter cause one warning that names both": async (
+    house,
+  ) => {
+    const lines = () =>
+      house.lines("two clients divide the same filter into different numbers of partitions");
+    using a = await house.client({ clientId: "d15.9a" });
+    using b = await house.client({ clientId: "d15.9b" });
+    using c = await house.client({ clientId: "d15.9c" });
+    await declared(a, "plain/d15.9/#", ["topic_hash(3, 0)"]);
+    await declared(b, "plain/d15.9/#", ["topic_hash(3, 1)"]);
+    await declared(b, "plain/d15.9/+", ["topic_hash(4, 1)"]);
+    assert.equal(lines().length, 0);
+    await declared(c, "plain/d15.9/#", ["topic_hash(4, 1)"]);
+    await declared(c, "plain/d15.9/#", ["topic_hash(5, 1)"]);
+    assert.equal(lines().length, 1);
+    const { fields } = lines()[0];
+    assert.deepEqual([fields.client, fields.other, fields.filter], [
+      "d15.9c",
+      "d15.9a",
+      "plain/d15.9/#",
+    ]);
+  },
 
-  "D15.3 anything else is refused for every filter, its sentence telling which": async (house) => {
+  "anything else is refused for every filter, its sentence telling which": async (house) => {
     using client = await house.client({ clientId: "d15.3" });
     const sentences = new Set<string>();
     for (
@@ -203,7 +206,7 @@ rules("declared slices", { channels: CHANNELS }, {
 });
 
 overBoth(
-  "02a 6 D15.1 the slices of a session's filters have a bound: past it a filter is refused alone",
+  "the slices of a session's filters have a bound: past it a filter is refused alone",
   {},
   async (house) => {
     const { client } = await durable(house, "a");
@@ -236,7 +239,7 @@ overBoth(
 );
 
 overBoth(
-  "D15.7 a declaration lasts with its session, over resumption and restart; a discarded session loses it",
+  "a declaration lasts with its session, over resumption and restart; a discarded session loses it",
   {
     channels: CHANNELS,
   },

@@ -60,7 +60,7 @@ async function next(client: WireClient): Promise<Received<"publish">> {
 }
 
 rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
-  "D14.4 02a 4 only one form is granted": async (house) => {
+  "only one form is granted": async (house) => {
     using client = await house.client({ clientId: "d14.4" });
     const cases: [string, { qos?: number; noLocal?: boolean }, number][] = [
       ["$saguin/queue/jobs", { qos: 1 }, 0x01],
@@ -98,7 +98,7 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     await old.expectSuback(1, [0x80]);
   },
 
-  "D2.1 D14.1 D14.11 a lapsed lease is offered again, and the late answer changes nothing": async (
+  "a lapsed lease is offered again, and the late answer changes nothing": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d2.1w" });
@@ -123,35 +123,36 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     assert.equal(queue.store.depth(), 0);
   },
 
-  "D14.29 a worker that comes back may use the identifier of an unfinished QoS 2 answer again":
-    async (house) => {
-      using writer = await house.client({ clientId: "d14.29w" });
-      const queue = house.broker.routes.channel("jobs");
-      assert.ok(queue?.kind === "queue");
-      for (const job of ["first", "second"]) {
-        using client = (await durable(house, "d14.29")).client;
-        await subscribed(client, "$saguin/queue/jobs");
-        await published(writer, "jobs/d14.29", job);
-        await house.time.pass(200);
-        const { responseTopic, correlationData } =
-          (await taken(client, "jobs/d14.29", job)).properties;
-        for (const dup of [false, true]) {
-          await client.publish({
-            topic: responseTopic!,
-            payload: "ack",
-            qos: 2,
-            packetId: 1,
-            dup,
-            properties: { correlationData },
-          });
-          await client.expectPubrec(1);
-        }
-        assert.equal(queue.store.depth(), 0);
-        await client.disconnect();
+  "a worker that comes back may use the identifier of an unfinished QoS 2 answer again": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d14.29w" });
+    const queue = house.broker.routes.channel("jobs");
+    assert.ok(queue?.kind === "queue");
+    for (const job of ["first", "second"]) {
+      using client = (await durable(house, "d14.29")).client;
+      await subscribed(client, "$saguin/queue/jobs");
+      await published(writer, "jobs/d14.29", job);
+      await house.time.pass(200);
+      const { responseTopic, correlationData } =
+        (await taken(client, "jobs/d14.29", job)).properties;
+      for (const dup of [false, true]) {
+        await client.publish({
+          topic: responseTopic!,
+          payload: "ack",
+          qos: 2,
+          packetId: 1,
+          dup,
+          properties: { correlationData },
+        });
+        await client.expectPubrec(1);
       }
-    },
+      assert.equal(queue.store.depth(), 0);
+      await client.disconnect();
+    }
+  },
 
-  "D2.2 PUBACK is not work done: a worker that goes after it has its job done again": async (
+  "PUBACK is not work done: a worker that goes after it has its job done again": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d2.2w" });
@@ -169,7 +170,7 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     await second.expectPuback(packetId);
   },
 
-  "D2.4 a worker is never told whether its answer applied": async (house) => {
+  "a worker is never told whether its answer applied": async (house) => {
     using client = await house.client({ clientId: "d2.4" });
     for (const payload of ["ack", "return", "nonsense", ""]) {
       await client.publish({
@@ -184,7 +185,7 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     }
   },
 
-  "D2.5 D20.3 jobs are offered in offset order, and done in any": async (house) => {
+  "jobs are offered in offset order, and done in any": async (house) => {
     using writer = await house.client({ clientId: "d2.5w" });
     for (const payload of ["1", "2", "3"]) await published(writer, "jobs/d2.5", payload);
     using a = await worker(house, "d2.5a");
@@ -202,7 +203,7 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     await nothingMore2(b);
   },
 
-  "D14.20 a full queue refuses, and takes again as work is done": async (house) => {
+  "a full queue refuses, and takes again as work is done": async (house) => {
     using writer = await house.client({ clientId: "d14.20w" });
     await published(writer, "small/x", "x".repeat(100));
     await writer.publish({ topic: "small/x", payload: "y".repeat(100), qos: 1, packetId: 3 });
@@ -215,7 +216,7 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     await published(writer, "small/x", "y".repeat(100));
   },
 
-  "D14.27 a redriven job is a new one under its old identity": async (house) => {
+  "a redriven job is a new one under its old identity": async (house) => {
     using writer = await house.client({ clientId: "d14.27w" });
     await published(writer, "once/x", "work", {
       properties: { userProperties: [["k", "v"], ["saguin-id", "the-job"]] },
@@ -245,7 +246,7 @@ rules("queues", { channels: CHANNELS, limits: "max_message_size: 4KiB" }, {
     await reader.expectPuback(9, 0x87);
   },
 
-  "D6.24 a job goes back when its connection is taken over, and its packet of before answers nothing":
+  "a job goes back when its connection is taken over, and its packet of before answers nothing":
     async (
       house,
     ) => {
@@ -277,7 +278,7 @@ async function nothingMore2(client: WireClient): Promise<void> {
 }
 
 overBoth(
-  "D14.28 D22.7 after a kill held jobs are available at once, attempts kept, old answers dead",
+  "after a kill held jobs are available at once, attempts kept, old answers dead",
   {
     channels: CHANNELS,
   },
@@ -354,7 +355,7 @@ overBoth(
 );
 
 overBoth(
-  "D14.7 answers do not wait for each other, but for a result that was published before them",
+  "answers do not wait for each other, but for a result that was published before them",
   { channels: CHANNELS },
   async (house) => {
     using writer = await house.client({ clientId: "writer" });
@@ -386,7 +387,7 @@ overBoth(
 );
 
 overBoth(
-  "D14.15 dead letters stand in the order in which their jobs failed, however long each takes to read",
+  "dead letters stand in the order in which their jobs failed, however long each takes to read",
   { channels: CHANNELS },
   async (house) => {
     const queue = house.broker.routes.channel("once");

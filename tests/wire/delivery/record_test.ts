@@ -26,7 +26,7 @@ rules("publish to record", {
   limits: "max_header_count: 4\nmax_header_bytes: 100B".replace("B", "") +
     "\nmax_topic_length: 60\nmax_topic_levels: 4\nmax_message_size: 2KiB",
 }, {
-  "D3.1 a record has id, topic, payload, headers in order with repeats, receipt time, offset and publish properties":
+  "a record has id, topic, payload, headers in order with repeats, receipt time, offset and publish properties":
     async (house) => {
       using reader = await subscriber(house, "d3.1r", "log/one/#");
       using writer = await house.client({ clientId: "d3.1w" });
@@ -58,36 +58,35 @@ rules("publish to record", {
       assert.equal(properties.messageExpiry, 1_000);
     },
 
-  "D3.2 D2.3 each publish is a record of its own, under its own Message ID or the one it was given":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "d3.2w" });
-      for (const [i, given] of [undefined, undefined, "mine", "mine"].entries()) {
-        await writer.publish({
-          topic: "log/two",
-          payload: "same",
-          qos: 1,
-          packetId: i + 1,
-          properties: given === undefined ? {} : { userProperties: [["saguin-id", given]] },
-        });
-        await writer.expectPuback(i + 1);
+  "each publish is a record of its own, under its own Message ID or the one it was given": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d3.2w" });
+    for (const [i, given] of [undefined, undefined, "mine", "mine"].entries()) {
+      await writer.publish({
+        topic: "log/two",
+        payload: "same",
+        qos: 1,
+        packetId: i + 1,
+        properties: given === undefined ? {} : { userProperties: [["saguin-id", given]] },
+      });
+      await writer.expectPuback(i + 1);
+    }
+    const ids: string[][] = [];
+    for (const clientId of ["d3.2r", "d3.2s"]) {
+      using reader = await subscriber(house, clientId, "log/two");
+      const seen: string[] = [];
+      for (let i = 0; i < 4; i++) {
+        seen.push(property(await reader.expectPublish("log/two"), "saguin-id")[0]);
       }
-      const ids: string[][] = [];
-      for (const clientId of ["d3.2r", "d3.2s"]) {
-        using reader = await subscriber(house, clientId, "log/two");
-        const seen: string[] = [];
-        for (let i = 0; i < 4; i++) {
-          seen.push(property(await reader.expectPublish("log/two"), "saguin-id")[0]);
-        }
-        ids.push(seen);
-      }
-      assert.deepEqual(ids[0], ids[1], "the same at every delivery");
-      assert.notEqual(ids[0][0], ids[0][1]);
-      assert.deepEqual(ids[0].slice(2), ["mine", "mine"]);
-    },
+      ids.push(seen);
+    }
+    assert.deepEqual(ids[0], ids[1], "the same at every delivery");
+    assert.notEqual(ids[0][0], ids[0][1]);
+    assert.deepEqual(ids[0].slice(2), ["mine", "mine"]);
+  },
 
-  "D3.2 a saguin-id given twice with two values, or empty, is none": async (house) => {
+  "a saguin-id given twice with two values, or empty, is none": async (house) => {
     using reader = await subscriber(house, "d3.2tr", "log/three");
     using writer = await house.client({ clientId: "d3.2tw" });
     const given: Pair[][] = [
@@ -106,7 +105,7 @@ rules("publish to record", {
     assert.ok(ids.every(({ length }) => length === 1), "one id, whatever was sent");
   },
 
-  "D3.3 D3.4 D3.13 of a client's saguin- names only its id ever comes back, from channel, live, retained and Will":
+  "D3.3 of a client's saguin- names only its id ever comes back, from channel, live, retained and Will":
     async (
       house,
     ) => {
@@ -159,7 +158,7 @@ rules("publish to record", {
       ]);
     },
 
-  "D3.5 a broadcast carries its headers as they came, and gets no id of the broker's": async (
+  "a broadcast carries its headers as they came, and gets no id of the broker's": async (
     house,
   ) => {
     using reader = await subscriber(house, "d3.5r", "plain/d3.5");
@@ -173,7 +172,7 @@ rules("publish to record", {
     );
   },
 
-  "D3.6 a 3.1.1 publisher's record is whole, with an id of the broker's": async (house) => {
+  "a 3.1.1 publisher's record is whole, with an id of the broker's": async (house) => {
     using reader = await subscriber(house, "d3.6r", "log/d3.6");
     using writer = await house.client({ level: 4, clientId: "d3.6w" });
     await writer.publish({ topic: "log/d3.6", payload: "old", qos: 1 });
@@ -187,7 +186,7 @@ rules("publish to record", {
     ]);
   },
 
-  "D3.7 a record does not depend on who reads it": async (house) => {
+  "a record does not depend on who reads it": async (house) => {
     using writer = await house.client({ clientId: "d3.7w" });
     await writer.publish({ topic: "log/d3.7", payload: "p", qos: 1, retain: true });
     await writer.expectPuback(1);
@@ -206,7 +205,7 @@ rules("publish to record", {
     assert.deepEqual([after.retain, after.properties], [false, before.properties]);
   },
 
-  "D3.8 topics too long or too deep, headers too many or too large: refused by name, and the connection stays":
+  "topics too long or too deep, headers too many or too large: refused by name, and the connection stays":
     async (
       house,
     ) => {
@@ -245,7 +244,7 @@ rules("publish to record", {
       await writer.expectPuback(100);
     },
 
-  "D3.8 a packet over Maximum Packet Size ends the connection by its declared length": async (
+  "a packet over Maximum Packet Size ends the connection by its declared length": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d3.8size" });
@@ -268,7 +267,7 @@ rules("publish to record", {
     await writer.expectPingresp();
   },
 
-  "D3.9 a record is stored before anybody hears of it": async (house, provider) => {
+  "a record is stored before anybody hears of it": async (house, provider) => {
     if (provider === "memory") return;
     using reader = await subscriber(house, "d3.9r", "log/d3.9");
     using writer = await house.client({ clientId: "d3.9w" });
@@ -281,7 +280,7 @@ rules("publish to record", {
     await reader.expectPublish("log/d3.9");
   },
 
-  "D3.9 what the store cannot keep is refused, and delivered to nobody": async (house) => {
+  "what the store cannot keep is refused, and delivered to nobody": async (house) => {
     using reader = await subscriber(house, "d3.9fr", "log/d3.9f");
     using writer = await house.client({ clientId: "d3.9fw" });
     house.faults.refuse("submit", "failed", 1);
@@ -295,7 +294,7 @@ rules("publish to record", {
     await reader.expectPublish("log/d3.9f", "kept");
   },
 
-  "D3.10 a reserved name refuses the CONNECT": async (house) => {
+  "a reserved name refuses the CONNECT": async (house) => {
     using client = await house.client({ clientId: "d3.10" });
     client.close();
     const { WireClient } = await import("../../support/wire.ts");
@@ -308,7 +307,7 @@ rules("publish to record", {
     await refused.expectClose();
   },
 
-  "D3.11 a reserved name that is not read refuses every filter of the SUBSCRIBE": async (house) => {
+  "a reserved name that is not read refuses every filter of the SUBSCRIBE": async (house) => {
     using client = await house.client({ clientId: "d3.11" });
     await client.subscribe({
       subscriptions: [{ filter: "a" }, { filter: "log/#" }],
@@ -342,7 +341,7 @@ rules("publish to record", {
       }
     },
 
-  "D3.14 saguin-filter and saguin-deletions are read, and other names are not the broker's": async (
+  "saguin-filter and saguin-deletions are read, and other names are not the broker's": async (
     house,
   ) => {
     using client = await house.client({ clientId: "d3.14" });
@@ -358,7 +357,7 @@ rules("publish to record", {
     await client.expectSuback(1, [0]);
   },
 
-  "D2.6 a publish that nobody hears is answered success": async (house) => {
+  "a publish that nobody hears is answered success": async (house) => {
     using writer = await house.client({ clientId: "d2.6" });
     await writer.publish({ topic: "nobody/hears", qos: 1 });
     await writer.expectPuback(1, 0);

@@ -11,7 +11,7 @@ const ROUNDS = 5;
 const topic = "d20/t";
 
 overBoth(
-  "D20.4 broadcasts of one client, retained values among them, stand in the order of its PUBRELs",
+  "broadcasts of one client, retained values among them, stand in the order of its PUBRELs",
   { broker: `qos2:\n  max_inflight_per_client: ${WINDOW}` },
   async (house) => {
     using reader = await house.client({ clientId: "reader" });

@@ -93,7 +93,7 @@ async function check(house: House, kept: boolean): Promise<void> {
 }
 
 overBoth(
-  "I14 D22.1 sqlite keeps all of it over a stop and over a kill",
+  "I14 sqlite keeps all of it over a stop and over a kill",
   { channels: CHANNELS },
   async (house) => {
     await fill(house);
@@ -107,7 +107,7 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth("D22.2 memory with snapshots keeps all of it over a graceful stop", {
+overBoth("memory with snapshots keeps all of it over a graceful stop", {
   channels: CHANNELS,
   snapshots: true,
 }, async (house) => {
@@ -117,7 +117,7 @@ overBoth("D22.2 memory with snapshots keeps all of it over a graceful stop", {
 }, ["memory"]);
 
 overBoth(
-  "D22.3 D2.8 memory without snapshots keeps nothing over a stop, and says so at the start",
+  "memory without snapshots keeps nothing over a stop, and says so at the start",
   {
     channels: CHANNELS,
   },
@@ -132,7 +132,7 @@ overBoth(
   ["memory"],
 );
 
-overBoth("I14 D2.8 D22.2 a memory provider is back at its last graceful stop after a crash", {
+overBoth("I14 a memory provider is back at its last graceful stop after a crash", {
   channels: CHANNELS,
   snapshots: true,
 }, async (house) => {
@@ -151,7 +151,7 @@ overBoth("I14 D2.8 D22.2 a memory provider is back at its last graceful stop aft
 }, ["memory"]);
 
 overBoth(
-  "D5.21 a channel gone from the configuration leaves its snapshot unread, and nothing is counted",
+  "a channel gone from the configuration leaves its snapshot unread, and nothing is counted",
   {
     channels: CHANNELS,
     snapshots: true,
@@ -172,7 +172,7 @@ overBoth(
 );
 
 overBoth(
-  "D5.22 a channel that returns from an older snapshot returns without holds, each counted abandoned",
+  "a channel that returns from an older snapshot returns without holds, each counted abandoned",
   {
     channels: CHANNELS,
     snapshots: true,
@@ -199,7 +199,7 @@ overBoth(
 );
 
 overBoth(
-  "D22.10 D19.15 what ends with its connection is ended by a restart, and its Will waits for it",
+  "D22.10 what ends with its connection is ended by a restart, and its Will waits for it",
   {
     channels: CHANNELS,
   },
@@ -230,7 +230,7 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth("D22.4 D22.5 a graceful stop stores positions and acknowledgements exactly", {
+overBoth("a graceful stop stores positions and acknowledgements exactly", {
   channels: CHANNELS,
 }, async (house) => {
   const { client } = await durable(house, "a");
@@ -251,7 +251,7 @@ overBoth("D22.4 D22.5 a graceful stop stores positions and acknowledgements exac
   client.close();
 }, ["sqlite"]);
 
-overBoth("D21.1 the Receive Maximum bounds records, values, log entries and jobs together", {
+overBoth("the Receive Maximum bounds records, values, log entries and jobs together", {
   channels: CHANNELS,
 }, async (house) => {
   using writer = await house.client({ clientId: "w" });
@@ -298,7 +298,7 @@ overBoth("D21.1 the Receive Maximum bounds records, values, log entries and jobs
   client.close();
 });
 
-overBoth("D16.1 D16.2 retention is swept on two clocks, both said and run once at the start", {
+overBoth("D16.2 retention is swept on two clocks, both said and run once at the start", {
   channels: `
 aged:
   type: append

@@ -130,7 +130,7 @@ rules("retained messages that are slow", {}, {
 });
 
 rules("max_inflight_messages", { limits: "max_inflight_messages: 3" }, {
-  "D17.18 it limits an MQTT 3.1.1 client, and no other": async (house) => {
+  "it limits an MQTT 3.1.1 client, and no other": async (house) => {
     await retain(house, "c");
     for (const [level, atOnce] of [[4, 3], [5, VALUES]] as const) {
       using client = await house.client({ clientId: `level-${level}`, level });

@@ -101,7 +101,7 @@ overBoth(
 );
 
 overBoth(
-  "D17.14 under publish_commit_interval a QoS 0 broadcast reaches subscribers before its commit",
+  "under publish_commit_interval a QoS 0 broadcast reaches subscribers before its commit",
   { providerKeys: "publish_commit_interval: 1s\npublish_commit_max_records: 1000" },
   async (house) => {
     using writer = await house.client({ clientId: "switch" });

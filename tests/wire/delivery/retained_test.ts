@@ -53,7 +53,7 @@ async function reads(
 }
 
 rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
-  "D17.1 D17.2 D17.3 the flag on a channel's topic keeps nothing: a record, a value, a job": async (
+  "the flag on a channel's topic keeps nothing: a record, a value, a job": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d17.1w" });
@@ -75,36 +75,35 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
     assert.equal(queue.retainIgnored, 1);
   },
 
-  "D17.4 D17.5 D17.6 one value a topic, empty deletes; 1 on the pass, 0 live unless Retain As Published":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "d17.4w" });
-      using live = await house.client({ clientId: "d17.4l" });
-      await subscribed(live, "d17.4/#");
-      using rap = await house.client({ clientId: "d17.4p" });
-      await subscribed(rap, "d17.4/#", 1, { retainAsPublished: true });
-      await published(writer, "d17.4/a", "old", RETAIN);
-      await published(writer, "d17.4/a", "new", RETAIN);
-      await published(writer, "d17.4/b", "other", RETAIN);
-      await published(writer, "d17.4/a", "not kept");
-      for (const payload of ["old", "new", "other", "not kept"]) {
-        assert.equal((await taken(live, undefined, payload)).retain, false);
-        assert.equal((await taken(rap, undefined, payload)).retain, payload !== "not kept");
-      }
-      const values = await reads(house, "d17.4/+");
-      assert.deepEqual(values.map((each) => [each.topic, text(each), each.retain]).sort(), [
-        ["d17.4/a", "new", true],
-        ["d17.4/b", "other", true],
-      ]);
-      await published(writer, "d17.4/a", "", RETAIN);
-      await taken(live, "d17.4/a", "");
-      assert.deepEqual((await reads(house, "d17.4/#")).map(text), ["other"]);
-      await published(writer, "d17.4/none", "", RETAIN);
-      assert.equal((await taken(live, "d17.4/none", "")).payload.length, 0);
-    },
+  "one value a topic, empty deletes; 1 on the pass, 0 live unless Retain As Published": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d17.4w" });
+    using live = await house.client({ clientId: "d17.4l" });
+    await subscribed(live, "d17.4/#");
+    using rap = await house.client({ clientId: "d17.4p" });
+    await subscribed(rap, "d17.4/#", 1, { retainAsPublished: true });
+    await published(writer, "d17.4/a", "old", RETAIN);
+    await published(writer, "d17.4/a", "new", RETAIN);
+    await published(writer, "d17.4/b", "other", RETAIN);
+    await published(writer, "d17.4/a", "not kept");
+    for (const payload of ["old", "new", "other", "not kept"]) {
+      assert.equal((await taken(live, undefined, payload)).retain, false);
+      assert.equal((await taken(rap, undefined, payload)).retain, payload !== "not kept");
+    }
+    const values = await reads(house, "d17.4/+");
+    assert.deepEqual(values.map((each) => [each.topic, text(each), each.retain]).sort(), [
+      ["d17.4/a", "new", true],
+      ["d17.4/b", "other", true],
+    ]);
+    await published(writer, "d17.4/a", "", RETAIN);
+    await taken(live, "d17.4/a", "");
+    assert.deepEqual((await reads(house, "d17.4/#")).map(text), ["other"]);
+    await published(writer, "d17.4/none", "", RETAIN);
+    assert.equal((await taken(live, "d17.4/none", "")).payload.length, 0);
+  },
 
-  "D17.5 Retain Handling 0 always, 1 when the subscription is new, 2 never; 3.1.1 always": async (
+  "Retain Handling 0 always, 1 when the subscription is new, 2 never; 3.1.1 always": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d17.5w" });
@@ -127,7 +126,7 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
     }
   },
 
-  "D17.5 never on resume, and never to a shared subscription": async (house) => {
+  "never on resume, and never to a shared subscription": async (house) => {
     using writer = await house.client({ clientId: "d17.5rw" });
     await published(writer, "d17.5r", "v", RETAIN);
     const { client } = await durable(house, "d17.5r");
@@ -141,7 +140,7 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
     again.close();
   },
 
-  "D4.12 D17.7 a value dies at its publisher's expiry, and says only what is left of that": async (
+  "a value dies at its publisher's expiry, and says only what is left of that": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d17.7w" });
@@ -161,7 +160,7 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
     assert.deepEqual((await reads(house, "d17.7/+")).map(text), ["n"]);
   },
 
-  "D17.8 it is sent as published, with nothing of the broker's": async (house) => {
+  "it is sent as published, with nothing of the broker's": async (house) => {
     using writer = await house.client({ clientId: "d17.8w" });
     await published(writer, "d17.8", "v", {
       ...RETAIN,
@@ -183,7 +182,7 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
     });
   },
 
-  "D17.10 D2.7 a full provider refuses a new value, at QoS 1 and 2, and keeps the old": async (
+  "a full provider refuses a new value, at QoS 1 and 2, and keeps the old": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d17.10w" });
@@ -194,7 +193,7 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
     assert.deepEqual((await reads(house, "d17.10")).map(text), ["old"]);
   },
 
-  "D17.12 CONNACK says that retained messages are available": async (house) => {
+  "CONNACK says that retained messages are available": async (house) => {
     const { WireClient } = await import("../../support/wire.ts");
     using client = await WireClient.open(house.port);
     await client.connect({ clientId: "d17.12" });
@@ -254,7 +253,7 @@ rules("retained", { channels: CHANNELS, limits: "max_header_count: 8" }, {
 });
 
 overBoth(
-  "D17.9 to a durable session values go through the log: re-sent under their identifiers with RETAIN, after a kill too",
+  "to a durable session values go through the log: re-sent under their identifiers with RETAIN, after a kill too",
   {
     channels: CHANNELS,
   },
@@ -291,7 +290,7 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth("D17.7 retention_period is the other clock of a value; the earlier one wins", {
+overBoth("retention_period is the other clock of a value; the earlier one wins", {
   broker: "retained:\n  retention_period: 20s",
 }, async (house) => {
   using writer = await house.client({ clientId: "w" });
@@ -305,7 +304,7 @@ overBoth("D17.7 retention_period is the other clock of a value; the earlier one 
   assert.deepEqual((await reads(house, "t/+")).map(text), []);
 });
 
-overBoth("D22.1 retained values come back after a kill", {}, async (house) => {
+overBoth("retained values come back after a kill", {}, async (house) => {
   using writer = await house.client({ clientId: "w" });
   await published(writer, "t/a", "A", {
     ...RETAIN,

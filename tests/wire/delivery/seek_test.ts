@@ -45,41 +45,40 @@ function at(packet: Received<"publish">): number {
 }
 
 rules("seek", { channels: CHANNELS }, {
-  "D12.14 D12.12 the reply to the asker alone, then records from there; Correlation Data comes back":
-    async (
-      house,
-    ) => {
-      await tenRecords(house, "log/a");
-      const { client } = await durable(house, "a");
-      await subscribed(client, "log/a");
-      for (let i = 1; i <= 10; i++) await taken(client, "log/a", String(i));
-      using third = await house.client({ clientId: "third" });
-      await subscribed(third, "answers/#");
-      await subscribed(third, REPLY);
-      const id = await seek(client, "7", {
-        responseTopic: "answers/a",
-        correlationData: new Uint8Array([3, 1]),
-      });
-      const reply = await client.expectPublish("answers/a", "7");
-      assert.deepEqual([reply.qos, reply.retain], [0, false]);
-      assert.deepEqual([...reply.properties.correlationData!], [3, 1]);
-      const seen: string[] = [];
-      for (let answered = false; !answered || seen.length < 4;) {
-        const packet = await client.next();
-        if (packet.type === "puback") {
-          assert.equal(packet.packetId, id);
-          answered = true;
-        } else if (packet.type === "publish") {
-          seen.push(text(packet));
-          await client.puback(packet.packetId);
-        }
+  "the reply to the asker alone, then records from there; Correlation Data comes back": async (
+    house,
+  ) => {
+    await tenRecords(house, "log/a");
+    const { client } = await durable(house, "a");
+    await subscribed(client, "log/a");
+    for (let i = 1; i <= 10; i++) await taken(client, "log/a", String(i));
+    using third = await house.client({ clientId: "third" });
+    await subscribed(third, "answers/#");
+    await subscribed(third, REPLY);
+    const id = await seek(client, "7", {
+      responseTopic: "answers/a",
+      correlationData: new Uint8Array([3, 1]),
+    });
+    const reply = await client.expectPublish("answers/a", "7");
+    assert.deepEqual([reply.qos, reply.retain], [0, false]);
+    assert.deepEqual([...reply.properties.correlationData!], [3, 1]);
+    const seen: string[] = [];
+    for (let answered = false; !answered || seen.length < 4;) {
+      const packet = await client.next();
+      if (packet.type === "puback") {
+        assert.equal(packet.packetId, id);
+        answered = true;
+      } else if (packet.type === "publish") {
+        seen.push(text(packet));
+        await client.puback(packet.packetId);
       }
-      assert.deepEqual(seen, ["7", "8", "9", "10"]);
-      await nothingMore(third);
-      client.close();
-    },
+    }
+    assert.deepEqual(seen, ["7", "8", "9", "10"]);
+    await nothingMore(third);
+    client.close();
+  },
 
-  "D12.8 a time finds the lowest offset that meets it, not the nearest": async (house) => {
+  "a time finds the lowest offset that meets it, not the nearest": async (house) => {
     await tenRecords(house, "log/b");
     const { client } = await durable(house, "b");
     const seconds = async (ago: number) => {
@@ -101,7 +100,7 @@ rules("seek", { channels: CHANNELS }, {
     client.close();
   },
 
-  "D12.10 D12.17 it needs a session that outlives its connection, whatever Clean Start was": async (
+  "it needs a session that outlives its connection, whatever Clean Start was": async (
     house,
   ) => {
     using ephemeral = await house.client({ clientId: "c", cleanStart: false });
@@ -125,29 +124,28 @@ rules("seek", { channels: CHANNELS }, {
     old.close();
   },
 
-  "D12.15 D12.16 D12.20 never clamped: below the floor and beyond the end say where those are":
-    async (
-      house,
-    ) => {
-      const log = house.broker.routes.channel("log");
-      assert.ok(log?.kind === "append");
-      await log.store.removeMany([1, 2, 3]);
-      const { client } = await durable(house, "d");
-      for (
-        const [payload, word, name, value] of [
-          ["3", "below-floor", "saguin-floor", 4],
-          ["99999", "beyond-end", "saguin-next", log.store.next()],
-          ["-90d", "below-floor", "saguin-floor", 4],
-        ] as const
-      ) {
-        const id = await seek(client, payload);
-        assert.deepEqual(property(await client.expectPublish(REPLY, word), name), [String(value)]);
-        assert.ok((await client.expectPuback(id, 0x83)).properties.reasonString);
-      }
-      client.close();
-    },
+  "never clamped: below the floor and beyond the end say where those are": async (
+    house,
+  ) => {
+    const log = house.broker.routes.channel("log");
+    assert.ok(log?.kind === "append");
+    await log.store.removeMany([1, 2, 3]);
+    const { client } = await durable(house, "d");
+    for (
+      const [payload, word, name, value] of [
+        ["3", "below-floor", "saguin-floor", 4],
+        ["99999", "beyond-end", "saguin-next", log.store.next()],
+        ["-90d", "below-floor", "saguin-floor", 4],
+      ] as const
+    ) {
+      const id = await seek(client, payload);
+      assert.deepEqual(property(await client.expectPublish(REPLY, word), name), [String(value)]);
+      assert.ok((await client.expectPuback(id, 0x83)).properties.reasonString);
+    }
+    client.close();
+  },
 
-  "D12.11 seeking before ever subscribing: the position waits for the SUBSCRIBE": async (house) => {
+  "seeking before ever subscribing: the position waits for the SUBSCRIBE": async (house) => {
     const { client } = await durable(house, "e");
     const log = house.broker.routes.channel("log");
     assert.ok(log?.kind === "append");
@@ -161,7 +159,7 @@ rules("seek", { channels: CHANNELS }, {
     client.close();
   },
 
-  "D12.21 a channel that cannot be sought in is refused 0x90 without a reply": async (house) => {
+  "a channel that cannot be sought in is refused 0x90 without a reply": async (house) => {
     const { client } = await durable(house, "f");
     for (const name of ["values", "jobs", "nosuch"]) {
       const id = await seek(client, "0", {}, `$saguin/consumer/${name}/seek`);
@@ -172,7 +170,7 @@ rules("seek", { channels: CHANNELS }, {
     client.close();
   },
 
-  "D12.22 without a Response Topic and without a subscription the PUBACK says it all": async (
+  "without a Response Topic and without a subscription the PUBACK says it all": async (
     house,
   ) => {
     const { client } = await durable(house, "g");

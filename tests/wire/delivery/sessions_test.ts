@@ -34,7 +34,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     third.client.close();
   },
 
-  "D6.14 D11.21 the expiry is capped and CONNACK says so; never is capped too": async (house) => {
+  "the expiry is capped and CONNACK says so; never is capped too": async (house) => {
     for (const asked of [7_200, 0xffff_ffff]) {
       const client = await WireClient.open(house.port);
       await client.connect({ clientId: "cap", properties: { sessionExpiry: asked } });
@@ -70,7 +70,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     after.client.close();
   },
 
-  "D6.8 a session past its expiry is ended before a CONNECT is answered": async (house) => {
+  "a session past its expiry is ended before a CONNECT is answered": async (house) => {
     const { client } = await durable(house, "d6.8", { expiry: 10 });
     await subscribed(client, "d6.8/#");
     client.close();
@@ -85,7 +85,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     next.close();
   },
 
-  "D6.1 D6.3 D6.17 a takeover moves the session, and tells the old connection 0x8E": async (
+  "D6.3 a takeover moves the session, and tells the old connection 0x8E": async (
     house,
   ) => {
     const { client: old } = await durable(house, "d6.3");
@@ -122,7 +122,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     client.close();
   },
 
-  "D6.5 D6.11 Clean Start ends the old session whole: nothing is inherited": async (house) => {
+  "Clean Start ends the old session whole: nothing is inherited": async (house) => {
     const { client: old } = await durable(house, "d6.5");
     await subscribed(old, "d6.5/#");
     await subscribed(old, "log/#");
@@ -162,7 +162,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
       client.close();
     },
 
-  "D6.15 a lost connection, a kept session: what is owed waits": async (house) => {
+  "a lost connection, a kept session: what is owed waits": async (house) => {
     const { client: old } = await durable(house, "d6.15");
     await subscribed(old, "d6.15/#");
     old.close();
@@ -177,7 +177,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     client.close();
   },
 
-  "D6.18 unacknowledged deliveries go again under their identifiers, with DUP, in order": async (
+  "unacknowledged deliveries go again under their identifiers, with DUP, in order": async (
     house,
   ) => {
     const { client: old } = await durable(house, "d6.18");
@@ -210,7 +210,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     client.close();
   },
 
-  "D6.18 an exchange past PUBREC goes on with PUBREL, never with the PUBLISH": async (house) => {
+  "an exchange past PUBREC goes on with PUBREL, never with the PUBLISH": async (house) => {
     const { client: old } = await durable(house, "d6.18r");
     await subscribed(old, "d6.18r/#", 2);
     using writer = await house.client({ clientId: "d6.18rw" });
@@ -268,7 +268,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
       client.close();
     },
 
-  "06 9.12 an acknowledgement of what was never issued is ignored; a PUBREC is told so": async (
+  "an acknowledgement of what was never issued is ignored; a PUBREC is told so": async (
     house,
   ) => {
     using client = await house.client({ clientId: "unknown" });
@@ -303,7 +303,7 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     await none.expectClose(0x82);
   },
 
-  "D6.1 D6.16 a DISCONNECT that ends the session is too late for a CONNECT that resumes it": async (
+  "D6.16 a DISCONNECT that ends the session is too late for a CONNECT that resumes it": async (
     house,
   ) => {
     const { encodeDisconnect } = await import("../../support/mqtt_bytes.ts");
@@ -402,32 +402,31 @@ rules("sessions", { channels: CHANNELS, limits: "max_session_expiry: 1h" }, {
     third.close();
   },
 
-  "D6.2 D6.9 a CONNECT that the store refuses changes nothing for the session that is there":
-    async (
-      house,
-    ) => {
-      const { client: first } = await durable(house, "d6.2");
-      await subscribed(first, "d6.2/#");
-      for (
-        const [place, cleanStart] of [["sessions.save", false], ["sessions.begin", true]] as const
-      ) {
-        house.faults.refuse(place);
-        using refused = await connecting(house, {
-          clientId: "d6.2",
-          cleanStart,
-          properties: { sessionExpiry: 50 },
-        });
-        await refused.expectConnack(0x83);
-        await refused.expectClose();
-        house.faults.relent(place);
-        using writer = await house.client({ clientId: "d6.2w" });
-        await published(writer, "d6.2/x", place);
-        await taken(first, "d6.2/x", place);
-      }
-      first.close();
-    },
+  "D6.9 a CONNECT that the store refuses changes nothing for the session that is there": async (
+    house,
+  ) => {
+    const { client: first } = await durable(house, "d6.2");
+    await subscribed(first, "d6.2/#");
+    for (
+      const [place, cleanStart] of [["sessions.save", false], ["sessions.begin", true]] as const
+    ) {
+      house.faults.refuse(place);
+      using refused = await connecting(house, {
+        clientId: "d6.2",
+        cleanStart,
+        properties: { sessionExpiry: 50 },
+      });
+      await refused.expectConnack(0x83);
+      await refused.expectClose();
+      house.faults.relent(place);
+      using writer = await house.client({ clientId: "d6.2w" });
+      await published(writer, "d6.2/x", place);
+      await taken(first, "d6.2/x", place);
+    }
+    first.close();
+  },
 
-  "D6.2 a refused CONNECT arms no Will and replaces nobody": async (house) => {
+  "a refused CONNECT arms no Will and replaces nobody": async (house) => {
     using watcher = await house.client({ clientId: "d6.2o" });
     await subscribed(watcher, "d6.2o/#");
     const { client: first } = await durable(house, "d6.2x");

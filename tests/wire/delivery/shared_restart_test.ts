@@ -50,7 +50,7 @@ async function durableMember(
   return client;
 }
 
-overBoth("D9.6 share.expires_after drops what waited longer, counted expired", {
+overBoth("share.expires_after drops what waited longer, counted expired", {
   channels: CHANNELS,
   broker: "share:\n  expires_after: 20s",
 }, async (house) => {
@@ -72,7 +72,7 @@ overBoth("D9.6 share.expires_after drops what waited longer, counted expired", {
 });
 
 overBoth(
-  "D9.9 a join that races the last leave gets a group with a cursor",
+  "a join that races the last leave gets a group with a cursor",
   { channels: CHANNELS },
   async (
     house,
@@ -102,7 +102,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.2 D9.6 D9.7 D22.1 a group's backlog, hand-overs and returns come back after a stop and after a kill",
+  "a group's backlog, hand-overs and returns come back after a stop and after a kill",
   {
     channels: CHANNELS,
   },
@@ -172,7 +172,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.14 after a kill what members without a kept session had is the group's again, QoS 2 excepted",
+  "after a kill what members without a kept session had is the group's again, QoS 2 excepted",
   {},
   async (
     house,
@@ -201,7 +201,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.10 a resumed session whose group has no cursor gets one before CONNACK, or is refused",
+  "a resumed session whose group has no cursor gets one before CONNACK, or is refused",
   {},
   async (
     house,
@@ -226,7 +226,7 @@ overBoth(
 );
 
 overBoth(
-  "D6.22 a group that no session is in any more is dropped at the start",
+  "a group that no session is in any more is dropped at the start",
   {},
   async (house) => {
     const client = await durableMember(house, "a", "$share/g/t", { expiry: 10 });
@@ -243,7 +243,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.6 a group's cursor goes with the record of its last kept member, whatever session replaces that",
+  "a group's cursor goes with the record of its last kept member, whatever session replaces that",
   {},
   async (house) => {
     for (const expiry of [0, 3_600]) {
@@ -298,7 +298,7 @@ async function servedOnce(house: House, provider: string): Promise<void> {
 }
 
 overBoth(
-  "D9.2 D22.5 what members of a group had on their wires at once is not served again after a restart",
+  "what members of a group had on their wires at once is not served again after a restart",
   { snapshots: true },
   async (house, provider) => {
     const [a, b, writer] = await twoMembers(house);
@@ -315,7 +315,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.2 D22.5 what members of a group acknowledged at once is not served again after a restart",
+  "what members of a group acknowledged at once is not served again after a restart",
   { snapshots: true },
   async (house, provider) => {
     const [a, b, writer] = await twoMembers(house);
@@ -329,7 +329,7 @@ overBoth(
 );
 
 overBoth(
-  "D9.12 D22.5 a member that ended before its hand-over was stored does not hold the group's cursor",
+  "D9.12 a member that ended before its hand-over was stored does not hold the group's cursor",
   { snapshots: true },
   async (house, provider) => {
     const [a, b, writer] = await twoMembers(house);

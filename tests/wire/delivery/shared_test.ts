@@ -52,7 +52,7 @@ rules("shared groups", {
   channels: CHANNELS,
   limits: "session_queue_bytes: 16KiB\nmax_message_size: 8KiB\nmax_topic_levels: 6",
 }, {
-  "02a 5 members take turns in the order of their client ids, one turn a message, whatever its channel":
+  "members take turns in the order of their client ids, one turn a message, whatever its channel":
     async (
       house,
     ) => {
@@ -77,7 +77,7 @@ rules("shared groups", {
       }
     },
 
-  "D9.1 a group gets the records of a log, but no state, no retained value and no job, and one whose filter lies inside a queue is granted":
+  "a group gets the records of a log, but no state, no retained value and no job, and one whose filter lies inside a queue is granted":
     async (
       house,
     ) => {
@@ -106,42 +106,41 @@ rules("shared groups", {
       );
     },
 
-  "D15.4 02a 5 D9.15 what is not a shared subscription, or is inside a reserved space, is refused":
-    async (house) => {
-      using client = await house.client({ clientId: "shapes" });
-      const refusals: [string, number][] = [
-        ["$share/g", 0x8f],
-        ["$share/g/", 0x8f],
-        ["$share//x", 0x8f],
-        ["$share/g+/x", 0x8f],
-        ["$share/#/x", 0x8f],
-        ["$share/g/$share/h/x", 0x8f],
-        ["$share/g/$SHARE/h/x", 0x8f],
-        ["$SHARE/g/x", 0x8f],
-        ["$share/g/x#", 0x8f],
-        ["$share/g/1/2/3/4/5/6/7", 0x8f],
-        ["$share/g/$SYS/x", 0x87],
-        ["$share/g/$saguin/queue/jobs", 0x87],
-        ["$share/g/$saguin/consumer/log/seek/reply", 0x87],
-      ];
-      for (const [filter, code] of refusals) {
-        await client.subscribe({ subscriptions: [{ filter, qos: 1 }] });
-        const packet = await client.expect("suback");
-        assert.deepEqual(packet.reasonCodes, [code], filter);
-        assert.ok(packet.properties.reasonString);
-      }
-      await client.subscribe({ subscriptions: [{ filter: "$share/g/1/2/3/4/5/6", qos: 2 }] });
-      await client.expectSuback(1, [2]);
-      await client.subscribe({
-        subscriptions: [{ filter: "$share/g/p", qos: 1 }, { filter: "plain/p", qos: 1 }],
-        properties: { userProperties: [["saguin-filter", "topic_hash(2, 0)"]] },
-      });
-      const { properties } = await client.expectSuback(1, [0x83, 1]);
-      assert.match(properties.reasonString!, /shared subscription/);
-      using old = await house.client({ level: 4, clientId: "shapes4" });
-      await old.subscribe({ subscriptions: [{ filter: "$share/g/x" }, { filter: "x" }] });
-      await old.expectSuback(1, [0, 0]);
-    },
+  "what is not a shared subscription, or is inside a reserved space, is refused": async (house) => {
+    using client = await house.client({ clientId: "shapes" });
+    const refusals: [string, number][] = [
+      ["$share/g", 0x8f],
+      ["$share/g/", 0x8f],
+      ["$share//x", 0x8f],
+      ["$share/g+/x", 0x8f],
+      ["$share/#/x", 0x8f],
+      ["$share/g/$share/h/x", 0x8f],
+      ["$share/g/$SHARE/h/x", 0x8f],
+      ["$SHARE/g/x", 0x8f],
+      ["$share/g/x#", 0x8f],
+      ["$share/g/1/2/3/4/5/6/7", 0x8f],
+      ["$share/g/$SYS/x", 0x87],
+      ["$share/g/$saguin/queue/jobs", 0x87],
+      ["$share/g/$saguin/consumer/log/seek/reply", 0x87],
+    ];
+    for (const [filter, code] of refusals) {
+      await client.subscribe({ subscriptions: [{ filter, qos: 1 }] });
+      const packet = await client.expect("suback");
+      assert.deepEqual(packet.reasonCodes, [code], filter);
+      assert.ok(packet.properties.reasonString);
+    }
+    await client.subscribe({ subscriptions: [{ filter: "$share/g/1/2/3/4/5/6", qos: 2 }] });
+    await client.expectSuback(1, [2]);
+    await client.subscribe({
+      subscriptions: [{ filter: "$share/g/p", qos: 1 }, { filter: "plain/p", qos: 1 }],
+      properties: { userProperties: [["saguin-filter", "topic_hash(2, 0)"]] },
+    });
+    const { properties } = await client.expectSuback(1, [0x83, 1]);
+    assert.match(properties.reasonString!, /shared subscription/);
+    using old = await house.client({ level: 4, clientId: "shapes4" });
+    await old.subscribe({ subscriptions: [{ filter: "$share/g/x" }, { filter: "x" }] });
+    await old.expectSuback(1, [0, 0]);
+  },
 
   "CONNACK does not say that shared subscriptions are not available": async (house) => {
     const { WireClient } = await import("../../support/wire.ts");
@@ -151,7 +150,7 @@ rules("shared groups", {
     assert.equal(properties.sharedSubscriptionAvailable, undefined);
   },
 
-  "D9.3 without a durable member a message waits only for one that is connected": async (house) => {
+  "without a durable member a message waits only for one that is connected": async (house) => {
     using writer = await house.client({ clientId: "d9.3w" });
     using client = await house.client({ clientId: "d9.3", properties: { receiveMaximum: 1 } });
     await subscribed(client, "$share/g/+/d9.3");
@@ -173,37 +172,36 @@ rules("shared groups", {
     assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before);
   },
 
-  "D9.2 D9.4 a group with a durable member keeps what comes, in order, for the first who is back":
-    async (
-      house,
-    ) => {
-      using writer = await house.client({ clientId: "d9.2w" });
-      const client = await durableMember(house, "d9.2", "$share/g/+/d9.2");
-      client.close();
-      await house.away("d9.2");
-      const before = house.counters.sessionDeliveriesDropped.get("no_shared_member");
-      await published(writer, "plain/d9.2", "QoS 0 is not kept", { qos: 0 });
-      for (let i = 0; i < 4; i++) {
-        await published(writer, ["plain/d9.2", "other/d9.2", "values/d9.2"][i % 3], String(i));
-      }
-      assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before + 1);
-      const { client: again } = await durable(house, "d9.2", { properties: { receiveMaximum: 1 } });
-      const first = await again.expectPublish("plain/d9.2", "0");
-      // While something waits, what comes joins its end though another member could take it.
-      using other = await house.client({ clientId: "d9.2o", properties: { receiveMaximum: 1 } });
-      await subscribed(other, "$share/g/+/d9.2");
-      const second = await other.expectPublish("other/d9.2", "1");
-      await published(writer, "plain/d9.2", "4");
-      await again.puback(first.packetId);
-      await again.expectPublish("values/d9.2", "2");
-      await other.puback(second.packetId);
-      const third = await other.expectPublish("plain/d9.2", "3");
-      await other.puback(third.packetId);
-      await taken(other, "plain/d9.2", "4");
-      again.close();
-    },
+  "a group with a durable member keeps what comes, in order, for the first who is back": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d9.2w" });
+    const client = await durableMember(house, "d9.2", "$share/g/+/d9.2");
+    client.close();
+    await house.away("d9.2");
+    const before = house.counters.sessionDeliveriesDropped.get("no_shared_member");
+    await published(writer, "plain/d9.2", "QoS 0 is not kept", { qos: 0 });
+    for (let i = 0; i < 4; i++) {
+      await published(writer, ["plain/d9.2", "other/d9.2", "values/d9.2"][i % 3], String(i));
+    }
+    assert.equal(house.counters.sessionDeliveriesDropped.get("no_shared_member"), before + 1);
+    const { client: again } = await durable(house, "d9.2", { properties: { receiveMaximum: 1 } });
+    const first = await again.expectPublish("plain/d9.2", "0");
+    // While something waits, what comes joins its end though another member could take it.
+    using other = await house.client({ clientId: "d9.2o", properties: { receiveMaximum: 1 } });
+    await subscribed(other, "$share/g/+/d9.2");
+    const second = await other.expectPublish("other/d9.2", "1");
+    await published(writer, "plain/d9.2", "4");
+    await again.puback(first.packetId);
+    await again.expectPublish("values/d9.2", "2");
+    await other.puback(second.packetId);
+    const third = await other.expectPublish("plain/d9.2", "3");
+    await other.puback(third.packetId);
+    await taken(other, "plain/d9.2", "4");
+    again.close();
+  },
 
-  "D9.5 a client with a shared and a plain subscription gets a record twice": async (house) => {
+  "a client with a shared and a plain subscription gets a record twice": async (house) => {
     using writer = await house.client({ clientId: "d9.5w" });
     for (const [id, expiry] of [["d9.5e", 0], ["d9.5d", 100]] as const) {
       const { client } = await durable(house, id, { expiry });
@@ -234,7 +232,7 @@ rules("shared groups", {
     }
   },
 
-  "D9.5 the publisher is answered after the group's copy is stored": async (house, provider) => {
+  "the publisher is answered after the group's copy is stored": async (house, provider) => {
     if (provider === "memory") return;
     const client = await durableMember(house, "d9.5b", "$share/g/values/d9.5b");
     client.close();
@@ -273,35 +271,36 @@ rules("shared groups", {
     client.close();
   },
 
-  "D6.22 D9.6 the backlog ends with the last member's session or filter, dropped and counted":
-    async (house) => {
-      using writer = await house.client({ clientId: "d9.6w" });
-      const before = house.counters.sharesDropped.get("no_member_left");
-      const kept = house.logLength();
-      const client = await durableMember(house, "d9.6", "$share/g/d9.6/#", { expiry: 50 });
-      client.close();
-      await house.away("d9.6");
-      for (const payload of ["1", "2"]) await published(writer, "d9.6/x", payload);
-      assert.equal(house.logLength(), kept + 2);
-      await house.time.leap(50_000);
-      await until("the session to end", () => house.broker.sessions.get("d9.6") === undefined);
-      await until("its backlog to go", () => house.logLength() === kept);
-      assert.equal(house.counters.sharesDropped.get("no_member_left"), before + 2);
+  "the backlog ends with the last member's session or filter, dropped and counted": async (
+    house,
+  ) => {
+    using writer = await house.client({ clientId: "d9.6w" });
+    const before = house.counters.sharesDropped.get("no_member_left");
+    const kept = house.logLength();
+    const client = await durableMember(house, "d9.6", "$share/g/d9.6/#", { expiry: 50 });
+    client.close();
+    await house.away("d9.6");
+    for (const payload of ["1", "2"]) await published(writer, "d9.6/x", payload);
+    assert.equal(house.logLength(), kept + 2);
+    await house.time.leap(50_000);
+    await until("the session to end", () => house.broker.sessions.get("d9.6") === undefined);
+    await until("its backlog to go", () => house.logLength() === kept);
+    assert.equal(house.counters.sharesDropped.get("no_member_left"), before + 2);
 
-      const again = await durableMember(house, "d9.6", "$share/g/d9.6/#", {
-        properties: { receiveMaximum: 1 },
-      });
-      await published(writer, "d9.6/x", "on the wire");
-      await again.expectPublish("d9.6/x", "on the wire");
-      await published(writer, "d9.6/x", "waits");
-      await again.unsubscribe({ filters: ["$share/g/d9.6/#"] });
-      await again.expectUnsuback(1, [0]);
-      assert.equal(house.counters.sharesDropped.get("no_member_left"), before + 3);
-      await nothingMore(again);
-      again.close();
-    },
+    const again = await durableMember(house, "d9.6", "$share/g/d9.6/#", {
+      properties: { receiveMaximum: 1 },
+    });
+    await published(writer, "d9.6/x", "on the wire");
+    await again.expectPublish("d9.6/x", "on the wire");
+    await published(writer, "d9.6/x", "waits");
+    await again.unsubscribe({ filters: ["$share/g/d9.6/#"] });
+    await again.expectUnsuback(1, [0]);
+    assert.equal(house.counters.sharesDropped.get("no_member_left"), before + 3);
+    await nothingMore(again);
+    again.close();
+  },
 
-  "D9.11 a takeover carries what is on the wire over, and a kept session keeps it": async (
+  "a takeover carries what is on the wire over, and a kept session keeps it": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d9.11w" });
@@ -322,7 +321,7 @@ rules("shared groups", {
     client.close();
   },
 
-  "D9.12 D9.13 what an ended session had: QoS 1 back to the group ahead of all, QoS 2 to nobody or delivered":
+  "D9.12 what an ended session had: QoS 1 back to the group ahead of all, QoS 2 to nobody or delivered":
     async (
       house,
     ) => {
@@ -409,7 +408,7 @@ rules("shared groups", {
     again.close();
   },
 
-  "D9.14 members that end with their connection are served too, and give back when they go": async (
+  "members that end with their connection are served too, and give back when they go": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d9.14w" });
@@ -435,7 +434,7 @@ rules("shared groups", {
     again.close();
   },
 
-  "02b 14 a group's backlog is bounded by session_queue_bytes, its oldest go first": async (
+  "a group's backlog is bounded by session_queue_bytes, its oldest go first": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "boundw" });
@@ -453,7 +452,7 @@ rules("shared groups", {
     again.close();
   },
 
-  "D16 a member that stops reading is passed over": async (house) => {
+  "a member that stops reading is passed over": async (house) => {
     using writer = await house.client({ clientId: "stalledw" });
     using deaf = await house.client({ clientId: "stalled-a", properties: { receiveMaximum: 2 } });
     await subscribed(deaf, "$share/g/stalled");
@@ -465,7 +464,7 @@ rules("shared groups", {
     await nothingMore(reads);
   },
 
-  "D9.3 a member's own QoS counts: QoS 0 members are served at QoS 0 and keep nothing": async (
+  "a member's own QoS counts: QoS 0 members are served at QoS 0 and keep nothing": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "zerow" });

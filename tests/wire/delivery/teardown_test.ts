@@ -77,7 +77,7 @@ async function claim(house: House, clientId: string, cleanStart: boolean) {
   return claimed;
 }
 
-overBoth("D6.12 D6.13 what a session leaves is dropped before its client id is served again", {
+overBoth("D6.13 what a session leaves is dropped before its client id is served again", {
   channels: CHANNELS,
 }, async (house) => {
   // A position that cannot be dropped.
@@ -111,7 +111,7 @@ overBoth("D6.12 D6.13 what a session leaves is dropped before its client id is s
 });
 
 overBoth(
-  "D6.12 an ending that the store refuses after the CONNACK costs the connection, and is tried again",
+  "an ending that the store refuses after the CONNACK costs the connection, and is tried again",
   {
     channels: CHANNELS,
   },
@@ -131,7 +131,7 @@ overBoth(
   },
 );
 
-overBoth("D6.12 what an ending leaves late was not refused: the session that follows goes on", {
+overBoth("what an ending leaves late was not refused: the session that follows goes on", {
   channels: CHANNELS,
 }, async (house) => {
   const { client } = await durable(house, "a");
@@ -155,7 +155,7 @@ overBoth("D6.12 what an ending leaves late was not refused: the session that fol
   next.close();
 });
 
-overBoth("D6.12 a record that cannot be removed refuses the CONNECT that found it expired", {
+overBoth("a record that cannot be removed refuses the CONNECT that found it expired", {
   channels: CHANNELS,
 }, async (house) => {
   const { client } = await durable(house, "a", { expiry: 10 });
@@ -172,7 +172,7 @@ overBoth("D6.12 a record that cannot be removed refuses the CONNECT that found i
 });
 
 overBoth(
-  "D6.16 D19.11 a clean DISCONNECT that the store refuses closes, and is written every second until it lands",
+  "D6.16 a clean DISCONNECT that the store refuses closes, and is written every second until it lands",
   {
     channels: CHANNELS,
   },
@@ -218,7 +218,7 @@ overBoth(
 );
 
 overBoth(
-  "D6.14 D6.20 D6.21 an ended session leaves no row behind",
+  "an ended session leaves no row behind",
   { channels: CHANNELS },
   async (house) => {
     const { client } = await durable(house, "a", { expiry: 10 });
@@ -251,7 +251,7 @@ overBoth(
 );
 
 overBoth(
-  "D6.14 D22.10 sessions that expired while stopped, ended with their connection, or hold what is refused now end at the start",
+  "D22.10 sessions that expired while stopped, ended with their connection, or hold what is refused now end at the start",
   {
     channels: CHANNELS,
   },
@@ -287,7 +287,7 @@ overBoth(
 );
 
 overBoth(
-  "D6.17 D6.18 D6.20 subscriptions, owed and unacknowledged messages, positions come back after a stop and after a kill",
+  "subscriptions, owed and unacknowledged messages, positions come back after a stop and after a kill",
   {
     channels: CHANNELS,
   },

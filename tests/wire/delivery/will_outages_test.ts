@@ -118,7 +118,7 @@ for (
 ) {
   const broker = grace && `session: {will_grace: ${grace}}`;
   overBoth(
-    `D19.18 a Keep Alive of ${keepAlive} and a will_grace of ${grace} wait ${waitsMs} ms`,
+    `a Keep Alive of ${keepAlive} and a will_grace of ${grace} wait ${waitsMs} ms`,
     { broker, snapshots: true },
     async (house) => {
       const will = { topic: "gone", payload: "w" };

@@ -39,50 +39,49 @@ rules("Wills", {
   channels: CHANNELS,
   limits: "max_topic_length: 60\nmax_topic_levels: 4\nmax_session_expiry: 1h",
 }, {
-  "D19.1 a Will goes the way of every publish, with all its properties, into any kind of topic":
-    async (
-      house,
-    ) => {
-      const userProperties: Pair[] = [["b", "1"], ["a", "2"], ["b", "3"], ["saguin-x", "gone"]];
-      for (const topic of ["log/d19.1", "values/d19.1", "plain/d19.1"]) {
-        using watcher = await watching(house, topic);
-        const armed = await house.client({
-          clientId: "d19.1",
-          will: {
-            topic,
-            payload: "will",
-            qos: 2,
-            retain: true,
-            properties: {
-              contentType: "t",
-              responseTopic: "r",
-              correlationData: new Uint8Array([7]),
-              payloadFormat: 1,
-              messageExpiry: 100,
-              userProperties,
-            },
+  "a Will goes the way of every publish, with all its properties, into any kind of topic": async (
+    house,
+  ) => {
+    const userProperties: Pair[] = [["b", "1"], ["a", "2"], ["b", "3"], ["saguin-x", "gone"]];
+    for (const topic of ["log/d19.1", "values/d19.1", "plain/d19.1"]) {
+      using watcher = await watching(house, topic);
+      const armed = await house.client({
+        clientId: "d19.1",
+        will: {
+          topic,
+          payload: "will",
+          qos: 2,
+          retain: true,
+          properties: {
+            contentType: "t",
+            responseTopic: "r",
+            correlationData: new Uint8Array([7]),
+            payloadFormat: 1,
+            messageExpiry: 100,
+            userProperties,
           },
-        });
-        armed.close();
-        const got = await taken(watcher, topic, "will");
-        assert.equal(got.qos, 2);
-        const { properties } = got;
-        assert.equal(properties.contentType, "t");
-        assert.equal(properties.responseTopic, "r");
-        assert.deepEqual([...properties.correlationData!], [7]);
-        assert.equal(properties.payloadFormat, 1);
-        assert.equal(properties.messageExpiry, 100);
-        assert.deepEqual(
-          properties.userProperties!.filter(([name]) => !name.startsWith("saguin-")),
-          userProperties.slice(0, 3),
-        );
-        assert.equal(property(got, "saguin-id").length, topic.startsWith("plain") ? 0 : 1);
-        using late = await watching(house, topic);
-        if (!topic.startsWith("log")) assert.equal((await taken(late, topic, "will")).retain, true);
-      }
-    },
+        },
+      });
+      armed.close();
+      const got = await taken(watcher, topic, "will");
+      assert.equal(got.qos, 2);
+      const { properties } = got;
+      assert.equal(properties.contentType, "t");
+      assert.equal(properties.responseTopic, "r");
+      assert.deepEqual([...properties.correlationData!], [7]);
+      assert.equal(properties.payloadFormat, 1);
+      assert.equal(properties.messageExpiry, 100);
+      assert.deepEqual(
+        properties.userProperties!.filter(([name]) => !name.startsWith("saguin-")),
+        userProperties.slice(0, 3),
+      );
+      assert.equal(property(got, "saguin-id").length, topic.startsWith("plain") ? 0 : 1);
+      using late = await watching(house, topic);
+      if (!topic.startsWith("log")) assert.equal((await taken(late, topic, "will")).retain, true);
+    }
+  },
 
-  "D19.1 D19.5 into a queue it is a job, its retain flag dropped": async (house) => {
+  "into a queue it is a job, its retain flag dropped": async (house) => {
     const armed = await house.client({
       clientId: "d19.5",
       will: { topic: "jobs/d19.5", payload: "will", qos: 1, retain: true },
@@ -96,7 +95,7 @@ rules("Wills", {
     assert.deepEqual([job.retain, property(job, "saguin-attempt")], [false, ["1"]]);
   },
 
-  "D19.2 a Will Topic that nothing could be published to refuses the CONNECT": async (house) => {
+  "a Will Topic that nothing could be published to refuses the CONNECT": async (house) => {
     const topics = [
       "$saguin/kv/get",
       "$saguin/x",
@@ -162,7 +161,7 @@ rules("Wills", {
     await nothingMore(watcher);
   },
 
-  "D6.23 D19.7 a delayed Will waits, is cancelled by a resumption, and is due at the granted expiry at the latest":
+  "D19.7 a delayed Will waits, is cancelled by a resumption, and is due at the granted expiry at the latest":
     async (
       house,
     ) => {
@@ -204,7 +203,7 @@ rules("Wills", {
       assert.equal(house.counters.willsCancelled, 1);
     },
 
-  "D6.23 taken over and resumed: delay 0 publishes, a delayed one is dropped, the new one takes its place":
+  "taken over and resumed: delay 0 publishes, a delayed one is dropped, the new one takes its place":
     async (
       house,
     ) => {
@@ -243,7 +242,7 @@ rules("Wills", {
     client.close();
   },
 
-  "D6.10 a waiting Will is published before its session ends": async (house) => {
+  "a waiting Will is published before its session ends": async (house) => {
     using watcher = await watching(house, "d6.10");
     const { client } = await durable(house, "d6.10", {
       expiry: 3_600,
@@ -257,7 +256,7 @@ rules("Wills", {
     clean.close();
   },
 
-  "D19.8 a delay on a session that ends with its connection is cut short, and that is said": async (
+  "a delay on a session that ends with its connection is cut short, and that is said": async (
     house,
   ) => {
     using watcher = await watching(house, "d19.8");
@@ -275,7 +274,7 @@ rules("Wills", {
     assert.match(String(line.fields.remedy), /Session Expiry Interval/);
   },
 
-  "D2.9 D19.6 a Will that cannot be published when it is due is logged, and that is all": async (
+  "a Will that cannot be published when it is due is logged, and that is all": async (
     house,
   ) => {
     using writer = await house.client({ clientId: "d2.9w" });
@@ -305,7 +304,7 @@ rules("Wills", {
 });
 
 overBoth(
-  "D19.9 D19.10 the Will is on the record from its CONNECT on, and leaves it after its publication",
+  "D19.10 the Will is on the record from its CONNECT on, and leaves it after its publication",
   {
     channels: CHANNELS,
   },
@@ -325,7 +324,7 @@ overBoth(
   ["sqlite"],
 );
 
-overBoth("D19.12 D19.13 D19.14 D19.16 D22.9 Wills over a restart", {
+overBoth("Wills over a restart", {
   channels: CHANNELS,
   broker: "session: {will_grace: 5s}",
 }, async (house) => {
@@ -389,7 +388,7 @@ overBoth("D19.12 D19.13 D19.14 D19.16 D22.9 Wills over a restart", {
 }, ["sqlite"]);
 
 overBoth(
-  "D19.14 a Will that was armed at the stop is replaced by its client's next CONNECT",
+  "a Will that was armed at the stop is replaced by its client's next CONNECT",
   {},
   async (house) => {
     const { client } = await durable(house, "a", { will: { topic: "t", payload: "old" } });
@@ -406,7 +405,7 @@ overBoth(
 );
 
 overBoth(
-  "D19.11 a withdrawal that the store refuses is written before the client is served again",
+  "a withdrawal that the store refuses is written before the client is served again",
   {},
   async (
     house,
@@ -461,7 +460,7 @@ overBoth(
   },
 );
 
-overBoth("D19.15 after a restart only the Will of a client that stays away is published, once", {
+overBoth("after a restart only the Will of a client that stays away is published, once", {
   snapshots: true,
   broker: "session: {will_grace: 5s}",
 }, async (house) => {

@@ -46,7 +46,7 @@ async function pass(house: House, ms: number): Promise<void> {
   for (; ms > 0; ms -= 1_000) await house.time.pass(Math.min(ms, 1_000));
 }
 
-overBoth("D14.6 a worker's prefetch is checked, applied and stored", QUEUES, async (house) => {
+overBoth("a worker's prefetch is checked, applied and stored", QUEUES, async (house) => {
   const { client } = await durable(house, "w", { keepAlive: 0 });
   for (const wrong of ["0", "-1", "1.5", "", "65536", "1e2"]) await askFor(client, wrong, 0x83);
   await askFor(client, "3");
@@ -121,7 +121,7 @@ overBoth("D14.31 a crash costs only the oldest job an attempt", QUEUES, async (h
   await gets(reader, "poison");
 });
 
-Deno.test("D14.32 with done_on: puback, the PUBACK finishes a job", async () => {
+Deno.test("with done_on: puback, the PUBACK finishes a job", async () => {
   await using house = await House.open(QUEUES);
   await written(house, "simple/x", "a", "b");
   using hung = await member(house, "hung", "$saguin/queue/simple");
@@ -143,7 +143,7 @@ Deno.test("D14.32 with done_on: puback, the PUBACK finishes a job", async () => 
 
 const TWO_QUEUES = { channels: "a: {type: queue}\nb: {type: queue}\nempty: {type: queue}" };
 
-overBoth("D14.6 the queues of one worker take turns in its window", TWO_QUEUES, async (house) => {
+overBoth("the queues of one worker take turns in its window", TWO_QUEUES, async (house) => {
   for (const [receiveMaximum, prefetch] of [[1, "1"], [2, "8"]] as const) {
     await written(house, "a/x", ..."12345678");
     await written(house, "b/x", ..."1234");
@@ -182,7 +182,7 @@ const GROUPS = {
 };
 
 for (const topic of ["log/x", "plain/x"]) {
-  overBoth(`D9.32 a hung member loses its messages of ${topic}`, GROUPS, async (house) => {
+  overBoth(`a hung member loses its messages of ${topic}`, GROUPS, async (house) => {
     const filter = `$share/g:ordered/${topic}`;
     using hung = await member(house, "hung", filter, { expiry: 600 });
     await written(house, topic, "1", "2", "3");
@@ -205,7 +205,7 @@ for (const topic of ["log/x", "plain/x"]) {
   });
 }
 
-overBoth("D9.33 only the record that crashes members is dead-lettered", GROUPS, async (house) => {
+overBoth("only the record that crashes members is dead-lettered", GROUPS, async (house) => {
   await written(house, "log/x", "before", "bad", "after");
   const filter = "$share/g/log/#";
   using first = await member(house, "w", filter);
@@ -225,7 +225,7 @@ overBoth("D9.33 only the record that crashes members is dead-lettered", GROUPS, 
   await nothingMore(third);
 });
 
-overBoth("D9.34 upgrade_qos delivers at the QoS of the subscription", GROUPS, async (house) => {
+overBoth("upgrade_qos delivers at the QoS of the subscription", GROUPS, async (house) => {
   using writer = await house.client({ keepAlive: 0 });
   for (const topic of ["log/x", "raised/x"]) {
     await published(writer, topic, "low", { qos: 0 });

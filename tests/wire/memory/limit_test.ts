@@ -124,7 +124,7 @@ Deno.test("L7 mixed loads stay within the limit, and a well-behaved client goes 
   await fc.assert(property, { seed, numRuns: CAMPAIGN, endOnFailure: true });
 });
 
-Deno.test("L8, L9 a queue is named, blocked and recovers; a lower limit opens all data", async (t) => {
+Deno.test("L8 a queue is named, blocked and recovers; a lower limit opens all data", async (t) => {
   await using site = await startSite();
   const { broker, target } = site;
 

@@ -87,7 +87,7 @@ async function reloadAndTls({ broker, ports }: Site): Promise<void> {
   await client.expectConnack();
 }
 
-Deno.test("L13 periodic jobs and requests leave no statement, descriptor, timer or memory behind", async () => {
+Deno.test("periodic jobs and requests leave no statement, descriptor, timer or memory behind", async () => {
   const probe = freePort();
   const statementsFile = Deno.makeTempFileSync();
   using cleanUp = new DisposableStack();
