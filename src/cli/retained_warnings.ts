@@ -19,7 +19,7 @@ import { channelFile } from "../storage/snapshot/files/file_names.ts";
 import { FileKind } from "../storage/snapshot/encoding/format.ts";
 import { sizeOf } from "../storage/sqlite/workers/connection/connection.ts";
 import { TopicHolders } from "../topics/holder.ts";
-import { counted } from "./counted.ts";
+import { counted } from "../platform/text/counted.ts";
 import { openStored } from "../storage/opening/open_stored.ts";
 
 interface RetainedWarnings {

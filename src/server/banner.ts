@@ -2,6 +2,7 @@
 import type { Broker } from "../broker/broker.ts";
 import { isLoopback } from "../config/values/address.ts";
 import type { Configuration, MqttListenerConfiguration } from "../config/configuration.ts";
+import { counted } from "../platform/text/counted.ts";
 import { visible } from "../platform/text/visible.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import { NO_FILE } from "../config/defaults/overrides.ts";
@@ -108,7 +109,6 @@ function recovered(broker: Broker): string {
     if (kind === "append") records += store.next() - store.floor();
     else records += kind === "latest" ? store.size() : store.depth();
   }
-  const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? "" : "s"}`;
   return [
     counted(broker.sessions.size, "session"),
     counted(queued, "queued message"),

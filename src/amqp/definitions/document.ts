@@ -1,5 +1,6 @@
 /** Reads a `definitions.json` and checks its overall form. `import.ts` checks each entry. */
 import { ApiError, type Json } from "../management/json.ts";
+import { isObject } from "../../platform/json_object.ts";
 
 const LISTS = [
   "users",
@@ -21,10 +22,6 @@ const ABOUT_THE_EXPORT =
 export type DefinitionsFile = Readonly<Record<typeof LISTS[number], readonly Json[]>> & {
   readonly unknownKeys: readonly string[];
 };
-
-export function isObject(value: unknown): value is Json {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 /** @throws ApiError if the JSON does not have the form of a definitions file */
 export function definitionsFrom(json: unknown): DefinitionsFile {

@@ -15,7 +15,8 @@ import { bindingKeys, exchangeRequest, queueRequest } from "../management/reques
 import { QUEUE_ARGUMENTS } from "../queues/arguments.ts";
 import type { VirtualHost } from "../virtual_host.ts";
 import { textField } from "../wire/table.ts";
-import { type DefinitionsFile, isObject } from "./document.ts";
+import { isObject } from "../../platform/json_object.ts";
+import type { DefinitionsFile } from "./document.ts";
 import { expressionFrom } from "./expressions.ts";
 import { topicPermissionName } from "./host_definitions.ts";
 import { idleKeys, matches, type Policy } from "./policies.ts";

@@ -17,7 +17,7 @@ import { CLOSED_DEAD_LETTERS } from "../../storage/notes/broker_kinds.ts";
 import { parseNote } from "../../storage/notes/kind.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import { DEAD_LETTER_SUFFIX } from "../../topics/dead_letter.ts";
-import { counted } from "../counted.ts";
+import { counted } from "../../platform/text/counted.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";
 import type { ExportCommand } from "./arguments.ts";
 import { type ExportRange, exportRange, wereHandled } from "./range.ts";

@@ -11,7 +11,7 @@ import {
 import { type Message, recordSize } from "../../storage/record.ts";
 import { moment } from "../../storage/snapshot/encoding/file_header.ts";
 import { intersects } from "../../topics/filter.ts";
-import { counted } from "../counted.ts";
+import { counted } from "../../platform/text/counted.ts";
 import { type ListedReader, readersOf } from "./readers.ts";
 
 const MOST_NAMED = 10;

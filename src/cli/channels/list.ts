@@ -4,7 +4,7 @@ import { fromMilliseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import type { ChannelCounters, ChannelData } from "../../storage/channels/channel_data.ts";
 import { moment } from "../../storage/snapshot/encoding/file_header.ts";
 import { ENTRY_NOUNS } from "../../storage/opening/unconfigured.ts";
-import { counted } from "../counted.ts";
+import { counted } from "../../platform/text/counted.ts";
 import type { CheckStreams } from "../storage/check_storage.ts";
 import type { ChannelsCommand } from "./arguments.ts";
 import { type ListedReader, readersOf } from "./readers.ts";

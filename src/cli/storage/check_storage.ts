@@ -7,7 +7,7 @@ import type { Target } from "../../storage/postgresql/client/connection.ts";
 import { FileDirectory } from "../../storage/snapshot/files/directory.ts";
 import { refuseForeignLog } from "../../storage/damage/files/foreign_log.ts";
 import { refuseUnfinishedDatabase } from "../../storage/opening/unfinished.ts";
-import { counted } from "../counted.ts";
+import { counted } from "../../platform/text/counted.ts";
 import { isFileError } from "./file_error.ts";
 import { ProgressLine } from "./progress_line.ts";
 import { checkPatiently } from "../../storage/damage/check/lasting_findings.ts";

@@ -14,7 +14,7 @@ import { snapshotsToSqlite } from "../../storage/migrate/snapshots_to_sqlite.ts"
 import { sqliteToSnapshots } from "../../storage/migrate/sqlite_to_snapshots.ts";
 import { MANIFEST_FILE, SESSIONS_FILE } from "../../storage/snapshot/files/file_names.ts";
 import { REVISION } from "../../version.ts";
-import { counted } from "../counted.ts";
+import { counted } from "../../platform/text/counted.ts";
 import { isFileError } from "./file_error.ts";
 import type { MigrateCommand } from "./migrate_arguments.ts";
 import { ProgressLine } from "./progress_line.ts";

@@ -8,7 +8,7 @@ import { postgresqlToSqlite } from "../../storage/migrate/postgresql_to_sqlite.t
 import { sqliteToPostgresql } from "../../storage/migrate/sqlite_to_postgresql.ts";
 import { placeOf } from "../../storage/postgresql/client/connection.ts";
 import { REVISION } from "../../version.ts";
-import { counted } from "../counted.ts";
+import { counted } from "../../platform/text/counted.ts";
 import { isFileError } from "./file_error.ts";
 import { type MigrateStreams, nothingToMove } from "./migrate.ts";
 import { ProgressLine } from "./progress_line.ts";

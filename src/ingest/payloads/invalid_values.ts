@@ -4,14 +4,11 @@
  */
 import { Spellings } from "../../storage/tables/spellings.ts";
 import type { DocumentPath } from "../../config/ingest/table.ts";
+import { isObject } from "../../platform/json_object.ts";
 
 export const INVALID = "_invalid";
 
 type JsonMembers = Record<string, unknown>;
-
-function isObject(value: unknown): value is JsonMembers {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 /** Returns what a parsed document has below that key, or undefined if all its values are valid. */
 export function invalidPartOf(document: unknown): JsonMembers | undefined {

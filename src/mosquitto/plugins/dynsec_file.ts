@@ -4,6 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { quoted } from "../../platform/text/visible.ts";
+import { isObject } from "../../platform/json_object.ts";
 
 export interface DynsecAcl {
   /** The `acltype` as the plugin spells it. */
@@ -215,10 +216,6 @@ function byName<T extends { name: string }>(items: readonly T[]): Map<string, T>
     found.set(item.name, item);
   }
   return found;
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function fieldsOf(value: unknown): JsonEntry {

@@ -8,9 +8,8 @@ import { draftRule } from "../../config/edits/draft_rule.ts";
 import type { IngestTable } from "../../config/ingest/table.ts";
 import type { Settings } from "../../config/settings.ts";
 import type { Ingest } from "../../ingest/ingest.ts";
-import { HttpError } from "../../listeners/http/message.ts";
 import { Pace } from "../../platform/async/pace.ts";
-import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import { reserveForAnswer } from "../answer_memory.ts";
 import type { Clock } from "../../platform/time/clock.ts";
 import { BadParameter } from "../tables/parameters.ts";
 import type { RulePreview } from "./answers.ts";
@@ -40,8 +39,7 @@ export async function previewRule(
   else if (!isJudged) keys.set("silent_for", "1h");
   const rule = draftRule(keys, settings);
   if ("fault" in rule) throw new BadParameter(rule.fault);
-  const reservation = memory.reserve("topic_answers", WORK_BYTES, "broker", "page");
-  if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
+  const reservation = reserveForAnswer(WORK_BYTES);
   try {
     const { store } = ingest;
     const { devices, topics, isComplete } = await judgeDraft(rule, {

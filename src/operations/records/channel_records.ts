@@ -3,7 +3,7 @@ import type { Channel } from "../../broker/channels/channel.ts";
 import { recordFields } from "../../broker/channels/record_fields.ts";
 import { POSITIONS, type SeekTarget, seekTargetOf } from "../../broker/control/seek_target.ts";
 import { HttpError, type HttpResponse, jsonResponse } from "../../listeners/http/message.ts";
-import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import { reserveForAnswer } from "../answer_memory.ts";
 import { type Clock, toMilliseconds, withoutStep } from "../../platform/time/clock.ts";
 import type { Offset, StoredRecord } from "../../storage/record.ts";
 import { filterFault } from "../../topics/filter.ts";
@@ -53,7 +53,7 @@ export async function channelRecords(
     rowOf: (record: StoredRecord) =>
       rowOf(record, record.offset === offset, queue !== undefined, clock),
   };
-  const reservations = [reserve(WORK_BYTES)];
+  const reservations = [reserveForAnswer(WORK_BYTES)];
   try {
     const began = clock.monotonic();
     const { rows, ...places } = offset === undefined
@@ -61,7 +61,7 @@ export async function channelRecords(
       : await oneRecord(channel, offset, choice, clock);
     // A large picture is held as bytes, as base64 and as the answer.
     const needed = 4 * (rows.at(0)?.shownBytes ?? 0);
-    if (needed > WORK_BYTES) reservations.push(reserve(needed - WORK_BYTES));
+    if (needed > WORK_BYTES) reservations.push(reserveForAnswer(needed - WORK_BYTES));
     return jsonResponse(200, {
       channel: channel.name,
       type: channel.kind,
@@ -75,12 +75,6 @@ export async function channelRecords(
   } finally {
     for (const each of reservations) each.release();
   }
-}
-
-function reserve(bytes: number) {
-  const reservation = memory.reserve("topic_answers", bytes, "broker", "page");
-  if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
-  return reservation;
 }
 
 type ChannelRecordRow = ReturnType<typeof rowOf>;

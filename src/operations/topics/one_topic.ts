@@ -4,7 +4,7 @@ import type { Configuration } from "../../config/configuration.ts";
 import type { Settings } from "../../config/settings.ts";
 import { Zone } from "../../platform/time/buckets.ts";
 import { toMilliseconds } from "../../platform/time/clock.ts";
-import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
+import { reserveForAnswer } from "../answer_memory.ts";
 import type { IngestStore } from "../../storage/contract/ingest.ts";
 import type { StoredRecord } from "../../storage/record.ts";
 import { topicFault } from "../../topics/filter.ts";
@@ -85,12 +85,6 @@ function messageFields({ payload, atMs, ...rest }: ShownMessage, most = Infinity
   return { at: new Date(atMs), ...rest, ...payloadFields(payload.subarray(0, most), rest.bytes) };
 }
 
-function reserve(bytes: number) {
-  const reservation = memory.reserve("topic_answers", bytes, "broker", "page");
-  if (reservation === undefined) throw new HttpError(503, NO_MEMORY);
-  return reservation;
-}
-
 function parameter<T>(read: () => T): T {
   try {
     return read();
@@ -129,7 +123,7 @@ export class TopicRequest {
 
   async answer(route: MessageRoute): Promise<HttpResponse> {
     if (route === "csv") return await this.#csv();
-    const reservation = reserve(WORK_BYTES);
+    const reservation = reserveForAnswer(WORK_BYTES);
     try {
       if (route === "last") return await this.#message();
       if (route === "records") return await this.#records();
@@ -243,7 +237,7 @@ export class TopicRequest {
   #withPayload(message: ShownMessage | undefined, body: (fields: object | null) => object) {
     const bytes = 8 * (message?.payload.length ?? 0);
     // The request's own reservation covers a small payload, and a second one is refused much sooner.
-    const reservation = bytes > WORK_BYTES / 4 ? reserve(bytes) : undefined;
+    const reservation = bytes > WORK_BYTES / 4 ? reserveForAnswer(bytes) : undefined;
     try {
       return jsonResponse(200, body(message ? messageFields(message) : null));
     } finally {
@@ -354,7 +348,7 @@ export class TopicRequest {
       { payload },
     ) => [...numbersIn(payload).keys()]);
     const columns = [...new Set(names)].slice(0, MOST_FIELDS);
-    const reservation = reserve(WORK_BYTES);
+    const reservation = reserveForAnswer(WORK_BYTES);
     return {
       status: 200,
       contentType: "text/csv; charset=utf-8",

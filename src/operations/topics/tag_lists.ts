@@ -6,6 +6,7 @@ import { eachPathsOf } from "../../config/values/each_path.ts";
 import { TooManyRows } from "../../ingest/payloads/decoded.ts";
 import { splitEach } from "../../ingest/payloads/each.ts";
 import { timeOfNumber } from "../../storage/tables/times.ts";
+import { isObject } from "../../platform/json_object.ts";
 import { isFraction } from "./device_fields.ts";
 import { isLabel, isSideline, soundsLikeState } from "./measurements.ts";
 import { numberOf, type PayloadValue, visitValues } from "./values.ts";
@@ -58,10 +59,6 @@ export interface TagList {
   readonly names: readonly string[];
   /** True if the list is plainly one of tags, whatever stands beside it. */
   readonly isPlain: boolean;
-}
-
-function isObject(value: unknown): value is PayloadObject {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 export function isObjects(value: unknown): value is PayloadObject[] {

@@ -4,6 +4,7 @@ import { EDITS_KEY } from "../../config/edits/saved.ts";
 import { failureResponse, HttpError, jsonResponse } from "../../listeners/http/message.ts";
 import type { Actions } from "../actions.ts";
 import type { HttpRoute } from "../router.ts";
+import { isObject } from "../../platform/json_object.ts";
 import { jsonBodyOf } from "./actions.ts";
 
 const LARGEST_CHANGE_BYTES = 64 * 1024;
@@ -85,10 +86,6 @@ function changeIn(body: Readonly<Record<string, unknown>>): EditsChange {
     throw new ChangeRefused("invalid", "the keys of a rule take texts or numbers");
   }
   return change;
-}
-
-function isObject(value: unknown): boolean {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** Says in the log what was saved. */

@@ -1,4 +1,5 @@
 /** Tests that parsed JSON has the shape that the broker writes. Each test also gives the type. */
+import { isObject } from "../../platform/json_object.ts";
 
 export type JsonShape<T> = (value: unknown) => value is T;
 
@@ -59,10 +60,6 @@ export function fields<R extends FieldShapes, O extends FieldShapes = Record<nev
       name in value ? shape(value[name]) : !unknown.some((other) => differsInOne(name, other))
     );
   };
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function differsInOne(a: string, b: string): boolean {
