@@ -6,7 +6,8 @@ import { counted } from "../platform/text/counted.ts";
 import { visible } from "../platform/text/visible.ts";
 import type { ConfigurationPair } from "../config/in_force.ts";
 import { NO_FILE } from "../config/defaults/overrides.ts";
-import { retentionsOf } from "../config/retention.ts";
+import { retentionsOf, type StatedRetention } from "../config/retention.ts";
+import { writeDuration } from "../config/values/units.ts";
 import { errorText, lineWriter } from "../platform/log/log.ts";
 import { standardStreams } from "../platform/log/standard_streams.ts";
 import { queuedFor } from "../operations/stats.ts";
@@ -23,6 +24,9 @@ export interface BoundAddresses {
 
 type BannerRow = readonly [label: string, text: string];
 
+/** More rows would push the addresses off a small screen. */
+const MOST_RETENTION_ROWS = 6;
+
 export function printBanner(
   broker: Broker,
   { configuration, settings }: ConfigurationPair,
@@ -34,9 +38,7 @@ export function printBanner(
     ...clientRows("HTTP", configuration.http?.listeners ?? [], bound.http ?? []),
     ...pageRows(configuration, bound),
     ...dataRows(configuration),
-    ...retentionsOf(settings).map((
-      { kind, name, says },
-    ): BannerRow => ["Retention", `${kind} ${name} ${says}`]),
+    ...retentionRows(retentionsOf(settings)),
     ["Recovered", recovered(broker)],
   ];
   const width = Math.max(...rows.map(([label]) => label.length));
@@ -97,6 +99,27 @@ function dataRows({ storage }: Configuration): BannerRow[] {
     const saved = provider.snapshotDir === undefined ? "lost" : `saved in ${provider.snapshotDir}`;
     return ["Data", `memory, ${saved} at a stop`];
   });
+}
+
+export function retentionRows(all: readonly StatedRetention[]): BannerRow[] {
+  if (all.length <= MOST_RETENTION_ROWS) {
+    return all.map(({ kind, name, says }) => ["Retention", `${kind} ${name} ${says}`]);
+  }
+  const kinds = Map.groupBy(all, ({ kind }) => kind);
+  const counts = Array.from(kinds, ([kind, { length }]) => counted(length, kind)).join(", ");
+  return [["Retention", `${counts}: ${deletions(all)}; --check-config lists them all`]];
+}
+
+function deletions(all: readonly StatedRetention[]): string {
+  const periods = [...new Set(all.flatMap(({ periodMs }) => periodMs ?? []))].sort((a, b) => a - b);
+  const range = periods.length > 1 ? [periods[0], periods.at(-1)!] : periods;
+  const when = [
+    ...range.length > 0 ? [`after ${range.map(writeDuration).join(" to ")}`] : [],
+    ...all.some(({ bytes }) => bytes !== undefined) ? ["at a size limit"] : [],
+  ].join(" or ");
+  const limited = all.filter(({ periodMs, bytes }) => (periodMs ?? bytes) !== undefined).length;
+  if (limited === 0) return "data is kept with no time limit";
+  return `${limited} ${limited === 1 ? "deletes" : "delete"} old data ${when}`;
 }
 
 function recovered(broker: Broker): string {
