@@ -210,7 +210,7 @@ async function load(file: string, on: Dependencies): Promise<Loaded | Pick<Loade
   }
   if ("findings" in loading) {
     const source = file === variables.SAGUIN_CONFIG ? "SAGUIN_CONFIG names this file.\n" : "";
-    return { findings: loading.findings + source };
+    return { ...loading, findings: loading.findings + source };
   }
   if (loading.settings.emptyFile) {
     on.stderr(`warning: ${visible(file)} is empty, so every key has its default\n`);

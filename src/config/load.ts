@@ -15,7 +15,7 @@ import { NEEDS_LOGIN } from "./defaults/listeners.ts";
 import { joinEdits } from "./edits/join.ts";
 import { editsFileOf } from "./edits/saved.ts";
 import { readingDocument } from "./yaml/document.ts";
-import { Findings } from "./yaml/finding.ts";
+import { type ConfigurationFault, Findings } from "./yaml/finding.ts";
 import { NamedFiles } from "./named_files.ts";
 import { NO_FILE, NO_OVERRIDES } from "./defaults/overrides.ts";
 import { prepare } from "./defaults/prepare.ts";
@@ -27,15 +27,17 @@ import { DEFAULT_LOAD_OPTIONS, type LoadOptions, unreadable, walk } from "./walk
 const CR = 0x0d;
 const LF = 0x0a;
 
+/** `faults` has the errors of `harmless` or `findings` as values. */
 export type Loading =
   | {
     readonly configuration: Configuration;
     readonly settings: Settings;
     /** The report of errors that do not prevent the broker from starting, if there are any. */
     readonly harmless?: string;
+    readonly faults: readonly ConfigurationFault[];
   }
   /** The full error report. Each of its lines ends with a newline. */
-  | { readonly findings: string };
+  | { readonly findings: string; readonly faults: readonly ConfigurationFault[] };
 
 /**
  * Never throws because of the file's content, and opens no socket and no storage.
@@ -60,6 +62,10 @@ export function* loadingConfiguration(
   openFiles = false,
 ): Steps<Loading> {
   const findings = new Findings();
+  const errors = (hide = (text: string) => text) => ({
+    findings: hide(findings.report(path)),
+    faults: findings.faults(path, hide),
+  });
   const sources = new Map<string, Uint8Array>();
   const readFile = (file: string) => {
     sources.set(file, options.readFile(file));
@@ -71,13 +77,13 @@ export function* loadingConfiguration(
   } catch (error) {
     const place = { file: path, line: 0, column: 0 };
     findings.add(place, undefined, unreadable(error));
-    return { findings: findings.report(path) };
+    return errors();
   }
   const root = yield* readingDocument(bytes, path, findings);
-  if (root === undefined) return { findings: findings.report(path) };
+  if (root === undefined) return errors();
   if (root.form !== "map" && root.form !== "empty") {
     findings.add(root.place, undefined, "is not a mapping of keys; write broker: first");
-    return { findings: findings.report(path) };
+    return errors();
   }
   yield;
   const { overrides = NO_OVERRIDES } = options;
@@ -86,14 +92,12 @@ export function* loadingConfiguration(
   const file = { form: "map", place, entries } as const;
   const prepared = prepare(file, overrides, readFile, findings);
   options.onReferences?.(referencesIn(file));
-  if (prepared === undefined) return { findings: findings.report(path) };
+  if (prepared === undefined) return errors();
   // After a lone carriage return, a comment goes on and hides keys. Defaults must not replace them.
   if (!prepared.complete && bytes.some((byte, i) => byte === CR && (bytes[i + 1] ?? LF) !== LF)) {
     findings.add(place, undefined, "ends a line with a carriage return alone; use Unix line ends");
   }
-  if (!(yield* joinEdits(prepared.root, readFile, findings))) {
-    return { findings: findings.report(path) };
-  }
+  if (!(yield* joinEdits(prepared.root, readFile, findings))) return errors();
   yield;
   const settings = walk(prepared.root, findings, { ...options, readFile });
   if (editsFileOf(settings) !== undefined) settings.sources = sources;
@@ -102,7 +106,7 @@ export function* loadingConfiguration(
   settings.shortBlocks = prepared.shortBlocks;
   settings.formerPlaces = prepared.formerPlaces;
   settings.emptyFile = root.form === "empty" && path !== NO_FILE;
-  const report = () => settings.secrets.hide(findings.report(path));
+  const hide = (text: string) => settings.secrets.hide(text);
   yield;
   checkLimits(settings, findings);
   checkStorage(settings, findings, options.emptyDatabaseBytes);
@@ -116,7 +120,7 @@ export function* loadingConfiguration(
   checkAlerts(settings, findings);
   if (findings.stopsAStart) {
     if (openFiles) new NamedFiles(settings).check(options.readFile, findings);
-    return { findings: report() };
+    return errors(hide);
   }
   yield;
   const configuration = resolve(settings, path);
@@ -124,6 +128,7 @@ export function* loadingConfiguration(
   for (const listener of path === NO_FILE ? anonymousBeyondLoopback(configuration) : []) {
     findings.add(place, `${listener.path}.address`, NEEDS_LOGIN, listener.address.text);
   }
-  if (findings.stopsAStart) return { findings: report() };
-  return { configuration, settings, harmless: findings.empty ? undefined : report() };
+  if (findings.stopsAStart) return errors(hide);
+  const harmless = findings.empty ? undefined : errors(hide);
+  return { configuration, settings, harmless: harmless?.findings, faults: harmless?.faults ?? [] };
 }

@@ -21,7 +21,7 @@ import { openLoginSource } from "./login_sources.ts";
 import { PasswordChecker } from "../auth/password_checker.ts";
 import type { Configuration } from "../config/configuration.ts";
 import { anonymousBeyondLoopback } from "../config/checks/listeners.ts";
-import { Findings } from "../config/yaml/finding.ts";
+import { type ConfigurationFault, Findings } from "../config/yaml/finding.ts";
 import { DEFAULT_LOAD_OPTIONS } from "../config/walk.ts";
 import type { Identify } from "../mqtt/handshake.ts";
 import type { Log } from "../platform/log/log.ts";
@@ -313,7 +313,7 @@ export class Identities {
         findings,
       ),
     );
-    if (!findings.empty) throw new Error(inOneLine(findings.report(this.configuration.file)));
+    if (!findings.empty) throw new Error(inOneLine(findings.faults(this.configuration.file)));
     const taken = fresh.acl ? await inSlices(takenTopics(next, fresh.acl.document)) : [];
     const sources = await this.sources.reread(next);
     return {
@@ -364,12 +364,7 @@ function warnOfTaken(log: Log, taken: readonly TakenTopics[]): void {
   }
 }
 
-function inOneLine(report: string): string {
-  const sentences: string[] = [];
-  let file = "";
-  for (const line of report.trimEnd().split("\n").slice(1)) {
-    if (line.startsWith("  - ")) sentences.push(`${file}:${line.slice(4)}`);
-    else file = line.slice(0, -1);
-  }
+function inOneLine(faults: readonly ConfigurationFault[]): string {
+  const sentences = faults.map(({ file, placedText }) => `${file}:${placedText}`);
   return sentences.join("; ");
 }

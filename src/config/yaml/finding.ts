@@ -26,6 +26,17 @@ interface Finding {
   readonly message: string;
 }
 
+/** An error as it is shown to a person. */
+export interface ConfigurationFault {
+  /** The file, variable or flag that has it. */
+  readonly file: string;
+  readonly key: string | undefined;
+  /** The key, its value and what is wrong with it. */
+  readonly text: string;
+  /** `text` after the line and column, if the error has them. */
+  readonly placedText: string;
+}
+
 /** Collects all errors that are found while a configuration is loaded. */
 export class Findings {
   readonly #found: Finding[] = [];
@@ -71,43 +82,61 @@ export class Findings {
     return this.#found.length === 0;
   }
 
-  report(mainFile: string): string {
+  /** The main file comes first, and the errors of a file are in the order of its lines. */
+  #byFile(mainFile: string): [file: string, found: Finding[]][] {
     const files = new Map<string, Finding[]>([[mainFile, []]]);
     for (const finding of this.#found) {
       const of = files.get(finding.place.file);
       if (of === undefined) files.set(finding.place.file, [finding]);
       else of.push(finding);
     }
+    return [...files].filter(([, all]) => all.length > 0).map(([file, all]) => [
+      file,
+      this.#causes(file, all)
+        .sort((a, b) => a.place.line - b.place.line || a.place.column - b.place.column),
+    ]);
+  }
+
+  /**
+   * Returns the errors that `report` prints, in its order.
+   * @param hide takes the configuration's secrets out of a text
+   */
+  faults(mainFile: string, hide = (text: string) => text): ConfigurationFault[] {
+    return this.#byFile(mainFile).flatMap(([file, found]) =>
+      found.map((finding) => ({
+        file: hide(visible(file)),
+        key: finding.key && hide(shownKey(finding.key)),
+        text: hide(sentence(finding)),
+        placedText: hide(placedSentence(finding)),
+      }))
+    );
+  }
+
+  report(mainFile: string): string {
     let text = "configuration is invalid:\n";
-    for (const [file, all] of files) {
-      if (all.length === 0) continue;
-      const found = this.#causes(file, all);
+    for (const [file, found] of this.#byFile(mainFile)) {
       text += `${visible(file)}:\n`;
-      found.sort((a, b) => a.place.line - b.place.line || a.place.column - b.place.column);
-      for (const finding of found) text += `  - ${sentence(finding)}\n`;
+      for (const finding of found) text += `  - ${placedSentence(finding)}\n`;
     }
     return text;
   }
 }
 
-/** Splits a report into its errors, each with the file or variable that has it. */
-export function findingsIn(report: string): { file: string; finding: string }[] {
-  let file = "";
-  return report.split("\n").flatMap((line) => {
-    if (line.startsWith("  - ")) return { file, finding: line.slice(4) };
-    file = line.slice(0, -1);
-    return [];
-  });
+function shownKey(key: string): string {
+  return visible(hideSecrets(key));
 }
 
-function sentence(finding: Finding): string {
-  const { place, key, value, message } = finding;
-  const parts = place.line === 0 ? [] : [`${place.line}:${place.column}`];
-  if (key !== undefined) parts.push(visible(hideSecrets(key)));
+function sentence({ place, key, value, message }: Finding): string {
+  const parts = key === undefined ? [] : [shownKey(key)];
   if (value !== undefined) parts.push(quoted(place.shown ?? hideSecrets(value)));
   if (place.variable !== undefined) parts.push(`(from ${place.variable})`);
   parts.push(visible(message));
   return parts.join(" ");
+}
+
+function placedSentence(finding: Finding): string {
+  const { line, column } = finding.place;
+  return line === 0 ? sentence(finding) : `${line}:${column} ${sentence(finding)}`;
 }
 
 export function at(place: Place): string {

@@ -9,7 +9,6 @@ import { retentionsOf } from "../../config/retention.ts";
 import type { Settings } from "../../config/settings.ts";
 import { type Loading, loadingConfiguration } from "../../config/load.ts";
 import { NamedFiles } from "../../config/named_files.ts";
-import { findingsIn } from "../../config/yaml/finding.ts";
 import type { MqttListener } from "../../mqtt/listeners/listener.ts";
 import { inSlices } from "../../platform/async/steps.ts";
 import { awaitFiles, withFiles } from "../../platform/file_timeouts.ts";
@@ -70,7 +69,7 @@ export async function reload(
     return false;
   }
   if ("findings" in loading) {
-    for (const { file: at, finding } of findingsIn(loading.findings)) {
+    for (const { file: at, placedText: finding } of loading.faults) {
       log.error("the configuration is invalid", { file, finding, ...at !== file && { in: at } });
     }
     log.error("nothing was reloaded: the configuration is invalid", { file });

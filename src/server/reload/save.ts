@@ -15,7 +15,7 @@ import { resolve } from "../../config/resolve/resolve.ts";
 import { retentionsOf } from "../../config/retention.ts";
 import { routesIn, rulesIn, type Settings } from "../../config/settings.ts";
 import { writeDuration } from "../../config/values/units.ts";
-import { findingsIn } from "../../config/yaml/finding.ts";
+import type { ConfigurationFault } from "../../config/yaml/finding.ts";
 import { inSlices } from "../../platform/async/steps.ts";
 import { withFiles } from "../../platform/file_timeouts.ts";
 import type { Log } from "../../platform/log/log.ts";
@@ -29,9 +29,6 @@ import { logRetention, type Prepare, type RunningSettings } from "./reload.ts";
 
 /** The YAML library needs up to this many bytes for each byte of a file that it edits. */
 const MEMORY_FACTOR = 150;
-
-/** The line and column of an error, which say nothing about a file that was never written. */
-const POSITION = /^\d+:\d+ /;
 
 type SavedChange = FileChange | { readonly change: "put-back" };
 
@@ -103,28 +100,35 @@ async function changedFile(
   const before = isDeepStrictEqual(old, sources.get(file))
     ? running.written
     : valid(await load(old), "conflict", ([fault]) =>
-      `${file} was changed by hand, and is invalid: ${fault}`).settings;
+      `${file} was changed by hand, and is invalid: ${fault.placedText}`).settings;
   const text = new TextDecoder().decode(old);
-  const lost = change.change === "put-back" ? copy?.waitingBeside(text)?.text : "";
-  if (lost === undefined) throw new ChangeRefused("not_found", `${NO_COPY}; a reload applies it`);
-  if (!memory.hasRoom(MEMORY_FACTOR * (old.length + lost.length))) {
-    throw new ChangeRefused("not_stored", "the broker is short of memory; try again later");
-  }
   const encode = (text: string) => new TextEncoder().encode(text);
-  const changes = change.change === "put-back" ? additionsOf(copy!.waitingBeside(text)!) : [change];
-  for (const each of changes) checkNameIsFree(before, each);
+  let changes: FileChange[];
   let bytes: Uint8Array;
   if (change.change === "put-back") {
-    const ofCopy = valid(await load(encode(lost)), "invalid", ([fault]) =>
-      `the copy does not fit the configuration: ${fault.replace(POSITION, "")}`).settings;
-    bytes = encode(await inSlices(withCopy(withoutMark(text), before, withoutMark(lost), ofCopy)));
+    const lost = copy?.waitingBeside(text);
+    if (lost === undefined) throw new ChangeRefused("not_found", `${NO_COPY}; a reload applies it`);
+    checkMemoryFor(old.length + lost.text.length);
+    changes = additionsOf(lost);
+    for (const each of changes) checkNameIsFree(before, each);
+    const ofCopy = valid(await load(encode(lost.text)), "invalid", ([fault]) =>
+      `the copy does not fit the configuration: ${fault.text}`).settings;
+    bytes = encode(
+      await inSlices(withCopy(withoutMark(text), before, withoutMark(lost.text), ofCopy)),
+    );
   } else {
+    checkMemoryFor(old.length);
+    changes = [change];
+    checkNameIsFree(before, change);
     const changed = await inSlices(rewritten(text, before, change));
     bytes = encode(copy?.marked(text, changed) ?? changed);
   }
   const now = valid(await load(bytes), "invalid", (faults) => {
-    if (bytes.length > LARGEST_EDITS_BYTES) return `with this change, ${file} ${faults[0]}`;
-    return inTermsOfForm(change, faults.map((fault) => fault.replace(POSITION, "")));
+    if (bytes.length > LARGEST_EDITS_BYTES) {
+      return `with this change, ${file} ${faults[0].placedText}`;
+    }
+    // A line and column would say nothing about a file that was never written.
+    return inTermsOfForm(change, faults);
   }, file);
 
   // The next start reads the main file as it is on disk, and this change must not make it fail.
@@ -137,12 +141,16 @@ async function changedFile(
       valid(
         await onDisk(bytes),
         "conflict",
-        ([fault]) =>
-          `${main} has been edited, and would be invalid: ${fault.replace(POSITION, "")}`,
+        ([fault]) => `${main} has been edited, and would be invalid: ${fault.text}`,
       );
     }
   }
   return { bytes, now, changes };
+}
+
+function checkMemoryFor(fileBytes: number): void {
+  if (memory.hasRoom(MEMORY_FACTOR * fileBytes)) return;
+  throw new ChangeRefused("not_stored", "the broker is short of memory; try again later");
 }
 
 /** Returns what a copy adds, with the names alone, for the checks that a save of each would get. */
@@ -172,26 +180,24 @@ export function isEdited(settings: Settings, except?: string): Promise<boolean> 
 function valid(
   loading: Loading,
   kind: ChangeRefused["kind"],
-  reasonOf: (faults: readonly string[]) => string,
+  reasonOf: (faults: readonly ConfigurationFault[]) => string,
   strictFile?: string,
 ): ConfigurationPair {
-  const findings = "findings" in loading
-    ? findingsIn(loading.findings)
-    : findingsIn(loading.harmless ?? "").filter(({ file }) => file === strictFile);
-  if ("settings" in loading && findings.length === 0) return loading;
-  throw new ChangeRefused(kind, reasonOf(findings.map(({ finding }) => finding)));
+  const faults = loading.faults.filter(({ file }) => "findings" in loading || file === strictFile);
+  if ("settings" in loading && faults.length === 0) return loading;
+  throw new ChangeRefused(kind, reasonOf(faults));
 }
 
 /** Words the errors of a configuration for somebody who has filled in a form and sees no YAML. */
-function inTermsOfForm(change: SavedChange, faults: readonly string[]): string {
+function inTermsOfForm(change: SavedChange, faults: readonly ConfigurationFault[]): string {
   const rules = new Set(
-    faults.flatMap((fault) => /^alerts\.rules\.(\S+)\.\w+ /.exec(fault)?.[1] ?? []),
+    faults.flatMap(({ key = "" }) => /^alerts\.rules\.(\S+)\.\w+$/.exec(key)?.[1] ?? []),
   );
   if (change.change === "remove-route" && rules.size > 0) {
     return `the route is still needed, so first remove these alerts: ${[...rules].join(", ")}`;
   }
-  return faults.slice(0, 3).map((fault) =>
-    ("name" in change ? fault.replace(`alerts.rules.${change.name}.`, "") : fault)
+  return faults.slice(0, 3).map(({ text }) =>
+    ("name" in change ? text.replace(`alerts.rules.${change.name}.`, "") : text)
       .replace(/^(alerts\.rules|ingest\.routes\[\d+\](\.rollups\[\d+\])?)\./, "")
   ).join(". ");
 }
