@@ -11,6 +11,7 @@ import { intersection } from "../../topics/intersection.ts";
 import { templateFault, TopicMapping } from "../../topics/template.ts";
 import type { BridgeContext } from "../context.ts";
 import { Note } from "../notes.ts";
+import { ruleOfReader } from "../../storage/sessions/readers.ts";
 import type { LogSource } from "./log_source.ts";
 import { type OutboundRule, readerOf } from "./rule.ts";
 import type { BridgeCore } from "../core.ts";
@@ -215,9 +216,11 @@ async function rulesWithPositions(
       readers.add(decodedLevel(message.topic, 0) ?? "");
     }
   }
-  const prefix = `bridge:${bridge} `;
-  return [...readers].filter((reader) => reader.startsWith(prefix))
-    .flatMap((reader) => shapesOf(reader.slice(prefix.length)));
+  const prefix = `${bridge} `;
+  return [...readers].flatMap((reader) => {
+    const rule = ruleOfReader(reader);
+    return rule?.startsWith(prefix) ? shapesOf(rule.slice(prefix.length)) : [];
+  });
 }
 
 /**

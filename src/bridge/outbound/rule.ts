@@ -8,6 +8,7 @@ import { type BorrowedMessage, type Message, utf8Length } from "../../storage/re
 import { intersects } from "../../topics/filter.ts";
 import { TopicMapping } from "../../topics/template.ts";
 import { type BridgeContext, NO_TOPIC } from "../context.ts";
+import { bridgeReader } from "../../storage/sessions/readers.ts";
 import type { AddressedMessage, BridgeLane } from "./lane.ts";
 import type { SentStream } from "./sent_stream.ts";
 
@@ -34,7 +35,7 @@ export interface BridgeSource {
 
 /** Returns the name under which channels store the read position of a rule. */
 export function readerOf(bridge: string, { filter, topic }: { filter: string; topic?: string }) {
-  return `bridge:${bridge} ${filter}${topic ? " " + topic : ""}`;
+  return bridgeReader(`${bridge} ${filter}${topic ? " " + topic : ""}`);
 }
 
 /** Returns true if the bridge named `bridge` has received `message` from its peer. */

@@ -4,7 +4,7 @@ import type { ChannelCounters, ChannelData } from "../../storage/channels/channe
 import { decodedLevel, HELD_TOPIC, VALUE_POSITION } from "../../storage/notes/bridge_kinds.ts";
 import { type NoteKind, parseNote } from "../../storage/notes/kind.ts";
 import { sizeOf, subtract } from "../../storage/logs/offset_ranges.ts";
-import { clientOfReader, groupOfReader } from "../../storage/sessions/readers.ts";
+import { clientOfReader, groupOfReader, ruleOfReader } from "../../storage/sessions/readers.ts";
 import type { Message, Offset } from "../../storage/record.ts";
 import { matches } from "../../topics/filter.ts";
 
@@ -19,8 +19,6 @@ export interface ListedReader {
   /** The records that retention has deleted before it came to them. */
   readonly missed: number;
 }
-
-const BRIDGE_PREFIX = "bridge:";
 
 /** The reader that is furthest behind comes first. */
 export async function readersOf(
@@ -95,6 +93,6 @@ function nameOf(reader: string): Pick<ListedReader, "kind" | "name"> | undefined
   const group = groupOfReader(reader);
   if (client !== undefined) return { kind: "session", name: client };
   if (group !== undefined) return { kind: "group", name: group };
-  if (!reader.startsWith(BRIDGE_PREFIX)) return undefined;
-  return { kind: "bridge", name: reader.slice(BRIDGE_PREFIX.length) };
+  const rule = ruleOfReader(reader);
+  return rule === undefined ? undefined : { kind: "bridge", name: rule };
 }

@@ -3,7 +3,7 @@ import { type ActionName, ACTIONS } from "../../auth/scopes.ts";
 import { forgetPosition, forgetSession } from "../../broker/lifecycle/forgetting.ts";
 import { single } from "../../listeners/request_head.ts";
 import { flushProviders } from "../../storage/contract/flushes.ts";
-import { clientOfReader, GROUP_START, groupOfReader } from "../../storage/sessions/readers.ts";
+import { clientOfReader, groupOfReader, isBridgeReader } from "../../storage/sessions/readers.ts";
 import { forgetStream } from "../../storage/notes/sent_streams.ts";
 import type { Actions } from "../actions.ts";
 import type { Dashboard, DashboardDependencies } from "../dashboard.ts";
@@ -286,7 +286,6 @@ async function forgetReader(
 ): Promise<boolean> {
   const channel = broker.routes.channel(name);
   if (channel?.kind !== "append") throw new HttpError(404, "there is no such append channel");
-  if (reader === GROUP_START) return false;
   const clientId = clientOfReader(reader);
   if (clientId !== undefined) {
     const outcome = await forgetPosition(broker.sessions, channel, clientId);
@@ -305,7 +304,7 @@ async function forgetReader(
   if (bridges?.()?.some(({ rules }) => rules.some((rule) => rule.reader === reader))) {
     throw new HttpError(409, "the bridge has this rule; remove it from the configuration first");
   }
-  if (reader.startsWith("bridge:")) await forgetStream(channel.provider, reader, channel.name);
+  if (isBridgeReader(reader)) await forgetStream(channel.provider, reader, channel.name);
   return await channel.store.dropPosition(reader, "departed");
 }
 

@@ -109,7 +109,13 @@ export interface AppendStore extends RecordStore {
   onEviction(listener: (offsets: readonly Offset[]) => void): void;
   /** Replaces the messages with empty placeholders in one transaction, so the log has no gaps. */
   erase(offsets: readonly Offset[]): Promise<void>;
-  /** Returns 0 if no position is stored. `group:$start` is ignored. */
+  /**
+   * The lowest offset at which a new consumer group may start. It is where the log ended at its upgrade
+   * from the oldest storage format, and otherwise 0. It is stored as the position `GROUP_START`, which
+   * the methods below neither show nor drop.
+   */
+  groupStart(): Offset;
+  /** Returns 0 if no position is stored. */
   lowestPosition(): Offset;
   positionCount(): number;
   /** Answers without reading the database. */

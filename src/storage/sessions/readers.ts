@@ -1,3 +1,4 @@
+/** The names under which sessions, consumer groups and bridge rules store their positions. */
 import { type Nanoseconds, NANOSECONDS_PER_MS } from "../../platform/time/clock.ts";
 import {
   BROADCAST_LOG,
@@ -10,6 +11,8 @@ import {
 import type { Offset } from "../record.ts";
 
 const SESSION_PREFIX = sessionReader("");
+const GROUP_PREFIX = "group:";
+const BRIDGE_PREFIX = "bridge:";
 
 /**
  * Returns true if a position belongs to an expired session and can be deleted. `maxExpiry` is the
@@ -30,7 +33,7 @@ export function readerEnded(
 
 /** `$share/<ShareName>/<filter>` becomes `group:<ShareName>/<filter>`. */
 export function groupReader(group: string): string {
-  return "group:" + group.slice("$share/".length);
+  return GROUP_PREFIX + group.slice("$share/".length);
 }
 
 /**
@@ -39,11 +42,12 @@ export function groupReader(group: string): string {
  *
  * It is written during an upgrade from the oldest storage format, which did not record how far the
  * shared subscriptions of clean sessions had read. They would otherwise get old messages again.
+ * A store shows it as `groupStart()`, while snapshots and migrations carry it like any position.
  */
 export const GROUP_START = "group:$start";
 
 /** Returns the positions to add to a channel during an upgrade from the oldest storage format. */
-export function groupStartMark(
+export function groupStartPositions(
   { name, kind, next, floor }: { name: string; kind: StoreKind; next: Offset; floor: Offset },
 ): Position[] {
   if (kind !== "append" || name === BROADCAST_LOG || next <= floor) return [];
@@ -53,12 +57,36 @@ export function groupStartMark(
 /** Returns undefined if the position belongs to another kind of consumer. */
 export function groupOfReader(reader: string): string | undefined {
   if (reader === GROUP_START) return undefined;
-  return reader.startsWith("group:") ? "$share/" + reader.slice("group:".length) : undefined;
+  return reader.startsWith(GROUP_PREFIX)
+    ? "$share/" + reader.slice(GROUP_PREFIX.length)
+    : undefined;
 }
 
 /** Returns undefined if the position does not belong to a session. */
 export function clientOfReader(reader: string): string | undefined {
   return reader.startsWith(SESSION_PREFIX) ? reader.slice(SESSION_PREFIX.length) : undefined;
+}
+
+/** @param rule the bridge's name, its rule's filter and any `topic`, with spaces between them */
+export function bridgeReader(rule: string): string {
+  return BRIDGE_PREFIX + rule;
+}
+
+export function isBridgeReader(reader: string): boolean {
+  return reader.startsWith(BRIDGE_PREFIX);
+}
+
+/** Reverses `bridgeReader`. Returns undefined if the position does not belong to a bridge. */
+export function ruleOfReader(reader: string): string | undefined {
+  return isBridgeReader(reader) ? reader.slice(BRIDGE_PREFIX.length) : undefined;
+}
+
+/** Names a reader for a person, such as `client pump-7` or `bridge uplink`. */
+export function readerInWords(reader: string): string {
+  const client = clientOfReader(reader);
+  const group = groupOfReader(reader);
+  if (client !== undefined) return `client ${client}`;
+  return group !== undefined ? `group ${group}` : reader.split(" ")[0].replace(":", " ");
 }
 
 export function withSessionCursors<Channel extends ChannelImage>(

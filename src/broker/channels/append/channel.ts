@@ -6,7 +6,7 @@ import {
   recordSize,
   type StoredRecord,
 } from "../../../storage/record.ts";
-import { GROUP_START } from "../../../storage/sessions/readers.ts";
+import { groupOfReader, isBridgeReader } from "../../../storage/sessions/readers.ts";
 import type { Context } from "../../context.ts";
 import type { Session } from "../../session/session.ts";
 import { SubscriptionTree } from "../../../topics/tree.ts";
@@ -59,12 +59,6 @@ export class AppendChannel {
   /** The readers that have a position and no session: consumer groups, bridge rules and webhooks. */
   readonly otherReaders = new Set<PositionedReader>();
   readonly unstoredListeners = new Set<(message: Message) => void>();
-  /**
-   * The lowest offset at which a new consumer group may start. It is set only for a channel that
-   * was upgraded from an older storage format. The value is the offset at which the channel ended
-   * during the upgrade.
-   */
-  readonly #groupStart: Offset | undefined;
   readonly #consumers = new Map<Session, AppendConsumer>();
   #rounds: PositionRounds | undefined;
   readonly #watchers = new Map<Watcher, ((floor: Offset) => void) | undefined>();
@@ -87,7 +81,6 @@ export class AppendChannel {
     private readonly subscribers: (topic: string) => readonly Session[],
   ) {
     this.#end = store.next();
-    this.#groupStart = Iterator.from(store.readers()).find(([name]) => name === GROUP_START)?.[1];
     this.setPolicy(policy);
   }
 
@@ -270,11 +263,11 @@ export class AppendChannel {
   }
 
   get groupStart(): Offset {
-    return Math.max(this.start, this.#groupStart ?? 0);
+    return Math.max(this.start, this.store.groupStart());
   }
 
   get readerCount(): number {
-    return this.store.positionCount() - (this.#groupStart === undefined ? 0 : 1);
+    return this.store.positionCount();
   }
 
   /** Positions left over from removed bridge rules are ignored. */
@@ -282,9 +275,9 @@ export class AppendChannel {
     let slowest: readonly [string, Offset] | undefined;
     for (const each of this.store.readers()) {
       const [name, offset] = each;
-      if (name === GROUP_START || (slowest !== undefined && slowest[1] <= offset)) continue;
-      if (!withGroups && name.startsWith("group:")) continue;
-      if (!name.startsWith("bridge:") || this.bridgeReaders.has(name)) slowest = each;
+      if (slowest !== undefined && slowest[1] <= offset) continue;
+      if (!withGroups && groupOfReader(name) !== undefined) continue;
+      if (!isBridgeReader(name) || this.bridgeReaders.has(name)) slowest = each;
     }
     return slowest;
   }

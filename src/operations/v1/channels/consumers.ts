@@ -1,5 +1,4 @@
 import type { AppendChannel } from "../../../broker/channels/append/channel.ts";
-import { GROUP_START } from "../../../storage/sessions/readers.ts";
 import { type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
 import { MOST_ROWS, timestamp } from "../rows.ts";
 import type { Channel } from "../../../broker/channels/channel.ts";
@@ -15,8 +14,7 @@ export async function consumers(channels: readonly Channel[]): Promise<HttpRespo
 }
 
 async function ofChannel({ name, store, readerCount }: AppendChannel) {
-  const lowest = readerCount === 0 ? [] : await store.lowestPositions(MOST_ROWS + 1);
-  const stored = lowest.filter(({ reader }) => reader !== GROUP_START).slice(0, MOST_ROWS);
+  const stored = readerCount === 0 ? [] : await store.lowestPositions(MOST_ROWS);
   const next = store.next();
   return {
     channel: name,

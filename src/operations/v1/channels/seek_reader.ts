@@ -11,7 +11,11 @@ import type { Session } from "../../../broker/session/session.ts";
 import { HttpError, type HttpResponse, jsonResponse } from "../../../listeners/http/message.ts";
 import { withoutStep } from "../../../platform/time/clock.ts";
 import { sessionReader, StorageFailure } from "../../../storage/contract.ts";
-import { clientOfReader, groupOfReader } from "../../../storage/sessions/readers.ts";
+import {
+  clientOfReader,
+  groupOfReader,
+  isBridgeReader,
+} from "../../../storage/sessions/readers.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { OperationsCore } from "../../core.ts";
 import { type CountedReader, countMove } from "./seek_counts.ts";
@@ -108,7 +112,7 @@ async function offsetIn(
 }
 
 function groupNamed({ groups }: OperationsCore, channel: AppendChannel, reader: string) {
-  if (reader.startsWith("bridge:")) throw new HttpError(400, "seek-bridge moves a bridge");
+  if (isBridgeReader(reader)) throw new HttpError(400, "seek-bridge moves a bridge");
   for (const each of groups.readers()) {
     if (each.channel === channel && each.group.name === groupOfReader(reader)) return each;
   }

@@ -2,7 +2,7 @@
 import type { AppendChannel } from "../../../broker/channels/append/channel.ts";
 import { adjustForClockStep, toMilliseconds } from "../../../platform/time/clock.ts";
 import { sessionReader } from "../../../storage/contract.ts";
-import { clientOfReader, GROUP_START, groupReader } from "../../../storage/sessions/readers.ts";
+import { clientOfReader, groupReader } from "../../../storage/sessions/readers.ts";
 import { queuedFor } from "../../stats.ts";
 import { HttpError } from "../../../listeners/http/message.ts";
 import type { BridgeRow } from "../../views.ts";
@@ -50,7 +50,6 @@ export async function readerRows(
   bridges: readonly BridgeRow[],
 ): Promise<Iterable<object>> {
   const fixed = new Set(bridges.flatMap(({ rules }) => rules.map(({ reader }) => reader)));
-  fixed.add(GROUP_START);
   const groups = new Map(
     Iterator.from(broker.groups.readers())
       .map((each) => [`${each.channel.name} ${groupReader(each.group.name)}`, each]),

@@ -8,7 +8,7 @@ import { readOrigin } from "../../sessions/in_flight.ts";
 import { BRIDGE_NOTES } from "../../notes/rows.ts";
 import { decodedLevel, HELD_TOPIC, SENT_STREAM } from "../../notes/bridge_kinds.ts";
 import { parseNote, type StoredValueText } from "../../notes/kind.ts";
-import { clientOfReader, GROUP_START, groupOfReader } from "../../sessions/readers.ts";
+import { GROUP_START, isBridgeReader, readerInWords } from "../../sessions/readers.ts";
 import type { Offset } from "../../record.ts";
 import { trustedPositions } from "../../sqlite/checksums/positions.ts";
 import { iterate } from "../../sqlite/workers/connection/statements.ts";
@@ -41,11 +41,11 @@ function needsOf(salvaging: Salvaging, { channel, count, offsets }: ChannelLoss)
     .filter(({ reader }) => reader !== GROUP_START);
   const certain = [
     ...positions.flatMap(({ reader, offset, beyond }) =>
-      unacknowledged(offset, beyond).map((span) => ({ name: nameOf(reader), span }))
+      unacknowledged(offset, beyond).map((span) => ({ name: readerInWords(reader), span }))
     ),
     ...inFlight(salvaging, channel),
   ];
-  const bridges = positions.filter(({ reader }) => reader.startsWith("bridge:"));
+  const bridges = positions.filter(({ reader }) => isBridgeReader(reader));
   const furthest = bridges.reduce((most, { offset }) => Math.max(most, offset), 0);
   const possible = [...owedByBridges(salvaging, channel, furthest)];
   const doubt = (name: string) => possible.push({ name, span: EVERYTHING });
@@ -71,13 +71,6 @@ function needsOf(salvaging: Salvaging, { channel, count, offsets }: ChannelLoss)
     doubts: unknown === 0 ? [] : byName(possible).map(({ name }) => name),
     passed: count - needed - unknown,
   };
-}
-
-function nameOf(reader: string): string {
-  const client = clientOfReader(reader);
-  const group = groupOfReader(reader);
-  if (client !== undefined) return `client ${client}`;
-  return group !== undefined ? `group ${group}` : reader.split(" ")[0].replace(":", " ");
 }
 
 function unacknowledged(offset: Offset, beyond: string | null): OffsetSpan[] {
@@ -122,7 +115,10 @@ function* owedByBridges(
       yield { name, span: [offset, Math.max(last + 1, position)] };
     } else if (SENT_STREAM.topics.test(stored.topic) && level(1) === log) {
       if (parseNote(SENT_STREAM, stored)?.loss === undefined) continue;
-      yield { name: `the peer of ${nameOf(level(0) ?? "")} has lost records`, span: EVERYTHING };
+      yield {
+        name: `the peer of ${readerInWords(level(0) ?? "")} has lost records`,
+        span: EVERYTHING,
+      };
     }
   }
 }

@@ -197,31 +197,42 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
     });
   }
 
+  groupStart(): Offset {
+    return this.positions.get(GROUP_START) ?? 0;
+  }
+
   lowestPosition(): Offset {
     let lowest = 0;
-    for (const [reader, offset] of this.positions) {
-      if ((lowest === 0 || offset < lowest) && reader !== GROUP_START) lowest = offset;
+    for (const [, offset] of this.readers()) {
+      if (lowest === 0 || offset < lowest) lowest = offset;
     }
     return lowest;
   }
 
   readers(): Iterable<readonly [string, Offset]> {
-    return this.positions;
+    if (!this.positions.has(GROUP_START)) return this.positions;
+    return this.positions.entries().filter(([reader]) => reader !== GROUP_START);
   }
 
   hasPosition(reader: string): boolean {
-    return this.positions.has(reader);
+    return reader !== GROUP_START && this.positions.has(reader);
   }
 
   positionCount(): number {
-    return this.positions.size;
+    return this.positions.size - (this.positions.has(GROUP_START) ? 1 : 0);
   }
 
-  lowestPositions(max: number): Promise<readonly Position[]> {
-    return this.deps.reads.read({ op: "lowestPositions", store: this.state.index, max });
+  async lowestPositions(max: number): Promise<readonly Position[]> {
+    const lowest: readonly Position[] = await this.deps.reads.read({
+      op: "lowestPositions",
+      store: this.state.index,
+      max: max + 1,
+    });
+    return lowest.filter(({ reader }) => reader !== GROUP_START).slice(0, max);
   }
 
   position(reader: string): Promise<Position | undefined> {
+    if (reader === GROUP_START) return Promise.resolve(undefined);
     return this.deps.reads.read({ op: "position", store: this.state.index, reader });
   }
 
@@ -236,6 +247,7 @@ export class DatabaseAppend extends DatabaseRecordStore implements AppendStore {
   }
 
   async dropPosition(reader: string, priority: Priority): Promise<boolean> {
+    if (reader === GROUP_START) return false;
     const dropped = await this.deps.writes.write<boolean>(
       priority,
       { op: "dropPosition", store: this.state.index, reader },

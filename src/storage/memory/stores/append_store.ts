@@ -339,24 +339,32 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
     this.floorOffset = floor;
   }
 
+  groupStart(): Offset {
+    return this.#positions.get(GROUP_START)?.offset ?? 0;
+  }
+
+  #readerPositions(): IteratorObject<Position> {
+    return this.#positions.values().filter(({ reader }) => reader !== GROUP_START);
+  }
+
   lowestPosition(): Offset {
     let lowest = 0;
-    for (const { reader, offset } of this.#positions.values()) {
-      if ((lowest === 0 || offset < lowest) && reader !== GROUP_START) lowest = offset;
+    for (const { offset } of this.#readerPositions()) {
+      if (lowest === 0 || offset < lowest) lowest = offset;
     }
     return lowest;
   }
 
   readers(): Iterable<readonly [string, Offset]> {
-    return this.#positions.values().map(({ reader, offset }) => [reader, offset] as const);
+    return this.#readerPositions().map(({ reader, offset }) => [reader, offset] as const);
   }
 
   hasPosition(reader: string): boolean {
-    return this.#positions.has(reader);
+    return reader !== GROUP_START && this.#positions.has(reader);
   }
 
   positionCount(): number {
-    return this.#positions.size;
+    return this.#positions.size - (this.#positions.has(GROUP_START) ? 1 : 0);
   }
 
   lowestPositions(max: number): Promise<readonly Position[]> {
@@ -364,11 +372,12 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
       max,
       (a, b) => a.offset - b.offset || (a.reader < b.reader ? -1 : 1),
     );
-    for (const position of this.#positions.values()) lowest.add(position);
+    for (const position of this.#readerPositions()) lowest.add(position);
     return Promise.resolve(lowest.values());
   }
 
   position(reader: string): Promise<Position | undefined> {
+    if (reader === GROUP_START) return Promise.resolve(undefined);
     return Promise.resolve(this.#positions.get(reader));
   }
 
@@ -388,7 +397,7 @@ export class MemoryAppendStore extends MemoryStore implements AppendStore {
   }
 
   dropPosition(reader: string, _priority: Priority): Promise<boolean> {
-    return Promise.resolve(this.#positions.delete(reader));
+    return Promise.resolve(reader !== GROUP_START && this.#positions.delete(reader));
   }
 
   /** Returns the number of positions deleted. */

@@ -16,6 +16,7 @@ import {
 } from "../../notes/rows.ts";
 import { FIRST_OFFSET } from "../../record.ts";
 import { DELETED_TIMES } from "../../notes/deleted_times.ts";
+import { isBridgeReader } from "../../sessions/readers.ts";
 
 /** Every store that is not listed here counts as data, so a forgotten one is never left behind. */
 const OWN_STORES = [
@@ -42,9 +43,6 @@ const OWN_STORES = [
 /** In these stores, the broker's own values are those whose topics begin with one of these. */
 const OWN_TOPICS = new Map([[RETAINED, ["$SYS/"]], ["$saguin/births", ["recalled/", "waits/"]]]);
 
-/** A bridge stores its position before the channel has had a message. */
-const OWN_READERS = "bridge:";
-
 /** The tables that only describe other tables. */
 const OWN_TABLES = /^(meta$|sqlite_|saguin_(?!amqp_))/;
 
@@ -55,7 +53,8 @@ export function imageHasUserData({ channels, sessions, groups }: StorageImage): 
 
 function channelHasUserData(channel: ChannelImage): boolean {
   const { name, next, records, jobs, positions, holds } = channel;
-  if (holds.length > 0 || positions.some(({ reader }) => !reader.startsWith(OWN_READERS))) {
+  // A bridge stores its position before the channel has had a message.
+  if (holds.length > 0 || positions.some(({ reader }) => !isBridgeReader(reader))) {
     return true;
   }
   if (OWN_STORES.includes(name)) return false;

@@ -24,7 +24,7 @@ import {
 import { rangesField } from "../../sessions/acknowledged_ranges.ts";
 import { readOrigin } from "../../sessions/in_flight.ts";
 import { parseLogin } from "../../sessions/login_text.ts";
-import { groupStartMark } from "../../sessions/readers.ts";
+import { groupStartPositions } from "../../sessions/readers.ts";
 
 const SMALLEST_JOB = SMALLEST.record + 4 + 8 + 8;
 const SMALLEST_HOLD = SMALLEST.record - 8 + 4 + 2 + 8;
@@ -87,7 +87,7 @@ function channel(from: ByteReader, packed: (channel: string) => boolean): Channe
   const positions = kind === "append"
     ? from.list(SMALLEST.position, () => decodePosition(from))
     : [];
-  if (from.format < 22) positions.push(...groupStartMark({ name, kind, next, floor }));
+  if (from.format < 22) positions.push(...groupStartPositions({ name, kind, next, floor }));
   const holds = from.list(SMALLEST_HOLD, () => decodeHold(from));
   const channel = { name, kind, next, floor, records, jobs, positions, holds };
   return pack === undefined ? channel : { ...channel, packed: pack };

@@ -1,6 +1,6 @@
 import type { DatabaseSync } from "node:sqlite";
 import type { StoreKind } from "../../../contract.ts";
-import { groupStartMark } from "../../../sessions/readers.ts";
+import { groupStartPositions } from "../../../sessions/readers.ts";
 import { SCHEMA_STEPS } from "./schema_steps.ts";
 import { atomically, runSteps, type Upgrading, versionAfter } from "./upgrade.ts";
 import { addChecksumColumns } from "../../checksums/columns.ts";
@@ -165,7 +165,7 @@ export function upgradeSchema(
   upgrading: Upgrading | undefined,
 ): void {
   runSteps(database, SCHEMA_STEPS, from, upgrading);
-  if (from === OLDEST_SCHEMA) markGroupStarts(database);
+  if (from === OLDEST_SCHEMA) storeGroupStarts(database);
   database.prepare(`PRAGMA user_version=${SCHEMA_VERSION}`).run();
 }
 
@@ -176,14 +176,14 @@ export function upgradeSchema(
  * That version did not store how far the shared subscriptions of clean sessions had read. After the
  * upgrade, they would look like new subscriptions and could get old messages again.
  */
-function markGroupStarts(database: DatabaseSync): void {
+function storeGroupStarts(database: DatabaseSync): void {
   const channels = database.prepare("SELECT name, kind, next, floor FROM channels")
     .all() as { name: string; kind: StoreKind; next: number; floor: number }[];
   const insert = database.prepare(
     "INSERT INTO positions (channel, reader, offset, expiry, last_seen) VALUES (?, ?, ?, ?, ?)",
   );
   for (const channel of channels) {
-    for (const { reader, offset, expiry, lastSeen } of groupStartMark(channel)) {
+    for (const { reader, offset, expiry, lastSeen } of groupStartPositions(channel)) {
       insert.run(channel.name, reader, offset, expiry, lastSeen);
     }
   }
