@@ -48,7 +48,7 @@ Run it as the broker's user or as root, so that it can read everything. A port t
 running broker may hold it. It is an error only if the check can tell that the broker is stopped: all storage is in SQLite files,
 and no broker has them open.
 
-[Operations](operations.md#reloading) says which changes a reload applies, and [annotated.yaml](../../fixtures/annotated.yaml) uses every key.
+[Reloading](reloading.md) says which changes a reload applies, and [annotated.yaml](../../fixtures/annotated.yaml) uses every key.
 
 ## How to write values
 
@@ -61,7 +61,7 @@ and no broker has them open.
 - The *data folder*, which holds the databases by default, is \`saguin-data\` beside the configuration file. \`--data\` or \`SAGUIN_DATA\`
   names another folder.
 - A value of the kind *provider* is the name of a storage provider in \`broker.storage.providers\`.
-- [Environment variables](install.md) can set any key, and a value can refer to one as \`\${env:SAGUIN_NAME}\`.
+- [Environment variables](reference/environment.md) can set any key, and a value can refer to one as \`\${env:SAGUIN_NAME}\`.
 - In the tables, dots separate nested keys, and \`*\` stands for a name that you choose.
 
 ## Complete files

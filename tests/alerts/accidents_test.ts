@@ -120,7 +120,9 @@ Deno.test("the page names a rule that matches nothing and one that flaps, until 
 });
 
 Deno.test("the manual's rules find an unavailable device and a dead probe", async () => {
-  const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/alerts.md", import.meta.url));
+  const manual = Deno.readTextFileSync(
+    new URL("../../rfcs/manual/dead-devices.md", import.meta.url),
+  );
   const [, block] = /accidents_test.ts -->\n```yaml\n([^`]*)/.exec(manual)!;
   const { ingest, alerts } = YAML.parse(block.replaceAll(/for: \w+/g, "for: 1s"));
   await using site = await AlertSite.start(alerts, {

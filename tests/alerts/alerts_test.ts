@@ -15,7 +15,9 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { AlertSite } from "./site.ts";
 
-const MANUAL = Deno.readTextFileSync(new URL("../../rfcs/manual/alerts.md", import.meta.url));
+const MANUAL = ["alerts.md", "dead-devices.md"].map((page) =>
+  Deno.readTextFileSync(new URL(`../../rfcs/manual/${page}`, import.meta.url))
+).join("");
 const LEAK = { table: "zigbee", value: "water_leak", equals: true };
 const WET = { water_leak: true };
 

@@ -1,9 +1,10 @@
-/** The examples of alerts.md, from a device's publish to the message, on a clock that the test moves. */
+/** The manual's alerts, from a device's publish to the message, on a clock that the test moves. */
 import assert from "node:assert/strict";
 import { examples } from "../manual/pages.ts";
 import { HOUR, MINUTE, SECOND, type Sent, Server } from "../support/server.ts";
 
-const BLOCKS = examples("rfcs/manual/alerts.md").filter(({ language }) => language === "yaml");
+const BLOCKS = ["alerts.md", "dead-devices.md"].flatMap((page) => examples(`rfcs/manual/${page}`))
+  .filter(({ language }) => language === "yaml");
 const exampleWith = (text: string) => BLOCKS.find((block) => block.text.includes(text))!.text;
 const FIRST = BLOCKS[0].text;
 

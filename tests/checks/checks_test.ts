@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { fileUrls } from "./file_urls.ts";
+import { guide } from "./guide.ts";
 import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
 import { cycles, layers } from "./layers.ts";
@@ -20,7 +21,7 @@ const LOW = "src/broker/low/b.ts";
 
 const SOUND: Readonly<Record<string, string>> = {
   "README.md": `[manual](${INDEX}), [far](https://example.com/a.md), \`low/b.ts\`, rfcs/0001.`,
-  [INDEX]: "[log](log.md#the-log)",
+  [INDEX]: "## Guide\n" + "[log](log.md#the-log)\n".repeat(6),
   "rfcs/0001-architecture.md":
     "| In `src` | Owns |\n|---|---|\n| `cli/` |\n| `server/` |\n| `mosquitto/` |\n| `listeners/` |\n" +
     "| `broker/`, `http/` |\n| `auth/` |\n| `config/` |\n\n" +
@@ -47,6 +48,7 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [coverageOfRules, RULES, "- **D2.1** E.", "D2.1 is in the name of no test"],
   [coverageOfRules, "tests/release_tests.txt", "tests/slow/%", "D3.1 is in the name of no test"],
   [coverageOfRules, RULES, "- **D1.1** E.", "D1.1 is the id of two rules"],
+  [importedNames, TEST, '\nimport { Gone } from "./slow/b_test.ts";', "does not export Gone"],
   [idsInComments, LOW, 'split(/"/); // As D1.2 says of ".', `${LOW}:3 a comment cites D1.2`],
   [idsInComments, LOW, "/** See 05\n * section 7. */", "cites 05 section 7"],
   [idsInComments, "packaging/a.sh", "true # 05 4.3", "cites 05 4.3"],
@@ -74,6 +76,9 @@ const MISTAKES: readonly (readonly [Check, path: string, added: string, says: st
   [links, LOG, "[up](../README.md)", "leads to no file"],
   [links, LOG, "[down](#gone)", "leads to no heading"],
   [links, "rfcs/manual/new.md", "", `${INDEX} has no link`],
+  [links, "rfcs/manual/reference/new.md", "", "no link to rfcs/manual/reference/new.md"],
+  [guide, INDEX, "[more](log.md)", "7 pages instead of 6"],
+  [guide, LOG, "word ".repeat(1_100), "move what exceeds"],
   [importedNames, "bench/a.ts", `import { type A } from "../${LOW}";`, "does not export A"],
   [paths, "README.md", "See `src/gone/`.", "there is no src/gone"],
   [paths, LOW, "// See high/b.ts.", "there is no high/b.ts"],

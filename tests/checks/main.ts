@@ -6,6 +6,7 @@
  */
 import { coverageOfRules, idsInComments } from "../coverage_of_rules.ts";
 import { fileUrls } from "./file_urls.ts";
+import { guide } from "./guide.ts";
 import { importedNames } from "./imports.ts";
 import { iteration } from "./iteration.ts";
 import { cycles, layers } from "./layers.ts";
@@ -24,6 +25,7 @@ const CHECKS = [
   importedNames,
   iteration,
   links,
+  guide,
   paths,
   logMessages,
   typeNames,

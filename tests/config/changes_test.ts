@@ -55,7 +55,7 @@ Deno.test("keys that are new, changed or gone are named by their full paths", ()
   );
 });
 
-/** The keys that "Reloading" in operations.md lists. */
+/** The keys that reloading.md lists. */
 const RELOADABLE = new RegExp(
   "^(bridges|alerts)\\.|^channels\\..*retention_|^ingest\\.routes\\.(rollups\\.)?retention_period$|" +
     "^ingest\\.routes\\.(filter|payload|each|valid_if|store_cleared|received_at|qos0_commit_interval)$|" +

@@ -8,7 +8,9 @@ import { boundQueue } from "../amqp/support/site.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { accepted, findings, load } from "../config/support.ts";
+import { mergedText } from "../manual/merging.ts";
 import { example } from "../manual/pages.ts";
+import { FirstHour } from "../support/first_hour.ts";
 import { BrokerProcess } from "../support/broker_process.ts";
 import type { Certified } from "../support/certificates.ts";
 import { configuration, SECRET, write } from "../support/guarded.ts";
@@ -51,12 +53,17 @@ Deno.test("a listener that is open by accident, or admits nobody, is an error", 
 });
 
 Deno.test("the manual's commands print what it says", async () => {
-  const channels = example(PAGE, "HTTP for applications", "yaml").split("channels:")[1];
-  await using gateway = await Gateway.start({}, { channels });
+  await using site = new FirstHour();
+  const env = { PASSWORD: (await site.init()).device.password };
+  site.edit((text) => mergedText(text, example(PAGE, "HTTP for applications", "yaml")));
+  const port = freePort();
+  await site.start("-c saguin.yaml", {
+    SAGUIN_BROKER__HTTP__LISTEN__TCP__ADDRESS: `127.0.0.1:${port}`,
+  });
   const lines = example(PAGE, "HTTP for applications", "console").trim().split("\n");
   for (let i = 0; i < lines.length; i += 2) {
-    const command = lines[i].slice(2).replace(":9884", `:${gateway.port}`);
-    const { stdout } = await new Deno.Command("sh", { args: ["-c", command] }).output();
+    const command = lines[i].slice(2).replace(":9884", `:${port}`);
+    const { stdout } = await new Deno.Command("sh", { args: ["-c", command], env }).output();
     const expected = lines[i + 1].split("...").map(RegExp.escape).join(".+");
     assert.match(new TextDecoder().decode(stdout), new RegExp(`^${expected}$`));
   }

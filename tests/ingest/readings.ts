@@ -14,7 +14,8 @@ function recipe(page: string, table: string): string {
   return text.split("routes:\n")[1].replace(/^ {4}/gm, "").trimEnd() + "\n";
 }
 
-const ROUTES = "routes:\n" + ["tags", "senml", "air"].map((name) => recipe("sql", name)).join("") +
+const ROUTES = "routes:\n" +
+  ["tags", "senml", "air"].map((name) => recipe("payloads", name)).join("") +
   "- {filter: spBv1.0/#, table: sparkplug, payload: sparkplug, levels: {kind: 3, node: 4, device: 5}, " +
   "columns: {timestamp: TIMESTAMP, temperature: {type: REAL, from: metrics.Oven/Temperature}, " +
   "freezer: {type: INTEGER, from: metrics.Freezer.Temp}}}\n" +

@@ -108,7 +108,7 @@ Deno.test("N27 small messages with many rows make the provider stop its publishe
 });
 
 Deno.test("N27 each gives the documents that the manual shows", () => {
-  const page = Deno.readTextFileSync(new URL("../../rfcs/manual/sql.md", import.meta.url));
+  const page = Deno.readTextFileSync(new URL("../../rfcs/manual/payloads.md", import.meta.url));
   const rows = [...page.matchAll(/^\| `(.+?)` \| `([{[].+?)` \| `(\{.+)` \|$/gm)];
   assert.equal(rows.length, 6);
   for (const [, path, payload, docs] of rows) {

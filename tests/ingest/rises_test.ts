@@ -81,7 +81,7 @@ Deno.test("a negative value is an error code, unless the counter rises below zer
 });
 
 Deno.test("the manual's readings give the manual's increases", () => {
-  const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/queries.md", import.meta.url));
+  const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/meters.md", import.meta.url));
   const rows = [...manual.matchAll(/^\| (100, [\d, ]+) \| (\d+) \| (\d+) \| (\d+) \|/gm)];
   assert.equal(rows.length, 6);
   for (const [row, values, ...expected] of rows) {

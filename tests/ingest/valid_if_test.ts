@@ -1,4 +1,4 @@
-/** What a table keeps of a reading that fails its route's `valid_if`, as sql.md says. */
+/** What a table keeps of a reading that fails its route's `valid_if`, as payloads.md says. */
 import assert from "node:assert/strict";
 import { Server } from "../support/server.ts";
 

@@ -17,7 +17,9 @@ const PASSWORD = "of the office";
 const brokers: ShellBroker[] = [];
 
 const steps = (heading: string) =>
-  examples("rfcs/manual/fleet.md").filter((one) => one.heading === heading).map(({ text }) => text);
+  ["fleet.md", "fleet-monitoring.md"].flatMap((page) => examples(`rfcs/manual/${page}`)).filter((
+    one,
+  ) => one.heading === heading).map(({ text }) => text);
 
 class Machine implements AsyncDisposable {
   readonly root = temporaryPlace().directory;
@@ -104,8 +106,8 @@ Deno.test("a fleet is set up, commanded, repaired and restored as the manual say
   await using centre = new Machine();
   centre.hasPage = true;
   const [centreFile, acl, addOffice, watch] = steps("The centre");
-  const heading = "Make a self-signed CA and a certificate";
-  await centre.type(example("rfcs/manual/certificates.md", heading, "sh"), "", centre.etc);
+  const heading = "Turn on TLS";
+  await centre.type(example("rfcs/manual/security.md", heading, "sh"), "", centre.etc);
   centre.write("saguin.yaml", centreFile.replace("for: 5m", "for: 1s"));
   centre.write("acl.yaml", acl);
   await centre.type(addOffice, `${PASSWORD}\n`);

@@ -57,13 +57,20 @@ Deno.test("the password file and the ACL file of the manual confine a device", a
   await folder.type("saguin --check-config saguin.yaml");
 
   const rules = Deno.readTextFileSync(ROOT + page).match(/(?<=`)\{channel: .*?\}/g)!;
-  const lines = rules.map((rule) => `    - ${rule}\n`).join("");
-  folder.write("saguin.yaml", configuration + "channels: {events: {type: append, filter: iot/#}}");
-  folder.write("acl.yaml", acl.replace("  dashboard:", `${lines}  dashboard:`));
+  const [ofStaff, ofPress] = rules.map((rule) => `    - ${rule}\n`);
+  folder.write(
+    "saguin.yaml",
+    configuration + "channels: {replay: {type: append, filter: events/#}}",
+  );
+  folder.write(
+    "acl.yaml",
+    acl.replace("  press:", `${ofStaff}  press:`).replace("  dashboard:", `${ofPress}  dashboard:`),
+  );
   await using _ = await folder.start();
   const publish = `mosquitto_pub -V 5 -i press-7 -u press-7 -P ${PASSWORD} -q 1 -m on -t`;
   assert.equal(await folder.type(`${publish} plant/press-7/state`), "");
-  assert.equal(await folder.type(`${publish} iot/press-7/devices/telemetry/heat`), "");
+  assert.equal(await folder.type(`${publish} events/press-7/heat`), "");
+  assert.match(await folder.type(`${publish} events/press-8/heat`), /Not authorized/);
   assert.match(await folder.type(`${publish} plant/press-8/state`), /Not authorized/);
   await folder.type(`${publish} plant/press-7/secrets/key -r; ${publish} plant/press-7/state -r`);
   const read = (user: string, filter: string) =>
@@ -74,8 +81,10 @@ Deno.test("the password file and the ACL file of the manual confine a device", a
 
 Deno.test("certificates are made, renewed and revoked as the manual says", async () => {
   using folder = new Folder();
-  const steps = (heading: string) => blocks("certificates.md", heading);
-  const [make, configuration, withPassword] = steps("Make a self-signed CA and a certificate");
+  const steps = (heading: string) =>
+    ["certificates.md", "client-certificates.md"].flatMap((page) => blocks(page, heading));
+  const [make, , withPassword] = blocks("security.md", "Turn on TLS");
+  const [configuration] = steps("Certificates");
   await folder.type(`${make}saguin --passwd add users.passwd press-7 ${PASSWORD}`);
   // Python verifies strictly since 3.13.
   await folder.type("openssl verify -x509_strict -CAfile ca.pem broker.pem");

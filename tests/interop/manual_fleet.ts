@@ -25,8 +25,8 @@ export async function manualFleet(centreKeys = "") {
   const link = all.use(new BadLink(centre));
   const gateway = all.use(new Server());
   const STEPS = example(
-    "rfcs/manual/certificates.md",
-    "Make a self-signed CA and a certificate",
+    "rfcs/manual/security.md",
+    "Turn on TLS",
     "sh",
   );
   const made = await typed('sh -ec "$STEPS"', { cwd: centre.place.directory, env: { STEPS } });

@@ -1,45 +1,70 @@
 /** Types what the README and the manual say to type, and compares what is printed with what they say. */
 import assert from "node:assert/strict";
+import { mergedText } from "../manual/merging.ts";
 import { pages, ROOT } from "../manual/pages.ts";
-import { BrokerProcess, executable } from "../support/broker_process.ts";
+import { BrokerProcess } from "../support/broker_process.ts";
+import { FirstHour } from "../support/first_hour.ts";
 import { freePort } from "../support/ports.ts";
+import { linkExecutable } from "../support/shell_broker.ts";
 import { quickstart, run } from "./quickstart.ts";
 import { matches, readTour } from "./tour.ts";
 
 const STEP_MS = 120_000;
 
-/** A page's commands run against the quickstart, with this block of the page laid over it. */
+/** A page's commands run against the broker of `--init`, with this block of the page merged in. */
 const CONFIGURATION = /<!-- the commands run with this -->\n```yaml\n([^]*?)```/;
 
-/** Makes the broker's directory look like a clone in which `make run` runs. */
-function layOutClone({ directory, configurationPath }: BrokerProcess): void {
-  for (const name of ["tests", "fixtures"]) Deno.symlinkSync(ROOT + name, `${directory}/${name}`);
-  Deno.symlinkSync(configurationPath, `${directory}/run/saguin.yaml`);
-  Deno.mkdirSync(`${directory}/bin`);
-  Deno.symlinkSync(executable(), `${directory}/bin/saguin`);
+/** The only page that is written for the broker of `make run`. */
+const TOUR = "rfcs/manual/tour.md";
+
+/** A running broker, beside which a page's commands are typed. */
+interface Setting {
+  readonly directory: string;
+  readonly port: number;
+  readonly pagePort: number;
+  /** Adds the passwords that the reader has noted. */
+  withPasswords(command: string): string;
+  /** What the page's `tour:` comments can do to the broker. */
+  readonly actions: Readonly<Record<string, () => Promise<unknown>>>;
 }
 
-async function act(broker: BrokerProcess, action: string): Promise<void> {
-  if (action === "stop") return assert.equal((await broker.stop()).code, 0);
-  if (action === "kill -9, start again") await broker.kill();
-  else assert.equal(action, "start");
-  await broker.startAgain();
+async function afterMakeRun(stack: AsyncDisposableStack): Promise<Setting> {
+  const pagePort = freePort();
+  const broker = stack.use(await BrokerProcess.start((place) => quickstart(place, pagePort)));
+  const { directory, port } = broker;
+  Deno.symlinkSync(`${ROOT}tests`, `${directory}/tests`);
+  const actions = { "kill -9, start again": () => broker.kill().then(() => broker.startAgain()) };
+  return { directory, port, pagePort, withPasswords: (command) => command, actions };
+}
+
+async function afterInit(stack: AsyncDisposableStack, block = "{}"): Promise<Setting> {
+  const site = stack.use(new FirstHour());
+  const { directory, port, page: pagePort } = site;
+  const { device, operator } = await site.init();
+  site.edit((text) => mergedText(text, block));
+  Deno.mkdirSync(`${directory}/bin`);
+  linkExecutable(`${directory}/bin`);
+  const actions = { start: () => site.start("-c saguin.yaml"), stop: () => site.stop() };
+  await actions.start();
+  const withPasswords = (command: string) =>
+    `PASSWORD=${device.password}; ${command.replace("-u admin", `-u admin:${operator.password}`)}`;
+  return { directory, port, pagePort, withPasswords, actions };
 }
 
 async function replay(page: string, source: string): Promise<void> {
-  const pagePort = freePort();
-  const more = CONFIGURATION.exec(source)?.[1];
-  await using broker = await BrokerProcess.start((place) => quickstart(place, pagePort, more));
-  layOutClone(broker);
-  const options = { cwd: broker.directory, port: broker.port, timeoutMs: STEP_MS };
+  await using stack = new AsyncDisposableStack();
+  const { directory, port, pagePort, withPasswords, actions } = page === TOUR
+    ? await afterMakeRun(stack)
+    : await afterInit(stack, CONFIGURATION.exec(source)?.[1]);
+  const options = { cwd: directory, port, timeoutMs: STEP_MS };
   for (const stop of readTour(page, source)) {
     if ("action" in stop) {
-      await act(broker, stop.action);
+      await actions[stop.action]();
       continue;
     }
-    const command = stop.command.replaceAll(
+    const command = withPasswords(stop.command).replaceAll(
       /\b[19]883\b/g,
-      (port) => String(port === "1883" ? broker.port : pagePort),
+      (written) => String(written === "1883" ? port : pagePort),
     );
     const { code, stdout, stderr } = await run("bash", ["-c", command], options);
     const printed = stdout === "" ? [] : stdout.replace(/\n$/, "").split("\n");

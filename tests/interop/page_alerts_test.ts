@@ -6,7 +6,7 @@ import { FirstHour } from "../support/first_hour.ts";
 import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 
-const MANUAL = Deno.readTextFileSync(new URL("../../rfcs/manual/alerts.md", import.meta.url));
+const MANUAL = Deno.readTextFileSync(new URL("../../rfcs/manual/phone.md", import.meta.url));
 
 /** A device chooses its topic, which must stay text. */
 const TOPIC = 'zigbee/<img src=x onerror="alert(1)">: freezer';

@@ -1,21 +1,23 @@
-/**
- * Types the steps of getting-started.md in an empty folder, and then those of page.md, storage.md and
- * install.md that build on them.
- */
+/** Types the steps of the guide's six pages in an empty folder, and adds an operator. */
 import assert from "node:assert/strict";
 import { PublicFolder } from "../packaging/installed.ts";
 import { executable } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
+import { subscribed } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
 import { linkExecutable, ShellBroker, typed } from "../support/shell_broker.ts";
 import { WireClient } from "../support/wire.ts";
+import { mergedText } from "./merging.ts";
 import { example, examples, ROOT } from "./pages.ts";
 
 const NOBODY = 65_534;
 
-const steps = (heading: string) =>
-  examples("rfcs/manual/getting-started.md").filter((example) => example.heading === heading)
+const steps = (heading: string, page = "getting-started.md") =>
+  examples(`rfcs/manual/${page}`).filter((example) => example.heading === heading)
     .map(({ text }) => text);
+
+const backupCommand = (heading: string) =>
+  "./" + /^\$ (saguin .*)/m.exec(steps(heading, "backups.md")[0])![1];
 
 const SERVICE = "Run the executable as a systemd service";
 const UNIT = example("rfcs/manual/install.md", SERVICE, "ini");
@@ -65,6 +67,10 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
     );
     Deno.writeTextFileSync(`${cwd}/saguin.yaml`, moved);
   };
+  const merge = (block: string) => {
+    const path = `${cwd}/saguin.yaml`;
+    Deno.writeTextFileSync(path, mergedText(Deno.readTextFileSync(path), block));
+  };
   const publish = async (login, topic: string, payload: string, retain = false) => {
     using client = await WireClient.connected(port, { ...login, clientId: "publisher" });
     await client.publish({ topic, payload, qos: 1, packetId: 1, retain });
@@ -103,12 +109,13 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   const [addUser, reload] = steps("Add a user");
   const [table, reading] = steps("Keep a topic's history");
   await type(addUser, "her password\n");
-  const addOperator = example("rfcs/manual/page.md", "Why a login sees no topics", "sh");
+  const addOperator = example("rfcs/manual/operators.md", "Why a login sees no topics", "sh");
   for (const line of addOperator.trim().split("\n")) {
     await type(line.replace("sudo ", "./").replace("/etc/saguin/", ""), "secret\n");
   }
   edit(/$/, table);
-  edit(/^channels:\n/m, steps("Replay messages to subscribers")[0]);
+  edit(/$/, steps("Get an alert")[0]);
+  merge(steps("Channels: what is kept, and for how long", "channels.md")[0]);
   await type(steps("Write a configuration")[0]);
   await script(reload, cwd);
   await first.prints(/msg="log level"/);
@@ -118,7 +125,11 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   assert.match(await hall(`Basic ${btoa("ada:secret")}`), /^200 .*21\.7/);
   const hourly = `http://127.0.0.1:${page}/v1/operations/ingest/zigbee/series?every=1h&by=device`;
   assert.match(await (await fetch(hourly, { headers })).text(), /"hall".*"temperature_avg":21.7/);
-  assert.match(await type(steps("Back up")[0]), / 1 channel,/);
+  using watcher = await WireClient.connected(port, { ...anna, clientId: "watcher" });
+  await subscribed(watcher, "$SYS/alerts/warm/#");
+  await publishAs(reading.replace("21.7", "30"));
+  assert.equal((await watcher.expect("publish")).topic, "$SYS/alerts/warm/zigbee2mqtt/hall");
+  assert.match(await type(backupCommand("Backup, restore and upgrade")), / 1 channel,/);
   await publish(anna, "events/hall", "after the backup");
   assert.equal(await first.end(), 0);
 
@@ -126,12 +137,9 @@ Deno.test("start, add a user, keep history, turn on TLS, back up and restore, as
   const { cert, key } = authority.issue({ commonName: "localhost", dns: ["localhost"] });
   Deno.writeTextFileSync(`${cwd}/broker.pem`, cert);
   Deno.writeTextFileSync(`${cwd}/broker.key`, key);
-  edit(/^ +tcp:\n/m, steps("Turn on TLS")[0]);
-  await type(steps("Restore")[0]);
-  edit(
-    /^broker:\n/m,
-    example("rfcs/manual/storage.md", "Storage", "yaml").replace("broker:\n", ""),
-  );
+  edit(/^ +tcp:\n/m, steps("Turn on TLS", "security.md")[1]);
+  await type(backupCommand("Restore"));
+  merge(steps("Storage", "storage.md")[0]);
 
   // The service gets its folders below this one, and keeps this user.
   const below = (text: string) => text.replaceAll(/ (?=\/(usr|etc|var|run)\/)/g, ` ${cwd}`);

@@ -13,7 +13,7 @@ export interface Inline {
 /** What the ACL rules in sentences speak of. */
 export const AROUND_RULES = `
 broker: {mqtt: {sys_interval: 10s}, http: {}, amqp: {listen: {tcp: {address: "127.0.0.1:5672"}}}}
-channels: {events: {type: append, filter: "iot/#"}}`;
+channels: {replay: {type: append, filter: "events/#"}}`;
 
 export function inlineBraces(source: string): Inline[] {
   const prose = proseOf(source);

@@ -1,5 +1,5 @@
 /** Merges a YAML block of the manual into a configuration, as getting-started.md tells a reader to. */
-import { isMap, isScalar, parseDocument, visit } from "yaml";
+import { isMap, isScalar, parse, parseDocument, stringify, visit } from "yaml";
 import { type Example, examples, pages, ROOT } from "./pages.ts";
 
 export type Mapping = Record<string, unknown>;
@@ -18,7 +18,6 @@ const OPTIONAL = "unless you have one";
 
 /** The keys that stand above an indented block, by the key that its paragraph names. */
 const PARENTS = {
-  "below `channels:`": "channels:\n",
   "below `tcp:`": "broker:\n  mqtt:\n    listen:\n      tcp:\n",
 };
 
@@ -95,4 +94,9 @@ export function merged(file: Mapping, block: Block): { whole: Mapping; copied: M
   };
   const [whole, copied] = merge(file, block.value, "");
   return structuredClone({ whole, copied }) as { whole: Mapping; copied: Mapping };
+}
+
+/** Returns the text of a configuration after a reader has merged the block `text` into it. */
+export function mergedText(file: string, text: string): string {
+  return stringify(merged(parse(file), blockOf({ page: "", line: 1, text })).whole);
 }

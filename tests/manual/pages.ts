@@ -1,4 +1,5 @@
 /** The pages that users read, and the fenced examples in them. */
+import { readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
@@ -17,7 +18,7 @@ export interface Example {
 
 /** The README and every page of the manual, relative to the repository. */
 export function pages(): string[] {
-  const manual = [...Deno.readDirSync(ROOT + "rfcs/manual")].map(({ name }) => name)
+  const manual = readdirSync(ROOT + "rfcs/manual", { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".md")).sort();
   return ["README.md", ...manual.map((name) => `rfcs/manual/${name}`)];
 }

@@ -4,7 +4,7 @@ import { ROOT } from "./pages.ts";
 
 Deno.test("the tables of permissions name every action, and those that need their own scope apart", () => {
   const section =
-    Deno.readTextFileSync(`${ROOT}rfcs/manual/page.md`).split("\n## Permissions\n")[1];
+    Deno.readTextFileSync(`${ROOT}rfcs/manual/operators.md`).split("\n## Permissions\n")[1];
   const [ordinary, explicit] = section.split("\n\n").filter((text) => text.startsWith("|"));
   const missing = ACTION_NAMES.filter((name) =>
     EXPLICIT_SCOPES.includes(`/v1/actions/${name}`)

@@ -1,16 +1,16 @@
-/** The folders that install.md gives the service, as far as systemd's tools judge them without a boot. */
+/** The folders that service-folders.md gives the service, as far as systemd's tools judge them without a boot. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { PublicFolder } from "../packaging/installed.ts";
 import { typed } from "../support/shell_broker.ts";
 import { example, examples, ROOT } from "./pages.ts";
 
-const PAGE = "rfcs/manual/install.md";
+const PAGE = "rfcs/manual/service-folders.md";
 const FSTAB_GENERATOR = "/lib/systemd/system-generators/systemd-fstab-generator";
 const WITH_SYSTEMD = { ignore: !existsSync(FSTAB_GENERATOR) };
 const UNITS = [
   Deno.readTextFileSync(`${ROOT}packaging/systemd/saguin.service`),
-  example(PAGE, "Run the executable as a systemd service", "ini"),
+  example("rfcs/manual/install.md", "Run the executable as a systemd service", "ini"),
 ];
 
 /** Returns the last value of a key, which is the one that counts for most keys. */
@@ -62,7 +62,7 @@ Deno.test(
 Deno.test("each drop-in of the manual opens its folder in both units", WITH_SYSTEMD, async () => {
   using folder = new PublicFolder();
   const dropIns = examples(PAGE).filter(({ heading }) =>
-    heading === "Other folders for the service"
+    heading === "Other folders and USB disks for the service"
   );
   const paths = dropIns.map(({ text }) => setting(text, "RequiresMountsFor")!);
   assert.deepEqual(paths.map((path) => path.split("/")[1]), ["mnt", "home"]);

@@ -389,7 +389,9 @@ export async function assertCounters(
     await send("rolled/north/kiln", [1, 2]);
     await counted("north", 2);
     await site.broker.stop();
-    const manual = Deno.readTextFileSync(new URL("../../rfcs/manual/queries.md", import.meta.url));
+    const manual = Deno.readTextFileSync(
+      new URL("../../rfcs/manual/deleting-devices.md", import.meta.url),
+    );
     const [rows, rollup] = manual.match(/^UPDATE .*/gm)!.map((sql) =>
       sql.replaceAll(/readings|plant/g, "rolled")
     );

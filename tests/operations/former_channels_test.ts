@@ -205,11 +205,11 @@ Deno.test("05 17.51 a killed drop can be repeated, and a peer gets the next chan
 Deno.test("05 17.51 the manual's steps rename a channel", async () => {
   await using plant = await Plant.open({ channels: ORDERS });
   const { broker } = plant;
-  const [copy, drop] = examples("rfcs/manual/channels.md")
+  const [copy, drop] = examples("rfcs/manual/changing-channels.md")
     .filter(({ heading }) => heading === "Rename or drop a channel")
     .map(({ text }) =>
       text.replace("saguin-data/saguin.db", broker.database).replace(/saguin(?= --)/g, executable())
-        .replace("operator", `ada:${PASSWORD}`).replace("9883", String(plant.where.port))
+        .replace("admin", `ada:${PASSWORD}`).replace("9883", String(plant.where.port))
     );
   const type = async (text: string) => {
     const shell = new Deno.Command("sh", { args: ["-ec", text], cwd: broker.directory });

@@ -1,4 +1,4 @@
-/** What the broker does with Sparkplug births, as plant.md says: aliases, certificates and rebirths. */
+/** What the broker does with Sparkplug births, as dead-node.md says: aliases, certificates and rebirths. */
 import assert from "node:assert/strict";
 import { INT32, sparkplug } from "../ingest/sparkplug.ts";
 import { MINUTE, type Sent, Server } from "../support/server.ts";

@@ -15,7 +15,7 @@ export const ALERT_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether the broker also publishes alerts about [its own " +
-      "problems](alerts.md#the-brokers-own-problems), such as a full disk. The default becomes " +
+      "problems](reference/broker-alerts.md), such as a full disk. The default becomes " +
       "`true` if a provider's `on_damage` is `salvage` or `salvage_or_reset`.",
   },
   {
@@ -27,8 +27,9 @@ export const ALERT_KEYS = [
   {
     path: "alerts.outage_grace",
     kind: seconds(),
-    doc: "How long an [outage](alerts.md#outages) may last before a bridge that is down, or each " +
-      "of many devices that have died together, gets its own alert. Set it in a fleet.",
+    doc: "How long an [outage](dead-devices.md#outages) may last before a bridge that is down, " +
+      "or each of many devices that have died together, gets its own alert. Set it in a " +
+      "fleet.",
   },
   {
     path: "alerts.rules",
@@ -86,13 +87,13 @@ export const ALERT_KEYS = [
     kind: text,
     doc:
       "The alert fires when the rule's `value` is anything but this or empty. Name the healthy " +
-      "value of a [status topic](alerts.md#a-device-with-a-status-topic), such as `Online`.",
+      "value of a [status topic](dead-devices.md#a-device-with-a-status-topic), such as `Online`.",
   },
   {
     path: "alerts.rules.*.silent_for",
     kind: seconds(),
     doc: "The alert fires when a device has sent no message for this long. Use it to find [dead " +
-      "sensors](alerts.md#a-sensor-that-has-died).",
+      "sensors](dead-devices.md#a-sensor-that-has-died).",
   },
   {
     path: "alerts.rules.*.for",

@@ -150,21 +150,22 @@ export const AMQP_KEYS = [
     kind: word("a way to treat a full queue", "refuse", "always_refuse", "skip"),
     default: "refuse",
     doc: "What happens to an MQTT publish that is routed to a [full durable AMQP " +
-      "queue](amqp.md#full-queues-and-full-storage). `skip` accepts the publish, and only the " +
-      "full queue misses it. `refuse` refuses the publish, except that it skips a [queue whose " +
-      "user may only read the topic](amqp.md#a-readers-queue-that-rejects-publishes) if the " +
-      "message has another destination. `always_refuse` makes no such exception, for MQTT or " +
-      "AMQP publishers.",
+      "queue](amqp.md#full-queues-and-full-storage). `skip` accepts the publish, and only " +
+      "the full queue misses it. `refuse` refuses the publish, except that it skips a [queue " +
+      "whose user may only read the " +
+      "topic](reference/amqp.md#a-readers-queue-that-rejects-publishes) if the message has " +
+      "another destination. `always_refuse` makes no such exception, for MQTT or AMQP " +
+      "publishers.",
   },
   {
     path: "broker.amqp.dotted_levels",
     kind: word("a way to treat dots in a topic level", "check", "route"),
     default: "check",
     doc: "What happens if an AMQP binding matches an MQTT topic only because [a level contains " +
-      "dots](amqp.md#dots-in-a-level), as `home.locks.*` matches `home/locks.front`. With " +
-      "`check`, the binding gets the message only if the publisher may also write " +
-      "`home/locks/front`. With `route`, the binding gets it unless a `deny` rule covers that " +
-      "topic.",
+      "dots](reference/amqp.md#dots-in-a-level), as `home.locks.*` matches " +
+      "`home/locks.front`. With `check`, the binding gets the message only if the publisher " +
+      "may also write `home/locks/front`. With `route`, the binding gets it unless a `deny` " +
+      "rule covers that topic.",
   },
   {
     path: "broker.amqp.requeue_counts_attempt",
@@ -178,10 +179,9 @@ export const AMQP_KEYS = [
     path: "broker.amqp.close_when_sessions_full",
     kind: flag,
     default: "true",
-    doc:
-      "Whether a publisher without confirms is closed with 506, and all publishers are blocked, if " +
-      "its message was only for MQTT sessions and they lost it at `max_bytes`. If false, the loss " +
-      "is only counted and logged.",
+    doc: "Whether a publisher without confirms is closed with 506, and all publishers are " +
+      "blocked, if its message was only for MQTT sessions and they lost it at `max_bytes`. " +
+      "If false, the loss is only counted and logged.",
   },
   {
     path: "broker.amqp.transient_qos",
@@ -189,6 +189,6 @@ export const AMQP_KEYS = [
     default: "0",
     doc: "The MQTT QoS of a message to `amq.topic` that is not persistent. With 1, it crosses " +
       "like a persistent one, so it is stored for [devices that are " +
-      "offline](amqp.md#commands-for-sleeping-devices).",
+      "offline](amqp-and-mqtt.md#commands-for-sleeping-devices).",
   },
 ] as const satisfies readonly Key[];

@@ -225,10 +225,10 @@ export const BRIDGE_KEYS = [
     kind: count(1, 65_535),
     default: "1",
     doc: "The maximum number of unacknowledged messages of one topic. Raise it if [a busy topic " +
-      "lags](bridges.md#speed), and accept that later messages can then overtake one that the " +
-      "peer refuses. Do not set it if the peer is a saguin: the default is already fast there, " +
-      "and a higher number gives up the order. The limit applies only to topics of a channel, " +
-      "and to rules with a size in `keep`.",
+      "lags](bridge-trouble.md#speed), and accept that later messages can then overtake one " +
+      "that the peer refuses. Do not set it if the peer is a saguin: the default is already " +
+      "fast there, and a higher number gives up the order. The limit applies only to topics " +
+      "of a channel, and to rules with a size in `keep`.",
   },
   {
     path: "bridges.*.whole_window",
@@ -248,9 +248,9 @@ export const BRIDGE_KEYS = [
     default: "false",
     doc: "Whether the bridge sends stored Sparkplug messages in their original order across " +
       "topics, instead of only within each topic. Set it whenever you [bridge " +
-      "Sparkplug](bridges.md#sparkplug). The default of `inflight_per_topic` then does not apply " +
-      "to these messages. If you write an `inflight_per_topic` yourself, a topic that reaches it " +
-      "makes all Sparkplug topics wait.",
+      "Sparkplug](sparkplug.md#a-bridge-to-a-centre). The default of `inflight_per_topic` " +
+      "then does not apply to these messages. If you write an `inflight_per_topic` yourself, " +
+      "a topic that reaches it makes all Sparkplug topics wait.",
   },
   {
     path: "bridges.*.max_publish_rate",
@@ -273,8 +273,8 @@ export const BRIDGE_KEYS = [
     kind: size("1KiB"),
     default: "1MiB",
     doc: "How many bytes a day the bridge may spend on retrying [parked " +
-      "topics](bridges.md#refused-messages), whose messages the peer keeps refusing. Lower it on " +
-      "a metered link.",
+      "topics](bridge-trouble.md#refused-messages), whose messages the peer keeps refusing. " +
+      "Lower it on a metered link.",
   },
   {
     path: "bridges.*.ack_interval",
@@ -381,7 +381,7 @@ export const BRIDGE_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether this outbound rule [sends records of an `append` channel " +
-      "again](bridges.md#refilling-a-restored-peer) when a saguin peer has lost them, for " +
+      "again](refills.md) when a saguin peer has lost them, for " +
       "example by restoring a backup. If false, the bridge only reports the loss.",
   },
 ] as const satisfies readonly Key[];

@@ -107,7 +107,7 @@ export const CHANNEL_KEYS = [
     kind: word("a way to finish a job", "answer", "puback"),
     default: "answer",
     only: QUEUE,
-    doc: "How a [worker](clients.md#work) finishes a job. With `answer`, it publishes `ack` to " +
+    doc: "How a [worker](workers.md) finishes a job. With `answer`, it publishes `ack` to " +
       "the job's Response Topic, which needs MQTT 5. With `puback`, its PUBACK finishes the job, " +
       "so MQTT 3.1.1 clients can be workers.",
   },

@@ -31,6 +31,6 @@ export function unprovedServerKey<const Section extends string>(section: Section
       "offer TLS 1.2. The broker cannot check that such a server holds the certificate's private " +
       "key, so anybody with a copy of the certificate can pose as the server. Set it only if you " +
       "cannot [give the server a version 3 " +
-      "certificate](security.md#how-certificates-are-verified).",
+      "certificate](reference/tls.md#how-certificates-are-verified).",
   } as const;
 }

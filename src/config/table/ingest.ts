@@ -82,7 +82,7 @@ export const INGEST_KEYS = [
     path: "ingest.routes.each",
     kind: { of: "text", fault: eachFault },
     doc: "Set it if one message carries [several " +
-      "readings](sql.md#several-readings-in-one-message). It is the path of an array in the " +
+      "readings](payloads.md#several-readings-in-one-message). It is the path of an array in the " +
       "payload, or `$` if the payload itself is the array, and each item becomes a row. A " +
       "message whose array is empty or missing becomes one row.",
   },
@@ -91,14 +91,15 @@ export const INGEST_KEYS = [
     kind: { of: "pairs", fault: pathFault, isPublic: () => true },
     doc: "The JSON keys and values that mark a good reading, such as `{q: true}`. Set it if your " +
       "devices flag bad readings. A row with another value at such a key gets [NULL in its value " +
-      "columns](sql.md#readings-of-bad-quality).",
+      "columns](payloads.md#readings-of-bad-quality).",
   },
   {
     path: "ingest.routes.store_cleared",
     kind: flag,
     default: "false",
-    doc: "Whether an empty retained message becomes a row, as other empty messages do. Set it if " +
-      "your devices clear a topic to say that it has [no value now](sql.md#one-value-on-each-topic).",
+    doc: "Whether an empty retained message becomes a row, as other empty messages do. Set it " +
+      "if your devices clear a topic to say that it has [no value " +
+      "now](payloads.md#one-value-on-each-topic).",
   },
   {
     path: "ingest.routes.received_at",
@@ -114,7 +115,7 @@ export const INGEST_KEYS = [
     default: "none",
     doc: "How long rows from QoS 0 messages, and updates of the table's rollups, may wait in " +
       "memory to be committed together. Set it to [reduce wear on an SD " +
-      "card](storage.md#qos-0-readings-and-retained-messages). A crash loses the rows that wait.",
+      "card](sd-card.md#qos-0-readings-and-retained-messages). A crash loses the rows that wait.",
   },
   {
     path: "ingest.routes.columns",

@@ -149,11 +149,11 @@ export const LIMIT_KEYS = [
     path: "broker.limits.unsubscribe_wait",
     kind: milliseconds("1ms", undefined, "no wait"),
     default: "none",
-    doc: "How long the broker waits for each acknowledgement while it delays an UNSUBACK to send " +
-      "the remaining retained messages and `latest` values. Set it if clients [read current " +
-      "values](clients.md#reading-current-values-at-qos-1-or-2) by subscribing at QoS 1 or 2 and " +
-      "unsubscribing at once. With `none`, such a client misses the values that exceed its " +
-      "in-flight limit.",
+    doc: "How long the broker waits for each acknowledgement while it delays an UNSUBACK to " +
+      "send the remaining retained messages and `latest` values. Set it if clients [read " +
+      "current values](reference/clients.md#reading-current-values-at-qos-1-or-2) by " +
+      "subscribing at QoS 1 or 2 and unsubscribing at once. With `none`, such a client " +
+      "misses the values that exceed its in-flight limit.",
   },
   {
     path: "broker.limits.connect_timeout",

@@ -366,7 +366,7 @@ export const LISTENER_KEYS = [
     path: "broker.operations.edits_file",
     field: false,
     kind: path,
-    doc: "The [file in which the web page saves](operations.md#the-pages-file) ingest routes and " +
+    doc: "The [file in which the web page saves](reference/edits-file.md) ingest routes and " +
       "alert rules. The broker must be able to write its folder. Without this key, the page only " +
       "offers lines to copy.",
   },

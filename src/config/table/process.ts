@@ -101,20 +101,21 @@ export const PROCESS_KEYS = [
     default: { says: "empty" },
     doc: "Patterns of client ids, in which `*` matches any text. These clients get no " +
       "Subscription Identifier with a message that would have several, which [departs from " +
-      "MQTT 5](clients.md#overlapping-subscriptions). Node-RED needs it.",
+      "MQTT 5](reference/clients.md#overlapping-subscriptions). Node-RED needs it.",
   },
   {
     path: "broker.mqtt.announce_stop",
     kind: flag,
     default: "true",
     doc: "Whether a stopping broker sends MQTT 5 clients a DISCONNECT with `0x8B`. Programs " +
-      "that use libmosquitto 2.0.11 [never reconnect](clients.md#reconnecting) after one.",
+      "that use libmosquitto 2.0.11 [never reconnect](reference/clients.md#reconnecting) " +
+      "after one.",
   },
   {
     path: "broker.mqtt.sparkplug",
     kind: block,
     doc: "Settings that help Sparkplug applications and tables that have [missed a node's birth " +
-      "message](plant.md#missed-births).",
+      "message](dead-node.md#missed-births).",
   },
   {
     path: "broker.mqtt.sparkplug.certificates",
@@ -129,7 +130,7 @@ export const PROCESS_KEYS = [
     kind: flag,
     default: "false",
     doc: "Whether the broker asks a Sparkplug node to repeat its births when a table gets metric " +
-      "aliases that are unknown, or whose [birth was missed](sql.md#a-missed-sparkplug-birth). " +
+      "aliases that are unknown, or whose [birth was missed](dead-node.md#missed-births). " +
       "Set it on only one of several bridged brokers.",
   },
 ] as const satisfies readonly Key[];

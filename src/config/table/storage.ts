@@ -145,7 +145,7 @@ export const STORAGE_KEYS = [
     only: [...SQLITE, ...POSTGRESQL],
     doc: "When the broker acknowledges a publish. `committed` waits for the commit, which a " +
       "power cut can still undo. `synced` also waits for the flush to disk, as do " +
-      "[other answers](storage.md#what-synced-waits-for). `replicated` waits " +
+      "[other answers](reference/storage.md#what-synced-waits-for). `replicated` waits " +
       "until a PostgreSQL standby has the commit on its disk too.",
   },
   {
@@ -155,7 +155,7 @@ export const STORAGE_KEYS = [
     only: SQLITE,
     doc: "How long a transaction waits for more messages before it commits. Set it, together " +
       "with `publish_commit_max_records`, to [reduce wear on an SD " +
-      "card](storage.md#all-other-messages) at the price of later acknowledgements. By default a " +
+      "card](sd-card.md#all-other-messages) at the price of later acknowledgements. By default a " +
       "transaction commits at once, and the messages that arrive meanwhile share the next one.",
   },
   {
@@ -321,7 +321,7 @@ export const STORAGE_KEYS = [
     default: "none",
     doc: "How long retained QoS 0 messages may wait in memory, so that only the newest of each " +
       "topic is written. Set it to [reduce wear on an SD " +
-      "card](storage.md#qos-0-readings-and-retained-messages). A crash loses the messages that " +
+      "card](sd-card.md#qos-0-readings-and-retained-messages). A crash loses the messages that " +
       "wait.",
   },
   {
@@ -426,7 +426,7 @@ export const STORAGE_KEYS = [
     doc: "How long the broker delays storing a QoS 1 message on an ordinary topic while its " +
       "durable subscribers are all connected. If they all acknowledge it in that time, the " +
       "message is never written, which [reduces wear on an SD " +
-      "card](storage.md#qos-1-messages-on-ordinary-topics). The publisher's PUBACK waits too, so " +
+      "card](sd-card.md#qos-1-messages-on-ordinary-topics). The publisher's PUBACK waits too, so " +
       "a crash loses no acknowledged message.",
   },
 ] as const satisfies readonly Key[];

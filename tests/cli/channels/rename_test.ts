@@ -4,7 +4,7 @@ import { setChannels } from "../../operations/former_channels.ts";
 import { Plant } from "../../operations/plant.ts";
 import { outcomeOf } from "../../support/in_process.ts";
 
-Deno.test("S401 a channel is renamed as channels.md says, and takes the file again after a drop", async () => {
+Deno.test("S401 a channel is renamed as the manual says, and takes the file again after a drop", async () => {
   const named = (name: string) => `${name}: {type: latest, filter: orders/#}`;
   await using plant = await Plant.open({ channels: named("orders") });
   const { broker } = plant;

@@ -13,7 +13,7 @@ import { Gateway } from "../gateway.ts";
 import { Events, fill, offsets, range, Records } from "./reading.ts";
 
 const CHANNELS = `log: {type: append}
-events: {type: append}
+replay: {type: append, filter: events/#}
 wide: {type: append}
 short: {type: append, retention_bytes: 40MiB}
 state: {type: latest}
@@ -75,11 +75,11 @@ Deno.test("reading records is bounded, and bad requests get a reason", async (te
 
   await test.step("the manual's requests give what it shows", async () => {
     const shown = (heading: string, language: string) =>
-      example("rfcs/manual/http.md", heading, language);
-    const queryIn = (heading: string) => /\/events\/records\?(.*)'/.exec(shown(heading, "sh"))![1];
+      example("rfcs/manual/http-history.md", heading, language);
+    const queryIn = (heading: string) => /\/replay\/records\?(.*)'/.exec(shown(heading, "sh"))![1];
     const general = (text: string) => text.replace(/"(id|time|next)":[^,]+/g, "$1");
     const history = "Reading a channel's history";
-    const records = new Records(gateway, "events");
+    const records = new Records(gateway, "replay");
     for (const state of ["open", "shut"]) await published(writer, "events/hall/door", state);
     const page = await (await fetch(records.url(queryIn(history)))).text();
     assert.equal(general(page.trim()), general(shown(history, "json").replaceAll("\n", "")));

@@ -149,9 +149,9 @@ Deno.test("amqplib: headers, prefetch, refusals, large bodies in small frames, a
 
 Deno.test("the manual's worker gets MQTT messages with the manual's listener and rules", async () => {
   const port = freePort();
-  const shown = (heading: string, language: string) =>
-    example("rfcs/manual/amqp.md", heading, language).replace("5672", `${port}`);
-  const acl = YAML.parse(shown("Permissions", "yaml"));
+  const shown = (heading: string, language: string, page = "amqp.md") =>
+    example(`rfcs/manual/${page}`, heading, language).replace("5672", `${port}`);
+  const acl = YAML.parse(shown("AMQP permissions", "yaml", "amqp-permissions.md"));
   acl.roles.device = [{ topic: "plant/#", allow: ["write"] }];
   acl.users.kiln = ["device"];
   await using broker = await BrokerProcess.start((place) => {

@@ -1,4 +1,4 @@
-/** The clients of the comparison, and what each can do. rfcs/manual/coming-from.md lists them too. */
+/** The clients of the comparison, and what each can do. reference/mosquitto.md lists them too. */
 import { fileURLToPath } from "node:url";
 import { type Transport, TRANSPORTS } from "./brokers.ts";
 import type { Variant } from "./run.ts";

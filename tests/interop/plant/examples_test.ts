@@ -159,7 +159,7 @@ Deno.test("the manual's mosquitto keeps births through an outage, and passes on 
   using link = new BadLink(broker);
   link.open = false;
   const [port, file] = [freePort(), `${broker.directory}/mosquitto.conf`];
-  const lines = example("rfcs/manual/plant.md", "mosquitto on a 32-bit box", "conf")
+  const lines = example("rfcs/manual/sparkplug.md", "mosquitto on a 32-bit box", "conf")
     .replace("gateway.example:1883", `127.0.0.1:${link.port}\nrestart_timeout 1`);
   Deno.writeTextFileSync(file, `listener ${port} 127.0.0.1\nallow_anonymous true\n${lines}`);
   await using _ = new Deno.Command("/usr/sbin/mosquitto", { args: ["-c", file], stderr: "null" })

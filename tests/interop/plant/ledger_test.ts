@@ -1,4 +1,4 @@
-/** Real Sparkplug nodes and VDA 5050 vehicles, through a gateway and a centre as in plant.md. */
+/** Real Sparkplug nodes and VDA 5050 vehicles, through a gateway and a centre as in the manual. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { BadLink } from "../../bridge/peers.ts";

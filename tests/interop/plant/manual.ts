@@ -1,4 +1,4 @@
-/** Brokers that are configured from the examples of the manual's page about a plant. */
+/** Brokers that are configured from the examples of the manual's pages about a plant. */
 import * as YAML from "yaml";
 import { examples } from "../../manual/pages.ts";
 import { BrokerProcess, configurationText, type Place } from "../../support/broker_process.ts";
@@ -9,7 +9,9 @@ type Document = Record<string, any>;
 
 /** Returns all YAML examples as one document. */
 export function manualDocument(): Document {
-  const all = examples("rfcs/manual/plant.md").filter(({ language }) => language === "yaml")
+  const all = ["sparkplug.md", "dead-node.md", "plant.md", "vda-5050.md"].flatMap((page) =>
+    examples(`rfcs/manual/${page}`)
+  ).filter(({ language }) => language === "yaml")
     .map(({ text }) => YAML.parse(text));
   return {
     ...Object.assign({}, ...all),

@@ -11,7 +11,7 @@ import { accepts } from "../examples/started.ts";
 import { quickstart, run } from "../quickstart.ts";
 import { Program } from "./program.ts";
 
-const PAGE = "rfcs/manual/recipes.md";
+const PAGE = "rfcs/manual/proxies.md";
 const CLIENT_MS = 60_000;
 
 function writeCertificates(directory: string): void {

@@ -1,4 +1,4 @@
-/** What clients do for each row of the table in storage.md. */
+/** What clients do for each row of the table in storage-states.md. */
 import assert from "node:assert/strict";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import type { ScriptedPeer } from "../../bridge/peers.ts";

@@ -1,4 +1,4 @@
-/** Runs the table of storage.md against the executable, a column at a time. */
+/** Runs the table of storage-states.md against the executable, a column at a time. */
 import assert from "node:assert/strict";
 import { ScriptedPeer } from "../../bridge/peers.ts";
 import { rule, to } from "../../bridge/sites.ts";
@@ -9,7 +9,9 @@ import { until } from "../../support/wait.ts";
 import { WornCard } from "../../support/worn_card.ts";
 import { ACTIONS, type Scene } from "./actions.ts";
 
-const MANUAL = Deno.readTextFileSync(new URL("../../../rfcs/manual/storage.md", import.meta.url));
+const MANUAL = Deno.readTextFileSync(
+  new URL("../../../rfcs/manual/reference/storage-states.md", import.meta.url),
+);
 const [HEADINGS, , ...ROWS] = /^\| Action \|.*?\n\n/ms.exec(MANUAL)![0].trim().split("\n")
   .map((line) => line.replaceAll("*", "").split("|").slice(1, -1).map((cell) => cell.trim()));
 
