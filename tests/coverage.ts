@@ -2,10 +2,11 @@
  * Runs the named test files side by side, and says which lines of `src` none of them ran. Brokers and
  * worker threads count too, unless they are killed. Each test file leaves an lcov file in run/coverage/.
  *
- *     deno run --allow-all tests/coverage.ts FILE...
+ *     deno run --allow-all tests/coverage.ts PATH...
  */
 import { fileURLToPath } from "node:url";
 import { runSideBySide } from "./support/lanes.ts";
+import { testFiles } from "./support/test_files.ts";
 
 const ROOT = fileURLToPath(new URL("../", import.meta.url));
 const OUTPUT = "run/coverage";
@@ -65,11 +66,12 @@ function report(): void {
 
 if (Deno.args[0] === "--one") Deno.exit(await measure(Deno.args[1]) ? 0 : 1);
 
+const files = testFiles(Deno.args);
 Deno.mkdirSync(OUTPUT, { recursive: true });
 for (const { name } of Deno.readDirSync(OUTPUT)) {
   Deno.removeSync(`${OUTPUT}/${name}`, { recursive: true });
 }
-const passed = await runSideBySide(Deno.args.map((name) => (
+const passed = await runSideBySide(files.map((name) => (
   { name, args: ["run", "--allow-all", "--cached-only", import.meta.filename!, "--one", name] }
 )));
 report();

@@ -1,6 +1,7 @@
 /**
  * Runs test files side by side, one process each, because most of a test's time is waiting.
- * SAGUIN_LANES says how many run at once. SAGUIN_VERBOSE=1 also prints the output of files that pass.
+ * SAGUIN_LANES says how many run at once. SAGUIN_VERBOSE=1 also prints each process's files and
+ * processor time, and the output of those that pass.
  */
 import { HIGHEST, LOWEST } from "./ports.ts";
 
@@ -12,6 +13,8 @@ const LONG_MS = 15 * 60_000;
 export interface TestFile {
   /** How the summary names the file. */
   readonly name: string;
+  /** How the line of progress names it, if `name` lists several files. */
+  readonly shortName?: string;
   /** The arguments of the `deno` that runs it. */
   readonly args: readonly string[];
   readonly cwd?: string;
@@ -30,7 +33,11 @@ interface FileResult {
 const SUMMARY = /^(?:ok|FAILED) \| (\d+) passed[^|]*\| (\d+) failed.*$/m;
 
 /** Runs one file and prints one line. If the file fails, its whole output follows. */
-async function runFile({ name, args, cwd }: TestFile, ports: string): Promise<FileResult> {
+async function runFile(
+  { name, shortName = name, args, cwd }: TestFile,
+  ports: string,
+  countFinished: () => string,
+): Promise<FileResult> {
   // The output goes to a file: a server that a failed test left behind would keep a pipe open.
   const path = Deno.makeTempFileSync({ prefix: "saguin-test-" });
   const from = performance.now();
@@ -48,8 +55,9 @@ async function runFile({ name, args, cwd }: TestFile, ports: string): Promise<Fi
   const output = Deno.readTextFileSync(path);
   Deno.removeSync(path);
   const [, passed = "0", failed = "0"] = SUMMARY.exec(output) ?? [];
-  const time = `${secondsSince(from).padStart(4)} s, ${busy.toFixed(1).padStart(5)} s busy`;
-  console.log(`${success ? "ok    " : "FAILED"} ${passed.padStart(4)} passed ${time}  ${name}`);
+  const time = `${secondsSince(from).padStart(3)} s${VERBOSE ? `, ${busy.toFixed(1)} s busy` : ""}`;
+  const verdict = `${success ? "ok    " : "FAILED"} ${passed.padStart(3)} passed`;
+  console.log(`${countFinished()} ${verdict} ${time}  ${VERBOSE ? name : shortName}`);
   if (!success || VERBOSE) console.log(output.replace(SUMMARY, "").trimEnd() + "\n");
   // A file can fail outside its tests, for example at an import.
   const failures = success ? 0 : Math.max(1, Number(failed));
@@ -78,11 +86,14 @@ export async function runSideBySide(files: readonly TestFile[]): Promise<boolean
   const from = performance.now();
   const waiting = [...files];
   const results: FileResult[] = [];
+  let finished = 0;
+  const countFinished = () =>
+    `${++finished}`.padStart(`${files.length}`.length) + `/${files.length}`;
   const ports = Math.floor((HIGHEST - LOWEST) / LANES);
   await Promise.all(Array.from({ length: LANES }, async (_, lane) => {
     const lowest = LOWEST + lane * ports;
     for (let file = waiting.shift(); file !== undefined; file = waiting.shift()) {
-      results.push(await runFile(file, `${lowest}-${lowest + ports}`));
+      results.push(await runFile(file, `${lowest}-${lowest + ports}`, countFinished));
     }
   }));
 
