@@ -1,11 +1,5 @@
 # saguin: everything a clone needs, from Node, npm and make alone.
-#
-#   make run      start the broker with fixtures/quickstart.yaml on port 1883, its page on 9883
-#   make test     the logic of every folder; make test-long  kills, fuzzing, load and the executable
-#   make build    executables in dist/; make deb, make npm  packages
-#   make ci       what .ci/run calls: the STAGES below, each with its time
-#   make test-release   what CI leaves to a release: packages, benches, tests/release_tests.txt, power
-#                       cuts, and the tests against the stand-in for a compiled file
+# `make help` lists the everyday targets. Those for packages and releases are in packaging/release.mk.
 #
 # The first target that needs them fetches the pinned Deno and the locked dependencies; afterwards
 # nothing here goes to the network, except `interop` and `bench` for clients, `build` for the runtimes and
@@ -48,6 +42,7 @@ TYPED = main.ts worker.ts $(shell find src packaging -name '*.ts')
 # Only the source has types, and `check` checks them.
 TEST := test --allow-all --cached-only --no-check
 SIDE_BY_SIDE = $(DENO) run --allow-all --cached-only tests/side_by_side.ts $(TEST)
+SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
 BENCH = $(DENO) run --allow-all --cached-only --v8-flags=--expose-gc
 
 # What `build` and `deb` are of: names of packaging/targets.ts with commas. KIND is compiled or portable;
@@ -65,17 +60,32 @@ BUILT := $(CURDIR)/dist/saguin-$(VERSION)
 TESTED := $(BUILT)-$(HOST)/saguin
 STAND_IN := $(CURDIR)/.packaging/stand-in
 
-.PHONY: page reference run test test-long coverage check peers release-peers interop compat transcripts bench bench-smoke campaign sweep build deb npm test-executable \
-	compat-executable first-hour test-built small-debian test-packages test-alone test-arm64 test-portable smoke release-check release \
-	ci check-and-build test-release release-files built-and-benches stand-in test-kinds test-stand-in \
-	power-cuts compat-distinct test-unreleased tagged-release clean dependencies
+.PHONY: help page reference run test test-long coverage check peers release-peers interop compat \
+	transcripts bench bench-smoke campaign sweep build test-executable compat-executable first-hour \
+	test-portable smoke ci check-and-build stand-in test-kinds power-cuts clean dependencies
 
 run: bin/saguin run/saguin.yaml
 	@sed -n '/^  operations:/,/address:/s|.*address: \(.*\)|The page is at http://\1/|p' run/saguin.yaml
 	@echo 'To see messages there, open the link with the token that the broker prints next.'
 	exec bin/saguin --config run/saguin.yaml
 
-# Some files alone: make test TESTS='tests/topics/tree_test.ts'
+help:
+	@printf 'make %-10s %s\n' \
+	  run 'start a broker on port 1883, with its page on 9883' \
+	  test 'test the logic of every folder; TESTS=tests/topics takes folders or files' \
+	  check 'check types, lint, formatting, links and names' \
+	  page 'bundle the web page after a change in page/' \
+	  reference 'write the page of keys after a change in src/config/table/' \
+	  test-long 'run the kill, fuzz and load tests, and those that start the executable' \
+	  interop 'run unmodified clients and the examples of the manual' \
+	  compat 'run the tests of the last release against this broker' \
+	  coverage 'list the lines of src/ that the tests never run' \
+	  bench 'print the tables of bench/RESULTS.md' \
+	  build 'build the executables in dist/' \
+	  ci 'run the checks and tests of every push' \
+	  clean 'delete what was built or fetched, and the data of make run'
+	@printf '\n%s\n' 'tests/README.md has the other tests, and packaging/release.mk the packages and releases.'
+
 test: bin/saguin
 	@$(SIDE_BY_SIDE) $(TESTS)
 
@@ -159,47 +169,6 @@ build: dependencies
 	packaging/tools.sh $(subst $(comma), ,$(TARGETS))
 	$(DENO) run --allow-all --cached-only packaging/build.ts --targets '$(TARGETS)' --kind '$(KIND)' $(BUILD_FLAGS)
 
-deb: TARGETS := $(LINUX)
-deb: build
-	packaging/tools.sh deb
-	$(DENO) run --allow-all --cached-only packaging/deb.ts --targets '$(TARGETS)'
-
-npm: dependencies
-	$(DENO) run --allow-all --cached-only packaging/npm.ts
-
-# The executables of `deb`, where people bring them: installed as a package, alone in a small Debian, on
-# arm64 under an emulator. Takes root, for users and mounts of their own. The three parts have their own
-# ports, so that they can run side by side. With DOWNLOADS empty they test the files that dist/ has.
-DOWNLOADS := deb npm
-SMOKE = $(DENO) $(TEST) tests/packaging/built/smoke_test.ts
-test-built: test-arm64 test-packages test-alone
-
-small-debian: peers $(DOWNLOADS) .packaging/debian.tar
-	packaging/tools.sh test
-
-.packaging/debian.tar:
-	packaging/tools.sh test
-	packaging/debian/root.sh $@
-
-test-packages: small-debian
-	SAGUIN_PORTS=20000-21000 SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
-
-test-alone: small-debian
-	rm -rf run/debian && mkdir -p run/debian run/tests
-	tar -xf .packaging/debian.tar -C run/debian
-	install -D -m 0755 "$(BUILT)-$(HOST)/saguin" run/debian/srv/alone/saguin
-	SAGUIN_PORTS=21000-22000 SAGUIN_ROOT="$(CURDIR)/run/debian" \
-	  SAGUIN_BIN="$(CURDIR)/tests/packaging/built/support/in_debian.sh" $(SMOKE)
-	rm -rf run/debian
-
-test-arm64: small-debian
-	rm -rf .packaging/cache-arm64
-	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 \
-	  SAGUIN_CACHE="$(CURDIR)/.packaging/cache-arm64" SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
-	  SAGUIN_BIN="$(CURDIR)/tests/packaging/built/support/on_arm64.sh" $(SMOKE)
-	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
-	  SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) tests/packaging/built/anywhere_test.ts
-
 # The part of `test-built` that CI runs: the launcher, its cache, and a root that has only BusyBox.
 test-portable: dependencies peers
 	@SAGUIN_ROOTS=BusyBox $(EXECUTABLE) $(SIDE_BY_SIDE) \
@@ -221,9 +190,6 @@ IF_BUILT = $(if $(shell test -e "$(TESTED)" && echo yes),$(EXECUTABLE))
 test-executable: bin/saguin peers
 	@$(IF_BUILT) $(SIDE_BY_SIDE) $(filter-out $(RELEASE_TESTS),$(WITH_EXECUTABLE))
 
-release-files: bin/saguin release-peers
-	@$(IF_BUILT) $(SIDE_BY_SIDE) $(RELEASE_TESTS)
-
 # `compat` with that executable, without the tests that today's files still contain.
 compat-executable:
 	@$(MAKE) --no-print-directory compat ARGS=--changed $(IF_BUILT)
@@ -244,38 +210,6 @@ test-kinds: TESTED := $(STAND_IN)/saguin
 test-kinds: bin/saguin stand-in
 	@$(EXECUTABLE) $(SIDE_BY_SIDE) tests/packaging/built/smoke_test.ts $(KIND_TESTS)
 
-# The tests of `release` that start the executable, against the stand-in. Of the earlier releases' tests
-# it runs the files that differ by kind. All of them: make test-stand-in RELEASED=tests/
-RELEASED = $(KIND_TESTS)
-test-stand-in: TESTED := $(STAND_IN)/saguin
-test-stand-in:
-	@$(MAKE) --no-print-directory ci STAGES='test-kinds test-executable release-files compat' \
-	  TESTED="$(TESTED)" ARGS='$(RELEASED)' $(EXECUTABLE)
-
-# Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
-release-check: dependencies
-	@mkdir -p .packaging
-	$(DENO) run --allow-read --allow-write=.packaging --cached-only packaging/release_check.ts \
-	  "$(TAG)" .packaging/notes.md
-
-# Builds every download once and tests these very files. The sums show that no test changed one.
-# The last release's tests run whole, so neither today's nor older ones repeat them.
-release: BUILD_FLAGS := --release
-release: bin/saguin release-peers deb npm
-	@$(MAKE) --no-print-directory ci STAGES='built-and-benches power-cuts test-unreleased compat-distinct'
-	cd dist && sha256sum --check checksums.txt
-
-compat-distinct:
-	@$(MAKE) --no-print-directory compat ARGS='--distinct tests/' $(EXECUTABLE)
-
-test-unreleased: bin/saguin release-peers
-	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
-
-# What the workflow of a tag runs for each kind: make tagged-release TAG=v1.2.3 KIND=compiled
-tagged-release: release-check
-	$(MAKE) release TARGETS='$(TARGETS)'
-	cp .packaging/notes.md dist/
-
 # A stage that fails does not stop the next ones.
 STAGES := check-and-build test-executable compat-executable smoke test-portable test-kinds
 ci:
@@ -285,19 +219,13 @@ ci:
 	  times="$${times}stage $$stage took $$(($$(date +%s) - from)) s\n"; \
 	done; printf "$$times"; [ -z "$$failed" ] || { echo "FAILED:$$failed" >&2; exit 1; }
 
-# What CI leaves out, except for most of the older releases' tests. `test-stand-in` has `release-files`.
-test-release:
-	@$(MAKE) --no-print-directory ci \
-	  STAGES='small-debian power-cuts built-and-benches test-stand-in'
-
-# In these two stages each part mostly uses one core, so the parts run side by side. The tools
+# Each part mostly uses one core, so the parts run side by side. The tools
 # are installed first, because apt takes one caller at a time.
 check-and-build: bin/saguin
 	packaging/tools.sh $(HOST) test
 	$(MAKE) --jobs=3 --output-sync=recurse check peers build TARGETS=$(HOST)
 
-built-and-benches:
-	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built DOWNLOADS=
+include packaging/release.mk
 
 clean:
 	rm -rf bin run dist node_modules .deno/deno-* .interop .bench .packaging

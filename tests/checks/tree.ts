@@ -15,7 +15,7 @@ export interface Found {
 const FOLDERS = [".github", "bench", "fixtures", "packaging", "page", "rfcs", "src", "tests"];
 const PLAIN_TEXTS = /(\.md|_tests\.txt)$/;
 const SLASH_COMMENTS = /\.(ts|m?js|c|h|css)$/;
-const HASH_COMMENTS = /(\.(sh|py|yaml|service)|Makefile|Containerfile)$/;
+const HASH_COMMENTS = /(\.(sh|mk|py|yaml|service)|Makefile|Containerfile)$/;
 
 /** @param root ends with a slash */
 export function readTree(root: string): Tree {

@@ -24,7 +24,8 @@ function checkNames(code: string): void {
       assert.ok(FLAGS.some(({ name }) => name === flag), `saguin has no --${flag}`);
     }
   }
-  const makefile = Deno.readTextFileSync(ROOT + "Makefile");
+  const makefile = ["Makefile", "packaging/release.mk"]
+    .map((file) => Deno.readTextFileSync(ROOT + file)).join("");
   for (const [, target] of code.matchAll(/^make ([\w/-]+)/gm)) {
     assert.ok(makefile.includes(`\n${target}:`), `make has no ${target}`);
   }

@@ -1,0 +1,93 @@
+# The targets for packages and releases. The Makefile includes this file, so run them from the root.
+#
+#   make deb, make npm   packages in dist/
+#   make test-release    the tests that CI leaves to a release
+#   make release         builds every download, and tests those files
+
+.PHONY: deb npm test-built small-debian test-packages test-alone test-arm64 release-check release \
+	test-release release-files built-and-benches test-stand-in compat-distinct test-unreleased \
+	tagged-release
+
+deb: TARGETS := $(LINUX)
+deb: build
+	packaging/tools.sh deb
+	$(DENO) run --allow-all --cached-only packaging/deb.ts --targets '$(TARGETS)'
+
+npm: dependencies
+	$(DENO) run --allow-all --cached-only packaging/npm.ts
+
+# The executables of `deb`, where people bring them: installed as a package, alone in a small Debian, on
+# arm64 under an emulator. Takes root, for users and mounts of their own. The three parts have their own
+# ports, so that they can run side by side. With DOWNLOADS empty they test the files that dist/ has.
+DOWNLOADS := deb npm
+test-built: test-arm64 test-packages test-alone
+
+small-debian: peers $(DOWNLOADS) .packaging/debian.tar
+	packaging/tools.sh test
+
+.packaging/debian.tar:
+	packaging/tools.sh test
+	packaging/debian/root.sh $@
+
+test-packages: small-debian
+	SAGUIN_PORTS=20000-21000 SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) $(filter-out %/smoke_test.ts,$(BUILT_TESTS))
+
+test-alone: small-debian
+	rm -rf run/debian && mkdir -p run/debian run/tests
+	tar -xf .packaging/debian.tar -C run/debian
+	install -D -m 0755 "$(BUILT)-$(HOST)/saguin" run/debian/srv/alone/saguin
+	SAGUIN_PORTS=21000-22000 SAGUIN_ROOT="$(CURDIR)/run/debian" \
+	  SAGUIN_BIN="$(CURDIR)/tests/packaging/built/support/in_debian.sh" $(SMOKE)
+	rm -rf run/debian
+
+test-arm64: small-debian
+	rm -rf .packaging/cache-arm64
+	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 \
+	  SAGUIN_CACHE="$(CURDIR)/.packaging/cache-arm64" SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
+	  SAGUIN_BIN="$(CURDIR)/tests/packaging/built/support/on_arm64.sh" $(SMOKE)
+	SAGUIN_PORTS=22000-23000 SAGUIN_PATIENCE=10 SAGUIN_MACHINE=aarch64 SAGUIN_FILE="$(BUILT)-linux-arm64/saguin" \
+	  SAGUIN_BIN="$(TESTED)" $(DENO) $(TEST) tests/packaging/built/anywhere_test.ts
+
+release-files: bin/saguin release-peers
+	@$(IF_BUILT) $(SIDE_BY_SIDE) $(RELEASE_TESTS)
+
+# The tests of `release` that start the executable, against the stand-in. Of the earlier releases' tests
+# it runs the files that differ by kind. All of them: make test-stand-in RELEASED=tests/
+RELEASED = $(KIND_TESTS)
+test-stand-in: TESTED := $(STAND_IN)/saguin
+test-stand-in:
+	@$(MAKE) --no-print-directory ci STAGES='test-kinds test-executable release-files compat' \
+	  TESTED="$(TESTED)" ARGS='$(RELEASED)' $(EXECUTABLE)
+
+# Whether the version TAG names is one to release; what the changelog says of it, for the release's page.
+release-check: dependencies
+	@mkdir -p .packaging
+	$(DENO) run --allow-read --allow-write=.packaging --cached-only packaging/release_check.ts \
+	  "$(TAG)" .packaging/notes.md
+
+# Builds every download once and tests these very files. The sums show that no test changed one.
+# The last release's tests run whole, so neither today's nor older ones repeat them.
+release: BUILD_FLAGS := --release
+release: bin/saguin release-peers deb npm
+	@$(MAKE) --no-print-directory ci STAGES='built-and-benches power-cuts test-unreleased compat-distinct'
+	cd dist && sha256sum --check checksums.txt
+
+compat-distinct:
+	@$(MAKE) --no-print-directory compat ARGS='--distinct tests/' $(EXECUTABLE)
+
+test-unreleased: bin/saguin release-peers
+	@$(EXECUTABLE) $(SIDE_BY_SIDE) --unreleased $(WITH_EXECUTABLE)
+
+# What the workflow of a tag runs for each kind: make tagged-release TAG=v1.2.3 KIND=compiled
+tagged-release: release-check
+	$(MAKE) release TARGETS='$(TARGETS)'
+	cp .packaging/notes.md dist/
+
+# What CI leaves out, except for most of the older releases' tests. `test-stand-in` has `release-files`.
+test-release:
+	@$(MAKE) --no-print-directory ci \
+	  STAGES='small-debian power-cuts built-and-benches test-stand-in'
+
+# Each part mostly uses one core, so the parts run side by side.
+built-and-benches:
+	SAGUIN_PORTS=23000-32000 $(MAKE) --jobs=3 --output-sync=recurse bench-smoke test-built DOWNLOADS=
