@@ -10,8 +10,8 @@ import {
   executable,
   temporaryPlace,
 } from "../support/broker_process.ts";
-import { encodePublish, join } from "../support/mqtt_bytes.ts";
-import { freePort } from "../support/ports.ts";
+import { basic } from "../support/http.ts";
+import { ProcessRig, type Reading } from "../support/process_rig.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -45,11 +45,10 @@ export interface SiteOptions {
   readonly edit?: (document: Document, directory: string) => void;
 }
 
-export class AlertSite implements AsyncDisposable {
-  broker!: BrokerProcess;
+export class AlertSite extends ProcessRig {
   /** The configuration that `reload` and `restart` write. */
   document!: Document;
-  readonly operations = freePort();
+  readonly operations = this.operationsPort;
 
   static async start(alerts: object | undefined, options: SiteOptions = {}): Promise<AlertSite> {
     const site = new AlertSite();
@@ -85,21 +84,12 @@ export class AlertSite implements AsyncDisposable {
   readonly #text = () => YAML.stringify(this.document, { aliasDuplicateObjects: false });
 
   async reload(): Promise<void> {
-    const { broker } = this;
-    const from = broker.lines.length;
-    broker.configure(this.#text);
-    broker.signal("SIGHUP");
-    const line = await until(
-      "the reload",
-      () => broker.lines.slice(from).find((each) => /reloaded/.test(each)),
-    );
-    assert.match(line, /msg="reloaded/, broker.lines.slice(from).join("\n"));
+    this.broker.configure(this.#text);
+    await this.broker.reload();
   }
 
   async restart(how: "kill" | "stop"): Promise<void> {
-    await this.broker[how]();
-    this.broker.configure(this.#text);
-    await this.broker.startAgain();
+    await this.broker.restart(how, { text: this.#text });
   }
 
   /** Resolves when the broker's clock is so many days away from the real time. */
@@ -117,30 +107,18 @@ export class AlertSite implements AsyncDisposable {
     );
   }
 
-  /** Publishes at QoS 1 in one write, and returns the reason codes. */
-  async offer(...all: (readonly [topic: string, payload: unknown])[]): Promise<number[]> {
-    using client = await WireClient.connected(this.broker.port);
-    const packets = all.map(([topic, value], i) => {
-      const isEncoded = typeof value === "string" || value instanceof Uint8Array;
-      const payload = isEncoded ? value : JSON.stringify(value);
-      return encodePublish({ topic, payload, qos: 1, packetId: i + 1 });
-    });
-    await client.send(join(...packets));
-    const codes = [];
-    for (const _ of all) codes.push((await client.expect("puback")).reasonCode);
-    return codes;
+  offer(...all: Reading[]): Promise<number[]> {
+    return this.offerAll(all);
   }
 
-  async publish(...all: (readonly [topic: string, payload: unknown])[]): Promise<void> {
+  async publish(...all: Reading[]): Promise<void> {
     assert.deepEqual((await this.offer(...all)).filter((code) => code >= 0x80), []);
   }
 
   async request(path: string, init: RequestInit = {}, user = "operator") {
-    const url = new URL(path, `http://127.0.0.1:${this.operations}/v1/operations/`);
-    const authorization = `Basic ${btoa(`${user}:secret`)}`;
-    const headers = { authorization, "content-type": "application/json" };
-    const response = await fetch(url, { ...init, headers });
-    return { status: response.status, body: await response.text() };
+    const headers = { ...basic(user, "secret"), "content-type": "application/json" };
+    const { status, body } = await this.askOperations(path, { ...init, headers });
+    return { status, body };
   }
 
   async get(path: string, user?: string): Promise<Document> {
@@ -184,7 +162,7 @@ export class AlertSite implements AsyncDisposable {
 
   /** Returns the retained states by topic, as a new subscriber gets them. */
   async retained(filter = "$SYS/alerts/#"): Promise<Record<string, string>> {
-    using client = await WireClient.connected(this.broker.port);
+    using client = await WireClient.connected(this.port);
     await client.subscribe({ subscriptions: [{ filter }, { filter: "marker" }] });
     await client.expect("suback");
     await client.publish({ topic: "marker", payload: "" });
@@ -195,9 +173,5 @@ export class AlertSite implements AsyncDisposable {
       const { state } = JSON.parse(new TextDecoder().decode(payload));
       if (retain) states[topic.slice("$SYS/alerts/".length)] = state;
     }
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.broker[Symbol.asyncDispose]();
   }
 }

@@ -11,7 +11,7 @@ import { published, publishedTwice, subscribed } from "../support/clients.ts";
 import { configuration, type Files, SECRET, write } from "../support/guarded.ts";
 import { ask, basic } from "../support/http.ts";
 import type { PublishOptions } from "../support/mqtt_bytes.ts";
-import { freePort } from "../support/ports.ts";
+import { ProcessRig } from "../support/process_rig.ts";
 import { until } from "../support/wait.ts";
 import { type Received, WireClient } from "../support/wire.ts";
 
@@ -47,43 +47,34 @@ export function to({ port }: Reachable, topics: readonly object[], more: object 
   return { peer: `tcp://127.0.0.1:${port}`, client_id: "gateway", ...waits, topics, ...more };
 }
 
-export class Site implements AsyncDisposable {
-  private constructor(readonly broker: BrokerProcess, readonly operations: number) {}
+export class Site extends ProcessRig {
+  readonly operations = this.operationsPort;
 
   static async start(plan: Plan = {}, place = temporaryPlace()): Promise<Site> {
-    const operations = freePort();
+    const site = new Site();
     const command = plan.command && (() => plan.command!);
-    return new Site(await BrokerProcess.start(text(plan, operations), place, command), operations);
-  }
-
-  get port(): number {
-    return this.broker.port;
+    site.broker = await BrokerProcess.start(text(plan, site.operations), place, command);
+    return site;
   }
 
   /** SIGKILL and a new start, with another plan if one is given. */
   async crash(plan?: Plan): Promise<void> {
-    await this.broker.kill();
-    if (plan !== undefined) this.broker.configure(text(plan, this.operations));
-    await this.broker.startAgain();
+    await this.broker.restart("kill", { text: plan && text(plan, this.operations) });
   }
 
   /** Writes another plan, sends SIGHUP and waits for the end of the reload. */
   async reload(plan: Plan): Promise<void> {
-    const reloads = () => this.broker.lines.filter((line) => /msg="reloaded;/.test(line)).length;
-    const before = reloads();
     this.broker.configure(text(plan, this.operations));
-    this.broker.signal("SIGHUP");
-    await until("the reload", () => reloads() > before);
+    await this.broker.reload();
   }
 
   /** Runs an action of the operations listener, and returns the status of the answer. */
   async act(name: string, body: object): Promise<number> {
-    const answer = await fetch(`http://127.0.0.1:${this.operations}/v1/actions/${name}`, {
+    const answer = await this.askOperations(`/v1/actions/${name}`, {
       method: "POST",
       headers: { "content-type": "application/json", ...OPERATOR },
       body: JSON.stringify(body),
     });
-    await answer.body?.cancel();
     return answer.status;
   }
 
@@ -119,10 +110,6 @@ export class Site implements AsyncDisposable {
   async said(pattern: RegExp): Promise<number> {
     await this.broker.line(pattern);
     return this.broker.lines.filter((line) => pattern.test(line)).length;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.broker[Symbol.asyncDispose]();
   }
 }
 

@@ -11,17 +11,12 @@ import {
 import { left, published, subscribed, taken, takenAll } from "../support/clients.ts";
 import { text } from "../support/house.ts";
 import { freePort } from "../support/ports.ts";
-import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
 /** Writes the configuration, sends SIGHUP, and returns the log lines of that reload. */
 export async function reloaded(broker: BrokerProcess, file: (place: Place) => string) {
-  const from = broker.lines.length;
   broker.configure(file);
-  broker.signal("SIGHUP");
-  const said = () => broker.lines.slice(from).join("\n");
-  await until("the reload", () => /msg="log level"|nothing was reloaded|internal err/.test(said()));
-  return said();
+  return await broker.tryReload();
 }
 
 export async function reloadScenario(t: Deno.TestContext, provider: BrokerOptions): Promise<void> {

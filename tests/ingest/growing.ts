@@ -19,11 +19,7 @@ export function route(columns: string, rollups: string): string {
 
 /** Returns the lines that the reload has logged. */
 export async function reloaded({ broker }: Plant): Promise<string> {
-  const from = broker.lines.length;
-  Deno.kill(broker.pid, "SIGHUP");
-  const said = () => broker.lines.slice(from).join("\n");
-  await until("the reload", () => /msg="log level"|nothing was reloaded/.test(said()));
-  return said();
+  return await broker.tryReload();
 }
 
 export function settled(site: Site, plant: Plant): Promise<unknown> {

@@ -8,13 +8,13 @@ import {
   type Place,
   temporaryPlace,
 } from "../support/broker_process.ts";
-import { freePort } from "../support/ports.ts";
+import { basic } from "../support/http.ts";
+import { ProcessRig, type Reading } from "../support/process_rig.ts";
 import { until } from "../support/wait.ts";
-import { WireClient } from "../support/wire.ts";
 import { openDatabase } from "../support/database.ts";
 
 export type Row = Record<string, string | number | null>;
-export type Reading = readonly [topic: string, payload: string | Uint8Array | object];
+export type { Reading };
 
 /** A route into `readings` for `plant/<site>/<device>`, with further keys. */
 export function readings(keys = ""): string {
@@ -22,10 +22,7 @@ export function readings(keys = ""): string {
     `columns: {ts: TIMESTAMP, value: REAL, note: TEXT}, ${keys}}`;
 }
 
-export class Plant implements AsyncDisposable {
-  broker!: BrokerProcess;
-  readonly #port = freePort();
-
+export class Plant extends ProcessRig {
   static async start(
     config: BrokerOptions,
     database?: string,
@@ -52,19 +49,12 @@ export class Plant implements AsyncDisposable {
       configurationText(place, {
         ...config,
         broker: `operations: {actions: true, password_file: ${place.directory}/operators, ` +
-          `listen: {tcp: {address: 127.0.0.1:${this.#port}}}}`,
+          `listen: {tcp: {address: 127.0.0.1:${this.operationsPort}}}}`,
       });
   }
 
   async publish(all: readonly Reading[], retain = false): Promise<void> {
-    using client = await WireClient.connected(this.broker.port);
-    for (const [i, [topic, value]] of all.entries()) {
-      const payload = typeof value === "string" || value instanceof Uint8Array
-        ? value
-        : JSON.stringify(value);
-      await client.publish({ topic, payload, qos: 1, packetId: i + 1, retain });
-    }
-    for (const i of all.keys()) await client.expectPuback(i + 1);
+    assert.deepEqual((await this.offerAll(all, retain)).filter((code) => code !== 0), []);
   }
 
   async request(
@@ -72,11 +62,11 @@ export class Plant implements AsyncDisposable {
     method = "GET",
     user = "operator",
   ): Promise<{ status: number; body: string }> {
-    const response = await fetch(new URL(path, `http://127.0.0.1:${this.#port}/v1/operations/`), {
+    const { status, body } = await this.askOperations(path, {
       method,
-      headers: { authorization: `Basic ${btoa(`${user}:secret`)}` },
+      headers: basic(user, "secret"),
     });
-    return { status: response.status, body: await response.text() };
+    return { status, body };
   }
 
   async ask(query: string, table = "readings"): Promise<{ source: string; rows: Row[] }> {
@@ -102,9 +92,5 @@ export class Plant implements AsyncDisposable {
   async rolledUp(): Promise<void> {
     const behind = "SELECT 1 FROM saguin_rollups WHERE up_to < (SELECT max(_id) FROM readings)";
     await until("the rollups", () => this.sql(behind).length === 0, undefined, 100);
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.broker[Symbol.asyncDispose]();
   }
 }

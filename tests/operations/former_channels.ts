@@ -4,7 +4,6 @@ import { fill, kept } from "../../bench/support/traffic.ts";
 import { type BrokerOptions, runToEnd } from "../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../support/clients.ts";
 import { ask } from "../support/http.ts";
-import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { by, Plant } from "./plant.ts";
 
@@ -30,11 +29,8 @@ export async function restartWith(plant: Plant, ...lines: string[]): Promise<voi
 }
 
 export async function reloadWith(plant: Plant, ...lines: string[]): Promise<void> {
-  const reloads = () => plant.broker.lines.filter((line) => /msg="reloaded;/.test(line)).length;
-  const before = reloads();
   setChannels(plant, ...lines);
-  plant.broker.signal("SIGHUP");
-  await until("the reload", () => reloads() > before);
+  await plant.broker.reload();
 }
 
 export async function erase(plant: Plant, filter: string) {

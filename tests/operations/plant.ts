@@ -8,6 +8,7 @@ import { type BrokerOptions, BrokerProcess, configurationText } from "../support
 import { left, published, subscribed, taken } from "../support/clients.ts";
 import { ask, basic, RawHttp } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
+import { ProcessRig } from "../support/process_rig.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -35,9 +36,8 @@ export function by(user: keyof typeof SCOPES) {
   return basic(user, PASSWORD);
 }
 
-export class Plant implements AsyncDisposable {
-  broker!: BrokerProcess;
-  readonly where = { hostname: "127.0.0.1", port: freePort() };
+export class Plant extends ProcessRig {
+  readonly where = { hostname: "127.0.0.1", port: this.operationsPort };
   readonly url = `http://127.0.0.1:${this.where.port}/`;
   readonly amqpPort = freePort();
 
@@ -65,10 +65,6 @@ export class Plant implements AsyncDisposable {
       }) + more;
     });
     return plant;
-  }
-
-  get port(): number {
-    return this.broker.port;
   }
 
   async read(route: string, headers = by("ada"), expected = 200) {
@@ -162,9 +158,5 @@ export class Plant implements AsyncDisposable {
       "retention to pass it",
       async () => (await this.read("consumers/list")).rows[0].missed > 0,
     );
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.broker[Symbol.asyncDispose]();
   }
 }

@@ -2,6 +2,7 @@
  * A broker as its users run it: the executable, a configuration file, a port, files on a real disk.
  * SAGUIN_BIN names the executable; without it bin/saguin of this clone is used.
  */
+import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { reportFailedInvariants } from "./invariants.ts";
 import { encodeConnect, encodeDisconnect } from "./mqtt_bytes.ts";
@@ -16,6 +17,7 @@ const START_MS = patient(30_000);
 const COMMAND_START_MS = patient(120_000);
 /** How long a graceful stop may take on such a machine. */
 const STOP_MS = patient(30_000);
+const END_OF_RELOAD = /msg="log level"|nothing was reloaded|a reload failed/;
 
 /** Where one broker lives: what a configuration text needs to know. */
 export interface Place {
@@ -97,6 +99,13 @@ export function configurationText(place: Place, config: BrokerOptions = {}): str
 
 function indented(text: string, spaces: number): string {
   return text.trim().split("\n").map((line) => " ".repeat(spaces) + line).join("\n");
+}
+
+interface RestartOptions {
+  /** Another configuration. */
+  readonly text?: (place: Place) => string;
+  /** A line of the new start to wait for, if a service begins after MQTT answers. */
+  readonly awaited?: RegExp;
 }
 
 /** How a process ended: its exit code, or the signal that killed it. */
@@ -294,6 +303,33 @@ export class BrokerProcess {
   async stop(): Promise<Ended> {
     this.signal("SIGTERM");
     return await within("the broker's end after SIGTERM", this.#ended, STOP_MS);
+  }
+
+  /** Ends the broker, and starts it on the same files. */
+  async restart(how: "kill" | "stop", { text, awaited }: RestartOptions = {}): Promise<void> {
+    await this[how]();
+    if (text !== undefined) this.configure(text);
+    const from = this.lines.length;
+    await this.startAgain();
+    if (awaited !== undefined) await this.#logUpTo(awaited, from);
+  }
+
+  /** Sends SIGHUP, and returns what the reload logged, even if it was refused. */
+  tryReload(): Promise<string> {
+    this.signal("SIGHUP");
+    return this.#logUpTo(END_OF_RELOAD, this.lines.length);
+  }
+
+  /** Sends SIGHUP, and waits for a reload that has to succeed. */
+  async reload(): Promise<void> {
+    const log = await this.tryReload();
+    assert.match(log, /msg="reloaded/, log);
+  }
+
+  async #logUpTo(pattern: RegExp, from: number): Promise<string> {
+    const log = () => this.lines.slice(from).join("\n");
+    await until(`a new line like ${pattern}`, () => pattern.test(log()));
+    return log();
   }
 
   /** The first line so far or from now on that `pattern` matches. */

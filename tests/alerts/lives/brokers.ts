@@ -9,7 +9,7 @@ import {
 } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
 import { Server } from "../../support/server.ts";
-import { sleep, until } from "../../support/wait.ts";
+import { sleep } from "../../support/wait.ts";
 
 export type Configuration = BrokerOptions & { readonly more: string };
 
@@ -79,12 +79,7 @@ export function executables(command?: readonly string[], isOld = false): BrokerK
           await process.stop();
           await process.startAgain();
         },
-        async reload() {
-          const from = process.lines.length;
-          process.signal("SIGHUP");
-          const isDone = (line: string) => line.includes('msg="reloaded');
-          await until("the reload", () => process.lines.slice(from).some(isDone));
-        },
+        reload: () => process.reload(),
         [Symbol.asyncDispose]: () => process[Symbol.asyncDispose](),
       };
     },

@@ -9,7 +9,7 @@ import { basic, type RawAnswer } from "../../support/http.ts";
 import { Metrics } from "../../support/metrics.ts";
 import type { ConnectOptions, PublishOptions } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
-import { until } from "../../support/wait.ts";
+import { ProcessRig } from "../../support/process_rig.ts";
 import { WireClient } from "../../support/wire.ts";
 import * as amqp from "./amqp_bytes.ts";
 import { AmqpClient } from "./client.ts";
@@ -32,21 +32,17 @@ function aclText(rules: Rules, keys: object): string {
   });
 }
 
-export class Site implements AsyncDisposable {
+export class Site extends ProcessRig {
   readonly #amqp = new Map<string, AmqpClient>();
   readonly #mqtt = new Map<string, WireClient>();
-
-  private constructor(
-    readonly broker: BrokerProcess,
-    private readonly amqpPort: number,
-    private readonly httpPort: number,
-    private readonly applicationPort: number,
-  ) {}
+  readonly amqpPort = freePort();
+  readonly applicationPort = freePort();
 
   static async start(rules: Rules, config: BrokerOptions = {}, amqpKeys = ""): Promise<Site> {
-    const [amqpPort, httpPort, applicationPort] = [freePort(), freePort(), freePort()];
+    const site = new Site();
+    const { amqpPort, operationsPort, applicationPort } = site;
     const files = { users: Object.keys(rules), acl: aclText(rules, {}) };
-    const broker = await BrokerProcess.start((place) => {
+    site.broker = await BrokerProcess.start((place) => {
       write(place, files);
       const operators = `${place.directory}/operators`;
       Deno.writeTextFileSync(operators, `operator:${cheapHash(SECRET)}\n`, { mode: 0o600 });
@@ -55,35 +51,24 @@ export class Site implements AsyncDisposable {
         provider: "sqlite",
         channels: undefined,
         broker: `amqp: {${listen(amqpPort)}, ${amqpKeys}}\nhttp: {${listen(applicationPort)}}\n` +
-          `operations: {${listen(httpPort)}, password_file: ${operators}, actions: true}`,
+          `operations: {${listen(operationsPort)}, password_file: ${operators}, actions: true}`,
         ...config,
       });
     });
-    await broker.line(/listening for AMQP/);
-    return new Site(broker, amqpPort, httpPort, applicationPort);
+    await site.broker.line(/listening for AMQP/);
+    return site;
   }
 
   /** Puts another ACL file in force. `keys` are its further top-level keys. */
   async reload(rules: Rules, keys: object = {}): Promise<void> {
-    const { broker } = this;
-    const from = broker.lines.length;
-    write(broker.place, { acl: aclText(rules, keys) });
-    broker.signal("SIGHUP");
-    const outcome = /msg="?reloaded|nothing was reloaded/;
-    const line = () => broker.lines.slice(from).find((each) => outcome.test(each));
-    assert.doesNotMatch(await until("the reload", line, undefined, 1), /nothing was reloaded/);
+    write(this.broker.place, { acl: aclText(rules, keys) });
+    await this.broker.reload();
   }
 
   /** Kills the broker and starts it again. */
   async crash(): Promise<void> {
     this.#hangUp();
-    await this.broker.kill();
-    const from = this.broker.lines.length;
-    await this.broker.startAgain();
-    await until(
-      "AMQP",
-      () => this.broker.lines.slice(from).some((line) => /listening for AMQP/.test(line)),
-    );
+    await this.broker.restart("kill", { awaited: /listening for AMQP/ });
   }
 
   /** The user's one AMQP connection. `ann@shop` stands for the user `ann` in the virtual host `shop`. */
@@ -131,7 +116,7 @@ export class Site implements AsyncDisposable {
 
   /** A further MQTT connection, which the caller closes. */
   connect(user: string, options: ConnectOptions = {}): Promise<WireClient> {
-    return WireClient.connected(this.broker.port, { userName: user, password: SECRET, ...options });
+    return WireClient.connected(this.port, { userName: user, password: SECRET, ...options });
   }
 
   /** Publishes over the user's own MQTT connection, at QoS 1 by default. Returns whether it was accepted. */
@@ -160,23 +145,20 @@ export class Site implements AsyncDisposable {
       method: "POST",
       body: JSON.stringify(body),
     });
-    await response.body?.cancel();
     return response.status;
   }
 
   async addHost(name: string): Promise<void> {
     const response = await this.#fetch(`api/vhosts/${name}`, { method: "PUT" });
-    await response.body?.cancel();
     assert.equal(response.status, 201);
   }
 
   async metrics(): Promise<Metrics> {
-    return Metrics.parse(await (await this.#fetch("metrics")).text());
+    return Metrics.parse((await this.#fetch("metrics")).body);
   }
 
-  #fetch(path: string, request: RequestInit = {}): Promise<Response> {
-    const headers = basic("operator", SECRET);
-    return fetch(`http://127.0.0.1:${this.httpPort}/${path}`, { ...request, headers });
+  #fetch(path: string, request: RequestInit = {}) {
+    return this.askOperations(`/${path}`, { ...request, headers: basic("operator", SECRET) });
   }
 
   #hangUp(): void {
@@ -185,9 +167,9 @@ export class Site implements AsyncDisposable {
     this.#mqtt.clear();
   }
 
-  [Symbol.asyncDispose](): Promise<void> {
+  override [Symbol.asyncDispose](): Promise<void> {
     this.#hangUp();
-    return this.broker[Symbol.asyncDispose]();
+    return super[Symbol.asyncDispose]();
   }
 }
 

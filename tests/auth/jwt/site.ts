@@ -9,17 +9,20 @@ import { configuration, type Files, Guarded, SECRET } from "../../support/guarde
 import { basic } from "../../support/http.ts";
 import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
+import { ProcessRig } from "../../support/process_rig.ts";
 import type { WireClient } from "../../support/wire.ts";
 
 export const KEPT = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 
-export class TokenSite implements AsyncDisposable {
-  readonly #ports = { amqp: freePort(), http: freePort(), operations: freePort() };
+export class TokenSite extends ProcessRig {
+  readonly #ports = { amqp: freePort(), http: freePort(), operations: this.operationsPort };
   guarded!: Guarded;
   /** Whether the API takes changes, from the user `operator`. */
   #acts = false;
 
-  private constructor(private readonly files: Files, private readonly storage: BrokerOptions) {}
+  private constructor(private readonly files: Files, private readonly storage: BrokerOptions) {
+    super();
+  }
 
   /** @param jwt the keys of `broker.auth.jwt`, separated by commas */
   static async start(
@@ -30,6 +33,7 @@ export class TokenSite implements AsyncDisposable {
     const site = new TokenSite(files, storage);
     site.#acts = files.users?.includes("operator") ?? false;
     site.guarded = await Guarded.start(files, site.#options(jwt));
+    site.broker = site.guarded.broker;
     await site.broker.line(/the broker is running/);
     return site;
   }
@@ -39,6 +43,7 @@ export class TokenSite implements AsyncDisposable {
     const site = new TokenSite({}, storage);
     const waits = async () => await health(site.#ports) === "503 standby";
     site.guarded = await Guarded.start({}, site.#options(jwt), waits);
+    site.broker = site.guarded.broker;
     return site;
   }
 
@@ -63,10 +68,6 @@ export class TokenSite implements AsyncDisposable {
         "\n",
       ),
     };
-  }
-
-  get broker() {
-    return this.guarded.broker;
   }
 
   /** Writes the configuration for the next reload or start. Without `jwt`, tokens are switched off. */
@@ -120,10 +121,6 @@ export class TokenSite implements AsyncDisposable {
     const answer = await askAt(this.#ports.operations, method, target, asked);
     assert.equal(answer.status, status, answer.body);
     return answer.body;
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.guarded[Symbol.asyncDispose]();
   }
 }
 

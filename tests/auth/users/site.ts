@@ -9,8 +9,8 @@ import {
 import { basic } from "../../support/http.ts";
 import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
+import { ProcessRig } from "../../support/process_rig.ts";
 import type { SmallDisk } from "../../support/small_disk.ts";
-import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { cheapHash } from "../cheap_hash.ts";
 
@@ -42,9 +42,8 @@ export type SiteOptions = BrokerOptions & {
   disk?: SmallDisk;
 };
 
-export class Site implements AsyncDisposable {
-  broker!: BrokerProcess;
-  readonly operations = freePort();
+export class Site extends ProcessRig {
+  readonly operations = this.operationsPort;
   readonly amqp = freePort();
   readonly http = freePort();
   readonly url = `http://127.0.0.1:${this.operations}`;
@@ -90,13 +89,12 @@ export class Site implements AsyncDisposable {
 
   /** Sends a request as the operator `admin`. A `body` makes it a POST. */
   async ask(path: string, body?: unknown, headers = {}) {
-    const response = await fetch(this.url + path, {
+    const response = await this.askOperations(path, {
       headers: { ...basic("admin", PASSWORD), "Content-Type": "application/json", ...headers },
       ...body !== undefined && { method: "POST", body: JSON.stringify(body) },
     });
-    const text = await response.text();
     const isJson = response.headers.get("content-type") === "application/json";
-    return { status: response.status, body: isJson ? JSON.parse(text) : text };
+    return { status: response.status, body: isJson ? JSON.parse(response.body) : response.body };
   }
 
   /** Makes a change that has to succeed. */
@@ -144,12 +142,12 @@ export class Site implements AsyncDisposable {
   }
 
   connected(userName: string, options: ConnectOptions = {}): Promise<WireClient> {
-    return WireClient.connected(this.broker.port, { userName, password: PASSWORD, ...options });
+    return WireClient.connected(this.port, { userName, password: PASSWORD, ...options });
   }
 
   /** Logs in and leaves. Returns the CONNACK. */
   async connack(userName: string | undefined, options: ConnectOptions = {}) {
-    using client = await WireClient.open(this.broker.port, options.level);
+    using client = await WireClient.open(this.port, options.level);
     await client.connect({ userName, password: userName && PASSWORD, ...options });
     return await client.expect("connack");
   }
@@ -174,13 +172,6 @@ export class Site implements AsyncDisposable {
   async reload(file: string, edit: (text: string) => string): Promise<void> {
     const path = `${this.broker.directory}/${file}`;
     Deno.writeTextFileSync(path, edit(Deno.readTextFileSync(path)));
-    const reloads = () => this.broker.lines.filter((line) => line.includes('"log level"')).length;
-    const before = reloads();
-    this.broker.signal("SIGHUP");
-    await until("the reload", () => reloads() > before);
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.broker[Symbol.asyncDispose]();
+    await this.broker.reload();
   }
 }

@@ -15,6 +15,7 @@ import { left, subscribed } from "../../support/clients.ts";
 import { Metrics } from "../../support/metrics.ts";
 import { type ConnectOptions, encodeConnect, packet, text } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
+import { ProcessRig } from "../../support/process_rig.ts";
 import type { SmallDisk } from "../../support/small_disk.ts";
 import { until } from "../../support/wait.ts";
 import { type Received, WireClient } from "../../support/wire.ts";
@@ -38,20 +39,21 @@ jobs: {type: queue}
 printing: {type: queue, filter: printing}
 work: {type: queue, done_on: puback}`;
 
-export class FullSite implements AsyncDisposable {
+export class FullSite extends ProcessRig {
   readonly peer = new ScriptedPeer();
-  readonly #ports = { amqp: freePort(), http: freePort(), operations: freePort() };
+  readonly #ports = { amqp: freePort(), http: freePort(), operations: this.operationsPort };
   #clients = new DisposableStack();
-  #broker!: BrokerProcess;
 
-  private constructor(readonly storage: Storage) {}
+  private constructor(readonly storage: Storage) {
+    super();
+  }
 
   static async start(storage: Storage): Promise<FullSite> {
     const site = new FullSite(storage);
     const words = storage.disk?.command() ?? storage.command;
     const command = words && (() => words);
-    site.#broker = await BrokerProcess.start((place) => site.#text(place), undefined, command);
-    await site.#broker.line(/the broker is running/);
+    site.broker = await BrokerProcess.start((place) => site.#text(place), undefined, command);
+    await site.broker.line(/the broker is running/);
     await site.#declare();
     return site;
   }
@@ -102,7 +104,7 @@ export class FullSite implements AsyncDisposable {
     options: ConnectOptions = {},
   ): Promise<{ client: WireClient; connack: Received<"connack"> }> {
     const level = version === "5" ? 5 : 4;
-    const client = this.#clients.use(await WireClient.open(this.#broker.port, level));
+    const client = this.#clients.use(await WireClient.open(this.port, level));
     const properties = { sessionExpiry: options.cleanStart === false ? 3_600 : 0 };
     const connect = encodeConnect({ clientId: "visitor", level, properties, ...options });
     // MQTT 3.1 differs in the protocol's name and level, which come before the flags.
@@ -148,11 +150,11 @@ export class FullSite implements AsyncDisposable {
   }
 
   get database(): string {
-    return this.#broker.database;
+    return this.broker.database;
   }
 
   get lines(): readonly string[] {
-    return this.#broker.lines;
+    return this.broker.lines;
   }
 
   /** Fills an AMQP queue until storage takes not even one byte. */
@@ -181,17 +183,14 @@ export class FullSite implements AsyncDisposable {
   }
 
   async killAndStart(): Promise<void> {
-    await this.#broker.kill();
+    await this.broker.restart("kill", { awaited: /the broker is running/ });
     this.#clients.dispose();
     this.#clients = new DisposableStack();
-    const from = this.lines.length;
-    await this.#broker.startAgain();
-    await until("the start", () => this.lines.slice(from).join().includes("broker is running"));
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  override async [Symbol.asyncDispose](): Promise<void> {
     this.#clients.dispose();
     this.peer[Symbol.dispose]();
-    await this.#broker[Symbol.asyncDispose]();
+    await super[Symbol.asyncDispose]();
   }
 }
