@@ -61,6 +61,21 @@ Deno.test("K21 devices with different Wills that die together share one alert of
   assert.deepEqual(told(server).map(({ topic, value }) => [topic, value]), [["", 4]]);
 });
 
+Deno.test("K21 exactly three devices that die together get a message each", async () => {
+  await using server = await Server.start(
+    withAlerts({ outage_grace: "15m", rules: { gone: { ...GONE, for: "5s" } } }),
+  );
+  const topics = ["bare/a", "bare/b", "bare/c"];
+  for (const topic of topics) {
+    const will = { topic, payload: "Offline", qos: 1 };
+    (await WireClient.connected(server.port, { will })).close();
+  }
+  await until("the Wills", () => server.sql("SELECT 1 FROM bare").length === 3);
+  await server.time.pass(10 * SECOND);
+  await server.stop();
+  assert.deepEqual(told(server).map(({ topic }) => topic).sort(), topics);
+});
+
 Deno.test("a title stays text in the file, the messages and the answers", async () => {
   const title = `<b>"Freezer"</b> \${env:HOME} it's\r\nbroker: {warm} ❄️`;
   const line = `‹b›"Freezer"‹/b› \${env:HOME} it's broker: {warm} ❄️`;
@@ -89,7 +104,7 @@ Deno.test("a title stays text in the file, the messages and the answers", async 
 });
 
 Deno.test("the manual's rule finds a dead Tasmota, and ends when its topic is cleared", async () => {
-  const more = example("rfcs/manual/alerts.md", "A device with a status topic", "yaml");
+  const more = example("rfcs/manual/dead-devices.md", "A device with a status topic", "yaml");
   await using server = await Server.start({ channels, more });
   await server.publish(["tele/dryer/LWT", "Online"], ["tele/washer/LWT", "Offline"]);
   await server.time.leap(3 * MINUTE);

@@ -63,6 +63,14 @@ for (const provider of ["sqlite", "memory"] as const) {
   });
 }
 
+Deno.test("D18.71 a gateway that is connected for longer than max_session_expiry stays listed", async () => {
+  await using centre = await Server.start({ limits: "max_session_expiry: 10s" });
+  using north = await standIn(centre, "north");
+  await tell(north);
+  await centre.time.pass(20 * SECOND);
+  assert.partialDeepStrictEqual(await rows(centre), [{ client_id: "north", state: "connected" }]);
+});
+
 Deno.test("D18.71 a broker that takes over a running centre's data does not know when a gateway left", async () => {
   await using centre = await Server.start();
   using north = await standIn(centre, "north");
@@ -204,8 +212,8 @@ Deno.test("D18.74 gateways in trouble are one line and a metric, and their findi
 });
 
 Deno.test("D18.74 the centre has words for every alert of the manual", () => {
-  const page = Deno.readTextFileSync(`${ROOT}/rfcs/manual/alerts.md`);
-  const kinds = page.split("## The broker's own problems")[1].split("\n## ")[0].match(
+  const page = Deno.readTextFileSync(`${ROOT}/rfcs/manual/reference/broker-alerts.md`);
+  const kinds = page.split("\n## ")[0].match(
     /(?<=^\| `)\w+/gm,
   )!;
   for (const kind of [...kinds, ...CRITICAL_KINDS]) {

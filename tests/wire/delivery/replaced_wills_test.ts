@@ -72,6 +72,15 @@ inHall("late Wills lose, and the last connection's own still counts", async (hal
   ]);
 });
 
+inHall("an older connection's Will counts again after the newer one has died", async (hall) => {
+  const [older, newer] = [await hall.boot("a"), await hall.boot("a")];
+  newer.close();
+  assert.equal(await hall.states(1), "a offline");
+  older.close();
+  assert.equal(await hall.states(2), "a offline");
+  assert.deepEqual(hall.server.log.lines.filter(({ msg }) => msg === LATE), []);
+});
+
 inHall("a Will that a delay or a restart has held back loses", async (hall) => {
   const delayed = { properties: { willDelay: 5 } };
   (await hall.boot("a", delayed, { properties: { sessionExpiry: 60 } })).close();
