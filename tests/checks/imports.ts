@@ -1,8 +1,9 @@
-/** Checks what benches and tests import from `src`, because the compiler does not read them. */
+/** Checks what benches and tests import, because the compiler does not read them. */
 import { type Check, resolve, search, type Tree } from "./tree.ts";
 
-const UNTYPED = /^(bench|tests)\/.*\.ts$/;
-const IMPORT = /^import (?:type )?\{([^}]*)\} from "((?:\.\.\/)+src\/[^"]+)"/gm;
+/** The tests of `make compat` hold made-up files in their strings. */
+const UNTYPED = /^(bench|tests)\/(?!compat\/.*_test).*\.ts$/;
+const IMPORT = /^import (?:type )?\{([^}]*)\} from "(\.[^"]+\.ts)"/gm;
 const DECLARATION = /^export (?:abstract |async )?(?:const enum|\w+\*?) (\w+)/gm;
 const EXPORT_LIST = /^export (?:type |const )?[{[]([^}\]]*)/gm;
 const EXPORT_ALL = /^export (?:type )?\* from "([^"]+)"/gm;
