@@ -36,7 +36,7 @@ import {
   fitsFallenClock,
   isTooFast,
   MOST_DRIFT,
-  type PaceMarks,
+  type PaceBaseline,
   paceOf,
   passedMs,
   type ReadingArrival,
@@ -51,7 +51,7 @@ const STEPS_AFTER_UPLOAD = 3;
 const READINGS_OF_A_TRUE_FALL = 100;
 
 /** The older readings that have come since the last counted one. */
-interface LateSeries extends PaceMarks {
+interface LateSeries extends PaceBaseline {
   readonly first: ArrivedReading;
   /** True if batches seem to be the device's way of reporting, and no upload. */
   readonly sendsBatches?: boolean;

@@ -45,7 +45,7 @@ export interface ArrivedReading
 }
 
 /** The older readings with which the next one is compared. */
-export interface PaceMarks {
+export interface PaceBaseline {
   readonly last: ArrivedReading;
   /** The reading from which the pace is measured. No later one is known to have come too fast. */
   readonly anchor: ArrivedReading;
@@ -67,8 +67,12 @@ export type ReadingPace = "faster" | "kept" | "broken" | "unclear";
  * Judges the first reading of a delivery.
  * @param behindMs how much older it is than the last counted reading
  */
-export function paceOf(marks: PaceMarks, reading: ArrivedReading, behindMs: number): ReadingPace {
-  const { anchor, delivery } = marks;
+export function paceOf(
+  baseline: PaceBaseline,
+  reading: ArrivedReading,
+  behindMs: number,
+): ReadingPace {
+  const { anchor, delivery } = baseline;
   if (isTooFast(anchor, reading)) return "faster";
   // Jitter, or a clock that counts whole seconds, may hide a slow upload for some readings.
   if (isAhead(anchor, reading) || isAhead(delivery, reading)) return "unclear";
@@ -78,14 +82,14 @@ export function paceOf(marks: PaceMarks, reading: ArrivedReading, behindMs: numb
   if (runsBackwards) return "broken";
   const { share, slackMs, leastShare } = RUNNING_CLOCK;
   const runs = measuredMs >= Math.max(leastShare * sinceMs, share * sinceMs - slackMs);
-  if (!runs) return paceOfSlowClock(marks, reading, behindMs);
+  if (!runs) return paceOfSlowClock(baseline, reading, behindMs);
   // Readings that have only overtaken each other look like a small fall, but do not go on so.
   return behindMs < SMALL_FALL_MS ? keptOnceLasting(sinceMs) : "kept";
 }
 
 /** Judges readings that come much slower than they were measured, or whose clock stands still. */
 function paceOfSlowClock(
-  { anchor, delivery, last, isBatch }: PaceMarks,
+  { anchor, delivery, last, isBatch }: PaceBaseline,
   reading: ArrivedReading,
   behindMs: number,
 ): ReadingPace {

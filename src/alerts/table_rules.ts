@@ -6,7 +6,7 @@ import { Serial } from "../platform/async/serial.ts";
 import { errorText } from "../platform/log/log.ts";
 import { toMilliseconds } from "../platform/time/clock.ts";
 import type { WillNotes } from "../ingest/facts/wills.ts";
-import { isWill } from "../broker/will_mark.ts";
+import { isWill } from "../broker/will_flag.ts";
 import type { IngestStore, RowChoice } from "../storage/contract/ingest.ts";
 import type { BorrowedMessage } from "../storage/record.ts";
 import type { Document } from "../storage/tables/document.ts";

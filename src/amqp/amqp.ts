@@ -13,7 +13,7 @@ import type { Access } from "./connection/login.ts";
 import { Publishing } from "./publishing/publishing.ts";
 import { JobQueue } from "./queues/job_queue.ts";
 import { recover } from "./recovery.ts";
-import { channelMark, markUndelivered, type StopMarks } from "./undelivered.ts";
+import { channelStopName, markUndelivered, type StopNumbers } from "./undelivered.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 import type { Channel } from "../broker/channels/channel.ts";
 import type { Presence } from "../broker/presence/presence.ts";
@@ -69,13 +69,13 @@ export class Amqp {
     broker: BrokerDependencies,
   ): Promise<Amqp> {
     const amqp = new Amqp(configuration, context, provider, broker);
-    const marks = new Map<Provider, StopMarks>();
+    const numbers = new Map<Provider, StopNumbers>();
     const ofJobs = broker.channels.flatMap((each) => each.kind === "queue" ? [each.provider] : []);
     for (const each of new Set([provider, ...ofJobs])) {
-      marks.set(each, await each.readStopMarks?.());
+      numbers.set(each, await each.readStopNumbers?.());
     }
-    amqp.offerQueueChannels(marks);
-    const { queues, messages, orphans } = await recover(amqp.hosts, marks.get(provider));
+    amqp.offerQueueChannels(numbers);
+    const { queues, messages, orphans } = await recover(amqp.hosts, numbers.get(provider));
     context.log.info("AMQP recovered what is stored", {
       queues,
       messages,
@@ -86,11 +86,11 @@ export class Amqp {
   }
 
   /** Shows every `queue` channel to AMQP clients. A reload can add new ones. */
-  offerQueueChannels(marks?: ReadonlyMap<Provider, StopMarks>): void {
+  offerQueueChannels(numbers?: ReadonlyMap<Provider, StopNumbers>): void {
     const { host } = this;
     for (const channel of this.broker.channels) {
       if (channel.kind !== "queue" || host.jobQueues.has(channel.name)) continue;
-      const undeliveredFrom = marks?.get(channel.provider)?.get(channelMark(channel.name));
+      const undeliveredFrom = numbers?.get(channel.provider)?.get(channelStopName(channel.name));
       host.jobQueues.set(channel.name, new JobQueue(channel, host, undeliveredFrom));
     }
   }

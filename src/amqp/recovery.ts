@@ -9,7 +9,7 @@ import { splitName } from "./hosts/names.ts";
 import { QueueEntry } from "./queues/entry.ts";
 import type { AmqpQueue } from "./queues/queue.ts";
 import { applyRights } from "./revocation.ts";
-import { queueMark, type StopMarks } from "./undelivered.ts";
+import { queueStopName, type StopNumbers } from "./undelivered.ts";
 import type { VirtualHost } from "./virtual_host.ts";
 import { WireFault } from "./wire/fault.ts";
 import { readerOf } from "./wire/reader.ts";
@@ -25,7 +25,7 @@ export interface Recovered {
 }
 
 /** It runs before any listener opens. */
-export async function recover(hosts: VirtualHosts, marks: StopMarks): Promise<Recovered> {
+export async function recover(hosts: VirtualHosts, numbers: StopNumbers): Promise<Recovered> {
   const stored = await hosts.default.store.load();
   restoreDefinitions(hosts, stored.definitions);
   const place = (uniqueName: string) => {
@@ -80,7 +80,7 @@ export async function recover(hosts: VirtualHosts, marks: StopMarks): Promise<Re
     host.addBinding({ ...binding, exchange, destination, args, suspended: false, routedUpTo });
   }
   for (const host of hosts.all()) applyRights(host);
-  await recoverMessages(hosts.default, byId, marks);
+  await recoverMessages(hosts.default, byId, numbers);
   let messages = 0;
   for (const queue of byId.values()) {
     messages += queue.messageCount;
@@ -128,7 +128,7 @@ function restoreDefinitions(hosts: VirtualHosts, definitions: readonly StoredDef
 async function recoverMessages(
   host: VirtualHost,
   byId: Map<number, AmqpQueue>,
-  marks: StopMarks,
+  numbers: StopNumbers,
 ): Promise<void> {
   const now = host.clock.monotonic();
   const wallMs = toMilliseconds(host.clock.wall());
@@ -143,7 +143,7 @@ async function recoverMessages(
       // An enqueue time in the future means that the clock is behind, and counts as now.
       if (ttlMs >= 0) entry.expiresAt = now + ttlMs - Math.max(0, wallMs - enqueuedMs);
       if (queue.policy.quorum) entry.deliveryCount = deliveries;
-      entry.redelivered = seq < (marks?.get(queueMark(id, priority)) ?? Infinity);
+      entry.redelivered = seq < (numbers?.get(queueStopName(id, priority)) ?? Infinity);
       queue.restore(entry);
     }
     if (index.length < INDEX_PAGE * INDEX_NUMBERS) return;

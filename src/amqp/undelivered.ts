@@ -1,24 +1,24 @@
 /**
  * Carries across a clean stop which stored messages no consumer has had. A queue delivers the
- * messages of one priority in order, so one stop mark says from which sequence number or offset on
- * they are undelivered. Without a mark, every stored message counts as redelivered.
+ * messages of one priority in order, so one stop number says from which sequence number or offset on
+ * they are undelivered. Without a stop number, every stored message counts as redelivered.
  */
 import { endsWithin } from "../platform/async/waiting.ts";
 import { errorText, type Log } from "../platform/log/log.ts";
 import type { Provider } from "../storage/contract.ts";
 import type { VirtualHosts } from "./hosts/hosts.ts";
 
-/** A stop does not wait longer for a database, since nothing is lost without the marks. */
+/** A stop does not wait longer for a database, since nothing is lost without the numbers. */
 const WRITE_MS = 10_000;
 
 /** Undefined for a memory provider. */
-export type StopMarks = ReadonlyMap<string, number> | undefined;
+export type StopNumbers = ReadonlyMap<string, number> | undefined;
 
-export function queueMark(queueId: number, priority: number): string {
+export function queueStopName(queueId: number, priority: number): string {
   return `amqp/${queueId}/${priority}`;
 }
 
-export function channelMark(channel: string): string {
+export function channelStopName(channel: string): string {
   return `jobs/${channel}`;
 }
 
@@ -27,22 +27,22 @@ export function channelMark(channel: string): string {
  * @param home the provider of the AMQP queues
  */
 export async function markUndelivered(hosts: VirtualHosts, home: Provider): Promise<void> {
-  const marks = new Map<Provider, Map<string, number>>();
-  const of = (provider: Provider) => marks.getOrInsertComputed(provider, () => new Map());
+  const numbers = new Map<Provider, Map<string, number>>();
+  const of = (provider: Provider) => numbers.getOrInsertComputed(provider, () => new Map());
   for (const queue of hosts.queues()) {
     for (const [priority, seq] of queue.undeliveredFrom()) {
-      of(home).set(queueMark(queue.id, priority), seq);
+      of(home).set(queueStopName(queue.id, priority), seq);
     }
   }
   for (const queue of hosts.default.jobQueues.values()) {
     const offset = queue.undeliveredFrom();
-    if (offset !== undefined) of(queue.provider).set(channelMark(queue.name), offset);
+    if (offset !== undefined) of(queue.provider).set(channelStopName(queue.name), offset);
   }
-  await Promise.all([...marks].map(([provider, own]) => write(provider, own, hosts.default.log)));
+  await Promise.all([...numbers].map(([provider, own]) => write(provider, own, hosts.default.log)));
 }
 
-async function write(provider: Provider, marks: Map<string, number>, log: Log): Promise<void> {
-  const error = await endsWithin(provider.writeStopMarks?.(marks), WRITE_MS)
+async function write(provider: Provider, numbers: Map<string, number>, log: Log): Promise<void> {
+  const error = await endsWithin(provider.writeStopNumbers?.(numbers), WRITE_MS)
     .then((ended) => ended ? undefined : `no answer within ${WRITE_MS / 1_000} s`, errorText);
   if (error === undefined) return;
   log.warn("cannot store which AMQP messages were never delivered; they count as redelivered", {

@@ -439,16 +439,16 @@ export class VirtualHost implements QueueHost {
 
   /**
    * Waits until earlier acks, nacks and rejects are stored, with their dead letters and including
-   * those of jobs. Returns undefined if there is nothing to wait for. `mark` is a value of
+   * those of jobs. Returns undefined if there is nothing to wait for. `count` is a value of
    * `removals.added`. Rejects with a StorageFailure.
    */
   settledBy(
     { mayHaveSettled }: { readonly mayHaveSettled: boolean },
-    mark = this.removals.added,
+    count = this.removals.added,
   ): Promise<unknown> | undefined {
     const jobs = allFlushed(Array.from(this.jobQueues.values(), ({ settling }) => settling));
     const deadLetters = this.deadLetters.caused();
-    if (mayHaveSettled) return allFlushed([this.removals.gone(mark), jobs, ...deadLetters]);
+    if (mayHaveSettled) return allFlushed([this.removals.gone(count), jobs, ...deadLetters]);
     const waitsForJobs = jobs !== undefined && !this.provider.isLockedOut;
     const counted = waitsForJobs ? endsWithin(jobs, OTHERS_JOBS_MS, this.timers) : undefined;
     return allFlushed([counted, ...deadLetters]);

@@ -129,11 +129,11 @@ export class ClientRequests {
   /** Raises the priority of the session's storage writes, because the client waits for a reply. */
   async #answering<T>(session: Session, work: () => Promise<T>): Promise<T> {
     const { store } = this;
-    store.mark(session.clientId);
+    store.raisePriority(session.clientId);
     try {
       return await work();
     } finally {
-      store.unmark(session.clientId);
+      store.restorePriority(session.clientId);
     }
   }
 

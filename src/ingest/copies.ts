@@ -24,7 +24,7 @@ import type { PayloadDecoder } from "./payloads/decoders.ts";
 import type { BirthWrites } from "./payloads/sparkplug_births.ts";
 import type { WillNote } from "./facts/known_wills.ts";
 import type { WillWrites } from "./facts/wills.ts";
-import { isWill } from "../broker/will_mark.ts";
+import { isWill } from "../broker/will_flag.ts";
 import type { TableCounts } from "./table_counts.ts";
 import type { WaitingRows } from "../broker/publishing/waiting_rows.ts";
 import { atFirstReceipt } from "../broker/first_receipt.ts";

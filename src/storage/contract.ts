@@ -167,15 +167,15 @@ export interface Provider {
   /** Calls `resume` once, as soon as the provider accepts publishes again. */
   onceAccepting(resume: () => void): void;
   /**
-   * Leaves named numbers for the next start, and for no later one. Only databases keep stop marks.
-   * @throws StorageFailure. Some of the marks may be stored then.
+   * Leaves named numbers for the next start, and for no later one. Only databases keep stop numbers.
+   * @throws StorageFailure. Some of the numbers may be stored then.
    */
-  writeStopMarks?(marks: ReadonlyMap<string, number>): Promise<void>;
+  writeStopNumbers?(numbers: ReadonlyMap<string, number>): Promise<void>;
   /** Call it before `sweepPositions`. */
-  readStopMarks?(): Promise<ReadonlyMap<string, number>>;
+  readStopNumbers?(): Promise<ReadonlyMap<string, number>>;
   /**
    * Deletes the stored read positions of expired sessions, and returns how many it deleted. It also
-   * deletes the stop marks, so that no power cut brings them back.
+   * deletes the stop numbers, so that no power cut brings them back.
    * @param held returns true if a session still exists. Its positions are then kept.
    * @param maxExpiry the upper limit for each session's expiry interval, in seconds
    */

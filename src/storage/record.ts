@@ -19,7 +19,7 @@ export interface PublishProperties {
   readonly payloadFormat?: 0 | 1;
   /** In seconds, as published. It counts from the time when the broker received the message. */
   readonly messageExpiry?: number;
-  /** The broker's own mark of a Will, which no client sends or gets (see `broker/will_mark.ts`). */
+  /** The broker's own flag of a Will, which no client sends or gets (see `broker/will_flag.ts`). */
   readonly will?: true;
 }
 
@@ -34,7 +34,7 @@ declare const BORROWED: unique symbol;
 
 /**
  * Bytes that may be a view of a socket's read buffer. Keeping them would keep the whole buffer, and
- * the next read may overwrite them. The mark exists only for the type checker.
+ * the next read may overwrite them. The brand exists only for the type checker.
  */
 export type BorrowedBytes = Uint8Array & { readonly [BORROWED]?: boolean };
 

@@ -1,4 +1,4 @@
-/** The mark of a Will, as a saguin's bridge sees it at the last broker of its way. */
+/** The flag of a Will, as a saguin's bridge sees it at the last broker of its way. */
 import assert from "node:assert/strict";
 import { digest } from "../../src/broker/publishing/messages.ts";
 import { published, subscribed } from "../support/clients.ts";
@@ -43,7 +43,7 @@ async function die(at: Reachable, topics: readonly string[], will = {}): Promise
 
 const config = { channels: CHANNELS, snapshots: true };
 
-overBoth("D19.23 the mark is stored, and only a saguin with the extension gets it", config, async (
+overBoth("D19.23 the flag is stored, and only a saguin with the extension gets it", config, async (
   house,
 ) => {
   const topics = ["log/will", "plain/will", "state/will"];
@@ -58,7 +58,7 @@ overBoth("D19.23 the mark is stored, and only a saguin with the extension gets i
   }
 });
 
-overBoth("D19.23 a client cannot set the mark", config, async (house) => {
+overBoth("D19.23 a client cannot set the flag", config, async (house) => {
   using saguin = await reader(house);
   using client = await house.client();
   const seal = digest({ topic: "sealed", payload: new TextEncoder().encode("gone") });
@@ -69,7 +69,7 @@ overBoth("D19.23 a client cannot set the mark", config, async (house) => {
   assert.deepEqual(await willsAmong(saguin, 2), []);
 }, ["memory"]);
 
-Deno.test("D19.23 the mark crosses two hops, live and from storage after a kill", async () => {
+Deno.test("D19.23 the flag crosses two hops, live and from storage after a kill", async () => {
   await using centre = await Site.start();
   await using middle = await Site.start({
     bridges: { up: to(centre, [rule("out", "#")], { client_id: "middle" }) },
@@ -101,7 +101,7 @@ Deno.test("D19.23 the mark crosses two hops, live and from storage after a kill"
   assert.deepEqual(await willsAmong(saguin, 6, /\/a$|^log/), stored);
 });
 
-Deno.test("D19.23 an inbound rule gets the mark, live and with stored values", async () => {
+Deno.test("D19.23 an inbound rule gets the flag, live and with stored values", async () => {
   await using gateway = await Site.start();
   const stored = ["log/a", "plain/a", "state/a"];
   await die(gateway, stored, { retain: true });

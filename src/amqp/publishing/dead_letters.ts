@@ -100,7 +100,7 @@ class DeadLetterBacklog {
   /** The dead letters that wait for a retry. They stay in storage, and do not block later ones. */
   #held: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
-  /** Counts the dead letters added, as a mark for `tried`. A retry counts again. */
+  /** Counts the dead letters added, as the argument of `tried`. A retry counts again. */
   added = 0;
   caused = 0;
   #tried = 0;
@@ -131,9 +131,9 @@ class DeadLetterBacklog {
     if (this.#batch === undefined) this.#proceed();
   }
 
-  /** Waits until the first `mark` dead letters were tried. Undefined if no wait is needed. */
-  tried(mark: number): Promise<void> | undefined {
-    return this.#tried >= mark ? undefined : this.#batch?.then(() => this.tried(mark));
+  /** Waits until the first `count` dead letters were tried. Undefined if no wait is needed. */
+  tried(count: number): Promise<void> | undefined {
+    return this.#tried >= count ? undefined : this.#batch?.then(() => this.tried(count));
   }
 
   async stop(): Promise<void> {

@@ -15,7 +15,7 @@ export class Removals implements Flushable {
   readonly #queues: number[] = [];
   readonly #seqs: number[] = [];
   readonly #fates: Fate[] = [];
-  /** The number of changes queued since the start, which serves as a mark for `gone()`. */
+  /** The number of changes queued since the start, which serves as the argument of `gone()`. */
   added = 0;
   #written = 0;
   #writing: Promise<void> | undefined;
@@ -42,11 +42,13 @@ export class Removals implements Flushable {
   }
 
   /**
-   * Waits until the first `mark` changes are stored, or returns undefined if they already are.
+   * Waits until the first `count` changes are stored, or returns undefined if they already are.
    * Rejects with a StorageFailure.
    */
-  gone(mark: number): Promise<void> | undefined {
-    return this.#written >= mark ? undefined : this.flush("answering").then(() => this.gone(mark));
+  gone(count: number): Promise<void> | undefined {
+    return this.#written >= count
+      ? undefined
+      : this.flush("answering").then(() => this.gone(count));
   }
 
   /** If a write is already in progress, returns the promise of that write. */

@@ -2,7 +2,7 @@
 import { featuresHeader } from "../../broker/peers/features.ts";
 import { BRIDGE_GREETING } from "../../broker/peers/relays.ts";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
-import { BRIDGE_MARK } from "../../mqtt/codec/decode.ts";
+import { BRIDGE_BIT } from "../../mqtt/codec/decode.ts";
 import { PropertyId } from "../../mqtt/codec/properties.ts";
 import { PacketType } from "../../mqtt/packet.ts";
 
@@ -35,7 +35,7 @@ export function connectPacket(
   const expiry = cleanSession ? 0 : bridge.sessionExpiryMs / 1_000;
   return packet(PacketType.Connect << 4, [
     ...field("MQTT"),
-    asBridge ? level | BRIDGE_MARK : level,
+    asBridge ? level | BRIDGE_BIT : level,
     (statusTopic ? RETAINED_WILL_AT_QOS_1 : 0) | (user ? HAS_USER : 0) |
     (password ? HAS_PASSWORD : 0) | (cleanSession ? CLEAN_START : 0),
     ...twoBytes(bridge.keepAliveMs / 1_000),

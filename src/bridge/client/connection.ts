@@ -3,7 +3,7 @@ import { type BridgeFeatures, featuresIn } from "../../broker/peers/features.ts"
 import { greets, labelled, type RelayLabels } from "../../broker/peers/relays.ts";
 import { Reason } from "../../broker/refusals/reason.ts";
 import type { Delivery } from "../../broker/session/link.ts";
-import { withWillMark } from "../../broker/will_mark.ts";
+import { withWillFlag } from "../../broker/will_flag.ts";
 import type { BridgeConfiguration } from "../../config/resolve/bridges.ts";
 import type { ByteLink } from "../../listeners/byte_link.ts";
 import { SocketWriter } from "../../listeners/socket_writer.ts";
@@ -107,7 +107,7 @@ export class PeerConnection {
   #suspicion: string | undefined;
   #open = false;
   /** True if the peer has the extension `wills`, so that its label of a Will can be believed. */
-  #marksWills = false;
+  #flagsWills = false;
   #paused = false;
   /** True from an acknowledgement until `#prompt` sends its ping. */
   #mayPrompt = false;
@@ -219,7 +219,7 @@ export class PeerConnection {
 
   #take(packet: PeerAcknowledgement | Incoming): void {
     if ("payload" in packet) {
-      this.events.published(this.#marksWills ? withWillMark(packet) : packet);
+      this.events.published(this.#flagsWills ? withWillFlag(packet) : packet);
     } else if (!this.#open) this.#connack(packet);
     else if (packet.type === PacketType.Disconnect) {
       this.wasTakenOver = packet.code === Reason.SessionTakenOver;
@@ -286,7 +286,7 @@ export class PeerConnection {
     this.packets.maximumPacketSize = properties.maximumPacketSize ?? LARGEST_PACKET_BYTES;
     this.#aliases = new PeerAliases(properties.topicAliasMaximum ?? 0);
     const features = featuresIn(properties.userProperties);
-    this.#marksWills = features.has("wills");
+    this.#flagsWills = features.has("wills");
     if (features.has("batch")) {
       this.#input.batches = new BatchReader(true);
       this.#batch = new BatchWriter(this.packets, () => this.flush());

@@ -203,7 +203,7 @@ export class Conflicts {
     past: readonly PastReport[],
   ): Promise<boolean> {
     const peer = this.#peer;
-    if (!this.#settling || peer === undefined || !isFirstHand(arrival!.mark)) return false;
+    if (!this.#settling || peer === undefined || !isFirstHand(arrival!.path)) return false;
     const sentMs = arrival!.receivedMs ?? Infinity;
     const later = past.filter(({ direct, ms }) => direct && ms > sentMs);
     if (later.length === 0) return false;
@@ -331,7 +331,7 @@ function timeOf({ arrival }: RelayedRequest): number | undefined {
  * undefined if that is unknown. The local arrival time cannot replace this time, because it does
  * not show the order at the remote broker.
  */
-function originMsOf({ headers, messageId, bridge: mark }: Message): number | undefined {
-  // Without a trail in its mark, the message got its id from this broker.
-  return timeIn(headers, RECEIVED_HEADER) ?? (mark.includes("@") ? timeInId(messageId) : undefined);
+function originMsOf({ headers, messageId, bridge: path }: Message): number | undefined {
+  // Without a trail in its arrival path, the message got its id from this broker.
+  return timeIn(headers, RECEIVED_HEADER) ?? (path.includes("@") ? timeInId(messageId) : undefined);
 }

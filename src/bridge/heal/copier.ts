@@ -110,7 +110,7 @@ export class ValueCopier {
     const payload = Uint8Array.fromBase64(value.payload);
     const { headers } = publishedHeaders(value.headers);
     // The arrival has no id, because this broker may have seen the value and lost it since.
-    const arrival = { ...NO_ARRIVAL, mark: name, headers, receivedMs: value.version.ms };
+    const arrival = { ...NO_ARRIVAL, path: name, headers, receivedMs: value.version.ms };
     const qos = value.qos || 1;
     const request = { topic, payload, qos, retain: value.retain, properties, arrival };
     const rules = localUser === undefined ? undefined : access.client(localUser, name)?.rules;

@@ -235,10 +235,10 @@ export class Inbox {
     let arrival = arrivalOf(packet, name)!;
     if (this.#redeliveries.repeats(packet, receiveMaximum + this.lag)) return undefined;
     if (this.screening.isReplayed(packet)) return undefined;
-    if (this.broker.peers.relays.returned(arrival.mark)) {
+    if (this.broker.peers.relays.returned(arrival.path)) {
       if (!this.screening.mayRefill(packet)) return void deps.loopsSkipped++;
       // The list of brokers is emptied, because the publisher would drop the message as a loop.
-      arrival = { ...arrival, mark: `${name}@` };
+      arrival = { ...arrival, path: `${name}@` };
     } else if (this.#echoes.swallows(packet)) return void deps.loopsSkipped++;
     if (packet.topic === "") return drop("unmappable", "it has no topic");
     const rule = this.#rule(packet.topic);
@@ -246,7 +246,7 @@ export class Inbox {
     const topic = rule.map(packet.topic);
     if (topic === undefined) return drop("unmappable", NO_TOPIC);
     const { payload, qos, retain, properties } = packet;
-    // A saguin sends QoS 2 as QoS 1 with a mark.
+    // A saguin sends QoS 2 as QoS 1, and names the original QoS in `saguin-via`.
     if (arrival.qos === 2 && !this.#allowsQos2(packet.topic)) arrival = { ...arrival, qos: 1 };
     // The number marks each later try to store this message as a repeat.
     const sending = { packetId: deps.received, dup: true };

@@ -39,8 +39,8 @@ export function readerOf(bridge: string, { filter, topic }: { filter: string; to
 }
 
 /** Returns true if the bridge named `bridge` has received `message` from its peer. */
-export function cameOver(bridge: string, { bridge: mark }: BorrowedMessage): boolean {
-  return mark.startsWith(bridge) && (mark.length === bridge.length || mark[bridge.length] === "@");
+export function cameOver(bridge: string, { bridge: path }: BorrowedMessage): boolean {
+  return path.startsWith(bridge) && (path.length === bridge.length || path[bridge.length] === "@");
 }
 
 export class OutboundRule {

@@ -37,10 +37,10 @@ class QueuedDelivery extends Outgoing {
 }
 
 /**
- * A position in the sequence of messages for one session. It has two parts, because the session has
+ * A point in the sequence of messages for one session. It has two parts, because the session has
  * two queues: one in memory, and one of stored messages.
  */
-export interface Mark {
+export interface QueuePoint {
   /** The number of deliveries that were added to the queue before this point. */
   readonly queued: number;
   readonly logEnd: Offset;
@@ -89,7 +89,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
    * The position at which this queue is paused while the retained messages for a SUBSCRIBE are
    * sent. Deliveries after this position wait. Undefined if the queue is not paused.
    */
-  #held: Mark | undefined;
+  #held: QueuePoint | undefined;
   #loan: Loan | undefined;
 
   constructor(private readonly session: Session, readonly context: Context) {
@@ -116,7 +116,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     return this.session.outbox.excess;
   }
 
-  get mark(): Mark {
+  get end(): QueuePoint {
     return { queued: this.#taken + this.length, logEnd: this.#logEnd };
   }
 
@@ -128,7 +128,7 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
     return logReaders.of(this.session)?.end ?? 0;
   }
 
-  hasSent({ queued, logEnd }: Mark): boolean {
+  hasSent({ queued, logEnd }: QueuePoint): boolean {
     return this.#taken >= queued && this.#logHasSent(logEnd);
   }
 
@@ -137,12 +137,12 @@ class LiveQueue implements DeliverySource, MessageSource, Borrower {
   }
 
   /**
-   * Messages queued before `mark` are still sent. Later messages wait, both those in memory and
+   * Messages queued before `point` are still sent. Later messages wait, both those in memory and
    * those in storage. Pass undefined to end the pause.
    */
-  holdAt(mark: Mark | undefined): void {
-    if (mark === this.#held) return;
-    this.#held = mark;
+  holdAt(point: QueuePoint | undefined): void {
+    if (point === this.#held) return;
+    this.#held = point;
     this.#moved();
   }
 

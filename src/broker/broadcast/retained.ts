@@ -15,7 +15,7 @@ import type { Context } from "../context.ts";
 import { type DeliverySource, QUANTUM } from "../session/outbox.ts";
 import type { Session } from "../session/session.ts";
 import { SessionSlot } from "../session/slot.ts";
-import { type Mark, openLiveQueue } from "./live_queue.ts";
+import { openLiveQueue, type QueuePoint } from "./live_queue.ts";
 import type { BroadcastLog, Recipient } from "./log.ts";
 import { logReaders } from "./log_reader.ts";
 import type { PublishOrder, WasRetained } from "./publish_order.ts";
@@ -41,10 +41,10 @@ interface Request {
   readonly subscribe: number;
   readonly scan: LatestScan;
   /**
-   * Marks the last message that was queued for the session when the SUBSCRIBE arrived. The retained
+   * Follows the last message that was queued for the session when the SUBSCRIBE arrived. The retained
    * messages are sent after that message, and before any message that was queued later.
    */
-  readonly mark: Mark;
+  readonly point: QueuePoint;
   /**
    * Decides which stored retained messages are sent to the new subscription. Undefined until all
    * retained messages published before the SUBSCRIBE are stored.
@@ -116,7 +116,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     readonly context: Context,
   ) {
     const live = openLiveQueue(session, context);
-    live.holdAt(live.mark);
+    live.holdAt(live.end);
     serving.set(session, this);
     session.outbox.addSource(this);
   }
@@ -163,7 +163,7 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     const request = {
       subscribe: this.#subscribes,
       scan: new LatestScan("state", this.deps.store, wanted, undefined),
-      mark: openLiveQueue(this.session, this.context).mark,
+      point: openLiveQueue(this.session, this.context).end,
       wasRetained: undefined,
     };
     this.#requests.push(request);
@@ -251,9 +251,9 @@ class RetainedValues implements DeliverySource, MessageSource, OfflineSearch {
     const request = this.#requests.peek();
     if (this.#copies.length === 0) {
       this.#sentAllBefore(request?.subscribe ?? Infinity);
-      live.holdAt(request?.mark);
+      live.holdAt(request?.point);
     }
-    if (request?.wasRetained !== undefined && live.hasSent(request.mark)) {
+    if (request?.wasRetained !== undefined && live.hasSent(request.point)) {
       this.#walk(request.scan, request.wasRetained);
     } else if (this.#copies.length > 0) this.#write();
     else if (request === undefined) this.#end();

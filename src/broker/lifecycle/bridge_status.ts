@@ -10,7 +10,7 @@ import { NO_HEADERS, NO_PROPERTIES, type Offset } from "../../storage/record.ts"
 import type { Copying } from "../publishing/copies.ts";
 import { type Publisher, storageRefusal } from "../publishing/publish.ts";
 import { Reason, type Refusal } from "../refusals/reason.ts";
-import { asWill } from "../will_mark.ts";
+import { asWill } from "../will_flag.ts";
 
 const ONLINE = Buffer.from("online");
 

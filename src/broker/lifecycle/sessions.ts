@@ -165,7 +165,7 @@ export class Sessions {
       this.context.counters.sessionExpiryShortened++;
     }
     const turn: WaitingConnect = { clientId, passable: !request.cleanStart && expiry > 0 };
-    this.store.mark(clientId);
+    this.store.raisePriority(clientId);
     this.#order.enter(turn);
     for (;;) {
       const release = await this.registry.acquire(clientId);
@@ -176,7 +176,7 @@ export class Sessions {
       release();
       const owned = await decided;
       if (owned === "again") continue;
-      this.store.unmark(clientId);
+      this.store.restorePriority(clientId);
       if (rightTo(this.get(clientId), request.login ?? request, this.deps.access) === "none") {
         return ANOTHER_USERS;
       }
@@ -211,7 +211,7 @@ export class Sessions {
         this.context.counters.connections++;
         this.deps.wills.retries.clientIsBack(request.clientId);
       }
-      this.store.unmark(request.clientId);
+      this.store.restorePriority(request.clientId);
       this.#order.end(turn, owned);
       release();
     };

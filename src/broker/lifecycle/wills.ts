@@ -12,7 +12,7 @@ import type { Publisher } from "../publishing/publish.ts";
 import { NO_ANSWER, Reason, type Refusal } from "../refusals/reason.ts";
 import type { ClientLink } from "../session/link.ts";
 import type { Session } from "../session/session.ts";
-import { asWill } from "../will_mark.ts";
+import { asWill } from "../will_flag.ts";
 import { type BridgeStatus, offlineFor } from "./bridge_status.ts";
 import { CutWills, keyOf } from "./cut_wills.ts";
 import { ReplacedConnections } from "./replaced_connections.ts";
@@ -38,7 +38,7 @@ const UNDECIDED: Refusal = { ...NO_ANSWER, storageAway: true };
  * - discarded after a normal DISCONNECT (0x00);
  * - discarded if it has a delay and another connection takes over and resumes the session;
  * - cancelled if a restart cut it off, and its device is back in time under any client id;
- * - published without its mark if its connection is replaced, and then never waits for room.
+ * - published without its flag if its connection is replaced, and then never waits for room.
  */
 export class Wills {
   /** The number of sessions whose Will Delay Interval is running. */
@@ -281,8 +281,8 @@ export class Wills {
         answered,
       } as const;
       const plain = { ...request(will), dup };
-      const marked = replacedBy === undefined ? asWill(plain) : { ...plain, isLateWill: true };
-      this.publisher.publish(marked, clientId, callback, 0, rules);
+      const request = replacedBy === undefined ? asWill(plain) : { ...plain, isLateWill: true };
+      this.publisher.publish(request, clientId, callback, 0, rules);
     });
   }
 

@@ -232,7 +232,7 @@ export class PeerPublisher extends Publisher {
     const arrival = arrivalIn(request);
     if (arrival === undefined) return message;
     return withOriginTimes(
-      { ...message, bridge: arrival.mark },
+      { ...message, bridge: arrival.path },
       arrival.receivedMs,
       arrival.expiredMs,
     );

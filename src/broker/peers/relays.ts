@@ -11,8 +11,8 @@
  * - `after` is the sequence number of the previous message on the same topic, or of Sparkplug.
  * - `step` has the numbers of a `StreamStep`, separated by commas.
  *
- * The broker stores the trail with the message, in a string that the code calls a "mark". The mark
- * also shows how the message arrived:
+ * The broker stores the trail with the message, as part of its arrival path in the field `bridge`. The
+ * path also shows how the message arrived:
  * - `<bridge>@<trail>`: over the bridge named `<bridge>` in this broker's configuration.
  * - `@<trail>`: from another broker's bridge, which connected to this broker as a client.
  */
@@ -37,7 +37,7 @@ import type { JointWrite } from "../publishing/joint_write.ts";
 import { digest } from "../publishing/messages.ts";
 import type { PublishRequest } from "../publishing/pipeline.ts";
 import { firstReceivedMs, RECEIVED_HEADER, timeIn } from "../first_receipt.ts";
-import { isWill, WILL_LABEL } from "../will_mark.ts";
+import { isWill, WILL_LABEL } from "../will_flag.ts";
 
 export const BRIDGE_GREETING = ["bridge", "saguin"] as const;
 
@@ -77,7 +77,7 @@ type Answer = (refusal: Refusal | undefined) => void;
 
 /** Describes a publish that came from another broker. */
 export interface Arrival {
-  readonly mark: string;
+  readonly path: string;
   readonly id: string | undefined;
   /**
    * The message's User Properties, without those that brokers added on the way. The configured
@@ -205,8 +205,8 @@ export class Relays {
   }
 
   /** Returns true if a bridged message has already passed through this broker. */
-  returned(mark: string): boolean {
-    return trailOf(mark).includes(this.#name);
+  returned(path: string): boolean {
+    return trailOf(path).includes(this.#name);
   }
 
   /**
@@ -215,8 +215,8 @@ export class Relays {
    * - The message has passed through this broker before.
    * - The message arrived over a bridge that is configured on this broker.
    */
-  mayLeave({ bridge: mark }: BorrowedMessage): boolean {
-    return mark === "" || (mark.startsWith("@") && !this.returned(mark));
+  mayLeave({ bridge: path }: BorrowedMessage): boolean {
+    return path === "" || (path.startsWith("@") && !this.returned(path));
   }
 
   /**
@@ -253,8 +253,8 @@ export class Relays {
     answer: Answer,
     store: (answer: Answer) => void,
   ) {
-    const { id, mark, resendable } = arrival;
-    if (this.returned(mark)) return answer(undefined);
+    const { id, path, resendable } = arrival;
+    if (this.returned(path)) return answer(undefined);
     if (id === undefined) return store(answer);
     const key = arrival.key ??= keyOf(content, id);
     const recent = this.#recent.get(key) ?? this.#older.get(key);
@@ -277,8 +277,8 @@ export class Relays {
 
   /** Adds a stored bridged message to the duplicate detection after a restart. */
   recall(message: BorrowedMessage): void {
-    const { bridge: mark, messageId } = message;
-    if (mark === "" || messageId.length > LONGEST_ID) return;
+    const { bridge: path, messageId } = message;
+    if (path === "" || messageId.length > LONGEST_ID) return;
     const key = keyOf(message, messageId);
     if (this.receipts.partlyIn(key) === undefined) this.#remember(key, message.topic);
   }
@@ -293,8 +293,8 @@ export class Relays {
       for await (
         const { offset, message } of newestRecords(stores, RESTORED_RECORDS, RESTORED_BYTES)
       ) {
-        const { bridge: mark, messageId } = message;
-        if (mark.startsWith("@") && messageId.length <= LONGEST_ID) {
+        const { bridge: path, messageId } = message;
+        if (path.startsWith("@") && messageId.length <= LONGEST_ID) {
           this.#beforeStart.set(keyOf(message, messageId), { erasures: 0, end: offset + 1 });
         }
       }
@@ -342,7 +342,7 @@ export function arrivalOf(published: Published, bridge = ""): Arrival | undefine
   const ids = userProperties?.filter(isId) ?? [];
   const plain = ids.length === 1 && ids[0][1].length <= LONGEST_ID;
   return {
-    mark: sealed ? `${bridge}@${sealed[3]}` : bridge,
+    path: sealed ? `${bridge}@${sealed[3]}` : bridge,
     id: plain ? messageId : undefined,
     headers: plain ? headers : [...ids, ...headers],
     qos: sealed && Number(sealed[2]) as QoS,
@@ -387,15 +387,15 @@ export function isRenamed({ id = "", receivedMs }: Arrival): boolean {
 }
 
 /** Returns true if a message came over a bridge, from the broker that received it first. */
-export function isFirstHand(mark: string): boolean {
-  return mark !== "" && !trailOf(mark).includes(",");
+export function isFirstHand(path: string): boolean {
+  return path !== "" && !trailOf(path).includes(",");
 }
 
 function isId([name]: Headers[number]): boolean {
   return name === ID_HEADER;
 }
 
-function trailOf(mark: string): string {
-  const at = mark.indexOf("@");
-  return at < 0 ? "" : mark.slice(at + 1);
+function trailOf(path: string): string {
+  const at = path.indexOf("@");
+  return at < 0 ? "" : path.slice(at + 1);
 }

@@ -350,11 +350,11 @@ function keyOf(slot: Slot, topic: string): string {
 }
 
 function entryOf(value: BorrowedMessage): ReportEntry {
-  const { payload, messageId, bridge: mark, clientId } = value;
+  const { payload, messageId, bridge: path, clientId } = value;
   return {
     hash: payloadHash(payload),
     ms: firstReceivedMs(value),
     id: lastingPartOf(messageId),
-    from: isFirstHand(mark) ? clientId : undefined,
+    from: isFirstHand(path) ? clientId : undefined,
   };
 }

@@ -70,7 +70,7 @@ export interface Sending {
   /** True if it may have been sent before, with the same `packetId`. */
   readonly dup?: boolean;
   readonly arrival?: { readonly id: string | undefined; readonly snapshot?: boolean };
-  /** True for the Will of a replaced connection, which has no mark. */
+  /** True for the Will of a replaced connection, which has no flag. */
   readonly isLateWill?: boolean;
 }
 

@@ -9,7 +9,7 @@ import { EarlierImportNotes } from "./earlier_notes.ts";
 import type { RecordFile } from "./file.ts";
 import { LineHashes } from "./ledger.ts";
 import { PlaceRange } from "./line.ts";
-import { MarkedLines } from "./marked_lines.ts";
+import { CrcLines } from "./crc_lines.ts";
 import type { ImportTarget } from "./target.ts";
 
 /** The digests of so many lines take a few MiB. */
@@ -36,8 +36,8 @@ export async function findKnownLines(
   if (notes.garbled.size + notes.withoutDigests.size + notes.within(file.places).length === 0) {
     return { flags, isSameFile: false };
   }
-  const marked = notes.withoutDigests.size > 0
-    ? new MarkedLines(notes, target, flags, channel.type !== "latest")
+  const byCrc = notes.withoutDigests.size > 0
+    ? new CrcLines(notes, target, flags, channel.type !== "latest")
     : undefined;
   const hashes = new LineHashes(channel.name, file.wholeHash);
   let isSameFile = false;
@@ -54,7 +54,7 @@ export async function findKnownLines(
             "--export shows what the channel has, so import a file with only the rest",
         );
       }
-      if (marked !== undefined) await marked.add(line, hashes);
+      if (byCrc !== undefined) await byCrc.add(line, hashes);
       digests.push(hashes.digest());
       places.add(hashes.place);
       if (digests.length < PART_LINES && read < file.records) continue;
@@ -62,13 +62,13 @@ export async function findKnownLines(
       for (const [at, digest] of digests.entries()) {
         if (!unknown.has(digest)) flags[read - digests.length + at] = 1;
       }
-      await marked?.compare(read === file.records);
+      await byCrc?.compare(read === file.records);
       digests = [];
       places = new PlaceRange();
     }
     progress(hashes.index + 1);
   }
-  marked?.refuseDoubts();
+  byCrc?.refuseDoubts();
   return { flags, isSameFile, fileHash: hashes.ofFile() };
 }
 

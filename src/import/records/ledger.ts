@@ -9,8 +9,8 @@ import { createHash, hash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import {
   type IMPORTED_LINES,
+  LINE_CRC_LENGTH,
   LINE_DIGEST_LENGTH,
-  MARK_LENGTH,
 } from "../../storage/notes/broker_kinds.ts";
 import type { NoteOf } from "../../storage/notes/kind.ts";
 import type { Message, Offset } from "../../storage/record.ts";
@@ -46,8 +46,8 @@ export class LineHashes {
     return whole.slice(0, LINE_DIGEST_LENGTH);
   }
 
-  mark(): string {
-    return crc32(this.#identity).toString(16).padStart(MARK_LENGTH, "0");
+  crc(): string {
+    return crc32(this.#identity).toString(16).padStart(LINE_CRC_LENGTH, "0");
   }
 
   /** The hash of this line and all before it. */
@@ -63,13 +63,13 @@ export class LineHashes {
 
 export class ImportLedger {
   #topic = "";
-  #marks = "";
+  #crcs = "";
   #digests = "";
   #places = new PlaceRange();
 
   add(line: LineHashes): void {
     this.#topic ||= line.topic();
-    this.#marks += line.mark();
+    this.#crcs += line.crc();
     this.#digests += line.digest();
     this.#places.add(line.place);
   }
@@ -82,12 +82,12 @@ export class ImportLedger {
   note(end: Offset, last: Message | undefined): LinesNote {
     const { lowest, highest } = this.#places;
     const note: LinesNote = [this.#topic, {
-      marks: this.#marks,
+      marks: this.#crcs,
       end,
       ...last && { witness: witnessOf(last) },
       lines: { digests: this.#digests, lowest, highest },
     }];
-    this.#topic = this.#marks = this.#digests = "";
+    this.#topic = this.#crcs = this.#digests = "";
     this.#places = new PlaceRange();
     return note;
   }

@@ -198,18 +198,18 @@ export function checkConnectHeaderFlags(
  * The bit in the protocol level of a CONNECT that marks the client as a bridge (mosquitto's
  * `try_private`). It is valid only below MQTT 5.
  */
-export const BRIDGE_MARK = 0x80;
+export const BRIDGE_BIT = 0x80;
 
 /**
  * Stores the protocol level in `reader.level`, where it decides the format of any error reply.
- * Returns the raw byte, with its `BRIDGE_MARK`.
+ * Returns the raw byte, with its `BRIDGE_BIT`.
  */
 function readLevel(reader: PacketReader): number {
   const { bytes, at } = reader;
   const declared = readDeclaredLevel(reader, bytes, at, reader.end);
   if (declared === undefined) return reader.overrun();
   const old = bytes[at + 1] === PROTOCOL_NAME_OF_3_1[1];
-  const level = declared & ~BRIDGE_MARK;
+  const level = declared & ~BRIDGE_BIT;
   if (old ? level !== 3 : level !== 4 && declared !== 5) {
     reader.level = old ? 3 : declared;
     reader.fail(
@@ -224,7 +224,7 @@ function readLevel(reader: PacketReader): number {
 }
 
 function decodeConnect(reader: PacketReader): ConnectPacket {
-  const bridge = (readLevel(reader) & BRIDGE_MARK) !== 0;
+  const bridge = (readLevel(reader) & BRIDGE_BIT) !== 0;
   const level = reader.level as ProtocolLevel;
   const flags = level === 3 ? meantIn31(reader.byte()) : reader.byte();
   checkConnectFlags(reader, flags, level);

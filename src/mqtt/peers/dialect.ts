@@ -8,7 +8,7 @@ import { greets, labelled } from "../../broker/peers/relays.ts";
 import { isExpired, isOnlyForNow } from "../../broker/session/delivery.ts";
 import type { BorrowedDelivery, ClientLink } from "../../broker/session/link.ts";
 import type { Session } from "../../broker/session/session.ts";
-import { withWillMark } from "../../broker/will_mark.ts";
+import { withWillFlag } from "../../broker/will_flag.ts";
 import type { Nanoseconds } from "../../platform/time/clock.ts";
 import type { Headers } from "../../storage/record.ts";
 import { type Dialect, type DialectOf, PLAIN_MQTT, type Wire } from "../dialect.ts";
@@ -78,7 +78,7 @@ class PeerDialect implements Dialect {
   }
 
   received(packet: PublishPacket): PublishPacket {
-    return this.features.has("wills") ? withWillMark(packet) : packet;
+    return this.features.has("wills") ? withWillFlag(packet) : packet;
   }
 
   #forPeer(

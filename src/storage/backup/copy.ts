@@ -7,7 +7,7 @@ import { behindLinks, removeIfThere, syncDirectory } from "../../platform/files.
 import { checkDatabase } from "../damage/check/check_database.ts";
 import { checkFilePages } from "../damage/check/file_pages.ts";
 import type { CheckedCounts, CheckReport } from "../damage/check/report.ts";
-import { STOP_MARKS } from "../database/start/stop_marks.ts";
+import { STOP_NUMBERS } from "../database/start/stop_numbers.ts";
 import {
   BESIDE_DATABASE,
   existingDatabase,
@@ -110,7 +110,7 @@ export async function copyChecked(
     progress.checking("the copy");
     leaveWalMode(partial);
     const counts = check(source, partial, progress, kind);
-    removeStopMarks(partial);
+    removeStopNumbers(partial);
     file.syncSync();
     install(partial);
     removeIfThere(partial + LOCK);
@@ -217,10 +217,10 @@ function leaveWalMode(path: string): void {
 }
 
 /** By the time that a copy is used, a broker may have run on its source. */
-function removeStopMarks(path: string): void {
+function removeStopNumbers(path: string): void {
   using database = new DatabaseSync(path);
   pragma(database, "journal_mode=MEMORY");
-  database.prepare("DELETE FROM positions WHERE channel = ?").run(STOP_MARKS);
+  database.prepare("DELETE FROM positions WHERE channel = ?").run(STOP_NUMBERS);
 }
 
 /** Throws at the first damage found. */

@@ -256,10 +256,10 @@ export interface SessionStore {
   /** May use the reserve, so that acknowledgements can be stored even when the storage is full. */
   change(change: WindowChange, priority: Priority): Promise<void>;
   /**
-   * Gives a client's writes the highest priority, until `unmark` is called. This includes writes
+   * Gives a client's writes the highest priority, until `restorePriority` is called. This includes writes
    * that are already queued. Use it while the client waits for a reply that depends on a write.
    * Calls can be nested.
    */
-  mark(clientId: string): void;
-  unmark(clientId: string): void;
+  raisePriority(clientId: string): void;
+  restorePriority(clientId: string): void;
 }

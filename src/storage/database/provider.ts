@@ -33,12 +33,17 @@ import { applyCounters, ChannelState } from "./stores/channel_state.ts";
 import type { AddedStores, OpenedContents, StoredHold } from "./requests/messages.ts";
 import { Restamping } from "./writes/restamping.ts";
 import {
-  positionsOfStopMarks,
+  positionsOfStopNumbers,
   pullBackPositions,
   recoverHolds,
   sweepPositions,
 } from "./start/start_sweeps.ts";
-import { MARKS_AT_ONCE, STOP_MARKS, stopMarkOf, stopMarkPosition } from "./start/stop_marks.ts";
+import {
+  NUMBERS_AT_ONCE,
+  STOP_NUMBERS,
+  stopNumberOf,
+  stopNumberPosition,
+} from "./start/stop_numbers.ts";
 import { DatabaseAmqp } from "./stores/amqp_store.ts";
 import { DatabaseAppend } from "./stores/append.ts";
 import { DatabaseJobs } from "./stores/jobs.ts";
@@ -325,19 +330,19 @@ export abstract class DatabaseProvider<Open extends OpenDatabase> implements Pro
     }
   }
 
-  async writeStopMarks(marks: ReadonlyMap<string, number>): Promise<void> {
-    await this.addStores([{ channel: STOP_MARKS, kind: "append" }]);
-    const store = this.append(STOP_MARKS);
-    const positions = [...marks].map((mark) => stopMarkPosition(...mark));
-    for (let at = 0; at < positions.length; at += MARKS_AT_ONCE) {
-      const some = positions.slice(at, at + MARKS_AT_ONCE);
+  async writeStopNumbers(numbers: ReadonlyMap<string, number>): Promise<void> {
+    await this.addStores([{ channel: STOP_NUMBERS, kind: "append" }]);
+    const store = this.append(STOP_NUMBERS);
+    const positions = [...numbers].map((named) => stopNumberPosition(...named));
+    for (let at = 0; at < positions.length; at += NUMBERS_AT_ONCE) {
+      const some = positions.slice(at, at + NUMBERS_AT_ONCE);
       await Promise.all(some.map((position) => store.savePosition(position, "departed")));
     }
   }
 
-  async readStopMarks(): Promise<ReadonlyMap<string, number>> {
-    const positions = await positionsOfStopMarks(this.opened().reads);
-    return new Map(positions.map(stopMarkOf).filter((mark) => mark !== undefined));
+  async readStopNumbers(): Promise<ReadonlyMap<string, number>> {
+    const positions = await positionsOfStopNumbers(this.opened().reads);
+    return new Map(positions.map(stopNumberOf).filter((named) => named !== undefined));
   }
 
   async sweepPositions(

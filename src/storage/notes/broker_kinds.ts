@@ -126,13 +126,13 @@ export const PURGED_DEAD_LETTERS = noteKind({
 });
 
 /** The characters that stand for one line in the `marks` and the `digests` of `IMPORTED_LINES`. */
-export const MARK_LENGTH = 8;
+export const LINE_CRC_LENGTH = 8;
 export const LINE_DIGEST_LENGTH = 12;
 
 /**
  * The lines of one batch of an import. `end` was the channel's next offset after the batch, and
  * `witness` is a checksum of the record or job before that. `lines` has their digests and the range of
- * their places. 0.5.0 neither writes nor reads `lines`, and knows the lines by their `marks`.
+ * their places. 0.5.0 neither writes nor reads `lines`, and knows the lines by their CRCs in `marks`.
  */
 export const IMPORTED_LINES = noteKind({
   store: IMPORTED_LINE_NOTES,

@@ -267,8 +267,8 @@ export class PostgresqlProvider extends DatabaseProvider<OpenPostgresql> {
   }
 
   /** A stop does not wait for a server that is known to be gone. */
-  override async writeStopMarks(marks: ReadonlyMap<string, number>): Promise<void> {
-    if (!this.#ownership!.seeking) return await super.writeStopMarks(marks);
+  override async writeStopNumbers(numbers: ReadonlyMap<string, number>): Promise<void> {
+    if (!this.#ownership!.seeking) return await super.writeStopNumbers(numbers);
     throw storageFailure(new Error("the server does not answer"), this.#place);
   }
 

@@ -143,7 +143,7 @@ for (const disconnects of [false, true]) {
       session.outbox.drained();
       await client.acknowledgeAll();
       await compare(client, disconnects ? Infinity : first);
-      assert.equal(rig.channel.view(session)?.mark, Infinity);
+      assert.equal(rig.channel.view(session)?.lowestOwed, Infinity);
       assert.equal(rig.channel.view(session)?.waiting, 0);
       delivered += client.delivered;
       superseded += rig.channel.superseded;

@@ -41,7 +41,7 @@ Deno.test("what waited when the connection went is served at the resume, state o
   rig.publish("s/a", "2");
   rig.publish("s/b", "2");
   rig.publish("s/c", "2");
-  assert.equal(rig.channel.view(session)?.mark, 7);
+  assert.equal(rig.channel.view(session)?.lowestOwed, 7);
   await rig.reconnect(session);
   await acknowledgeAll(session);
   assert.deepEqual(taken(session), ["R s/c=2"].toSpliced(0, 0, "s/a=2", "s/b=2"));
@@ -57,7 +57,7 @@ Deno.test("D7.1 a value that is too large ends the connection, until a SUBSCRIBE
   await quiet();
   assert.equal(linkOf(session).ended?.code, 0x95);
   assert.deepEqual(taken(session), ["R s/a=1"]);
-  assert.equal(rig.channel.view(session)?.mark, 1);
+  assert.equal(rig.channel.view(session)?.lowestOwed, 1);
   const [line] = rig.log.lines.filter(({ level }) => level === "warn");
   assert.deepEqual(
     [line.fields.channel, line.fields.client, line.fields.topic, line.fields.offset],
@@ -67,7 +67,7 @@ Deno.test("D7.1 a value that is too large ends the connection, until a SUBSCRIBE
   session.outbox.onPuback(1);
   const again = await rig.reconnect(session, new RecordingLink(5, 100));
   assert.equal(again.ended?.code, 0x95);
-  assert.equal(rig.channel.view(session)?.mark, 1);
+  assert.equal(rig.channel.view(session)?.lowestOwed, 1);
   await rig.reconnect(session);
   await acknowledgeAll(session);
   assert.deepEqual(taken(session).map((each) => each.slice(0, 6)), ["R s/a=", "R s/b=", "R s/c="]);
@@ -77,7 +77,7 @@ Deno.test("D7.1 a value that is too large ends the connection, until a SUBSCRIBE
   assert.deepEqual(taken(session).map((each) => each.slice(0, 6)), ["R s/b=", "R s/c="]);
   rig.subscribe(session, "s/#");
   await acknowledgeAll(session);
-  assert.equal(rig.channel.view(session)?.mark, Infinity);
+  assert.equal(rig.channel.view(session)?.lowestOwed, Infinity);
   await rig.reconnect(session);
   assert.deepEqual(taken(session).length, 0);
 });
@@ -90,7 +90,7 @@ Deno.test("D7.1 a live change that is too large is noted, and what follows is ow
   rig.publish("s/a", "x".repeat(200), { qos: 0 });
   rig.publish("s/b", "1", { qos: 0 });
   assert.equal(linkOf(session).ended?.code, 0x95);
-  assert.equal(rig.channel.view(session)?.mark, 1);
+  assert.equal(rig.channel.view(session)?.lowestOwed, 1);
   await rig.reconnect(session);
   assert.equal(taken(session).length, 2);
 });

@@ -213,7 +213,7 @@ Deno.test("what waits for the window is one value a topic, in the order topics b
   await acknowledgeAll(session);
   assert.deepEqual(taken(session), ["s/a=3", "s/b=2"]);
   assert.equal(rig.channel.superseded, 2);
-  assert.equal(view?.mark, Infinity);
+  assert.equal(view?.lowestOwed, Infinity);
 });
 
 Deno.test("a QoS 0 subscriber whose socket is slow gets the newest values when it drains", async () => {
@@ -249,7 +249,7 @@ Deno.test("I13 changes past the memory bound are read back from the store, delet
     got.toSorted(),
     Array.from({ length: 200 }, (_, i) => i === 150 ? "s/150=" : `s/${i}=2`).toSorted(),
   );
-  assert.equal(view?.mark, Infinity);
+  assert.equal(view?.lowestOwed, Infinity);
   rig.publish("s/1", "live again");
   assert.deepEqual(taken(session), ["s/1=live again"]);
 });
@@ -264,7 +264,7 @@ Deno.test("I13 what memory had no room for is owed when the connection goes", as
   rig.publish("s/b", "read back");
   rig.publish("s/a", "read back too");
   assert.equal(rig.channel.view(session)?.waiting, 0);
-  assert.equal(rig.channel.view(session)?.mark, 3);
+  assert.equal(rig.channel.view(session)?.lowestOwed, 3);
   await rig.reconnect(session);
   await acknowledgeAll(session);
   assert.deepEqual(taken(session), [

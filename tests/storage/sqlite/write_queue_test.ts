@@ -20,7 +20,7 @@ import { systemClock } from "../../../src/platform/time/clock.ts";
 type Answered = (answer: never, death: Error | undefined) => void;
 
 /** A queue whose writer is the test: it sees each request and answers when it is told to. */
-class Rig {
+class WriteQueueRig {
   requests: WriterRequest[] = [];
   #answers: Answered[] = [];
   now = 0;
@@ -146,7 +146,7 @@ function turn(): Promise<void> {
 }
 
 Deno.test("a lone publish is stored at once, and what arrives meanwhile shares the next transaction", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   rig.publish("a");
   await turn();
   assert.equal(rig.asked, "publish a");
@@ -163,7 +163,7 @@ Deno.test("a lone publish is stored at once, and what arrives meanwhile shares t
 });
 
 Deno.test("what is submitted in one turn of the loop is one group, of 256 entries at most", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   for (let i = 0; i < 600; i++) rig.publish(String(i));
   const groups: number[] = [];
   await turn();
@@ -177,7 +177,7 @@ Deno.test("what is submitted in one turn of the loop is one group, of 256 entrie
 });
 
 Deno.test("publish_commit_interval none is one transaction a publish", async () => {
-  const rig = new Rig({ kind: "each" });
+  const rig = new WriteQueueRig({ kind: "each" });
   rig.publish("a");
   rig.publish("b");
   await turn();
@@ -189,7 +189,7 @@ Deno.test("publish_commit_interval none is one transaction a publish", async () 
 });
 
 Deno.test("an interval closes a batch at its count or when it is over, counted from its opening", async () => {
-  const rig = new Rig({ kind: "interval", intervalMs: 10, maxRecords: 3 });
+  const rig = new WriteQueueRig({ kind: "interval", intervalMs: 10, maxRecords: 3 });
   rig.publish("a");
   await turn();
   assert.equal(rig.requests.length, 0);
@@ -216,7 +216,7 @@ Deno.test("an interval closes a batch at its count or when it is over, counted f
 });
 
 Deno.test("S15 the counters of an answer are applied before anybody hears of it, and outcomes follow in order", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   const seen: number[] = [];
   const row = {
     kind: "append" as const,
@@ -234,7 +234,7 @@ Deno.test("S15 the counters of an answer are applied before anybody hears of it,
 });
 
 Deno.test("S125 a record over its channel's bound is turned away before the transaction, its neighbours commit", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   const size = 1 + 1 + 36;
   rig.state.maxBytes = 2 * size;
   for (const name of ["a", "b", "c"]) rig.publish(name);
@@ -247,7 +247,7 @@ Deno.test("S125 a record over its channel's bound is turned away before the tran
 });
 
 Deno.test("S125 a failed transaction fails everybody in it, each as it would alone", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   rig.publish("a");
   rig.publish("b");
   await turn();
@@ -261,7 +261,7 @@ Deno.test("S125 a failed transaction fails everybody in it, each as it would alo
 });
 
 Deno.test("session writes that wait share a transaction of eight at most", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   for (let i = 0; i < 10; i++) rig.write("connected", `c${i}`);
   await turn();
   assert.equal(rig.asked, "write c0 c1 c2 c3 c4 c5 c6 c7");
@@ -271,7 +271,7 @@ Deno.test("session writes that wait share a transaction of eight at most", async
 });
 
 Deno.test("publish groups and session groups take turns and share nothing", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   for (let i = 0; i < 300; i++) rig.publish("p");
   for (let i = 0; i < 20; i++) rig.write("connected", `c${i}`);
   await turn();
@@ -284,7 +284,7 @@ Deno.test("publish groups and session groups take turns and share nothing", asyn
 });
 
 Deno.test("S130 the writer sees that a publish waits while a session transaction runs, and not otherwise", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   rig.write("connected", "c");
   await turn();
   assert.equal(Atomics.load(rig.publishWaits, 0), 0);
@@ -297,7 +297,7 @@ Deno.test("S130 the writer sees that a publish waits while a session transaction
 });
 
 Deno.test("what gave way is first in line at the next session turn, before what came meanwhile", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   for (const id of ["a", "b", "c"]) rig.write("departed", id);
   await turn();
   rig.publish("p");
@@ -310,7 +310,7 @@ Deno.test("what gave way is first in line at the next session turn, before what 
 });
 
 Deno.test("S134 four answering groups for each of the others, four departed for each connected", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   const classes = [["a", "answering"], ["d", "departed"], ["c", "connected"]] as const;
   for (const [deadLetter, priority] of classes) {
     for (let i = 0; i < 30 * 8; i++) rig.write(priority, deadLetter);
@@ -326,20 +326,20 @@ Deno.test("S134 four answering groups for each of the others, four departed for 
   assert.equal(order.length, 90);
 });
 
-Deno.test("S133 a mark moves the client's queued writes ahead, and those that join; unmark ends it", async () => {
-  const rig = new Rig();
+Deno.test("S133 a mark moves the client's queued writes ahead, and those that join; restorePriority ends it", async () => {
+  const rig = new WriteQueueRig();
   rig.write("answering", "busy");
   await turn();
   for (let i = 0; i < 9; i++) rig.write("departed", `gone${i}`);
   rig.write("departed", "back");
   rig.write("connected", "back");
-  rig.queue.sessions.mark("back");
-  rig.queue.sessions.mark("back");
-  rig.queue.sessions.unmark("back");
+  rig.queue.sessions.raisePriority("back");
+  rig.queue.sessions.raisePriority("back");
+  rig.queue.sessions.restorePriority("back");
   rig.write("connected", "back");
   await rig.commit();
   assert.equal(rig.asked, "write back back back");
-  rig.queue.sessions.unmark("back");
+  rig.queue.sessions.restorePriority("back");
   rig.write("connected", "back");
   await rig.commit();
   assert.equal(rig.asked, "write gone0 gone1 gone2 gone3 gone4 gone5 gone6 gone7");
@@ -351,7 +351,7 @@ Deno.test("S133 a mark moves the client's queued writes ahead, and those that jo
 });
 
 Deno.test("relief and maintenance take publish turns", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   rig.publish("p");
   await turn();
   rig.publish("q");
@@ -371,7 +371,7 @@ Deno.test("relief and maintenance take publish turns", async () => {
 });
 
 Deno.test("accepting ends at the bound on what waits and begins again at half", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   let resumed = 0;
   for (let i = 0; i < MOST_WAITING_ENTRIES - 1; i++) rig.publish("p");
   assert.equal(rig.queue.waiting.accepting, true);
@@ -392,7 +392,7 @@ Deno.test("accepting ends at the bound on what waits and begins again at half", 
 
 Deno.test("with acknowledge synced a publish is settled when its commit is on the disk, session writes at once", async () => {
   const waiting: ((failure: StorageFailure | undefined) => void)[] = [];
-  const rig = new Rig({ kind: "collecting" }, (then) => waiting.push(then));
+  const rig = new WriteQueueRig({ kind: "collecting" }, (then) => waiting.push(then));
   rig.publish("a");
   await turn();
   await rig.commit();
@@ -414,7 +414,7 @@ Deno.test("with acknowledge synced a publish is settled when its commit is on th
 const MANY = 1_000_000;
 
 Deno.test("I16 publishes that reach very many are settled in turns, and what was committed later after them", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   for (const name of ["a", "b", "c"]) rig.publish(name, 10, MANY);
   await turn();
   rig.release("r");
@@ -430,7 +430,7 @@ Deno.test("I16 publishes that reach very many are settled in turns, and what was
 
 Deno.test("with acknowledge synced a release is heard of before what was committed after it", async () => {
   const waiting: ((failure: StorageFailure | undefined) => void)[] = [];
-  const rig = new Rig({ kind: "collecting" }, (then) => waiting.push(then));
+  const rig = new WriteQueueRig({ kind: "collecting" }, (then) => waiting.push(then));
   rig.release("r");
   await turn();
   rig.publish("a");
@@ -442,7 +442,7 @@ Deno.test("with acknowledge synced a release is heard of before what was committ
 });
 
 Deno.test("S147 a drain waits for publishes that are settled in turns", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   for (const name of ["a", "b", "c"]) rig.publish(name, 10, MANY);
   await turn();
   const drained = rig.queue.drain(new StorageFailure("failed", "closed"))
@@ -453,7 +453,7 @@ Deno.test("S147 a drain waits for publishes that are settled in turns", async ()
 });
 
 Deno.test("a writer that is gone leaves nobody untold of what it had committed", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   for (const name of ["a", "b", "c"]) rig.publish(name, 10, MANY);
   await turn();
   rig.publish("d");
@@ -463,7 +463,7 @@ Deno.test("a writer that is gone leaves nobody untold of what it had committed",
 });
 
 Deno.test("when the writer is gone everything queued and running fails", async () => {
-  const rig = new Rig();
+  const rig = new WriteQueueRig();
   rig.publish("a");
   await turn();
   rig.publish("b");
@@ -479,7 +479,7 @@ Deno.test("when the writer is gone everything queued and running fails", async (
 
 Deno.test("a release is heard of before the publishes that one flush answers with it", async () => {
   const waiting: ((failure: StorageFailure | undefined) => void)[] = [];
-  const rig = new Rig({ kind: "collecting" }, (then) => waiting.push(then));
+  const rig = new WriteQueueRig({ kind: "collecting" }, (then) => waiting.push(then));
   const heard = rig.settled;
   rig.release("release");
   await turn();
@@ -494,7 +494,7 @@ Deno.test("a release is heard of before the publishes that one flush answers wit
 });
 
 Deno.test("one full group waits at the writer, but never before a session's write", async () => {
-  const rig = new Rig(undefined, undefined, true);
+  const rig = new WriteQueueRig(undefined, undefined, true);
   let published = 0;
   const requestsAfter = async (count: number) => {
     for (let i = 0; i < count; i++) rig.publish(String(++published));
@@ -516,7 +516,7 @@ Deno.test("one full group waits at the writer, but never before a session's writ
 });
 
 Deno.test("with a commit interval, the sessions of a returning fleet share a commit", async () => {
-  const rig = new Rig({ kind: "interval", intervalMs: 250, maxRecords: 128 });
+  const rig = new WriteQueueRig({ kind: "interval", intervalMs: 250, maxRecords: 128 });
   const writes = Array.from({ length: 65 }, (_, n) => rig.write("answering", `gateway${n}`));
   await turn();
   await rig.commit();

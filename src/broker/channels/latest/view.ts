@@ -82,7 +82,7 @@ export class LatestView implements DeliverySource, MessageSource {
   #scan: LatestScan | undefined;
   #nextScan: LatestScan | undefined;
   #spilled: Offset = NOTHING;
-  #mark: Offset = NOTHING;
+  #resumeFrom: Offset = NOTHING;
   /**
    * The offset of the oldest message that could not be sent because it exceeded the client's
    * Maximum Packet Size.
@@ -149,7 +149,7 @@ export class LatestView implements DeliverySource, MessageSource {
    * The lowest offset of a value that still has to be sent to the session, or Infinity if there is
    * none. Values that are in flight do not count.
    */
-  get mark(): Offset {
+  get lowestOwed(): Offset {
     return Math.min(this.#owedFrom(), this.#held);
   }
 
@@ -157,7 +157,7 @@ export class LatestView implements DeliverySource, MessageSource {
     // QoS 0 filters do not count, because all their values are sent again at every resume.
     const counts = (filter: string) => (this.session.subscriptions.get(filter)?.qos ?? 0) > 0;
     return Math.min(
-      this.#mark,
+      this.#resumeFrom,
       this.#scan?.lowest(counts) ?? NOTHING,
       this.#nextScan?.lowest(counts) ?? NOTHING,
       this.#waiting.lowest(),
@@ -183,7 +183,7 @@ export class LatestView implements DeliverySource, MessageSource {
     if (wanting.length === 0) return;
     this.#held = NOTHING;
     if (this.session.link === undefined) {
-      this.#mark = FIRST_OFFSET;
+      this.#resumeFrom = FIRST_OFFSET;
       return;
     }
     const scan = this.#scanToJoin();
@@ -239,7 +239,9 @@ export class LatestView implements DeliverySource, MessageSource {
       return;
     }
     if (this.#offline) {
-      if (grant.qos > 0 && record.offset > 0) this.#mark = Math.min(this.#mark, record.offset);
+      if (grant.qos > 0 && record.offset > 0) {
+        this.#resumeFrom = Math.min(this.#resumeFrom, record.offset);
+      }
       return;
     }
     if (
@@ -502,7 +504,9 @@ export class LatestView implements DeliverySource, MessageSource {
     const { message } = entry.delivery;
     const superseded = this.#inFlight.supersedes(message.topic, entry.offset);
     if (!superseded && !denied && !this.channel.isPast(message)) return true;
-    if (superseded || denied) this.#mark = Math.min(this.#mark, Math.ceil(entry.offset));
+    if (superseded || denied) {
+      this.#resumeFrom = Math.min(this.#resumeFrom, Math.ceil(entry.offset));
+    }
     if (endedByRelease(entry)) return true;
     this.#inFlight.leave(message.topic);
     return false;
@@ -520,7 +524,7 @@ export class LatestView implements DeliverySource, MessageSource {
 
   detached(): void {
     this.#owedDeletions = this.#deletionsOwed();
-    this.#mark = this.#owedFrom();
+    this.#resumeFrom = this.#owedFrom();
     this.#scan = undefined;
     this.#nextScan = undefined;
     this.#waiting.clear();
@@ -550,15 +554,15 @@ export class LatestView implements DeliverySource, MessageSource {
   #resume(): void {
     this.#resuming = false;
     this.#givenUp = undefined;
-    const mark = Math.min(this.#mark, this.#held);
+    const resumeFrom = Math.min(this.#resumeFrom, this.#held);
     const owedDeletions = this.#owedDeletions;
-    this.#mark = NOTHING;
+    this.#resumeFrom = NOTHING;
     this.#owedDeletions = undefined;
     const filters: ScanFilter[] = [];
     for (const filter of this.filters) {
       const subscription = this.session.subscriptions.get(filter);
       if (subscription === undefined) continue;
-      const from = subscription.qos === 0 ? FIRST_OFFSET : mark;
+      const from = subscription.qos === 0 ? FIRST_OFFSET : resumeFrom;
       if (from !== NOTHING) {
         filters.push({ filter, from, deletions: owedDeletions !== undefined });
       }

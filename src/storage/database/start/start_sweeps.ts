@@ -5,7 +5,7 @@ import { readerEnded } from "../../sessions/readers.ts";
 import { DatabaseAppend } from "../stores/append.ts";
 import type { ChannelPosition, StoredHold } from "../requests/messages.ts";
 import type { ReadPool } from "../requests/read_pool.ts";
-import { STOP_MARKS } from "./stop_marks.ts";
+import { STOP_NUMBERS } from "./stop_numbers.ts";
 import type { WriteQueue } from "../writes/queue.ts";
 
 const ROWS_PER_DROP = 500;
@@ -16,19 +16,19 @@ interface SweepDependencies {
   readonly stores: ReadonlyMap<string, unknown>;
 }
 
-export async function positionsOfStopMarks(reads: ReadPool): Promise<ChannelPosition[]> {
+export async function positionsOfStopNumbers(reads: ReadPool): Promise<ChannelPosition[]> {
   const found: ChannelPosition[] = [];
   for (;;) {
-    const after = [STOP_MARKS, found.at(-1)?.reader ?? ""] as const;
+    const after = [STOP_NUMBERS, found.at(-1)?.reader ?? ""] as const;
     const page = await reads.read<ChannelPosition[]>({ op: "sessionPositions", after });
-    found.push(...page.filter(({ channel }) => channel === STOP_MARKS));
-    if (page.at(-1)?.channel !== STOP_MARKS) return found;
+    found.push(...page.filter(({ channel }) => channel === STOP_NUMBERS));
+    if (page.at(-1)?.channel !== STOP_NUMBERS) return found;
   }
 }
 
 /**
  * Returns the number deleted.
- * @param secure is called at the end if stop marks were among them
+ * @param secure is called at the end if stop numbers were among them
  */
 export async function sweepPositions(
   { reads, writes, stores }: SweepDependencies,
@@ -38,17 +38,17 @@ export async function sweepPositions(
   secure: () => Promise<unknown>,
 ): Promise<number> {
   let dropped = 0;
-  let hadMarks = false;
+  let hadNumbers = false;
   let after: readonly [string, string] = ["", ""];
   for (;;) {
     const page = await reads.read<ChannelPosition[]>({ op: "sessionPositions", after });
     if (page.length === 0) break;
-    hadMarks ||= page.some(({ channel }) => channel === STOP_MARKS);
+    hadNumbers ||= page.some(({ channel }) => channel === STOP_NUMBERS);
     const last = page[page.length - 1];
     after = [last.channel, last.reader];
     // Cursors in the broadcast log are deleted together with their session, not here.
     const ended = page.filter((row) =>
-      row.channel === STOP_MARKS ||
+      row.channel === STOP_NUMBERS ||
       row.channel !== BROADCAST_LOG && readerEnded(row, held, now, maxExpiry)
     );
     for (let at = 0; at < ended.length; at += ROWS_PER_DROP) {
@@ -60,7 +60,7 @@ export async function sweepPositions(
       if (store instanceof DatabaseAppend) store.positions.delete(reader);
     }
   }
-  if (hadMarks) await secure();
+  if (hadNumbers) await secure();
   return dropped;
 }
 

@@ -113,11 +113,11 @@ export class DatabaseSessions implements SessionStore {
     if (cursor !== undefined) this.broadcastLog?.positions.set(sessionReader(clientId), cursor);
   }
 
-  mark(clientId: string): void {
-    this.writes.sessions.mark(clientId);
+  raisePriority(clientId: string): void {
+    this.writes.sessions.raisePriority(clientId);
   }
 
-  unmark(clientId: string): void {
-    this.writes.sessions.unmark(clientId);
+  restorePriority(clientId: string): void {
+    this.writes.sessions.restorePriority(clientId);
   }
 }

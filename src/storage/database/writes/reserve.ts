@@ -1,6 +1,6 @@
 import { amqpWriteRelieves } from "../requests/amqp_messages.ts";
 import { FIRST_OF_ENTRY, isNotedDeletion, RowKind, type Write } from "../requests/messages.ts";
-import { stopMarkOf } from "../start/stop_marks.ts";
+import { stopNumberOf } from "../start/stop_numbers.ts";
 
 /** The field `extra` of a serialized `Set` or `Retain` row that may use the reserved space. */
 export const USES_RESERVE = 1;
@@ -75,7 +75,7 @@ export function withoutNote(writes: readonly Write[]): Write[] | undefined {
 
 /** Returns false if the write must not delete broadcasts to find room under `max_bytes`. */
 export function mayEvict(write: Write): boolean {
-  if (write.op === "savePosition") return stopMarkOf(write.position) === undefined;
+  if (write.op === "savePosition") return stopNumberOf(write.position) === undefined;
   if (isNotedDeletion(write)) return false;
   return write.op !== "beginSession" || write.room !== "free";
 }
@@ -93,8 +93,8 @@ export function diskReserveShare(write: Write): ReserveShare {
     case "resubscribe":
       return "half";
     case "savePosition":
-      // The next start needs room to delete the stop marks.
-      return stopMarkOf(write.position) === undefined ? "all" : "half";
+      // The next start needs room to delete the stop numbers.
+      return stopNumberOf(write.position) === undefined ? "all" : "half";
     case "trimRecords":
     case "removeRecords":
     case "removeValues":

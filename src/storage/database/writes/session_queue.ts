@@ -41,7 +41,7 @@ export class SessionWriteQueue {
   };
   #counts: Record<Priority, number> = { answering: 0, departed: 0, connected: 0 };
   /** The number of replies that each client waits for. Its writes get the highest priority. */
-  #marks = new Map<string, number>();
+  #raised = new Map<string, number>();
   /** The queued session writes of lower priority, by client id. */
   #movable = new Map<string, Set<QueuedWrite>>();
   #answeringInARow = 0;
@@ -72,7 +72,7 @@ export class SessionWriteQueue {
     const group: QueuedWrite[] = [];
     while (group.length < most && this.#counts[priority] > 0) {
       const queued = list.shift()!;
-      // Skip the stale list entry of a write that `mark` has moved to a higher priority.
+      // Skip the stale list entry of a write that `raisePriority` has moved to a higher priority.
       if (queued.waitsAs !== priority) continue;
       this.#leave(queued);
       group.push(queued);
@@ -80,8 +80,8 @@ export class SessionWriteQueue {
     return { group, priority };
   }
 
-  mark(clientId: string): void {
-    this.#marks.set(clientId, (this.#marks.get(clientId) ?? 0) + 1);
+  raisePriority(clientId: string): void {
+    this.#raised.set(clientId, (this.#raised.get(clientId) ?? 0) + 1);
     const movable = this.#movable.get(clientId);
     if (movable === undefined) return;
     for (const queued of [...movable]) {
@@ -90,10 +90,10 @@ export class SessionWriteQueue {
     }
   }
 
-  unmark(clientId: string): void {
-    const marks = (this.#marks.get(clientId) ?? 0) - 1;
-    if (marks > 0) this.#marks.set(clientId, marks);
-    else this.#marks.delete(clientId);
+  restorePriority(clientId: string): void {
+    const calls = (this.#raised.get(clientId) ?? 0) - 1;
+    if (calls > 0) this.#raised.set(clientId, calls);
+    else this.#raised.delete(clientId);
   }
 
   #choose(): Priority | undefined {
@@ -116,7 +116,7 @@ export class SessionWriteQueue {
 
   #place(queued: QueuedWrite, priority: Priority): Priority {
     const { clientId } = queued;
-    const place = clientId !== undefined && this.#marks.has(clientId) ? "answering" : priority;
+    const place = clientId !== undefined && this.#raised.has(clientId) ? "answering" : priority;
     queued.waitsAs = place;
     this.#counts[place]++;
     if (clientId !== undefined && place !== "answering") {

@@ -227,8 +227,8 @@ export class MemorySessionStore implements SessionStore {
   }
 
   /** There is no priority to raise, because writes to memory are never queued. */
-  mark(_clientId: string): void {}
-  unmark(_clientId: string): void {}
+  raisePriority(_clientId: string): void {}
+  restorePriority(_clientId: string): void {}
 
   copy(): { readonly sessions: readonly SessionImage[]; readonly groups: readonly GroupImage[] } {
     const sessions: SessionImage[] = [];

@@ -11,7 +11,7 @@ import {
   type StorageImage,
   type StoreKind,
 } from "../../contract.ts";
-import { STOP_MARKS } from "../../database/start/stop_marks.ts";
+import { STOP_NUMBERS } from "../../database/start/stop_numbers.ts";
 import { sqliteCode } from "../../sqlite/errors/result_codes.ts";
 import { FIRST_OFFSET, type Offset, type StoredRecord } from "../../record.ts";
 import { withoutSessionCursors } from "../../sessions/readers.ts";
@@ -169,8 +169,8 @@ export class DatabaseExport implements StorageExport {
 
   /** Must agree with `isUnused` in `transfer.ts`, or the manifest would list the wrong files. */
   #inUse({ name, next }: SourceChannel): boolean {
-    // A memory provider would not delete stop marks when it runs.
-    if (name === STOP_MARKS) return false;
+    // A memory provider would not delete stop numbers when it runs.
+    if (name === STOP_NUMBERS) return false;
     if (name === BROADCAST_LOG ? this.#count("share_groups") > 0 : next !== FIRST_OFFSET) {
       return true;
     }

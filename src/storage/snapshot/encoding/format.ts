@@ -66,7 +66,7 @@ export const STORE_KINDS = ["append", "latest", "queue"] as const;
 export const IN_FLIGHT_STATES = ["sent", "received"] as const;
 
 /**
- * A record has no field for the mark of a Will, so its `bridge` ends with this text, which no real
+ * A record has no field for the flag of a Will, so its `bridge` ends with this text, which no real
  * one does. Version 0.4.0 reads it as a trail of brokers, and still forwards the message.
  */
 export const WILL_SUFFIX = "@(Will)";

@@ -1,14 +1,14 @@
 /**
- * Finds the lines that 0.5.0 has imported. Its notes have only a CRC-32 of each line, the mark, and
- * among many lines some marks are equal by chance. So an equal mark needs a second proof:
+ * Finds the lines that 0.5.0 has imported. Its notes have only a CRC-32 of each line (in `marks`), and
+ * among many lines some CRCs are equal by chance. So an equal CRC needs a second proof:
  *
  * - the file has the same lines from its beginning as the imported one,
- * - the record that was stored for the mark has the line's id, time and topic, or
+ * - the record that was stored for the CRC has the line's id, time and topic, or
  * - that record is gone, and the line fits the note's witness or stands close to a proven line.
  */
 import { hash } from "node:crypto";
 import { ERASED_TOPIC } from "../../storage/logs/erased.ts";
-import { LINE_DIGEST_LENGTH, MARK_LENGTH } from "../../storage/notes/broker_kinds.ts";
+import { LINE_CRC_LENGTH, LINE_DIGEST_LENGTH } from "../../storage/notes/broker_kinds.ts";
 import type { Message } from "../../storage/record.ts";
 import { ImportStopped } from "../reading.ts";
 import type { EarlierImportNotes } from "./earlier_notes.ts";
@@ -22,40 +22,40 @@ const CLOSE = 64;
 /** The end of a part is compared again with the next, which may have the rest of a note's lines. */
 const CARRIED_LINES = 2_000;
 
-/** If chance explains fewer equal marks than this, even one is not put down to it. */
+/** If chance explains fewer equal CRCs than this, even one is not put down to it. */
 const LEAST_CHANCE = 1e-4;
 
-interface MarkedLine {
+interface CrcLine {
   readonly index: number;
   readonly offset: number;
-  readonly mark: number;
+  readonly crc: number;
   readonly witness: number;
   /** A digest of the id and the topic. */
   readonly heading: string;
   readonly time: Message["timestamp"];
-  /** Set if a mark equals this line's without a proof: alone, or close to another such. */
+  /** Set if a CRC equals this line's without a proof: alone, or close to another such. */
   doubt: "alone" | "close" | undefined;
 }
 
-interface MarkMatch {
-  readonly line: MarkedLine;
-  /** Where the channel stored the record of the mark. */
+interface CrcMatch {
+  readonly line: CrcLine;
+  /** Where the channel stored the record of the CRC. */
   readonly storedAt: number;
   /** Undefined while nothing proves or disproves it. */
   isSame: boolean | undefined;
 }
 
-export class MarkedLines {
-  /** The note that the file has followed from its first line on, and the place in its marks. */
+export class CrcLines {
+  /** The note that the file has followed from its first line on, and the place in its CRCs. */
   #followed: NotedLines | undefined;
   #at = 0;
   #hasDiverged = false;
-  readonly #part: MarkedLine[] = [];
+  readonly #part: CrcLine[] = [];
   readonly #doubts = {
     alone: { lines: 0, offsets: new PlaceRange() },
     close: { lines: 0, offsets: new PlaceRange() },
   };
-  /** The number of equal marks that chance alone is expected to cause. */
+  /** The number of equal CRCs that chance alone is expected to cause. */
   #byChance = 0;
 
   /**
@@ -71,13 +71,13 @@ export class MarkedLines {
 
   /** Must be given every line in order. */
   async add(line: RecordLine, hashes: LineHashes): Promise<void> {
-    const mark = hashes.mark();
-    if (!this.#hasDiverged) await this.#follow(mark, hashes);
+    const crc = hashes.crc();
+    if (!this.#hasDiverged) await this.#follow(crc, hashes);
     if (!this.hasRecords || !isExported(line)) return;
     this.#part.push({
       index: hashes.index,
       offset: hashes.place,
-      mark: parseInt(mark, 16) | 0,
+      crc: parseInt(crc, 16) | 0,
       witness: witnessOf(line.message),
       heading: headingOf(line.message),
       time: line.message.timestamp,
@@ -85,8 +85,8 @@ export class MarkedLines {
     });
   }
 
-  async #follow(mark: string, hashes: LineHashes): Promise<void> {
-    if (!this.#followed?.marks.startsWith(mark, this.#at)) {
+  async #follow(crc: string, hashes: LineHashes): Promise<void> {
+    if (!this.#followed?.marks.startsWith(crc, this.#at)) {
       this.#followed = await this.notes.read(hashes.topic());
       this.#at = 0;
       if (this.#followed === undefined || !await this.notes.wasStored(this.#followed)) {
@@ -94,7 +94,7 @@ export class MarkedLines {
         return;
       }
     }
-    this.#at += MARK_LENGTH;
+    this.#at += LINE_CRC_LENGTH;
     if (this.#followed.lines === undefined) this.flags[hashes.index] = 1;
   }
 
@@ -102,12 +102,12 @@ export class MarkedLines {
   async compare(isLast: boolean): Promise<void> {
     const part = this.#part;
     const unknown = part.filter(({ index }) => !this.flags[index]).length;
-    const byMark = Map.groupBy(part, ({ mark }) => mark);
+    const byCrc = Map.groupBy(part, ({ crc }) => crc);
     for (const topic of unknown === 0 ? [] : this.notes.withoutDigests) {
       const note = await this.notes.read(topic);
       if (note === undefined) continue;
-      this.#byChance += unknown * note.marks.length / MARK_LENGTH / 2 ** 32;
-      const matches = matchesOf(note, byMark);
+      this.#byChance += unknown * note.marks.length / LINE_CRC_LENGTH / 2 ** 32;
+      const matches = matchesOf(note, byCrc);
       if (matches.every(({ line }) => this.flags[line.index])) continue;
       if (await this.notes.wasStored(note)) await this.#judge(note, matches);
     }
@@ -118,8 +118,8 @@ export class MarkedLines {
     }
   }
 
-  async #judge({ end, witness }: NotedLines, all: MarkMatch[]): Promise<void> {
-    const records = new Map<number, Pick<MarkedLine, "heading" | "time">>();
+  async #judge({ end, witness }: NotedLines, all: CrcMatch[]): Promise<void> {
+    const records = new Map<number, Pick<CrcLine, "heading" | "time">>();
     const stored = this.target.records(all[0].storedAt, all.at(-1)!.storedAt + 1);
     for await (const { offset, message } of stored) {
       if (message.topic === ERASED_TOPIC) continue;
@@ -145,7 +145,7 @@ export class MarkedLines {
   }
 
   /**
-   * Lines whose marks chance explains count as new, or else no large file could be imported.
+   * Lines whose CRCs chance explains count as new, or else no large file could be imported.
    * @throws ImportStopped
    */
   refuseDoubts(): void {
@@ -163,12 +163,12 @@ export class MarkedLines {
   }
 }
 
-function matchesOf({ marks, end }: NotedLines, byMark: Map<number, MarkedLine[]>): MarkMatch[] {
-  const view = new DataView(Uint8Array.fromHex(marks).buffer);
-  const count = marks.length / MARK_LENGTH;
-  const matches: MarkMatch[] = [];
+function matchesOf({ marks: crcs, end }: NotedLines, byCrc: Map<number, CrcLine[]>): CrcMatch[] {
+  const view = new DataView(Uint8Array.fromHex(crcs).buffer);
+  const count = crcs.length / LINE_CRC_LENGTH;
+  const matches: CrcMatch[] = [];
   for (let at = 0; at < count; at++) {
-    for (const line of byMark.get(view.getInt32(4 * at)) ?? []) {
+    for (const line of byCrc.get(view.getInt32(4 * at)) ?? []) {
       matches.push({ line, storedAt: end - count + at, isSame: undefined });
     }
   }
@@ -176,8 +176,8 @@ function matchesOf({ marks, end }: NotedLines, byMark: Map<number, MarkedLine[]>
 }
 
 /** Groups the matches that follow each other closely, in both the file and the note. */
-function closeRuns(matches: readonly MarkMatch[]): MarkMatch[][] {
-  const runs: MarkMatch[][] = [];
+function closeRuns(matches: readonly CrcMatch[]): CrcMatch[][] {
+  const runs: CrcMatch[][] = [];
   for (const match of matches.toSorted((a, b) => a.line.index - b.line.index)) {
     const last = runs.at(-1)?.at(-1);
     const gap = last ? (match.line.index - last.line.index) * (match.storedAt - last.storedAt) : 0;

@@ -1,10 +1,10 @@
 /**
- * The mark of a Will. It is stored among a message's properties, but no packet has a field for it, so
+ * The flag of a Will. It is stored among a message's properties, but no packet has a field for it, so
  * clients can neither see nor set it. Two saguins pass it on if they share the extension `wills`.
  */
 import type { BorrowedMessage, Headers, PublishProperties } from "../storage/record.ts";
 
-/** Carries the mark between two saguins. Like every `saguin-*` User Property, it is not stored. */
+/** Carries the flag between two saguins. Like every `saguin-*` User Property, it is not stored. */
 export const WILL_LABEL = ["saguin-will", "1"] as const;
 
 /** Returns true if this broker, or a saguin that forwarded it, published the message as a Will. */
@@ -16,7 +16,7 @@ export function asWill<P extends { readonly properties: PublishProperties }>(pub
   return { ...publish, properties: { ...publish.properties, will: true } };
 }
 
-/** Marks a publish that has the label. Call it only for a connection with the extension `wills`. */
+/** Flags a publish that has the label. Call it only for a connection with the extension `wills`. */
 export function withWillMark<
   P extends { readonly properties: PublishProperties & { readonly userProperties?: Headers } },
 >(publish: P): P {
