@@ -5,7 +5,7 @@ import type { ReadingOrder } from "./order.ts";
 import type { ArrivedReading } from "./pace.ts";
 import type { DeviceName } from "./readings.ts";
 import type { DeviceClock } from "./reset_clock.ts";
-import type { SenderStanding } from "./standing.ts";
+import type { SenderState } from "./ranking.ts";
 
 interface DeviceState extends DeviceName, DeviceClock {
   /** The value and the times of the current reading, and the `origin` of its message. */
@@ -22,7 +22,7 @@ interface DeviceState extends DeviceName, DeviceClock {
   waitHasEnded?: boolean;
   /** That of the sender's last Sparkplug birth. */
   birthId?: string;
-  isDead?: SenderStanding["isDead"];
+  isDead?: SenderState["isDead"];
   /** The birth's value, while `holds` comes from the history that has followed that birth. */
   returnsTo?: ReadingValue;
   holds: boolean;
@@ -62,8 +62,8 @@ export interface DeviceNote extends DeviceState {
 export interface WatchedDevice extends DeviceState, DevicePeriods {
   /** True once the device has reported to this watch. */
   heard: boolean;
-  birth?: SenderStanding["birth"];
-  dataValue?: SenderStanding["dataValue"];
+  birth?: SenderState["birth"];
+  dataValue?: SenderState["dataValue"];
   /** True once a Will, a birth or what followed a death has counted in this run. */
   isRanked?: boolean;
   /** Under a rule on a value, what is known of its older readings. */

@@ -75,17 +75,17 @@ function recallValue(
   time: RunningTime,
 ): ReadingOrder | undefined {
   const rows = reading.rows ?? [reading];
-  const { current, standing, order } = replayed(rows, rule, time, device);
+  const { current, sender, order } = replayed(rows, rule, time, device);
   const isOutdatedDeath = reading.role === "will" && current.role === "birth";
   if (device.heard) {
-    if (device.resentUpTo === undefined && isUnset(standing, device.time)) {
-      advanceClock(standing, device, time.wall());
-      watch.note(Object.assign(device, { setTime: standing.setTime, reset: standing.reset }));
+    if (device.resentUpTo === undefined && isUnset(sender, device.time)) {
+      advanceClock(sender, device, time.wall());
+      watch.note(Object.assign(device, { setTime: sender.setTime, reset: sender.reset }));
       return;
     }
     // What has arrived during the search is newer, unless the table shows that it was late.
     const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
-    if (!canBeLate || standing.time <= device.time || standing.time > time.wall()) return;
+    if (!canBeLate || sender.time <= device.time || sender.time > time.wall()) return;
     if (!device.dismissed) watch.report(device, current.value, meets(rule, current.value));
   } else if (current.role !== undefined && reading.receivedAt < (device.receivedAt ?? 0)) {
     // The search has not found the reading that has followed this birth or Will.
@@ -93,13 +93,13 @@ function recallValue(
   } else if (isOlder(current, device) && !isOutdatedDeath) {
     // The search may have ended within an upload, and then the note knows better.
     if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
-    const isKnown = order.state === "fallen" || standing.reset !== undefined ||
+    const isKnown = order.state === "fallen" || sender.reset !== undefined ||
       rows.some(({ role }) => role !== undefined);
     if (!isKnown && looksStored(rows)) return;
   }
-  const { reset } = standing;
+  const { reset } = sender;
   const isNoteOutdated = reset?.to !== device.reset?.to;
-  Object.assign(device, standing, { value: current.value, birthId: device.birthId, reset });
+  Object.assign(device, sender, { value: current.value, birthId: device.birthId, reset });
   if (!device.heard) device.receivedAt = reading.receivedAt;
   if (isNoteOutdated) watch.note(device);
   // A birth that ends a death may have no value by which the rule could judge it.

@@ -21,13 +21,13 @@ import {
 } from "./reset_clock.ts";
 import type { RunningTime } from "./running_time.ts";
 import {
-  advanceStanding,
+  advanceSender,
   isBeforeBirth,
   isSuperseded,
   outranks,
-  type SenderStanding,
+  type SenderState,
   yieldingTo,
-} from "./standing.ts";
+} from "./ranking.ts";
 
 /**
  * Returns the last reading that counts, and the state in which the rows leave the device.
@@ -39,53 +39,53 @@ export function replayed(
   rule: AlertRule,
   time: RunningTime,
   noted: Pick<WatchedDevice, "waitHasEnded" | keyof DeviceClock>,
-): { current: DeviceReading; standing: SenderStanding & DeviceClock; order: ReadingOrder } {
+): { current: DeviceReading; sender: SenderState & DeviceClock; order: ReadingOrder } {
   const arrivalOf = (wall: number) => time.running() - Math.max(0, time.wall() - wall);
   let current = rows.at(-1)!;
   let order = UNHEARD;
   const { waitHasEnded, setTime, reset } = noted;
   // The last reading of the set clock may lie further back than the search has gone.
-  const standing: SenderStanding & DeviceClock = { time: 0, ...reset && { setTime, reset } };
+  const sender: SenderState & DeviceClock = { time: 0, ...reset && { setTime, reset } };
   let previous: DeviceReading | undefined;
   const follow = (step: OrderStep) => {
     order = step.order;
     const counted = step.counted as DeviceReading | undefined;
     if (counted === undefined) return;
     const held = previous !== undefined && meets(rule, current.value);
-    if (!isBeforeBirth(standing, counted)) current = counted;
-    advanceClock(standing, counted, counted.receivedAt);
-    advanceStanding(standing, counted, meets(rule, counted.value), held);
+    if (!isBeforeBirth(sender, counted)) current = counted;
+    advanceClock(sender, counted, counted.receivedAt);
+    advanceSender(sender, counted, meets(rule, counted.value), held);
   };
   let open: OpenBirths<unknown> = NO_BIRTHS;
   for (const row of rows.toReversed()) {
-    if (isSuperseded(standing, row)) continue;
+    if (isSuperseded(sender, row)) continue;
     // Releases up to 0.4.0 did not mark an NDEATH as outdated.
     if (row.role === "will" && !row.hasCounted && isOutdatedDeath(open, row.bdSeq)) continue;
     if (row.role !== undefined) {
       open = row.role === "will" ? NO_BIRTHS : afterBirth(open, row.bdSeq);
     }
     const at = arrivalOf(row.receivedAt);
-    follow(afterTime(order, standing, at));
+    follow(afterTime(order, sender, at));
     if (outranks(row, previous?.receivedAt)) {
-      Object.assign(standing, yieldingTo(standing, row));
+      Object.assign(sender, yieldingTo(sender, row));
     }
     // With `byOrigin`, the times of receipt may be those of a gateway.
-    const wasSetBack = !rule.byOrigin && row.receivedAt < standing.time;
+    const wasSetBack = !rule.byOrigin && row.receivedAt < sender.time;
     const holds = meets(rule, row.value);
     const isResent = wasResent(noted, row.time);
     // A gateway's times, which the rows may lack, can have shown that the clock did restart.
     const isBacklog = row.time !== reset?.to && meets(rule, current.value) &&
-      expectsBacklog(standing, row.receivedAt);
+      expectsBacklog(sender, row.receivedAt);
     const least = wasSetBack || previous === undefined
       ? 0
-      : leastTime(standing, row, isResent || isBacklog);
-    if (holds) noteMet(standing, row, row.receivedAt);
-    const last = { time: least, measuredAt: standing.measuredAt };
+      : leastTime(sender, row, isResent || isBacklog);
+    if (holds) noteMet(sender, row, row.receivedAt);
+    const last = { time: least, measuredAt: sender.measuredAt };
     follow(afterReading(order, last, { ...row, at, holds, mayBeResent: isResent }));
     previous = row;
   }
-  if (waitHasEnded) follow(afterTime(order, standing, Infinity));
-  return { current, standing, order };
+  if (waitHasEnded) follow(afterTime(order, sender, Infinity));
+  return { current, sender, order };
 }
 
 /** Returns true if these rows, last arrival first, seem to begin within an upload of stored ones. */

@@ -26,7 +26,7 @@ import {
   resentUpToAfter,
 } from "./reset_clock.ts";
 import type { Provenance } from "./senders.ts";
-import { advanceStanding, isBeforeBirth, isSuperseded, outranks, yieldingTo } from "./standing.ts";
+import { advanceSender, isBeforeBirth, isSuperseded, outranks, yieldingTo } from "./ranking.ts";
 import type { LastReadings } from "./stored_rows.ts";
 import { RuleWatch, type WatchDependencies, type WatchTerms } from "./watch.ts";
 
@@ -264,7 +264,7 @@ export class TableRule {
     const isHistory = !this.isSilence && isBeforeBirth(device, reading);
     const wasUnset = device.reset !== undefined;
     advanceClock(device, reading, origin ?? this.deps.time.wall());
-    advanceStanding(device, reading, holds, device.holds);
+    advanceSender(device, reading, holds, device.holds);
     device.origin = origin;
     device.isRanked ||= reading.role !== undefined;
     // History tells what happened during an outage, but cannot end the alert of the present value.

@@ -10,11 +10,11 @@ import { ask } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { logSteps } from "./log_steps.ts";
-import { Plant } from "./plant.ts";
+import { OperatedPlant } from "./plant.ts";
 
 for (const provider of ["sqlite", "memory"] as const) {
   Deno.test(`records and moves on ${provider}`, async (t) => {
-    await using plant = await Plant.open({ provider });
+    await using plant = await OperatedPlant.open({ provider });
     await logSteps(t, plant, async () => {
       await (provider === "sqlite" ? plant.broker.kill() : plant.broker.stop());
       await plant.broker.startAgain();
@@ -114,7 +114,7 @@ Deno.test("in a long log, a search and a count end in time, and say so", async (
   const { complete, reached } = await searchBackwards(store, 1_000_001, 25, choice, clock);
   assert.ok(!complete && reached < 1_000_001 && clock.monotonic() <= 1_200);
   const progress = {
-    standing: { offset: 500_001, acknowledgedRanges: [1, 9] },
+    position: { offset: 500_001, acknowledgedRanges: [1, 9] },
     inFlight: [500_001],
   };
   const reader = { progress, filters: undefined, gets: () => true, sure: true };

@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import {
   doneStretches,
-  type Standing,
+  type ReaderPosition,
   withDoneRanges,
 } from "../../broker/channels/append/acknowledged.ts";
 import { AppendCursor, isTrimmed, type ReadChannel } from "../../broker/channels/append/cursor.ts";
@@ -117,7 +117,7 @@ export class LogSource implements BridgeSource {
     private readonly rule: OutboundRule,
     private readonly log: Readable,
     readonly lane: BridgeLane,
-    stored: Standing | undefined,
+    stored: ReaderPosition | undefined,
   ) {
     const { reader, deps: { losses, context: { clock, drain } } } = rule;
     const filters = [rule.filter];
@@ -149,10 +149,10 @@ export class LogSource implements BridgeSource {
       stored: stored ?? { offset: 0 },
       current: () => withDoneRanges({ offset: this.position }, this.#hidden),
       // Sending waits for these writes, so they get priority over the writes of idle sessions.
-      save: (standing) =>
+      save: (position) =>
         this.held.storeWith(async () => {
           losses.saveWithPosition();
-          await Promise.all([this.stream.save(), save(standing, "answering")]);
+          await Promise.all([this.stream.save(), save(position, "answering")]);
         }),
       // A failed write also advances the window, so that records are still forwarded when the disk
       // is full.

@@ -253,10 +253,10 @@ export async function seekSession(
 ): Promise<void> {
   const reading = channel.consumer(session);
   if (reading !== undefined) return await reading.seekStored(offset, () => moved(offset));
-  const standing = channel.standingAt(offset);
+  const position = channel.positionAt(offset);
   await replacePosition(channel, {
     reader: sessionReader(session.clientId),
-    ...standing,
+    ...position,
     expiry: session.lifetime.expiry,
     lastSeen: clock.wall(),
   });
@@ -266,7 +266,7 @@ export async function seekSession(
   else {
     // Keep the position in a paused consumer, so that a CONNECT can check it against retention
     // without a read.
-    channel.join(session, standing, false).pause(true);
+    channel.join(session, position, false).pause(true);
     moved(offset);
   }
 }

@@ -6,7 +6,7 @@ import { type LatestStore, type Provider, sessionReader } from "../../storage/co
 import { groupReader } from "../../storage/sessions/readers.ts";
 import type { Offset } from "../../storage/record.ts";
 import { intersects } from "../../topics/filter.ts";
-import type { Standing } from "../channels/append/acknowledged.ts";
+import type { ReaderPosition } from "../channels/append/acknowledged.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
@@ -47,7 +47,7 @@ export class AddedChannels {
   readonly #appends: readonly AppendChannel[];
   readonly #starts = new Map<AppendChannel, Offset>();
   /** The positions that this reload has stored, by channel and reader. */
-  readonly #saved = new Map<string, Standing>();
+  readonly #saved = new Map<string, ReaderPosition>();
   /**
    * The topics on which clients have published since this reload added a `latest` channel for them.
    * The old retained messages of these topics are outdated, so they must not be moved into the
@@ -84,9 +84,9 @@ export class AddedChannels {
         future.touched(filter).includes(channel);
       const save = (reader: string, offset: Offset, expiry: number) => {
         if (known.has(reader)) return;
-        const standing = channel.standingAt(offset);
-        this.#saved.set(`${channel.name} ${reader}`, standing);
-        const position = { reader, ...standing, expiry, lastSeen };
+        const start = channel.positionAt(offset);
+        this.#saved.set(`${channel.name} ${reader}`, start);
+        const position = { reader, ...start, expiry, lastSeen };
         writes.push(channel.store.savePosition(position, "answering"));
       };
       for (const session of sessions.values()) {

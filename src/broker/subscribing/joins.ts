@@ -2,7 +2,7 @@ import type { StoredSubscription } from "../../storage/contract.ts";
 import type { Headers } from "../../storage/record.ts";
 import { intersects, isSystem } from "../../topics/filter.ts";
 import type { Broadcast } from "../broadcast/broadcast.ts";
-import type { Standing } from "../channels/append/acknowledged.ts";
+import type { ReaderPosition } from "../channels/append/acknowledged.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { LatestChannel } from "../channels/latest/channel.ts";
 import type { QueueChannel } from "../channels/queue/channel.ts";
@@ -50,7 +50,7 @@ export class Joins {
     session: Session,
     userProperties: Headers | undefined,
     granted: readonly Grantable[],
-    positions: ReadonlyMap<AppendChannel, Standing | undefined>,
+    positions: ReadonlyMap<AppendChannel, ReaderPosition | undefined>,
   ): void {
     const deletions = (userProperties ?? []).some(([name]) => name === "saguin-deletions");
     const scans: string[] = [];
@@ -83,7 +83,7 @@ export class Joins {
   #joinAppend(
     session: Session,
     channel: AppendChannel,
-    stored: Standing | undefined,
+    stored: ReaderPosition | undefined,
     fromNow: boolean,
   ): void {
     const known = channel.consumer(session);

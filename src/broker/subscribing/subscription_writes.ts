@@ -10,7 +10,7 @@ import {
 } from "../../storage/contract.ts";
 import { allFlushed } from "../../storage/contract/flushes.ts";
 import type { Offset } from "../../storage/record.ts";
-import type { Standing } from "../channels/append/acknowledged.ts";
+import type { ReaderPosition } from "../channels/append/acknowledged.ts";
 import type { AppendChannel } from "../channels/append/channel.ts";
 import type { Channel } from "../channels/channel.ts";
 import type { ConsumerGroups } from "../channels/groups/consumer_groups.ts";
@@ -23,7 +23,7 @@ import { isPlain, isShared } from "./filter_admission.ts";
 import type { Grantable } from "./joins.ts";
 
 /** Where a session begins in each channel. A position is undefined if none was saved. */
-export type Starts = Map<AppendChannel, Standing | undefined>;
+export type Starts = Map<AppendChannel, ReaderPosition | undefined>;
 
 /** The outcome of the write that is flushed before a change takes effect. */
 export interface FirstWrite {
@@ -133,7 +133,7 @@ export class SubscriptionWrites {
   async #storeStarts(session: Session, granted: readonly Grantable[], starts: Starts) {
     const unsaved = session.lifetime.stored ? [...starts].filter(([, start]) => !start) : [];
     await Promise.all(unsaved.map(([channel]) => {
-      const start = channel.standingAt(channel.start);
+      const start = channel.positionAt(channel.start);
       starts.set(channel, start);
       return channel.store.savePosition({
         reader: sessionReader(session.clientId),

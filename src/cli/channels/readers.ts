@@ -33,9 +33,9 @@ async function ofLog(source: ChannelData, channel: ChannelCounters): Promise<Lis
   const positions = await source.positions(channel);
   // A running broker may have moved on, and no position should seem to lie beyond the end.
   const { floor, next } = await source.channel(channel.name) ?? channel;
-  const readers = positions.flatMap((standing) => {
-    const { reader, offset: position } = standing;
-    const behind = sizeOf(subtract(owedRanges(standing), [[0, floor], [next, Infinity]]));
+  const readers = positions.flatMap((stored) => {
+    const { reader, offset: position } = stored;
+    const behind = sizeOf(subtract(owedRanges(stored), [[0, floor], [next, Infinity]]));
     const named = nameOf(reader);
     return named ? { ...named, position, behind, missed: Math.max(0, floor - position) } : [];
   });

@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
-import { Acknowledged, type Standing } from "../../../src/broker/channels/append/acknowledged.ts";
+import {
+  Acknowledged,
+  type ReaderPosition,
+} from "../../../src/broker/channels/append/acknowledged.ts";
 import { rangesText, readRanges } from "../../../src/storage/sessions/acknowledged_ranges.ts";
 import { seeded } from "../../support/random.ts";
 
@@ -10,7 +13,7 @@ for (const most of [3, Infinity]) {
     const random = seeded(`acknowledged ${most}`);
     for (let round = 0; round < 300; round++) {
       const done = new Set<number>();
-      let stored: Standing = { offset: 1 };
+      let stored: ReaderPosition = { offset: 1 };
       while (stored.offset < END) {
         const acknowledged: Acknowledged = new Acknowledged(stored);
         const open: number[] = [];
@@ -26,7 +29,7 @@ for (const most of [3, Infinity]) {
           }
           next++;
         }
-        const { offset, acknowledgedRanges } = acknowledged.standing(open, next, most);
+        const { offset, acknowledgedRanges } = acknowledged.position(open, next, most);
         assert.ok((acknowledgedRanges?.length ?? 0) <= 2 * most);
         stored = { offset, ...readRanges(rangesText(acknowledgedRanges)) };
       }

@@ -7,35 +7,35 @@ import type { Offset } from "../../../storage/record.ts";
 import { type OffsetRanges, subtract } from "../../../storage/logs/offset_ranges.ts";
 
 /** The lowest unacknowledged offset, and the ranges of higher offsets that are acknowledged. */
-export interface Standing {
+export interface ReaderPosition {
   readonly offset: Offset;
   readonly acknowledgedRanges?: AcknowledgedRanges;
 }
 
 /** What a reader has acknowledged, and the offsets that it has been sent beyond that, ascending. */
 export interface ReaderProgress {
-  readonly standing: Standing;
+  readonly position: ReaderPosition;
   readonly inFlight: readonly Offset[];
 }
 
-export function sameStanding(a: Standing, b: Standing): boolean {
+export function samePosition(a: ReaderPosition, b: ReaderPosition): boolean {
   return a.offset === b.offset &&
     String(a.acknowledgedRanges ?? "") === String(b.acknowledgedRanges ?? "");
 }
 
-export function withDone(standing: Standing, offsets: readonly Offset[]): Standing {
-  return withDoneRanges(standing, offsets.map((at) => [at, at + 1]));
+export function withDone(position: ReaderPosition, offsets: readonly Offset[]): ReaderPosition {
+  return withDoneRanges(position, offsets.map((at) => [at, at + 1]));
 }
 
 /** Returns the offsets that a reader has yet to acknowledge. */
-export function owedRanges(standing: Standing): OffsetRanges {
-  return subtract([[standing.offset, Infinity]], doneStretches(standing));
+export function owedRanges(position: ReaderPosition): OffsetRanges {
+  return subtract([[position.offset, Infinity]], doneStretches(position));
 }
 
-export function withDoneRanges(standing: Standing, ranges: OffsetRanges): Standing {
-  const done = [...doneStretches(standing), ...ranges].sort(([a], [b]) => a - b);
+export function withDoneRanges(position: ReaderPosition, ranges: OffsetRanges): ReaderPosition {
+  const done = [...doneStretches(position), ...ranges].sort(([a], [b]) => a - b);
   const acknowledgedRanges: number[] = [];
-  let { offset } = standing;
+  let { offset } = position;
   let end = offset;
   for (const [from, to] of done) {
     if (to <= end) continue;
@@ -51,7 +51,7 @@ export function withDoneRanges(standing: Standing, ranges: OffsetRanges): Standi
 /** `from` is inclusive and `to` is exclusive. */
 type Stretch = readonly [from: Offset, to: Offset];
 
-export function doneStretches({ offset, acknowledgedRanges = [] }: Standing): Stretch[] {
+export function doneStretches({ offset, acknowledgedRanges = [] }: ReaderPosition): Stretch[] {
   const stretches: Stretch[] = [];
   for (let i = 0; i < acknowledgedRanges.length; i += 2) {
     const from = offset + acknowledgedRanges[i];
@@ -79,8 +79,8 @@ export class Acknowledged {
    */
   readonly #restoredEnd: Offset;
 
-  constructor(standing: Standing = { offset: 0 }) {
-    this.#ahead = doneStretches(standing).reverse();
+  constructor(position: ReaderPosition = { offset: 0 }) {
+    this.#ahead = doneStretches(position).reverse();
     this.#end = this.#restoredEnd = this.#ahead[0]?.[1] ?? 0;
   }
 
@@ -123,7 +123,7 @@ export class Acknowledged {
    * @param next the offset of the next record to read
    * @param limit the maximum number of acknowledged ranges in the result; overrides the default
    */
-  standing(open: Iterable<Offset>, next: Offset, limit?: number): Standing {
+  position(open: Iterable<Offset>, next: Offset, limit?: number): ReaderPosition {
     // The start offsets of the ranges, which alternate between unacknowledged and acknowledged.
     const edges: Offset[] = [];
     const edge = (at: Offset) => edges.at(-1) === at ? edges.pop() : edges.push(at);

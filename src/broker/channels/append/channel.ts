@@ -13,7 +13,7 @@ import { SubscriptionTree } from "../../../topics/tree.ts";
 import { AppendConsumer } from "./consumer.ts";
 import { Tail, TAIL_RECORDS } from "../../tail.ts";
 import type { Passing } from "../../diagnostics/losses.ts";
-import { owedRanges, type Standing, withDoneRanges } from "./acknowledged.ts";
+import { owedRanges, type ReaderPosition, withDoneRanges } from "./acknowledged.ts";
 import { type OffsetRanges, subtract } from "../../../storage/logs/offset_ranges.ts";
 import { PositionRounds } from "./position_rounds.ts";
 import { inBatches, type PositionedReader } from "./retention.ts";
@@ -257,7 +257,7 @@ export class AppendChannel {
    * Returns where a reader stands that starts at `offset`, or seeks to it. Purged records count as
    * acknowledged, except those that the reader was owed `before`.
    */
-  standingAt(offset: Offset, before?: Standing): Standing {
+  positionAt(offset: Offset, before?: ReaderPosition): ReaderPosition {
     if (this.purged.length === 0) return { offset };
     return withDoneRanges({ offset }, subtract(this.purged, before ? owedRanges(before) : []));
   }
@@ -291,23 +291,23 @@ export class AppendChannel {
   }
 
   /** @param fromNow true to start at the end of the channel (Retain Handling 2) */
-  join(session: Session, stored: Standing | undefined, fromNow: boolean): AppendConsumer {
+  join(session: Session, stored: ReaderPosition | undefined, fromNow: boolean): AppendConsumer {
     const known = this.#consumers.get(session);
     if (known !== undefined) return known;
-    const start = fromNow ? { offset: this.store.next() } : stored ?? this.standingAt(this.start);
+    const start = fromNow ? { offset: this.store.next() } : stored ?? this.positionAt(this.start);
     const consumer = this.#add(session, start, stored ?? { offset: 0 });
     if (fromNow) consumer.touch();
     return consumer;
   }
 
   /** Delivery starts only when one of the session's subscriptions matches the channel. */
-  restore(session: Session, stored: Standing): AppendConsumer {
+  restore(session: Session, stored: ReaderPosition): AppendConsumer {
     const consumer = this.#add(session, stored, stored);
     consumer.pause();
     return consumer;
   }
 
-  #add(session: Session, start: Standing, stored: Standing): AppendConsumer {
+  #add(session: Session, start: ReaderPosition, stored: ReaderPosition): AppendConsumer {
     const consumer = new AppendConsumer(this, session, start, stored, this.context);
     this.#consumers.set(session, consumer);
     session.outbox.addSource(consumer);

@@ -15,7 +15,7 @@ import { type DeliverySource, QUANTUM } from "../../session/outbox.ts";
 import { MOST_FILTERS } from "../../../storage/index/selector.ts";
 import { AppendCursor, type ReadChannel } from "./cursor.ts";
 import { logAndRetry } from "../../../platform/async/retry.ts";
-import { Acknowledged, type ReaderProgress, type Standing } from "./acknowledged.ts";
+import { Acknowledged, type ReaderPosition, type ReaderProgress } from "./acknowledged.ts";
 import type { RowOrigin } from "../../session/channel_rows.ts";
 import { OpenDeliveries } from "./open_deliveries.ts";
 import type { OffsetRanges } from "../../../storage/logs/offset_ranges.ts";
@@ -31,7 +31,7 @@ interface ConsumedChannel extends ReadChannel {
   readonly provider: Pick<Provider, "flushes">;
   readonly upgradesQos: boolean;
   readonly imported: OffsetRanges;
-  standingAt(offset: Offset, before?: Standing): Standing;
+  positionAt(offset: Offset, before?: ReaderPosition): ReaderPosition;
   downgraded(record: StoredRecord, reader: string): void;
   passed(session: Session, kind: "consumer", position: Offset, floor: Offset): void;
   passedGap(reader: string, kind: "consumer", start: Offset, end: Offset): void;
@@ -71,8 +71,8 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   constructor(
     readonly channel: ConsumedChannel,
     readonly session: Session,
-    start: Standing,
-    stored: Standing,
+    start: ReaderPosition,
+    stored: ReaderPosition,
     readonly context: Context,
   ) {
     this.#acknowledged = new Acknowledged(start);
@@ -93,9 +93,9 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
     this.#position = new StoredPosition({
       label: `${clientId} on ${channel.name}`,
       stored,
-      current: () => this.#standing(),
+      current: () => this.#currentPosition(),
       // A session that was resumed with an expiry of 0 may still have a write waiting.
-      save: (standing, priority) => session.durable ? save(standing, priority) : Promise.resolve(),
+      save: (position, priority) => session.durable ? save(position, priority) : Promise.resolve(),
       flushes: channel.provider.flushes,
       writable: () => !lifetime.frozen,
     }, context.drain);
@@ -139,7 +139,7 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
 
   get progress(): ReaderProgress {
     const inFlight = [...this.#open.offsets()];
-    return { standing: this.#acknowledged.standing(inFlight, this.#next, Infinity), inFlight };
+    return { position: this.#acknowledged.position(inFlight, this.#next, Infinity), inFlight };
   }
 
   /** The offset of the record that the connected client is owed next and may not read, if any. */
@@ -494,13 +494,13 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
   }
 
   seek(offset: Offset): void {
-    const standing = this.channel.standingAt(offset, this.#standing());
+    const position = this.channel.positionAt(offset, this.#currentPosition());
     this.#chosen = this.#paused;
     this.#waitsAt = undefined;
-    this.#acknowledged = new Acknowledged(standing);
+    this.#acknowledged = new Acknowledged(position);
     this.#open.disown();
     this.#cursor.drop();
-    this.#stepTo(standing.offset);
+    this.#stepTo(position.offset);
     this.session.outbox.wake(this);
   }
 
@@ -550,11 +550,11 @@ export class AppendConsumer implements DeliverySource, MessageSource, Positioned
     this.#open.sessionStored();
   }
 
-  #standing(): Standing {
+  #currentPosition(): ReaderPosition {
     // The rows of finished QoS 2 deliveries are deleted once this is stored, so it must include
     // every acknowledged range.
     const most = this.#open.usesRows ? Infinity : undefined;
-    return this.#acknowledged.standing(this.#open.offsets(), this.#next, most);
+    return this.#acknowledged.position(this.#open.offsets(), this.#next, most);
   }
 
   close(): void {

@@ -3,10 +3,10 @@ import { Serial } from "../../../platform/async/serial.ts";
 import type { AppendStore, Flushes, Priority } from "../../../storage/contract.ts";
 import type { Offset } from "../../../storage/record.ts";
 import type { AckDrain, Flushable } from "../../drain.ts";
-import { sameStanding, type Standing } from "./acknowledged.ts";
+import { type ReaderPosition, samePosition } from "./acknowledged.ts";
 
 /** @throws StorageFailure */
-type SavePosition = (standing: Standing, priority: Priority) => Promise<void>;
+type SavePosition = (position: ReaderPosition, priority: Priority) => Promise<void>;
 
 export function saveTo(
   store: AppendStore,
@@ -14,15 +14,15 @@ export function saveTo(
   clock: Clock,
   expiry: () => number = () => 0,
 ): SavePosition {
-  return (standing, priority) =>
-    store.savePosition({ reader, ...standing, expiry: expiry(), lastSeen: clock.wall() }, priority);
+  return (position, priority) =>
+    store.savePosition({ reader, ...position, expiry: expiry(), lastSeen: clock.wall() }, priority);
 }
 
 interface PositionOptions {
   readonly label: string;
-  readonly stored: Standing;
+  readonly stored: ReaderPosition;
   /** The position must never be past an unacknowledged record. */
-  current(): Standing;
+  current(): ReaderPosition;
   readonly save: SavePosition;
   /** Those of the channel's provider, if a seek must wait for them. */
   readonly flushes?: Flushes | undefined;
@@ -42,7 +42,7 @@ interface PositionOptions {
  */
 export class StoredPosition implements Flushable {
   readonly #writes = new Serial();
-  #stored: Standing;
+  #stored: ReaderPosition;
   #unwritten = 0;
   #forced = false;
   #writing = false;
@@ -57,7 +57,7 @@ export class StoredPosition implements Flushable {
     return this.options.label;
   }
 
-  get stored(): Standing {
+  get stored(): ReaderPosition {
     return this.#stored;
   }
 
@@ -115,15 +115,15 @@ export class StoredPosition implements Flushable {
     const { options } = this;
     if (this.#closed) this.#unwritten = 0;
     if (this.#closed || options.writable?.() === false) return;
-    const standing = options.current();
+    const position = options.current();
     const forced = this.#forced;
     this.#unwritten = 0;
     this.#forced = false;
-    if (!forced && sameStanding(standing, this.#stored)) return;
+    if (!forced && samePosition(position, this.#stored)) return;
     this.#writing = true;
     try {
-      await options.save(standing, priority);
-      this.#stored = standing;
+      await options.save(position, priority);
+      this.#stored = position;
       this.#written = true;
     } catch (error) {
       this.#forced ||= forced;
@@ -131,7 +131,7 @@ export class StoredPosition implements Flushable {
       throw error;
     } finally {
       this.#writing = false;
-      options.tried?.(standing.offset);
+      options.tried?.(position.offset);
     }
   }
 

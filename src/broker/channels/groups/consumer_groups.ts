@@ -11,7 +11,7 @@ import type { Session } from "../../session/session.ts";
 import type { ShareGroup } from "../../share/group.ts";
 import type { Shares } from "../../share/shares.ts";
 import { sharedInner } from "../../../topics/filter.ts";
-import type { Standing } from "../append/acknowledged.ts";
+import type { ReaderPosition } from "../append/acknowledged.ts";
 import type { AppendChannel } from "../append/channel.ts";
 import type { Channel } from "../channel.ts";
 import type { RestoredHandover } from "./handovers.ts";
@@ -68,9 +68,9 @@ export class ConsumerGroups {
     for (const channel of this.routes.touched(sharedInner(name)!)) {
       if (channel.kind !== "append") continue;
       if (this.#of(name).some((reader) => reader.channel === channel)) continue;
-      const standing = channel.standingAt(fromNow ? channel.store.next() : channel.groupStart);
-      await saveTo(channel.store, groupReader(name), this.context.clock)(standing, "answering");
-      this.#add(name, channel, standing);
+      const position = channel.positionAt(fromNow ? channel.store.next() : channel.groupStart);
+      await saveTo(channel.store, groupReader(name), this.context.clock)(position, "answering");
+      this.#add(name, channel, position);
     }
   }
 
@@ -83,13 +83,13 @@ export class ConsumerGroups {
     for (const name of names) this.#membersChanged(name);
   }
 
-  #add(name: string, channel: AppendChannel, standing: Standing): void {
+  #add(name: string, channel: AppendChannel, position: ReaderPosition): void {
     // A reload and a SUBSCRIBE can open the same group at the same time.
     if (this.#of(name).some((reader) => reader.channel === channel)) return;
     const group = this.shares.make(name);
     const several = this.routes.touched(group.filter).filter(({ kind }) => kind !== "queue");
     const options = { ...this.configuration, several: several.length > 1, limit: this.#limit() };
-    const reader = new GroupReader(group, channel, standing, options, this.context);
+    const reader = new GroupReader(group, channel, position, options, this.context);
     channel.provider.flushes?.wrote(reader);
     this.#readers.set(name, [...this.#of(name), reader]);
     group.membersChanged = () => this.#membersChanged(name);

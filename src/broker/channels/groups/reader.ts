@@ -18,8 +18,8 @@ import { type Feed, lagSeconds, type ShareGroup } from "../../share/group.ts";
 import type { Member } from "../../share/member.ts";
 import {
   Acknowledged,
+  type ReaderPosition,
   type ReaderProgress,
-  type Standing,
   withDone,
 } from "../append/acknowledged.ts";
 import type { AppendChannel } from "../append/channel.ts";
@@ -129,7 +129,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   constructor(
     readonly group: ShareGroup,
     readonly channel: AppendChannel,
-    stored: Standing,
+    stored: ReaderPosition,
     private readonly options: GroupReaderOptions,
     readonly context: Context,
   ) {
@@ -151,7 +151,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
     this.position = new StoredPosition({
       label: `${group.name} on ${channel.name}`,
       stored,
-      current: () => this.#standing(),
+      current: () => this.#currentPosition(),
       save: saveTo(channel.store, groupReader(group.name), context.clock),
       flushes: channel.provider.flushes,
     }, context.drain);
@@ -167,12 +167,12 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
       : this.#cursor.at;
   }
 
-  #standing(): Standing {
+  #currentPosition(): ReaderPosition {
     const open = Iterator.from(this.#open.keys())
       .filter((offset) => !this.#handovers?.isReserved(offset));
     // The rows of QoS 2 handovers are removed once this is stored, so it must list every finished record.
     const most = this.#handovers === undefined ? undefined : Infinity;
-    return this.#acknowledged.standing(open, this.#next, most);
+    return this.#acknowledged.position(open, this.#next, most);
   }
 
   get #inFlight(): number {
@@ -206,7 +206,7 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   get progress(): ReaderProgress {
     const sent = Iterator.from(this.#open.values()).filter(({ entry }) => entry !== undefined);
     return {
-      standing: this.#acknowledged.standing(this.#open.keys(), this.#next, Infinity),
+      position: this.#acknowledged.position(this.#open.keys(), this.#next, Infinity),
       inFlight: sent.map(({ record }) => record.offset).toArray(),
     };
   }
@@ -299,23 +299,23 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
    */
   #rest(): void {
     if (this.#open.size > 0 && this.#inFlight === 0) {
-      this.#begin(this.#acknowledged.standing(this.#open.keys(), this.#next, Infinity));
+      this.#begin(this.#acknowledged.position(this.#open.keys(), this.#next, Infinity));
     }
     if (this.#state === "resting" || this.#peek() === undefined) return;
     this.#state = "resting";
     this.#cursor.drop();
   }
 
-  #begin(standing: Standing): void {
+  #begin(position: ReaderPosition): void {
     this.#epoch++;
     this.#open.clear();
     this.#atOnce.clear();
     this.#lanes.close();
     this.#lanes = new Lanes();
-    this.#acknowledged = new Acknowledged(standing);
+    this.#acknowledged = new Acknowledged(position);
     this.#state = "reading";
     this.#cursor.drop();
-    this.#cursor.moveTo(standing.offset);
+    this.#cursor.moveTo(position.offset);
   }
 
   // ------------------------------------------------------------------------------------- sending
@@ -584,12 +584,12 @@ export class GroupReader implements Feed, MessageSource, PositionedReader {
   async seek(offset: Offset, moved: () => void): Promise<void> {
     let sessions: Set<Session> | undefined;
     await this.position.seek(offset, () => {
-      const standing = this.channel.standingAt(offset, this.#standing());
+      const position = this.channel.positionAt(offset, this.#currentPosition());
       this.#seeks++;
       sessions = this.#handovers?.seek(offset) ?? new Set();
       this.#heldAt = 0;
       this.#attempts = new GroupAttempts(this.options.limit?.maxAttempts);
-      this.#begin(standing);
+      this.#begin(position);
     });
     if (sessions === undefined) return;
     try {

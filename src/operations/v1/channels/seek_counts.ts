@@ -30,15 +30,15 @@ interface MoveCounts {
  */
 export async function countMove(
   store: AppendStore,
-  { progress: { standing, inFlight }, filters, gets, sure }: CountedReader,
+  { progress: { position, inFlight }, filters, gets, sure }: CountedReader,
   to: Offset,
   clock: Clock,
 ): Promise<MoveCounts> {
-  const done = [[0, standing.offset], ...doneStretches(standing)];
+  const done = [[0, position.offset], ...doneStretches(position)];
   const doneIn = (from: Offset, end: Offset) =>
     done.reduce((sum, [a, b]) => sum + Math.max(0, Math.min(b, end) - Math.max(a, from)), 0);
   const sent = new Set(inFlight);
-  const start = Math.max(store.floor(), Math.min(to, standing.offset));
+  const start = Math.max(store.floor(), Math.min(to, position.offset));
   const end = Math.min(store.next(), Math.max(to, done.at(-1)![1], (inFlight.at(-1) ?? 0) + 1));
   const pace = new Pace(clock);
   const deadline = clock.monotonic() + SEARCH_MS;

@@ -80,7 +80,7 @@ export async function previewSeek(
     : await countedSession(broker, channel, sessionNamed(broker, channel, clientId));
   const { exact, ...counts } = await countMove(channel.store, reader, offset, clock);
   return jsonResponse(200, {
-    position: reader.progress.standing.offset,
+    position: reader.progress.position.offset,
     offset,
     ...counts,
     // The log of dead letters keeps some that an operator has deleted.
@@ -136,7 +136,7 @@ async function countedSession(
 ): Promise<CountedReader> {
   // A session has no consumer until its client has connected since the start.
   const progress = channel.consumer(session)?.progress ?? {
-    standing: await channel.store.position(sessionReader(session.clientId)) ??
+    position: await channel.store.position(sessionReader(session.clientId)) ??
       { offset: channel.start },
     inFlight: [],
   };

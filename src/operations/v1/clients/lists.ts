@@ -37,7 +37,7 @@ function* positionsIn({ store, consumers }: AppendChannel, { sessions }: Operati
 function* positions(broker: OperationsCore) {
   for (const channel of broker.channels) {
     if (channel.kind !== "append") continue;
-    for (const standing of positionsIn(channel, broker)) yield { channel, standing };
+    for (const entry of positionsIn(channel, broker)) yield { channel, entry };
   }
 }
 
@@ -55,11 +55,11 @@ export async function readerRows(
       .map((each) => [`${each.channel.name} ${groupReader(each.group.name)}`, each]),
   );
   const rows = new Map<Behind, object>();
-  await visitAll(positions(broker), broker.context.clock, ({ channel, standing }) => {
-    const { reader, connected, session } = standing;
+  await visitAll(positions(broker), broker.context.clock, ({ channel, entry }) => {
+    const { reader, connected, session } = entry;
     const { name, store } = channel;
     const ofGroup = groups.get(`${name} ${reader}`);
-    const position = ofGroup?.lag.position ?? standing.position;
+    const position = ofGroup?.lag.position ?? entry.position;
     const behind = ofGroup
       ? counts.ofGroup(ofGroup)
       : session
@@ -146,8 +146,8 @@ export async function sessionRows(
   const absent = withOffline ? "offline" : "away";
   const offline = withOffline ? offlineClients(broker, reads) : undefined;
   const behindOf = new Map<Session, Behind[]>();
-  await visitAll(positions(broker), broker.context.clock, ({ channel, standing }) => {
-    const { session, position, connected } = standing;
+  await visitAll(positions(broker), broker.context.clock, ({ channel, entry }) => {
+    const { session, position, connected } = entry;
     if (session === undefined || session.link !== undefined && !connected) return;
     behindOf.getOrInsert(session, []).push(counts.ofSession(channel, session, position));
   });

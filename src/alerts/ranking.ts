@@ -16,7 +16,7 @@ type RankedReading =
   & Pick<DeviceReading, "value" | "isHistorical" | "role" | "birthId">;
 
 /** What a sender's next reading is compared with. */
-export interface SenderStanding {
+export interface SenderState {
   time: number;
   measuredAt?: number;
   birthId?: string;
@@ -39,7 +39,7 @@ export interface SenderStanding {
  * Returns true if a reading is no news. A bridge may bring a retained birth again, the last data from
  * before a birth, or the data from before a death.
  */
-export function isSuperseded(last: SenderStanding, reading: DeviceReading): boolean {
+export function isSuperseded(last: SenderState, reading: DeviceReading): boolean {
   const { birthId, birth, dataValue, isDead } = last;
   if (isDead && reading.isOvertaken) return true;
   if (reading.role === "birth") return birthId !== undefined && reading.birthId === birthId;
@@ -60,38 +60,38 @@ export function yieldingTo(last: CountedReading, reading: CountedReading): Count
   return { time: Math.min(last.time, reading.time), measuredAt };
 }
 
-export function isBeforeBirth({ birth }: SenderStanding, reading: RankedReading): boolean {
+export function isBeforeBirth({ birth }: SenderState, reading: RankedReading): boolean {
   return birth !== undefined && reading.isHistorical === true &&
     (reading.measuredAt ?? reading.time) < birth.measuredAt;
 }
 
 /**
- * Changes a sender's standing when a reading has counted.
+ * Changes a sender's state when a reading has counted.
  * @param holds whether the reading meets the condition
  * @param held whether the condition held before it
  */
-export function advanceStanding(
-  standing: SenderStanding,
+export function advanceSender(
+  sender: SenderState,
   reading: RankedReading,
   holds: boolean,
   held: boolean,
 ): void {
   const { role, value, time, measuredAt } = reading;
-  standing.isDead = role === "will" || undefined;
+  sender.isDead = role === "will" || undefined;
   if (role === "will") {
-    standing.time = 0;
-    standing.birth = undefined;
+    sender.time = 0;
+    sender.birth = undefined;
   } else if (role === "birth") {
-    const times = yieldingTo(standing, reading);
+    const times = yieldingTo(sender, reading);
     const isDistinct = times.measuredAt! >= FIRST_VALID_TIME && times.measuredAt !== measuredAt;
     const lastDataAt = isDistinct ? times.measuredAt : undefined;
     const birth = { value, measuredAt: measuredAt ?? time, lastDataAt, isTold: held };
-    Object.assign(standing, times, { birthId: reading.birthId, birth });
+    Object.assign(sender, times, { birthId: reading.birthId, birth });
   } else {
-    const before = isBeforeBirth(standing, reading) ? standing.birth : undefined;
-    standing.birth = before && { ...before, isTold: before.isTold && holds };
-    standing.time = time;
-    standing.measuredAt = measuredAt;
-    standing.dataValue = value;
+    const before = isBeforeBirth(sender, reading) ? sender.birth : undefined;
+    sender.birth = before && { ...before, isTold: before.isTold && holds };
+    sender.time = time;
+    sender.measuredAt = measuredAt;
+    sender.dataValue = value;
   }
 }
