@@ -37,6 +37,6 @@ function outcomeAt(
   if (rule === undefined) return { outcome: "unmatched" };
   if (deps.rightTo(topic, "") === "skip") return { outcome: "dropped", reason: UNREADABLE };
   const sentAs = rule.remoteTopic(topic) ?? topic;
-  const hold = outbox.parking.holds.values().find((each) => each.topic === sentAs);
-  return { outcome, reason: withoutAddress(deps.whyDown ?? hold?.refusal.reason) };
+  const backoff = outbox.parking.backoffs.values().find((each) => each.topic === sentAs);
+  return { outcome, reason: withoutAddress(deps.whyDown ?? backoff?.refusal.reason) };
 }

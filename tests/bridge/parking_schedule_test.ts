@@ -24,19 +24,19 @@ function refused(refusal: PeerRefusal, hours: number, othersAccepted = false, ot
   deps.connected = true;
   const parking = new Parking(deps);
   const tries: number[] = [];
-  const owner = { filter: "#", holds: new Set<never>(), retry: { count: 0 } };
+  const owner = { filter: "#", backoffs: new Set<never>(), retry: { count: 0 } };
   const retry = () => {
     tries.push(now);
-    parking.refused(hold, refusal);
+    parking.refused(backoff, refusal);
   };
   for (let n = 0; n < others; n++) parking.hold(owner, `${n}`, { retry() {} } as never, refusal);
-  const hold = parking.hold(owner, "a", { count: () => 1, retry } as never, refusal);
+  const backoff = parking.hold(owner, "a", { count: () => 1, retry } as never, refusal);
   if (othersAccepted) parking.accepted++;
   while (timer!.at < hours * HOUR) {
     now = timer!.at;
     timer!.fire();
   }
-  return { tries, parked: hold.parked, waits: tries.slice(1).map((at, n) => at - tries[n]) };
+  return { tries, parked: backoff.parked, waits: tries.slice(1).map((at, n) => at - tries[n]) };
 }
 
 Deno.test("D18.11 the waits of a parked topic grow to an hour", () => {

@@ -122,11 +122,11 @@ class Model {
   }
 
   retryHeld(): void {
-    for (const hold of [...this.#lane.holds]) hold.records.retry();
+    for (const backoff of [...this.#lane.backoffs]) backoff.records.retry();
   }
 
   get held(): string[] {
-    return [...this.#lane.holds].map(({ topic }) => topic);
+    return [...this.#lane.backoffs].map(({ topic }) => topic);
   }
 
   /** Lets the bridge send, and returns the messages that the peer has yet to take. */

@@ -82,7 +82,7 @@ export class ValueCopier {
     // The peer refuses a held topic, and the topic's own messages already wait for a retry.
     const isHeld = ({ topic }: { topic: string }) =>
       topic === value.topic || topic === addressed.topic;
-    if (source.lane.holds.values().some(isHeld)) return;
+    if (source.lane.backoffs.values().some(isHeld)) return;
     const bytes = addressed.payload.length;
     this.#values++;
     this.#bytes += bytes;

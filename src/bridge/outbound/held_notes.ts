@@ -16,10 +16,10 @@ import type { OutboundRule } from "./rule.ts";
 const PAGE_RECORDS = 1_024;
 const PAGE_BYTES = 256 * 1024;
 
-type HoldNote = NoteOf<typeof HELD_TOPIC>;
+type HeldTopicNote = NoteOf<typeof HELD_TOPIC>;
 
 export class HeldNotes {
-  readonly store: NoteStore<HoldNote>;
+  readonly store: NoteStore<HeldTopicNote>;
   readonly #prefix: string;
 
   constructor(private readonly rule: OutboundRule, private readonly log: Readable) {
@@ -34,8 +34,8 @@ export class HeldNotes {
   }
 
   /** @throws StorageFailure */
-  async *all(): AsyncGenerator<HoldNote> {
-    const doubted = new Map<string, FoundNote<HoldNote>>();
+  async *all(): AsyncGenerator<HeldTopicNote> {
+    const doubted = new Map<string, FoundNote<HeldTopicNote>>();
     for await (const found of this.store.scan(`${this.#prefix}+`)) {
       const note = found.note && this.#fitsLog(found.note) ? found.note : undefined;
       if (note && this.nameOf(note.topic) === found.topic) yield note;
@@ -45,13 +45,13 @@ export class HeldNotes {
   }
 
   /** A changed digit leaves a note well-formed, but may name offsets that it cannot have had. */
-  #fitsLog({ offset, last, accepted }: HoldNote): boolean {
+  #fitsLog({ offset, last, accepted }: HeldTopicNote): boolean {
     const { store } = this.log.channel;
     return [last, ...accepted].every((each) => each < store.next()) &&
       offset <= Math.max(last + 1, store.floor());
   }
 
-  async *#rebuild(doubted: Map<string, FoundNote<HoldNote>>): AsyncGenerator<HoldNote> {
+  async *#rebuild(doubted: Map<string, FoundNote<HeldTopicNote>>): AsyncGenerator<HeldTopicNote> {
     const { rule, log: { channel: { store: { channel } } } } = this;
     for await (const { message: { topic } } of this.#records()) {
       const name = this.nameOf(topic);
@@ -81,7 +81,7 @@ export class HeldNotes {
   }
 
   /** Returns the note of a topic whose stored records are all unsent. */
-  async #noteOfAll(topic: string): Promise<HoldNote> {
+  async #noteOfAll(topic: string): Promise<HeldTopicNote> {
     const note = { topic, offset: 0, last: 0, accepted: [], records: 0, publishedMs: 0 };
     const other = otherEventOf(topic);
     const topics = other && this.rule.carries(other) ? [topic, other] : [topic];

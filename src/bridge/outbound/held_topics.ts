@@ -20,9 +20,9 @@ import { type Offset, ownedMessage, type StoredRecord } from "../../storage/reco
 import { otherEventOf } from "../../topics/presence_order.ts";
 import { HeldLosses } from "../losses/held_losses.ts";
 import { HeldNotes } from "./held_notes.ts";
-import { BRIDGE_MEMORY, type BridgeLane, HOLD_BYTES, type Parcel } from "./lane.ts";
+import { BACKOFF_BYTES, BRIDGE_MEMORY, type BridgeLane, type Parcel } from "./lane.ts";
 import type { Readable } from "./log_source.ts";
-import type { HeldRecords, HoldState, PeerRefusal, TopicHold } from "./parking.ts";
+import type { BackoffState, HeldRecords, PeerRefusal, TopicBackoff } from "./parking.ts";
 import type { OutboundRule } from "./rule.ts";
 import type { SentStream } from "./sent_stream.ts";
 import { Erasures } from "../../broker/erasures.ts";
@@ -53,12 +53,13 @@ interface HeldNote {
   records: number;
   /** The Unix time in ms at which the first unsent record was published. */
   publishedMs: number;
-  hold: HoldState | undefined;
+  /** The backoff, under the name that stored notes have for it. */
+  hold: BackoffState | undefined;
 }
 
-interface HeldTopic extends HeldNote {
+interface HeldTopic extends Omit<HeldNote, "hold"> {
   /** Cleared when the remote broker accepts the record that it had refused. */
-  hold: TopicHold | undefined;
+  backoff: TopicBackoff | undefined;
   /** True once all postponed records are queued. Newer records may then be queued normally. */
   joined: boolean;
   /** True if retention has deleted unsent records of the topic. */
@@ -104,11 +105,11 @@ export class HeldTopics {
   /** @throws StorageFailure */
   async load(position: Offset): Promise<void> {
     const { lane } = this;
-    for await (const { hold, ...note } of this.#notes.all()) {
+    for await (const { hold: backoff, ...note } of this.#notes.all()) {
       if (!this.rule.carries(note.topic)) continue;
-      const held = this.#add({ ...note, hold, last: Math.max(note.last, position - 1) });
-      if (hold === undefined) this.#resumed.add(held);
-      else held.hold = lane.parking.restore(lane, held.topic, this.#of(held), hold);
+      const held = this.#add({ ...note, last: Math.max(note.last, position - 1) });
+      if (backoff === undefined) this.#resumed.add(held);
+      else held.backoff = lane.parking.restore(lane, held.topic, this.#of(held), backoff);
     }
   }
 
@@ -116,10 +117,10 @@ export class HeldTopics {
     return this.#topics.get(topic) ?? this.#topics.get(otherEventOf(topic) ?? topic);
   }
 
-  #add(note: HeldNote): HeldTopic {
+  #add(note: Omit<HeldNote, "hold">): HeldTopic {
     const fresh = { joined: false, trimmed: false, running: false, refusal: undefined };
     const losses = new HeldLosses(this.rule.deps, this.log, note.topic);
-    const held = { ...note, ...fresh, losses, hold: undefined };
+    const held = { ...note, ...fresh, losses, backoff: undefined };
     this.#topics.set(held.topic, held);
     this.records += held.records;
     return held;
@@ -207,7 +208,6 @@ export class HeldTopics {
       accepted: [],
       records: 0,
       publishedMs: toMilliseconds(timestamp),
-      hold: undefined,
     });
     held.accepted.push(...accepted);
     this.#urgent = true;
@@ -217,7 +217,7 @@ export class HeldTopics {
 
   get #hasRoom(): boolean {
     return this.#topics.size < MOST_HELD &&
-      memory.admits(BRIDGE_MEMORY, HOLD_BYTES, "bridge", this.rule.deps.settings.name);
+      memory.admits(BRIDGE_MEMORY, BACKOFF_BYTES, "bridge", this.rule.deps.settings.name);
   }
 
   #refused(held: HeldTopic, refusal: PeerRefusal): void {
@@ -226,8 +226,8 @@ export class HeldTopics {
     if (held.running) return void (held.refusal ??= refusal);
     const { parking } = this.lane;
     this.#resumed.delete(held);
-    if (held.hold !== undefined) parking.refused(held.hold, refusal);
-    else held.hold = parking.hold(this.lane, held.topic, this.#of(held), refusal);
+    if (held.backoff !== undefined) parking.refused(held.backoff, refusal);
+    else held.backoff = parking.hold(this.lane, held.topic, this.#of(held), refusal);
   }
 
   #count(held: HeldTopic, change: number): void {
@@ -268,13 +268,13 @@ export class HeldTopics {
     this.#recountAt = Infinity;
     await rule.guarded(`${this.log.channel.store.channel} (count)`, async () => {
       for (const held of this.#topics.values()) {
-        const { hold, records, running, losses } = held;
-        if (!hold || running) continue;
+        const { backoff, records, running, losses } = held;
+        if (!backoff || running) continue;
         held.trimmed ||= held.offset < floor;
         if (!losses.isErased && (!held.trimmed || losses.countedFrom === floor)) continue;
         const erasures = Erasures.from(this.log.channel.store);
         const gone = Math.max(0, records - await this.#recordsLeft(held));
-        if (!this.#isCurrent(held) || held.hold !== hold) continue;
+        if (!this.#isCurrent(held) || held.backoff !== backoff) continue;
         losses.countedFrom = floor;
         losses.missing(gone, erasures);
         if (gone > 0) this.#count(held, -gone);
@@ -331,7 +331,7 @@ export class HeldTopics {
     const { rule, lane: { parking } } = this;
     const { channel } = this.log.channel.store;
     const share = rule.deps.settings.receiveMaximum / (this.#catchingUp.size || 1);
-    const most = held.hold === undefined ? Math.ceil(share) : 1;
+    const most = held.backoff === undefined ? Math.ceil(share) : 1;
     let accepted = false;
     held.running = true;
     const read = await rule.guarded(channel, async () => {
@@ -341,22 +341,24 @@ export class HeldTopics {
     });
     held.running = false;
     if (!this.#isCurrent(held)) return !rule.deps.stopped;
-    const { refusal, hold } = held;
+    const { refusal, backoff } = held;
     held.refusal = undefined;
-    if (accepted && hold !== undefined) {
-      parking.release(hold, true);
-      held.hold = undefined;
+    if (accepted && backoff !== undefined) {
+      parking.release(backoff, true);
+      held.backoff = undefined;
     }
     if (refusal !== undefined) this.#refused(held, refusal);
     else if (held.offset > held.last) this.#remove(held);
-    else if (held.hold !== undefined) parking.postpone(held.hold, read ? 0 : STORAGE_RETRY_MS);
+    else if (held.backoff !== undefined) {
+      parking.postpone(held.backoff, read ? 0 : STORAGE_RETRY_MS);
+    }
     const stored = await rule.guarded(channel, () => this.store());
     return read && stored;
   }
 
   /** @param now false to wait for the next `tick`, as after a storage failure */
   #resume(held: HeldTopic, now: boolean): void {
-    const idle = held.hold === undefined && !held.running && !this.#catchingUp.has(held);
+    const idle = held.backoff === undefined && !held.running && !this.#catchingUp.has(held);
     if (idle && this.#isCurrent(held)) this.#resumed.add(held);
     if (now) this.#catchUp();
   }
@@ -407,7 +409,7 @@ export class HeldTopics {
     const end = records.at(-1)!.offset + 1;
     const parcels: Parcel[] = [];
     // The main reader queues newer records behind these, so the topic stays in order.
-    held.joined = held.hold === undefined && end > held.last;
+    held.joined = held.backoff === undefined && end > held.last;
     await Promise.all(records.map(({ offset, message: stored }) =>
       new Promise<void>((answered) => {
         const done = (parcel?: Parcel) => {
@@ -426,7 +428,7 @@ export class HeldTopics {
         const wanted = this.stream.wants(topic, offset) && rule.takes(stored);
         const message = wanted ? rule.addressed(ownedMessage(stored)) : undefined;
         if (message === undefined) return done();
-        const heldFor = held.hold?.refusal.kind;
+        const heldFor = held.backoff?.refusal.kind;
         const step = () => this.stream.step(topic, offset, 1, !held.joined || offset + 1 < end);
         const parcel: Parcel = {
           message,
@@ -460,8 +462,8 @@ export class HeldTopics {
     const count = all ? held.records : Number(first !== undefined);
     this.#count(held, -count);
     held.offset = (first?.offset ?? held.last) + 1;
-    this.lane.parking.release(held.hold!, false);
-    held.hold = undefined;
+    this.lane.parking.release(held.backoff!, false);
+    held.backoff = undefined;
     if (held.offset > held.last) this.#remove(held);
     else this.#resumed.add(held);
     await this.store();
@@ -479,7 +481,7 @@ export class HeldTopics {
     }
     if (held.trimmed && held.losses.gone > 0) this.log.lost(held.topic, held.losses.gone);
     this.#count(held, -held.records);
-    if (held.hold !== undefined) this.lane.parking.release(held.hold, false);
+    if (held.backoff !== undefined) this.lane.parking.release(held.backoff, false);
     this.#topics.delete(held.topic);
     this.#resumed.delete(held);
   }
@@ -531,10 +533,10 @@ export class HeldTopics {
     const name = this.#notes.nameOf(topic);
     const held = this.#topics.get(topic);
     if (held === undefined) return store.deletion(name);
-    const { offset, last, accepted, records, publishedMs, hold: state } = held;
-    const hold = state &&
+    const { offset, last, accepted, records, publishedMs, backoff: state } = held;
+    const backoff = state &&
       { refusal: state.refusal, tries: state.tries, parked: state.parked, sinceMs: state.sinceMs };
-    const note: HeldNote = { topic, offset, last, accepted, records, publishedMs, hold };
+    const note: HeldNote = { topic, offset, last, accepted, records, publishedMs, hold: backoff };
     return store.row(name, note);
   }
 }

@@ -5,12 +5,12 @@ import { ALERT_TEST } from "../../topics/filter.ts";
 import { PRESENCE_EVENTS } from "../../topics/filter.ts";
 import { orderKeyOf } from "../../topics/presence_order.ts";
 import type { BridgeContext } from "../context.ts";
-import type { HoldOwner, Parking, PeerRefusal, TopicHold } from "./parking.ts";
+import type { BackoffOwner, Parking, PeerRefusal, TopicBackoff } from "./parking.ts";
 import { isSparkplug, SparkplugOrder } from "./sparkplug_order.ts";
 import type { StreamStep } from "../../broker/peers/progress_format.ts";
 
 /** The estimated memory for tracking one refused topic. */
-export const HOLD_BYTES = 1_024;
+export const BACKOFF_BYTES = 1_024;
 export const BRIDGE_MEMORY = "bridge_messages";
 
 /** A message with the topic that it has at the peer. `localTopic` is set if a rule renamed it. */
@@ -104,11 +104,11 @@ interface TopicWindow {
   rewinding: boolean;
   refused: { readonly parcel: Parcel; readonly refusal: PeerRefusal } | undefined;
   /** Set only while the refused message waits in this in-memory queue. */
-  hold: TopicHold | undefined;
+  backoff: TopicBackoff | undefined;
 }
 
-function takesTurns({ ranked, hold }: TopicWindow): boolean {
-  return ranked && hold === undefined;
+function takesTurns({ ranked, backoff }: TopicWindow): boolean {
+  return ranked && backoff === undefined;
 }
 
 /**
@@ -120,10 +120,10 @@ function takesTurns({ ranked, hold }: TopicWindow): boolean {
  * them must be sent again or is refused, all wait until none is in flight, and go on from the oldest
  * whose topic is not held.
  */
-export class BridgeLane implements HoldOwner {
+export class BridgeLane implements BackoffOwner {
   /** The messages that do not have to wait for an earlier message of their topic. */
   readonly ready = new Fifo<Parcel>();
-  readonly holds = new Set<TopicHold>();
+  readonly backoffs = new Set<TopicBackoff>();
   readonly retry = { count: 0 };
   /**
    * True if one topic of this queue may fill the bridge's whole in-flight window, even if the
@@ -155,8 +155,8 @@ export class BridgeLane implements HoldOwner {
 
   /** The oldest held topic and why the peer refused it, or undefined if none is held. */
   get reason(): string | undefined {
-    const [hold] = this.holds;
-    return hold && `${hold.topic}: ${hold.refusal.reason}`;
+    const [backoff] = this.backoffs;
+    return backoff && `${backoff.topic}: ${backoff.refusal.reason}`;
   }
 
   /** The next message of the topic that has waited longest, unless that topic is held. */
@@ -179,7 +179,7 @@ export class BridgeLane implements HoldOwner {
   }
 
   bytes(): number {
-    let bytes = this.holds.size * HOLD_BYTES;
+    let bytes = this.backoffs.size * BACKOFF_BYTES;
     for (const { out, waiting } of this.#lines.values()) {
       for (const queue of [out, waiting]) {
         for (let at = 0, each; (each = queue?.at(at)); at++) bytes += recordSize(each.message);
@@ -245,14 +245,14 @@ export class BridgeLane implements HoldOwner {
         waiting: undefined,
         rewinding: false,
         refused: undefined,
-        hold: undefined,
+        backoff: undefined,
       };
       this.#lines.set(key, line);
       if (!line.ranked) return this.#letOut(line, parcel);
     }
     (line.waiting ??= new Fifo()).push(parcel);
-    if (line.ranked) this.#sparkplug.add(parcel, line.hold !== undefined);
-    if (line.hold !== undefined) this.#makeWay(line);
+    if (line.ranked) this.#sparkplug.add(parcel, line.backoff !== undefined);
+    if (line.backoff !== undefined) this.#makeWay(line);
     this.#advance(line);
   }
 
@@ -281,7 +281,7 @@ export class BridgeLane implements HoldOwner {
     for (const { out } of this.#lines.values()) {
       while (out.length > 0) out.shift()!.finished = true;
     }
-    for (const hold of this.holds) this.parking.forget(hold);
+    for (const backoff of this.backoffs) this.parking.forget(backoff);
     this.#lines.clear();
     this.#draining.clear();
     this.#sparkplug.restart();
@@ -313,9 +313,9 @@ export class BridgeLane implements HoldOwner {
     parcel.ahead = aheadOf(parcel);
     while (line.out.peek()?.finished) line.out.shift();
     if (line.ranked) this.#sparkplug.finished(parcel);
-    if (line.hold !== undefined) {
-      this.parking.release(line.hold, parcel.accepted === true);
-      this.#endHold(line);
+    if (line.backoff !== undefined) {
+      this.parking.release(line.backoff, parcel.accepted === true);
+      this.#endBackoff(line);
     }
     this.#closed(line);
     parcel.done();
@@ -376,13 +376,13 @@ export class BridgeLane implements HoldOwner {
   /** Continues a topic after one of its released messages has left flight. */
   #closed(line: TopicWindow): void {
     if (--line.open === 0 && line.rewinding) this.#rewind(line);
-    if (line.hold !== undefined) this.#makeWay(line);
+    if (line.backoff !== undefined) this.#makeWay(line);
     this.#advance(line);
     this.#forgetIfIdle(line);
   }
 
-  #forgetIfIdle({ key, open, hold, waiting }: TopicWindow): void {
-    if (open === 0 && hold === undefined && !waiting?.length) this.#lines.delete(key);
+  #forgetIfIdle({ key, open, backoff, waiting }: TopicWindow): void {
+    if (open === 0 && backoff === undefined && !waiting?.length) this.#lines.delete(key);
   }
 
   #rewind(line: TopicWindow): void {
@@ -401,10 +401,10 @@ export class BridgeLane implements HoldOwner {
     }
     line.waiting = unsent;
     if (refused !== undefined && !taken) this.#hold(line, refused.parcel, refused.refusal);
-    else if (line.hold !== undefined && !taken) this.#letOut(line, unsent.shift()!);
-    else if (line.hold !== undefined) {
-      this.parking.forget(line.hold);
-      this.#endHold(line);
+    else if (line.backoff !== undefined && !taken) this.#letOut(line, unsent.shift()!);
+    else if (line.backoff !== undefined) {
+      this.parking.forget(line.backoff);
+      this.#endBackoff(line);
     }
     if (this.#draining.delete(line) && this.#draining.size === 0) {
       this.#sparkplug.restart();
@@ -412,8 +412,8 @@ export class BridgeLane implements HoldOwner {
     }
   }
 
-  #endHold(line: TopicWindow): void {
-    line.hold = undefined;
+  #endBackoff(line: TopicWindow): void {
+    line.backoff = undefined;
     if (line.ranked) this.#refillSparkplug();
   }
 
@@ -423,8 +423,8 @@ export class BridgeLane implements HoldOwner {
   }
 
   #hold(line: TopicWindow, { message }: Parcel, refusal: PeerRefusal): void {
-    if (line.hold !== undefined) return this.parking.refused(line.hold, refusal);
-    line.hold = this.parking.hold(this, message.topic, {
+    if (line.backoff !== undefined) return this.parking.refused(line.backoff, refusal);
+    line.backoff = this.parking.hold(this, message.topic, {
       count: () => line.open + line.waiting!.length,
       retry: () => {
         const first = line.waiting!.peek()!;
@@ -432,7 +432,7 @@ export class BridgeLane implements HoldOwner {
           this.deps.unsent.superseded++;
           return this.#giveUp(line, 1);
         }
-        first.heldFor = line.hold!.refusal.kind;
+        first.heldFor = line.backoff!.refusal.kind;
         this.#letOut(line, line.waiting!.shift()!);
       },
       skip: (all) => {
@@ -461,7 +461,7 @@ export class BridgeLane implements HoldOwner {
       this.deps.unsent.superseded++;
       return this.#giveUp(line, 1);
     }
-    if (!behind[0]?.takeBack?.(line.hold!.refusal)) return;
+    if (!behind[0]?.takeBack?.(line.backoff!.refusal)) return;
     waiting.clear();
     waiting.push(value);
     for (const parcel of behind.slice(1)) if (!parcel.takeBack?.(undefined)) waiting.push(parcel);
@@ -469,8 +469,8 @@ export class BridgeLane implements HoldOwner {
 
   #giveUp(line: TopicWindow, count: number): void {
     const parcels = Array.from({ length: count }, () => line.waiting!.shift()!);
-    this.parking.release(line.hold!, false);
-    this.#endHold(line);
+    this.parking.release(line.backoff!, false);
+    this.#endBackoff(line);
     this.#advance(line);
     this.#forgetIfIdle(line);
     for (const parcel of parcels) {
@@ -481,7 +481,7 @@ export class BridgeLane implements HoldOwner {
 
   #advance(line: TopicWindow): void {
     if (line.ranked) return this.#advanceSparkplug();
-    if (line.rewinding || line.hold !== undefined) return;
+    if (line.rewinding || line.backoff !== undefined) return;
     const most = this.#mostPerTopic;
     const isMqtt = this.deps.settings.webhook === undefined;
     for (let next; line.open < most && (next = line.waiting?.peek());) {

@@ -14,18 +14,18 @@ export interface ParkedView {
 }
 
 export function parkedView(parking: Parking): ParkedView {
-  const holdsOf = (topic: string | undefined) =>
-    [...parking.holds].filter((hold) => topic === undefined || hold.topic === topic);
+  const backoffsOf = (topic: string | undefined) =>
+    [...parking.backoffs].filter((backoff) => topic === undefined || backoff.topic === topic);
   return {
     list: () => parking.describe(),
     retry(topic) {
-      const holds = holdsOf(topic);
-      for (const hold of holds) parking.retryNow(hold);
-      return holds.length;
+      const backoffs = backoffsOf(topic);
+      for (const backoff of backoffs) parking.retryNow(backoff);
+      return backoffs.length;
     },
     async skip(topic, all) {
-      const [hold] = holdsOf(topic);
-      return hold === undefined ? "unknown" : await parking.skip(hold, all) ?? "trying";
+      const [backoff] = backoffsOf(topic);
+      return backoff === undefined ? "unknown" : await parking.skip(backoff, all) ?? "trying";
     },
   };
 }

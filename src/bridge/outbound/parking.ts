@@ -52,7 +52,7 @@ export interface HeldRecords {
 }
 
 /** The stored retry state of a topic that the remote broker has refused. */
-export interface HoldState {
+export interface BackoffState {
   refusal: PeerRefusal;
   tries: number;
   parked: boolean;
@@ -61,17 +61,17 @@ export interface HoldState {
 }
 
 /** The part of a bridge that forwards one channel for one rule, as the retry scheduler sees it. */
-export interface HoldOwner {
+export interface BackoffOwner {
   readonly filter: string;
-  readonly holds: Set<TopicHold>;
+  readonly backoffs: Set<TopicBackoff>;
   /** Counts the retries of topics that the remote broker has refused, since this broker started. */
   readonly retry: { count: number };
 }
 
-/** One topic that waits, because the peer has refused its oldest unsent record. */
-export interface TopicHold extends HoldState {
+/** The retries of one held topic. It waits because the peer has refused its oldest unsent record. */
+export interface TopicBackoff extends BackoffState {
   readonly topic: string;
-  readonly owner: HoldOwner;
+  readonly owner: BackoffOwner;
   readonly records: HeldRecords;
   /**
    * The time of the next attempt, in ms on the monotonic clock. It is Infinity during an attempt.
@@ -84,16 +84,16 @@ export interface TopicHold extends HoldState {
 }
 
 export class Parking {
-  readonly holds = new Set<TopicHold>();
+  readonly backoffs = new Set<TopicBackoff>();
   /** The number of messages that the peer has acknowledged since the broker started. */
   accepted = 0;
   /** The held topic whose next record may be what keeps a webhook down. */
-  suspect: TopicHold | undefined;
+  suspect: TopicBackoff | undefined;
   /** Ends a retry that is under way, so that an operator can skip its record. A webhook sets it. */
-  interrupt: ((hold: TopicHold) => Promise<void>) | undefined;
-  readonly #trying = new Set<TopicHold>();
+  interrupt: ((backoff: TopicBackoff) => Promise<void>) | undefined;
+  readonly #trying = new Set<TopicBackoff>();
   /** The refused topics for which an operator has requested an immediate retry. */
-  readonly #ordered = new WeakSet<TopicHold>();
+  readonly #ordered = new WeakSet<TopicBackoff>();
   readonly budget: RetryBudget;
   /** Keeps the error about a parked topic from being logged again until no topic is held. */
   #reported = false;
@@ -110,108 +110,127 @@ export class Parking {
     return this.deps.context.clock.monotonic();
   }
 
-  hold(owner: HoldOwner, topic: string, records: HeldRecords, refusal: PeerRefusal): TopicHold {
-    if (owner.holds.size === 0) {
+  hold(
+    owner: BackoffOwner,
+    topic: string,
+    records: HeldRecords,
+    refusal: PeerRefusal,
+  ): TopicBackoff {
+    if (owner.backoffs.size === 0) {
       const fields = { filter: owner.filter, topic, reason: refusal.reason };
       this.deps.warn("a bridge rule is held and tries again", fields);
     }
     const sinceMs = toMilliseconds(this.deps.context.clock.wall());
-    const hold = this.restore(owner, topic, records, { refusal, tries: 0, parked: false, sinceMs });
-    this.refused(hold, refusal);
-    return hold;
+    const backoff = this.restore(owner, topic, records, {
+      refusal,
+      tries: 0,
+      parked: false,
+      sinceMs,
+    });
+    this.refused(backoff, refusal);
+    return backoff;
   }
 
   /** Restores the retry state of a topic that the remote broker refused before a restart. */
-  restore(owner: HoldOwner, topic: string, records: HeldRecords, state: HoldState): TopicHold {
+  restore(
+    owner: BackoffOwner,
+    topic: string,
+    records: HeldRecords,
+    state: BackoffState,
+  ): TopicBackoff {
     const dueAt = this.#now + this.#firstWaitMs;
     const acceptedBefore = this.accepted;
-    const hold = { ...state, topic, owner, records, dueAt, acceptedBefore, charged: 0 };
-    this.holds.add(hold);
-    owner.holds.add(hold);
+    const backoff = { ...state, topic, owner, records, dueAt, acceptedBefore, charged: 0 };
+    this.backoffs.add(backoff);
+    owner.backoffs.add(backoff);
     this.#searchBy(dueAt);
-    return hold;
+    return backoff;
   }
 
   get #firstWaitMs(): number {
     return Math.min(this.deps.settings.retryMinMs, this.deps.settings.retryMaxMs);
   }
 
-  refused(hold: TopicHold, refusal: PeerRefusal): void {
-    hold.refusal = refusal;
-    hold.tries++;
-    hold.charged = 0;
-    if (!hold.parked && !this.#peerSeemsFull(hold) && hold.tries >= PARKED_AFTER) {
-      hold.parked = true;
+  refused(backoff: TopicBackoff, refusal: PeerRefusal): void {
+    backoff.refusal = refusal;
+    backoff.tries++;
+    backoff.charged = 0;
+    if (!backoff.parked && !this.#peerSeemsFull(backoff) && backoff.tries >= PARKED_AFTER) {
+      backoff.parked = true;
       // The intervals grow from the start, however long the bridge has waited for a full peer.
-      hold.tries = PARKED_AFTER;
-      this.deps.parked(hold.owner.filter, hold.topic, refusal.reason);
+      backoff.tries = PARKED_AFTER;
+      this.deps.parked(backoff.owner.filter, backoff.topic, refusal.reason);
     }
-    if (hold.parked) this.#reported ||= this.deps.reportStoppedTopic(hold.topic, refusal.reason);
+    if (backoff.parked) {
+      this.#reported ||= this.deps.reportStoppedTopic(backoff.topic, refusal.reason);
+    }
     // With many topics that wait for a full peer, or with a large record, tries come less often.
-    const share = Math.ceil(this.holds.size / TRIED_AT_ONCE) *
+    const share = Math.ceil(this.backoffs.size / TRIED_AT_ONCE) *
       Math.ceil(refusal.bytes / SMALL_BYTES);
-    const longest = hold.parked
+    const longest = backoff.parked
       ? LONGEST_WAIT_MS
       : Math.min(LONGEST_WAIT_MS, this.deps.settings.retryMaxMs * share);
-    const waitMs = Math.min(longest, this.#firstWaitMs * 2 ** (hold.tries - 1));
-    this.postpone(hold, waitMs * (1 + Math.random()) / 2);
+    const waitMs = Math.min(longest, this.#firstWaitMs * 2 ** (backoff.tries - 1));
+    this.postpone(backoff, waitMs * (1 + Math.random()) / 2);
   }
 
   /** A full MQTT 3.1.1 broker can refuse only by closing the connection. */
-  #peerSeemsFull({ refusal: { kind, bytes }, acceptedBefore }: TopicHold): boolean {
+  #peerSeemsFull({ refusal: { kind, bytes }, acceptedBefore }: TopicBackoff): boolean {
     if (this.accepted !== acceptedBefore || kind === "denied") return false;
-    return kind === "busy" || bytes <= SMALL_BYTES && this.holds.size >= SEVERAL_TOPICS;
+    return kind === "busy" || bytes <= SMALL_BYTES && this.backoffs.size >= SEVERAL_TOPICS;
   }
 
   /** If a retry is in progress, it is ended without counting as a success or a refusal. */
-  postpone(hold: TopicHold, waitMs: number): void {
-    this.#endTry(hold);
-    hold.dueAt = this.#now + waitMs;
-    this.#searchBy(hold.dueAt);
+  postpone(backoff: TopicBackoff, waitMs: number): void {
+    this.#endTry(backoff);
+    backoff.dueAt = this.#now + waitMs;
+    this.#searchBy(backoff.dueAt);
   }
 
   /** @param accepted true if the remote broker has now accepted the refused record */
-  release(hold: TopicHold, accepted: boolean): void {
-    if (!this.holds.has(hold)) return;
-    this.forget(hold);
-    if (hold.owner.holds.size === 0) {
-      this.deps.warn("a bridge rule goes on", { filter: hold.owner.filter });
+  release(backoff: TopicBackoff, accepted: boolean): void {
+    if (!this.backoffs.has(backoff)) return;
+    this.forget(backoff);
+    if (backoff.owner.backoffs.size === 0) {
+      this.deps.warn("a bridge rule goes on", { filter: backoff.owner.filter });
     }
     if (!accepted) return;
-    this.#ended.add(hold.refusal.kind);
+    this.#ended.add(backoff.refusal.kind);
     this.wake();
   }
 
   /** Stops retrying a refused topic, without logging anything. */
-  forget(hold: TopicHold): void {
-    this.#endTry(hold);
-    if (this.suspect === hold) this.suspect = undefined;
-    this.holds.delete(hold);
-    hold.owner.holds.delete(hold);
-    if (this.holds.size === 0) this.#reported = false;
+  forget(backoff: TopicBackoff): void {
+    this.#endTry(backoff);
+    if (this.suspect === backoff) this.suspect = undefined;
+    this.backoffs.delete(backoff);
+    backoff.owner.backoffs.delete(backoff);
+    if (this.backoffs.size === 0) this.#reported = false;
   }
 
-  #endTry(hold: TopicHold): void {
+  #endTry(backoff: TopicBackoff): void {
     // Only a try that the peer refuses wastes bytes, so any other try gets its bytes back.
-    this.budget.refund(hold.charged);
-    hold.charged = 0;
-    if (this.#trying.delete(hold)) this.wake();
+    this.budget.refund(backoff.charged);
+    backoff.charged = 0;
+    if (this.#trying.delete(backoff)) this.wake();
   }
 
   /** This retry does not count against the bridge's daily byte budget for retries. */
-  retryNow(hold: TopicHold): void {
-    if (this.#trying.has(hold)) return;
-    hold.dueAt = this.#now;
-    this.#ordered.add(hold);
+  retryNow(backoff: TopicBackoff): void {
+    if (this.#trying.has(backoff)) return;
+    backoff.dueAt = this.#now;
+    this.#ordered.add(backoff);
     this.wake();
   }
 
   /** Retries the first due of the `wanted` topics that are not parked, unless a try is under way. */
-  retryNext(wanted: (hold: TopicHold) => boolean): void {
+  retryNext(wanted: (backoff: TopicBackoff) => boolean): void {
     if (this.#trying.size > 0) return;
-    let next: TopicHold | undefined;
-    for (const hold of this.holds) {
-      if (!hold.parked && wanted(hold) && hold.dueAt < (next?.dueAt ?? Infinity)) next = hold;
+    let next: TopicBackoff | undefined;
+    for (const backoff of this.backoffs) {
+      if (!backoff.parked && wanted(backoff) && backoff.dueAt < (next?.dueAt ?? Infinity)) {
+        next = backoff;
+      }
     }
     if (next !== undefined) this.retryNow(next);
   }
@@ -221,10 +240,10 @@ export class Parking {
    * the whole peer has recovered, because those refusals then say nothing about the topics.
    */
   recovered(): void {
-    for (const hold of this.holds) {
-      if (hold.refusal.kind !== "busy") continue;
-      hold.tries = hold.parked ? PARKED_AFTER : 0;
-      this.retryNow(hold);
+    for (const backoff of this.backoffs) {
+      if (backoff.refusal.kind !== "busy") continue;
+      backoff.tries = backoff.parked ? PARKED_AFTER : 0;
+      this.retryNow(backoff);
     }
     this.wake();
   }
@@ -233,25 +252,25 @@ export class Parking {
    * Returns the number of discarded records, or undefined if a retry of the topic is in progress.
    * @throws StorageFailure
    */
-  async skip(hold: TopicHold, all: boolean): Promise<number | undefined> {
-    if (this.#trying.has(hold)) await this.interrupt?.(hold);
-    if (this.#trying.has(hold) || !this.holds.has(hold)) return undefined;
-    this.#trying.add(hold);
-    hold.dueAt = Infinity;
+  async skip(backoff: TopicBackoff, all: boolean): Promise<number | undefined> {
+    if (this.#trying.has(backoff)) await this.interrupt?.(backoff);
+    if (this.#trying.has(backoff) || !this.backoffs.has(backoff)) return undefined;
+    this.#trying.add(backoff);
+    backoff.dueAt = Infinity;
     try {
-      const count = await hold.records.skip(all);
-      this.deps.notSent("peer_refused", hold.topic, "an operator skipped it", count);
+      const count = await backoff.records.skip(all);
+      this.deps.notSent("peer_refused", backoff.topic, "an operator skipped it", count);
       // The next record was never refused, so its first try does not wait for the budget.
-      this.#ordered.add(hold);
+      this.#ordered.add(backoff);
       return count;
     } finally {
-      if (this.holds.has(hold)) this.postpone(hold, 0);
+      if (this.backoffs.has(backoff)) this.postpone(backoff, 0);
     }
   }
 
   /** Schedules a search for retries that are due. Call it when the bridge has connected. */
   wake(): void {
-    if (this.holds.size > 0) this.#searchBy(this.#now);
+    if (this.backoffs.size > 0) this.#searchBy(this.#now);
     else this.#ended.clear();
   }
 
@@ -268,52 +287,52 @@ export class Parking {
     const { connected, probing, stopped, settings: { retryMaxMs } } = this.deps;
     if (!(connected || probing) || stopped) return;
     const now = this.#now;
-    const due: TopicHold[] = [];
+    const due: TopicBackoff[] = [];
     let next = Infinity;
-    for (const hold of this.holds) {
+    for (const backoff of this.backoffs) {
       // The cause of one topic's refusal has ended, and other topics may have the same cause.
-      if (this.#ended.has(hold.refusal.kind) && !this.#trying.has(hold)) {
-        hold.dueAt = Math.min(hold.dueAt, hold.parked ? now + retryMaxMs : now);
+      if (this.#ended.has(backoff.refusal.kind) && !this.#trying.has(backoff)) {
+        backoff.dueAt = Math.min(backoff.dueAt, backoff.parked ? now + retryMaxMs : now);
       }
-      if (hold.dueAt <= now) due.push(hold);
-      else next = Math.min(next, hold.dueAt);
+      if (backoff.dueAt <= now) due.push(backoff);
+      else next = Math.min(next, backoff.dueAt);
     }
     this.#ended.clear();
     let saving = false;
-    for (const hold of due.sort((a, b) => a.dueAt - b.dueAt)) {
+    for (const backoff of due.sort((a, b) => a.dueAt - b.dueAt)) {
       if (this.#trying.size >= TRIED_AT_ONCE) break;
       // Other topics get their turn between two retries that may hang.
-      if (hold.refusal.timedOut && this.#trying.values().some((it) => it.refusal.timedOut)) {
+      if (backoff.refusal.timedOut && this.#trying.values().some((it) => it.refusal.timedOut)) {
         continue;
       }
-      if (this.#ordered.delete(hold) || !hold.parked) {
-        this.#try(hold);
+      if (this.#ordered.delete(backoff) || !backoff.parked) {
+        this.#try(backoff);
         continue;
       }
       if (saving) continue;
-      const waitMs = this.budget.waitMs(hold.refusal.bytes);
+      const waitMs = this.budget.waitMs(backoff.refusal.bytes);
       if (waitMs > 0) {
         next = Math.min(next, now + waitMs);
         // Small records may use the budget first, but they cannot starve a large record.
-        saving = now - hold.dueAt > DAY_MS;
+        saving = now - backoff.dueAt > DAY_MS;
         continue;
       }
-      hold.charged = this.budget.charge(hold.refusal.bytes);
-      this.#try(hold);
+      backoff.charged = this.budget.charge(backoff.refusal.bytes);
+      this.#try(backoff);
     }
     if (next < Infinity) this.#searchBy(next);
   }
 
-  #try(hold: TopicHold): void {
-    this.#trying.add(hold);
-    hold.dueAt = Infinity;
-    hold.owner.retry.count++;
-    hold.records.retry();
+  #try(backoff: TopicBackoff): void {
+    this.#trying.add(backoff);
+    backoff.dueAt = Infinity;
+    backoff.owner.retry.count++;
+    backoff.records.retry();
   }
 
   totals(): { topics: number; records: number } {
     const totals = { topics: 0, records: 0 };
-    for (const { parked, records } of this.holds) {
+    for (const { parked, records } of this.backoffs) {
       if (!parked) continue;
       totals.topics++;
       totals.records += records.count();
@@ -322,7 +341,7 @@ export class Parking {
   }
 
   *describe() {
-    for (const { parked, topic, owner, refusal, tries, sinceMs, dueAt, records } of this.holds) {
+    for (const { parked, topic, owner, refusal, tries, sinceMs, dueAt, records } of this.backoffs) {
       if (!parked) continue;
       yield {
         topic,

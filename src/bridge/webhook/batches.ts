@@ -10,7 +10,7 @@ import { memory, NO_MEMORY } from "../../platform/memory/account.ts";
 import { recordSize } from "../../storage/record.ts";
 import { type BridgeContext, UNREADABLE } from "../context.ts";
 import { BRIDGE_MEMORY, BridgeLane, orderKeyIn, type Parcel } from "../outbound/lane.ts";
-import { Parking, type PeerRefusal, type TopicHold } from "../outbound/parking.ts";
+import { Parking, type PeerRefusal, type TopicBackoff } from "../outbound/parking.ts";
 import { explanationOf, type WebhookOutcome } from "./outcome.ts";
 import {
   BATCH_FRAME_BYTES,
@@ -85,8 +85,8 @@ export class WebhookBatches {
     return this.#batches[0]?.[0].parcel.heldFor !== undefined;
   }
 
-  /** True if the current request is the retry of `hold`. */
-  retries({ topic, owner }: TopicHold): boolean {
+  /** True if the current request is the retry of `backoff`. */
+  retries({ topic, owner }: TopicBackoff): boolean {
     const first = this.#batches[0]?.[0];
     return this.isRetry && first.lane.filter === owner.filter &&
       first.parcel.message.topic === topic;
@@ -94,8 +94,8 @@ export class WebhookBatches {
 
   /** Tries the topics again that wait for the ACL. Call it when the ACL has changed. */
   retryUnreadable(): void {
-    for (const hold of this.parking.holds) {
-      if (hold.refusal.reason === NO_RIGHT.reason) this.parking.retryNow(hold);
+    for (const backoff of this.parking.backoffs) {
+      if (backoff.refusal.reason === NO_RIGHT.reason) this.parking.retryNow(backoff);
     }
   }
 

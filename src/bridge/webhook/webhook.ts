@@ -9,7 +9,7 @@ import { BRIDGE_NOTES } from "../../storage/notes/rows.ts";
 import { VALUES_RECEIVER } from "../../storage/notes/bridge_kinds.ts";
 import { BridgeBase } from "../base.ts";
 import { Note } from "../notes.ts";
-import type { TopicHold } from "../outbound/parking.ts";
+import type { TopicBackoff } from "../outbound/parking.ts";
 import { PublishRate } from "../outbound/publish_rate.ts";
 import type { OutboundRule } from "../outbound/rule.ts";
 import type { AddedAt } from "../outbound/sources.ts";
@@ -87,7 +87,7 @@ export class Webhook extends BridgeBase {
       };
     }
     this.outbox = new WebhookBatches(deps, webhook, () => this.#plan());
-    this.outbox.parking.interrupt = (hold) => this.#interrupt(hold);
+    this.outbox.parking.interrupt = (backoff) => this.#interrupt(backoff);
     this.retry = new Retry(settings, context.timers, () => this.#plan());
     this.#receiver = new WebhookReceiver(deps, webhook);
     this.#rate = new PublishRate(maxPublishRate ?? Infinity, context, () => this.#plan());
@@ -174,8 +174,8 @@ export class Webhook extends BridgeBase {
   }
 
   /** Gives up the retry of a held record, which would otherwise hang until its time-out. */
-  async #interrupt(hold: TopicHold): Promise<void> {
-    if (!this.#posting || !this.outbox.retries(hold)) return;
+  async #interrupt(backoff: TopicBackoff): Promise<void> {
+    if (!this.#posting || !this.outbox.retries(backoff)) return;
     this.#request!.end.abort();
     await this.#request!.ended;
     // The record's source ends the try a few microtasks later.
@@ -265,7 +265,7 @@ export class Webhook extends BridgeBase {
     if (isRetry && this.deps.connected && outcome.pauseMs === 0) return this.#plan();
     this.#failed(outcome);
     const { parking } = this.outbox;
-    const suspect = parking.holds.values().find(({ refusal }) =>
+    const suspect = parking.backoffs.values().find(({ refusal }) =>
       refusal.reason.startsWith(outcome.reason)
     );
     parking.suspect = suspect;
