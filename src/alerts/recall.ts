@@ -3,7 +3,7 @@ import type { AlertRule } from "../config/resolve/alerts.ts";
 import { meets } from "./conditions.ts";
 import type { WatchedDevice } from "./device.ts";
 import { afterStart, isOlder, type ReadingOrder } from "./order.ts";
-import { looksStored, replayed } from "./replay.ts";
+import { looksStored, replayed, type ReplayedRows } from "./replay.ts";
 import { advanceClock, isUnset } from "./reset_clock.ts";
 import type { RunningTime } from "./running_time.ts";
 import type { StoredReading } from "./stored_rows.ts";
@@ -30,7 +30,11 @@ export function endStrays({ rule, watch }: RecallingRule): void {
   }
 }
 
-/** Returns the order in which the rows leave the device, unless the rule knows better than they do. */
+/**
+ * Returns the state of `order.ts` in which the rows leave the device, or undefined if the rule knows
+ * better than they do. For example, a row dated 10:00 and then one dated 09:00 leave it `late`. If the
+ * device has reported 10:05 during the search, that reading stands, and the rows change nothing.
+ */
 export function recallDevice(
   rule: RecallingRule,
   device: WatchedDevice,
@@ -68,35 +72,89 @@ function recallSilence(
   if (rule.value && judging) watch.note(device);
 }
 
+/**
+ * The device either has reported during the search of the table, or is known only from the rule's note.
+ * In both cases the rows replace what the rule knows only if they are newer.
+ */
 function recallValue(
-  { rule, watch, judging }: RecallingRule,
+  recalling: RecallingRule,
   device: WatchedDevice,
   reading: StoredReading,
   time: RunningTime,
 ): ReadingOrder | undefined {
-  const rows = reading.rows ?? [reading];
-  const { current, sender, order } = replayed(rows, rule, time, device);
-  const isOutdatedDeath = reading.role === "will" && current.role === "birth";
+  const { rule, watch } = recalling;
+  const replay = replayed(reading.rows ?? [reading], rule, time, device);
+  const { current, sender, order } = replay;
   if (device.heard) {
-    if (device.resentUpTo === undefined && isUnset(sender, device.time)) {
+    if (hasClockRestarted(device, replay)) {
       advanceClock(sender, device, time.wall());
-      watch.note(Object.assign(device, { setTime: sender.setTime, reset: sender.reset }));
+      device.setTime = sender.setTime;
+      device.reset = sender.reset;
+      watch.note(device);
       return;
     }
-    // What has arrived during the search is newer, unless the table shows that it was late.
-    const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
-    if (!canBeLate || sender.time <= device.time || sender.time > time.wall()) return;
+    if (!wasLiveReadingLate(rule, device, replay, time)) return;
     if (!device.dismissed) watch.report(device, current.value, meets(rule, current.value));
-  } else if (current.role !== undefined && reading.receivedAt < (device.receivedAt ?? 0)) {
-    // The search has not found the reading that has followed this birth or Will.
+  } else if (missesLaterReading(device, reading, replay) || isNoteNewer(device, reading, replay)) {
     return;
-  } else if (isOlder(current, device) && !isOutdatedDeath) {
-    // The search may have ended within an upload, and then the note knows better.
-    if (current.receivedAt <= (device.receivedAt ?? Infinity)) return;
-    const isKnown = order.state === "fallen" || sender.reset !== undefined ||
-      rows.some(({ role }) => role !== undefined);
-    if (!isKnown && looksStored(rows)) return;
   }
+  adoptRows(recalling, device, reading, replay);
+  return afterStart(order, time.running());
+}
+
+/** For example, the rows end in 2026, and the reading that came during the search is dated 2000. */
+function hasClockRestarted(device: WatchedDevice, { sender }: ReplayedRows): boolean {
+  return device.resentUpTo === undefined && isUnset(sender, device.time);
+}
+
+/**
+ * What has arrived during the search is newer, unless the table shows that it was late. For example,
+ * it is dated 09:00, and the table has a reading of 10:00.
+ */
+function wasLiveReadingLate(
+  rule: AlertRule,
+  device: WatchedDevice,
+  { sender }: ReplayedRows,
+  time: RunningTime,
+): boolean {
+  const canBeLate = !device.isRanked && (rule.time.source !== undefined || rule.byOrigin);
+  return canBeLate && sender.time > device.time && sender.time <= time.wall();
+}
+
+/** Returns true if the search has found a birth or Will, but not the reading that has followed it. */
+function missesLaterReading(
+  device: WatchedDevice,
+  reading: StoredReading,
+  { current }: ReplayedRows,
+): boolean {
+  return current.role !== undefined && reading.receivedAt < (device.receivedAt ?? 0);
+}
+
+/**
+ * The search may have ended within an upload, and then the note knows better. For example, a device
+ * reports at 10:00 and then uploads its readings of 06:00 to 09:00. A search that gets back only to the
+ * row of 08:00 takes 09:00 for the current reading, while the note has 10:00.
+ */
+function isNoteNewer(
+  device: WatchedDevice,
+  reading: StoredReading,
+  { current, sender, order }: ReplayedRows,
+): boolean {
+  const isOutdatedDeath = reading.role === "will" && current.role === "birth";
+  if (!isOlder(current, device) || isOutdatedDeath) return false;
+  if (current.receivedAt <= (device.receivedAt ?? Infinity)) return true;
+  const rows = reading.rows ?? [reading];
+  const isOlderTimeExplained = order.state === "fallen" || sender.reset !== undefined ||
+    rows.some(({ role }) => role !== undefined);
+  return !isOlderTimeExplained && looksStored(rows);
+}
+
+function adoptRows(
+  { watch, judging }: RecallingRule,
+  device: WatchedDevice,
+  reading: StoredReading,
+  { current, sender }: ReplayedRows,
+): void {
   const { reset } = sender;
   const isNoteOutdated = reset?.to !== device.reset?.to;
   Object.assign(device, sender, { value: current.value, birthId: device.birthId, reset });
@@ -106,5 +164,4 @@ function recallValue(
   if (judging && current.value === undefined && device.holds) {
     watch.judge(device, false);
   }
-  return afterStart(order, time.running());
 }

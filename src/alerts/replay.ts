@@ -29,6 +29,12 @@ import {
   yieldingTo,
 } from "./ranking.ts";
 
+export interface ReplayedRows {
+  readonly current: DeviceReading;
+  readonly sender: SenderState & DeviceClock;
+  readonly order: ReadingOrder;
+}
+
 /**
  * Returns the last reading that counts, and the state in which the rows leave the device.
  * @param rows last arrival first
@@ -39,7 +45,7 @@ export function replayed(
   rule: AlertRule,
   time: RunningTime,
   noted: Pick<WatchedDevice, "waitHasEnded" | keyof DeviceClock>,
-): { current: DeviceReading; sender: SenderState & DeviceClock; order: ReadingOrder } {
+): ReplayedRows {
   const arrivalOf = (wall: number) => time.running() - Math.max(0, time.wall() - wall);
   let current = rows.at(-1)!;
   let order = UNHEARD;

@@ -17,7 +17,10 @@ const DOUBTED_MS = 30 * 24 * 3_600_000;
 /** A value gets its time a moment before the clock is read here. */
 const LEEWAY_MS = 100;
 
-/** Returns true if one of a broker's setbacks may have made it stamp `ms` after it stamped `earlierMs`. */
+/**
+ * Returns true if one of a broker's setbacks may have made it stamp `ms` after it stamped `earlierMs`.
+ * After a setback from 12:00 to 11:00, a value of 11:10 may follow one of 11:50, but not one of 12:30.
+ */
 export function mayFollow(setbacks: readonly Setback[], ms: number, earlierMs: number): boolean {
   return setbacks.some(([from, to]) => earlierMs <= from && ms < to + DOUBTED_MS);
 }
@@ -37,7 +40,11 @@ export class OwnTimes {
     return true;
   }
 
-  /** Returns the time up to which everything that this broker has stamped is older than `value`. */
+  /**
+   * Returns the time up to which everything that this broker has stamped is older than the value.
+   * After a setback from 12:00 to 11:00, that is 12:00 for a value of 11:10, and 10:00 for one of 10:00.
+   * A value that was stamped in this run is newer than any other.
+   */
   after({ timestamp, payload }: BorrowedMessage): number {
     // A recorded deletion may be older than a value that has expired since.
     if (payload.length > 0 && systemClock.hasStamped(timestamp)) return Number.MAX_SAFE_INTEGER;

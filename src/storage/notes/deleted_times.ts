@@ -3,8 +3,11 @@
  * miss nothing. Each provider writes this note itself, in the commit of the deletion, and nothing else
  * opens its store.
  *
- * A note counts only while it names the log's floor, which an older release moves without it. Its
- * timestamp is the time of the deletion, and is corrected like any other when the clock is stepped.
+ * A note counts only while it names the log's floor, which an older release moves without it. For
+ * example, a note says that the records below offset 500 were of 09:00 or earlier, so a search for 09:30
+ * misses nothing. If an older release then deletes up to offset 800, the note says nothing about those.
+ *
+ * Its timestamp is the time of the deletion, and is corrected like any other when the clock is stepped.
  */
 import { EARLIEST_TRUE_TIME, type Nanoseconds, toMilliseconds } from "../../platform/time/clock.ts";
 import { afterStep, type ClockStep } from "../../platform/time/stepping_clock.ts";
@@ -70,7 +73,9 @@ export function deletedTimesIn(
   const note = stored && parseNote(DELETED_TIMES, { topic: log, payload: stored.payload });
   if (stored === undefined || note?.floor !== floor) return undefined;
   const at = toMilliseconds(correct(stored.timestamp));
-  // Nobody knows which of the records a step would have moved, so the later possibility counts.
+  // Nobody knows which of the records a step would have moved, so the later possibility counts. Say that
+  // records up to 09:00 were deleted at 10:00. If a step corrects 10:00 to 12:00, they count as up to
+  // 11:00. If it corrects it to 09:30, they still count as up to 09:00.
   const stepped = (ms: number) =>
     ms === 0 || at === note.at ? ms : capped(ms + Math.max(0, at - note.at), at);
   const { beforeHandled: before } = note;

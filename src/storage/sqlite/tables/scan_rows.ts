@@ -12,6 +12,13 @@ export const BETWEEN_DOCUMENTS = "\x01";
 /** A cell that holds the topic or the JSON value from which its column is yet to be computed. */
 export type RawCell = readonly [at: number, source: Column["source"]];
 
+/**
+ * Computes the raw cells, and puts each short document in the place of its size, which is the last cell.
+ *
+ * For example, `rows` is `[["home/attic","21.5",12]]`, and `documents` is `\x01{"t":"21.5"}`. If the first
+ * cell is raw for level 2 of the topic and the second for a number, the row becomes
+ * `["attic", 21.5, '{"t":"21.5"}']`.
+ */
 export function rowsOfPiece({ rows: text, documents, cursor }: ScanPiece): ScannedRow[] {
   const rows = JSON.parse(text);
   for (const [at, source] of cursor.raw) {
