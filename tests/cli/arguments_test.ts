@@ -172,6 +172,21 @@ Deno.test("--help names every flag and what it does", () => {
   }
 });
 
+Deno.test("--help lists each flag once, below the heading of its task", () => {
+  const tasks = new Map(
+    helpText().matchAll(/^(\w.*):\n((?: {2}--.*\n)+)/gm)
+      .map(([, task, lines]) => [task, lines.match(/(?<=^ {2}--)\S+/gm)]),
+  );
+  assert.deepEqual([...tasks.values()].flat(), FLAGS.map(({ name }) => name));
+  assert.equal([...tasks.keys()][0], "Run a broker");
+  assert.deepEqual(tasks.get("Back up, check and repair storage"), [
+    "backup",
+    "restore",
+    "salvage",
+    "check-storage",
+  ]);
+});
+
 Deno.test("-h and -v are what they are everywhere, and nothing behind -- is", () => {
   for (const help of ["-h", "-?", "-help", "--help"]) {
     assert.deepEqual(readArguments([help]), { kind: "help" });

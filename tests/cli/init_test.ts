@@ -84,6 +84,21 @@ Deno.test("all that --init offers works together, and the start says what is kep
   await hour.publish(device, ...UNLOCK);
 });
 
+Deno.test("the start folds seven Retention lines, and the log and --check-config keep them", async () => {
+  await using hour = new FirstHour();
+  const channels = [1, 2, 3, 4, 5, 6, 7].map((n) =>
+    `  c${n}: {type: latest, retention_period: ${n}d}\n`
+  );
+  hour.write("saguin.yaml", `channels:\n${channels.join("")}`);
+  await hour.start("-c saguin.yaml");
+  assert.deepEqual(hour.output.match(/(?<=^ {2}Retention +)\S.*/gm), [
+    "7 channels: 7 delete old data after 1d to 7d; --check-config lists them all",
+  ]);
+  await until("the log's lines", () => hour.output.match(/how long data is kept/g)?.length === 7);
+  const checked = await hour.type("./saguin --check-config saguin.yaml");
+  assert.equal(checked.match(/^retention: /gm)?.length, 7);
+});
+
 Deno.test("the log names a browser at the MQTT port, and sys_interval for $SYS", async () => {
   await using hour = new FirstHour();
   await hour.start("");

@@ -18,6 +18,22 @@ function at(reader: string, offset: number, expiry = 60, lastSeen = 1_000_000_00
 export function positionsScript(subject: Subject): void {
   const { name } = subject;
 
+  Deno.test(`${name}: D9.29 the start of new groups is stored, but is no reader`, async () => {
+    await using opened = await subject.open();
+    await fill(opened.provider);
+    const store = opened.provider.append("events");
+    assert.equal(store.groupStart(), 0);
+    await store.savePosition(at("group:$start", 2, 0, 0n), "connected");
+    await store.savePosition(at("bridge:up", 5), "connected");
+    assert.deepEqual([...store.readers()], [["bridge:up", 5]]);
+    assert.deepEqual([store.positionCount(), store.lowestPosition()], [1, 5]);
+    assert.deepEqual(await store.lowestPositions(1), [at("bridge:up", 5)]);
+    assert.equal(store.hasPosition("group:$start"), false);
+    assert.equal(await store.position("group:$start"), undefined);
+    assert.equal(await store.dropPosition("group:$start", "connected"), false);
+    assert.equal(store.groupStart(), 2);
+  });
+
   Deno.test(`${name}: D9.21 what is acknowledged beyond a position is stored and replaced with it`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider);
