@@ -6,7 +6,7 @@ import { cheapHash } from "../auth/cheap_hash.ts";
 import { BadLink } from "../bridge/peers.ts";
 import { examples } from "../manual/pages.ts";
 import { published, subscribed } from "../support/clients.ts";
-import { MINUTE, rulesOf, SECOND, Server } from "../support/server.ts";
+import { InProcessServer, MINUTE, rulesOf, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -17,12 +17,12 @@ const alertOf = (name: string) => `${SHARED}/sites/${name}/status`;
 const block = (word: string) =>
   examples("rfcs/manual/fleet.md").find(({ text }) => text.includes(word))!.text;
 
-function write({ place }: Server, name: string, text: string): void {
+function write({ place }: InProcessServer, name: string, text: string): void {
   Deno.writeTextFileSync(`${place.directory}/${name}`, text, { mode: 0o600 });
 }
 
-async function started(text: string, files: Record<string, string>): Promise<Server> {
-  const server = new Server();
+async function started(text: string, files: Record<string, string>): Promise<InProcessServer> {
+  const server = new InProcessServer();
   const { operations, mqtt: { listen } } = YAML.parse(Deno.readTextFileSync(server.file)).broker;
   const document = YAML.parse(text);
   Object.assign(document.broker, { operations, mqtt: { ...document.broker.mqtt, listen } });
@@ -34,7 +34,7 @@ async function started(text: string, files: Record<string, string>): Promise<Ser
   return server;
 }
 
-function startCentre(text = block("acl_file:"), acl = block("roles:")): Promise<Server> {
+function startCentre(text = block("acl_file:"), acl = block("roles:")): Promise<InProcessServer> {
   const users = ["office", ...NAMES].map((name) => `${name}:${cheapHash("secret")}\n`).join("");
   return started(text, { "users.passwd": users, "acl.yaml": acl });
 }
@@ -47,7 +47,7 @@ class Office implements Disposable {
   /** The clock moves faster than storage answers, so a message may also come from memory. */
   readonly #seen = new Set<string>();
 
-  async watch({ port }: Server): Promise<void> {
+  async watch({ port }: InProcessServer): Promise<void> {
     this.#client?.close();
     this.#client = await WireClient.connected(port, loginOf("office"));
     for (const filter of ["sites/+/alerts/#", "$SYS/alerts/#"]) {
@@ -90,7 +90,7 @@ class Office implements Disposable {
 class StandIns implements Disposable {
   readonly #clients = new Map<string, WireClient>();
 
-  constructor(private readonly centre: Server) {}
+  constructor(private readonly centre: InProcessServer) {}
 
   async connect(names: readonly string[], status = "online"): Promise<void> {
     await Promise.all(names.map(async (name) => {

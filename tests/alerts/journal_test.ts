@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { AlertJournal } from "../../src/alerts/journal.ts";
 import { StorageFailure } from "../../src/storage/contract.ts";
 import { Watcher } from "../broker/presence/watcher.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 
 const ALL = "$SYS/alerts/#";
@@ -11,10 +11,11 @@ const OVEN = "$SYS/alerts/hot/oven";
 const DURABLE = { cleanStart: false, properties: { sessionExpiry: 600 } };
 const REFUSAL = new StorageFailure("failed", "a test refuses the write");
 
-const start = (channels?: string) => Server.start({ channels, more: "alerts: {broker: true}" });
+const start = (channels?: string) =>
+  InProcessServer.start({ channels, more: "alerts: {broker: true}" });
 
 /** Storage has not yet answered the publish of change 1, and has refused the note of change 2. */
-async function twoChanges({ broker: { context, publisher, providers } }: Server) {
+async function twoChanges({ broker: { context, publisher, providers } }: InProcessServer) {
   const [provider] = providers.values();
   const { journal } = await AlertJournal.open(context, publisher, provider, true);
   const change = (value: number, state: "firing" | "resolved") => {

@@ -1,7 +1,7 @@
 /** The manual's alerts, from a device's publish to the message, on a clock that the test moves. */
 import assert from "node:assert/strict";
 import { examples } from "../manual/pages.ts";
-import { HOUR, MINUTE, SECOND, type Sent, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, MINUTE, SECOND, type Sent } from "../support/server.ts";
 
 const BLOCKS = ["alerts.md", "dead-devices.md"].flatMap((page) => examples(`rfcs/manual/${page}`))
   .filter(({ language }) => language === "yaml");
@@ -10,7 +10,7 @@ const FIRST = BLOCKS[0].text;
 
 async function siteWith(example: string) {
   const channels = 'told: {type: append, filter: "$SYS/alerts/#"}';
-  const server = await Server.start({ channels, more: example });
+  const server = await InProcessServer.start({ channels, more: example });
   const began = server.now;
   const passTo = (ms: number) => server.time.passAtOnce(began + ms - server.now);
   return Object.assign(server, {

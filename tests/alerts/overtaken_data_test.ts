@@ -1,7 +1,7 @@
 /** Data that arrives after its device's DDEATH, as in the backlog of a bridge. */
 import assert from "node:assert/strict";
 import { fields } from "../ingest/sparkplug.ts";
-import { HOUR, SECOND, type Sent, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, SECOND, type Sent } from "../support/server.ts";
 
 const INGEST = `routes:
 - filter: spBv1.0/#
@@ -54,13 +54,13 @@ function sent(device: string, diedAt: number, [kind, seconds, seq, temp = 20]: S
   return [`spBv1.0/g/${kind}/n/${device}`, payload];
 }
 
-function start(): Promise<Server> {
+function start(): Promise<InProcessServer> {
   const channels = 'told: {type: append, filter: "$SYS/alerts/#"}';
   const more = `alerts: ${JSON.stringify({ rules: RULES })}`;
-  return Server.start({ channels, ingest: INGEST, more });
+  return InProcessServer.start({ channels, ingest: INGEST, more });
 }
 
-async function told(server: Server): Promise<string[]> {
+async function told(server: InProcessServer): Promise<string[]> {
   await server.stop();
   return server.payloads("told").map((text) => JSON.parse(text))
     .map(({ rule, topic, state }) => `${topic.split("/").at(-1)}: ${rule} ${state}`);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { seeded } from "../support/random.ts";
-import { HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { said } from "./sparkplug_site.ts";
@@ -13,7 +13,7 @@ const INGEST = `routes:
 - {filter: t/#, table: keys}
 - {filter: spBv1.0/#, table: edge, payload: sparkplug, columns: {v: {type: REAL, from: metrics.T}}}`;
 
-const start = () => Server.start({ ingest: INGEST, editsFile: "edits.yaml" });
+const start = () => InProcessServer.start({ ingest: INGEST, editsFile: "edits.yaml" });
 const routeOf = ({ table, ...keys }) =>
   `ingest/${table}/alert-preview?${new URLSearchParams(keys)}`;
 const edit = async (server, change) =>
@@ -21,7 +21,7 @@ const edit = async (server, change) =>
 const named = (all) => all.map(({ topic, by, value }) => JSON.stringify([topic, by, value])).sort();
 
 /** Saves the rule, compares it with its preview, removes it, and returns the preview. */
-async function compared(server: Server, rule) {
+async function compared(server: InProcessServer, rule) {
   const preview = await server.answer(routeOf(rule));
   await edit(server, { change: "add-rule", name: "r", rule });
   const { devices } = await until(
@@ -153,7 +153,7 @@ Deno.test("K23 a preview reads a bounded part of a large table, and stores nothi
 });
 
 Deno.test("a preview needs the right to read its table, and says what is wrong with a rule", async () => {
-  await using server = new Server({ ingest: INGEST });
+  await using server = new InProcessServer({ ingest: INGEST });
   Deno.writeTextFileSync(
     `${server.place.directory}/operators`,
     `reader:${cheapHash("secret")}:/v1/operations/ingest/dated\n`,

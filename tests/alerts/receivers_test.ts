@@ -4,7 +4,7 @@ import { cheapHash } from "../auth/cheap_hash.ts";
 import { Receiver } from "../bridge/receiver.ts";
 import { subscribed, taken } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
-import { HOUR, SECOND, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -15,9 +15,13 @@ const ALERTS = `alerts:
     left: {table: t, topic: t/renamed, value: v, above: 80}
 `;
 
-async function start(bridges?: object, options = {}): Promise<Server> {
+async function start(bridges?: object, options = {}): Promise<InProcessServer> {
   const more = ALERTS + (bridges ? `bridges: ${JSON.stringify(bridges)}` : "");
-  const server = new Server({ ingest: "routes: [{filter: t/+, table: t}]", more, ...options });
+  const server = new InProcessServer({
+    ingest: "routes: [{filter: t/+, table: t}]",
+    more,
+    ...options,
+  });
   const lines = ["sessions", "bridges"].map((name) =>
     `${name}:${cheapHash("secret")}:/v1/operations/${name}\n`
   );
@@ -26,7 +30,7 @@ async function start(bridges?: object, options = {}): Promise<Server> {
   return server;
 }
 
-function statusWhen(server: Server, holds) {
+function statusWhen(server: InProcessServer, holds) {
   return until(`${holds}`, async () => {
     await server.time.pass(100);
     const status = await server.answer("alerts/status");
@@ -77,7 +81,7 @@ for (const type of [undefined, "append", "latest"]) {
   Deno.test(`K24 a test shows which webhook took it, and leaves no value: ${type ?? "no"} channel`, async () => {
     using good = new Receiver();
     using refusing = Object.assign(new Receiver(), { answer: () => 400 });
-    await using centre = await Server.start();
+    await using centre = await InProcessServer.start();
     const closedPort = freePort();
     const bridges = {
       good: good.webhook(ALL),

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published } from "../support/clients.ts";
-import { HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { said } from "./sparkplug_site.ts";
@@ -20,16 +20,16 @@ const HOT = { table: "t", value: "temp", above: 80 };
 
 const withRules = (rules: object) => ({ more: `alerts: ${JSON.stringify({ rules })}` });
 
-function serverWith(rules: object = { hot: HOT }): Promise<Server> {
+function serverWith(rules: object = { hot: HOT }): Promise<InProcessServer> {
   const channels = 'told: {type: append, filter: "$SYS/alerts/#"}';
-  return Server.start({ channels, ingest: INGEST, ...withRules(rules) });
+  return InProcessServer.start({ channels, ingest: INGEST, ...withRules(rules) });
 }
 
 /** `origin` is the time at which a gateway received the reading. */
 type Reading = readonly [ts: number, temp: number, way?: { retain?: true; origin?: number }];
 
 /** Sends the readings of one device on one connection, a second apart. */
-async function send(server: Server, sender: "device" | "bridge", ...readings: Reading[]) {
+async function send(server: InProcessServer, sender: "device" | "bridge", ...readings: Reading[]) {
   const userProperties = sender === "bridge" ? [[...BRIDGE_GREETING]] : [];
   const connect = { clientId: sender, properties: { userProperties } };
   using client = await WireClient.connected(server.port, connect);
@@ -43,7 +43,7 @@ async function send(server: Server, sender: "device" | "bridge", ...readings: Re
 }
 
 /** Restarts the broker, and waits until its rules have read the table. */
-async function restart(server: Server, how: "stop" | "kill" = "stop") {
+async function restart(server: InProcessServer, how: "stop" | "kill" = "stop") {
   const { directory, database } = server.place;
   const copy = `${directory}/${crypto.randomUUID()}`;
   // A copy of the running database lacks what a stop writes, as the file does after a kill.
@@ -54,7 +54,7 @@ async function restart(server: Server, how: "stop" | "kill" = "stop") {
 }
 
 /** Stops the broker, and returns the messages of its alerts. */
-async function told(server: Server): Promise<string> {
+async function told(server: InProcessServer): Promise<string> {
   await server.stop();
   return server.payloads("told").map((text) => JSON.parse(text))
     .map(({ state, value }) => `${state} ${value}`).join(", ");

@@ -1,12 +1,12 @@
 /** Rules on tables of single values. */
 import assert from "node:assert/strict";
-import { HOUR, MINUTE, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, MINUTE } from "../support/server.ts";
 import { CLEARED, SINGLE_TABLES, valuesOn } from "../support/single_values.ts";
 import { until } from "../support/wait.ts";
 
 for (const table of ["bare", "wrapped"]) {
   Deno.test(`limits, texts and booleans fire and resolve on ${table} values`, async () => {
-    await using server = await Server.start({
+    await using server = await InProcessServer.start({
       channels: 'told: {type: append, filter: "$SYS/alerts/#"}',
       more: `${SINGLE_TABLES}alerts:
   rules:
@@ -43,7 +43,7 @@ for (const table of ["bare", "wrapped"]) {
 }
 
 Deno.test("without store_cleared, an empty message does not resolve an alert on a key", async () => {
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: 'told: {type: append, filter: "$SYS/alerts/#"}',
     more: SINGLE_TABLES.replaceAll("store_cleared: true, ", "") +
       "alerts: {rules: {leak: {table: wrapped, value: text, equals: wet}}}",
@@ -59,7 +59,7 @@ Deno.test("without store_cleared, an empty message does not resolve an alert on 
 });
 
 Deno.test("a rule is not called unmatched while its topic says that it has no value", async () => {
-  await using server = await Server.start({ more: SINGLE_TABLES });
+  await using server = await InProcessServer.start({ more: SINGLE_TABLES });
   const nothing = [...valuesOn("wrapped/a", null), ...valuesOn("wrapped/b", CLEARED)];
   await server.publish(...nothing, ["wrapped/c", { other: 1 }]);
   const rules = ["a", "b", "c"]
@@ -84,7 +84,7 @@ Deno.test("a cleared text and a raised limit resolve their alerts after keep_fir
     home: {table: bare, value: text, equals: Home, keep_firing_for: 10m}
     warm: {table: bare, value: number, above: ${limit}, keep_firing_for: 10m}`,
   });
-  await using server = await Server.start(withLimit(25));
+  await using server = await InProcessServer.start(withLimit(25));
   await server.publish(...valuesOn("bare/place", "Home", CLEARED), ["bare/hall", 30]);
   assert.ok(await server.reload(withLimit(40)));
   await server.time.leap(11 * MINUTE);
@@ -96,7 +96,7 @@ Deno.test("a cleared text and a raised limit resolve their alerts after keep_fir
 });
 
 Deno.test("a rule on a known topic is not called unmatched before that topic has a row", async () => {
-  await using server = await Server.start();
+  await using server = await InProcessServer.start();
   await server.publish(...valuesOn("bare/kept", 1), ["bare/live", 1]);
   const rules = ["kept", "live", "typo"]
     .map((name) => `${name}: {table: bare, topic: bare/${name}, value: number, above: 5}`);

@@ -1,6 +1,6 @@
 /** What a Sparkplug birth means for alerts and for `last`, on a clock that the test moves. */
 import assert from "node:assert/strict";
-import { HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { DEAD, HOT, said } from "./sparkplug_site.ts";
 
@@ -13,12 +13,12 @@ const INGEST = `routes:
 
 const withRules = (rules: object) => ({ more: `alerts: ${JSON.stringify({ rules })}` });
 
-function serverWith(rules: object): Promise<Server> {
+function serverWith(rules: object): Promise<InProcessServer> {
   const channels = 'told: {type: append, filter: "$SYS/alerts/#"}';
-  return Server.start({ channels, ingest: INGEST, ...withRules(rules) });
+  return InProcessServer.start({ channels, ingest: INGEST, ...withRules(rules) });
 }
 
-function passUntilTold(server: Server, count: number) {
+function passUntilTold(server: InProcessServer, count: number) {
   return until(`${count} messages of alerts`, async () => {
     await server.time.pass(SECOND);
     return server.payloads("told").length >= count;
@@ -26,7 +26,7 @@ function passUntilTold(server: Server, count: number) {
 }
 
 /** Stops the broker, and returns the messages of its alerts. */
-async function told(server: Server): Promise<string[]> {
+async function told(server: InProcessServer): Promise<string[]> {
   await server.stop();
   return server.payloads("told").map((text) => JSON.parse(text))
     .map(({ topic, state, value }) => `${topic} ${state} ${value}`);
@@ -87,7 +87,7 @@ Deno.test("K17 a new rule on deaths judges each stored NDEATH as one that has ju
 });
 
 Deno.test("K19 in last, a birth outranks the death before it whatever its time is, unless it is a repeat", async () => {
-  await using server = await Server.start({ ingest: INGEST });
+  await using server = await InProcessServer.start({ ingest: INGEST });
   const { now } = server;
   const last = async () =>
     (await server.answer("ingest/edge/last?by=device&values=kind")).rows.map(({ kind }) => kind);
@@ -101,7 +101,7 @@ Deno.test("K19 in last, a birth outranks the death before it whatever its time i
 });
 
 Deno.test("K19 in last, a device's own death outranks its data after its node has died too", async () => {
-  await using server = await Server.start({ ingest: INGEST });
+  await using server = await InProcessServer.start({ ingest: INGEST });
   const { now } = server;
   const kinds = async (by: string) =>
     (await server.answer(`ingest/edge/last?by=${by}&values=kind`)).rows.map(({ kind }) => kind);

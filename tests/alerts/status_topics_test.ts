@@ -1,7 +1,7 @@
 /** The condition `not_equals`, and the title of a rule. */
 import assert from "node:assert/strict";
 import { example } from "../manual/pages.ts";
-import { MINUTE, SECOND, Server } from "../support/server.ts";
+import { InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { CLEARED, SINGLE_TABLES, valuesOn } from "../support/single_values.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
@@ -11,12 +11,14 @@ const withAlerts = (alerts: object) => ({
   channels,
   more: `${SINGLE_TABLES}alerts: ${JSON.stringify(alerts)}`,
 });
-const told = (server: Server) => server.payloads("told").map((text) => JSON.parse(text));
+const told = (server: InProcessServer) => server.payloads("told").map((text) => JSON.parse(text));
 const GONE = { table: "bare", value: "text", not_equals: "Online" };
 
 for (const table of ["bare", "wrapped"]) {
   Deno.test(`not_equals ignores null and a missing value, and an empty message resolves it: ${table}`, async () => {
-    await using server = await Server.start(withAlerts({ rules: { gone: { ...GONE, table } } }));
+    await using server = await InProcessServer.start(
+      withAlerts({ rules: { gone: { ...GONE, table } } }),
+    );
     const topic = `${table}/a`;
     const nothing = [...valuesOn(topic, null), [topic, { other: 1 }]];
     await server.publish(
@@ -39,7 +41,7 @@ for (const table of ["bare", "wrapped"]) {
 
 Deno.test("a change from equals to not_equals judges the last readings again", async () => {
   const equals = { ...GONE, not_equals: undefined, equals: "Online" };
-  await using server = await Server.start(withAlerts({ rules: { gone: equals } }));
+  await using server = await InProcessServer.start(withAlerts({ rules: { gone: equals } }));
   await server.publish(["bare/a", "Online"], ["bare/b", "Offline"]);
   server.configure(withAlerts({ rules: { gone: GONE } }));
   await server.restart();
@@ -47,7 +49,7 @@ Deno.test("a change from equals to not_equals judges the last readings again", a
 });
 
 Deno.test("K21 devices with different Wills that die together share one alert of not_equals", async () => {
-  await using server = await Server.start(
+  await using server = await InProcessServer.start(
     withAlerts({ outage_grace: "15m", rules: { gone: { ...GONE, for: "5s" } } }),
   );
   for (const payload of ["Offline", "false", "lost", "0"]) {
@@ -62,7 +64,7 @@ Deno.test("K21 devices with different Wills that die together share one alert of
 });
 
 Deno.test("K21 exactly three devices that die together get a message each", async () => {
-  await using server = await Server.start(
+  await using server = await InProcessServer.start(
     withAlerts({ outage_grace: "15m", rules: { gone: { ...GONE, for: "5s" } } }),
   );
   const topics = ["bare/a", "bare/b", "bare/c"];
@@ -79,7 +81,7 @@ Deno.test("K21 exactly three devices that die together get a message each", asyn
 Deno.test("a title stays text in the file, the messages and the answers", async () => {
   const title = `<b>"Freezer"</b> \${env:HOME} it's\r\nbroker: {warm} ❄️`;
   const line = `‹b›"Freezer"‹/b› \${env:HOME} it's broker: {warm} ❄️`;
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels,
     more: SINGLE_TABLES,
     editsFile: "edits.yaml",
@@ -105,7 +107,7 @@ Deno.test("a title stays text in the file, the messages and the answers", async 
 
 Deno.test("the manual's rule finds a dead Tasmota, and ends when its topic is cleared", async () => {
   const more = example("rfcs/manual/dead-devices.md", "A device with a status topic", "yaml");
-  await using server = await Server.start({ channels, more });
+  await using server = await InProcessServer.start({ channels, more });
   await server.publish(["tele/dryer/LWT", "Online"], ["tele/washer/LWT", "Offline"]);
   await server.time.leap(3 * MINUTE);
   await server.publish(["tele/washer/LWT", "", { retain: true }]);

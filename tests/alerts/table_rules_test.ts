@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RunningTime } from "../../src/alerts/running_time.ts";
 import { TableRules } from "../../src/alerts/table_rules.ts";
-import { Rig } from "../broker/rig.ts";
+import { CoreRig } from "../broker/rig.ts";
 import { accepted, LEAST, load } from "../config/support.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
 import { rowOf, submit } from "../storage/sqlite/support/ingest.ts";
@@ -14,7 +14,7 @@ Deno.test("a start searches the table only for a new or changed threshold", asyn
   await using house = await openProvider({ ingest: configured(30).ingest!.tables });
   const { provider } = house;
   assert.ifError(await submit(provider, rowOf(provider, '{"temp":20}', { topic: "a", table: 0 })));
-  const { context, time, log } = new Rig();
+  const { context, time, log } = new CoreRig();
   const notes = new Map<string, unknown>();
   const journal = { hasRoom: true, note: notes.set.bind(notes), flush() {} };
 

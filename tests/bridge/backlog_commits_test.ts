@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { headersOf } from "../../src/broker/peers/relays.ts";
 import { SqliteProvider } from "../../src/storage/sqlite/provider.ts";
 import { encodePublish } from "../support/mqtt_bytes.ts";
-import { DAY, Server } from "../support/server.ts";
+import { DAY, InProcessServer } from "../support/server.ts";
 import { WireClient } from "../support/wire.ts";
 
 const MOST = 16;
@@ -26,7 +26,7 @@ function chained(topic: string, first: number, last: number): Uint8Array {
 
 for (const topic of ["log/a", "rows/a"]) {
   Deno.test(`a bridge's backlog on ${topic} does not wait for the commit interval`, async () => {
-    await using centre = await Server.start({
+    await using centre = await InProcessServer.start({
       channels: "log: {type: append}",
       ingest: "routes: [{filter: rows/#, table: t}]",
       sqlite: WithEndlessInterval,

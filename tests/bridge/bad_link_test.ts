@@ -5,13 +5,18 @@ import { seeded } from "../support/random.ts";
 import { sleep } from "../support/wait.ts";
 import { ConnectionEnded, WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
-import { Ear, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, rule, to } from "./sites.ts";
 
 const WINDOW = 20;
 const ROUNDS = 3 * CAMPAIGN;
 
 /** Publishes rising numbers until `over`; returns the acknowledged ones as they are to arrive. */
-async function load(site: Site, root: string, lands: string, over: AbortSignal): Promise<string[]> {
+async function load(
+  site: BridgeSite,
+  root: string,
+  lands: string,
+  over: AbortSignal,
+): Promise<string[]> {
   const acknowledged: string[] = [];
   for (let n = 0; !over.aborted; await sleep(30)) {
     try {
@@ -40,14 +45,14 @@ async function load(site: Site, root: string, lands: string, over: AbortSignal):
 
 Deno.test("every acknowledged record arrives, in order, with few repeats", async () => {
   const random = seeded("bad link");
-  await using central = await Site.start();
+  await using central = await BridgeSite.start();
   using link = new BadLink(central);
   const up = to(link, [
     rule("out", "log/a/#"),
     rule("out", "kept/#", { topic: "log/b/$#", keep: "256MiB" }),
     rule("in", "orders/#"),
   ], { keep_alive: "1s", connect_timeout: "2s", receive_maximum: WINDOW });
-  await using gateway = await Site.start({ bridges: { up } });
+  await using gateway = await BridgeSite.start({ bridges: { up } });
   await gateway.bridge();
   const over = new AbortController();
   const flows = ([

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
-import { Ear, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, rule, to } from "./sites.ts";
 
 const COUNT = 300;
 
 /** Sizes vary, so that a nearly full channel could refuse one record and accept the next. */
-async function fill(site: Site, topic: string, retain = false): Promise<string[]> {
+async function fill(site: BridgeSite, topic: string, retain = false): Promise<string[]> {
   using client = await WireClient.connected(site.port, { clientId: "meter" });
   const payloads = Array.from({ length: COUNT }, (_, n) => `${n}`.padEnd(n % 3 ? 8 : 900, "."));
   for (const [n, payload] of payloads.entries()) {
@@ -17,7 +17,7 @@ async function fill(site: Site, topic: string, retain = false): Promise<string[]
   return payloads.map((payload) => `${topic}=${payload}`);
 }
 
-async function commits(site: Site): Promise<number> {
+async function commits(site: BridgeSite): Promise<number> {
   const counts = (await site.get("/metrics")).matchAll(/^saguin_storage_commits_total.* (\d+)$/gm);
   return counts.reduce((sum, [, count]) => sum + Number(count), 0);
 }
@@ -31,12 +31,12 @@ async function drains(t: Deno.TestContext, direction: "in" | "out"): Promise<voi
   const receiving = direction === "in" ? { bridges } : {};
   const broker = "limits: {max_message_size: 4KiB}";
   link.open = false;
-  await using centre = await Site.start({
+  await using centre = await BridgeSite.start({
     ...receiving,
     broker,
     channels: channels(", max_bytes: 64KiB"),
   });
-  await using gateway = await Site.start(direction === "out" ? { bridges } : {});
+  await using gateway = await BridgeSite.start(direction === "out" ? { bridges } : {});
   const [bridging, peer] = direction === "in" ? [centre, gateway] : [gateway, centre];
   target.port = peer.port;
   link.open = true;

@@ -4,7 +4,7 @@ import { serverCases } from "../support/certificate_cases.ts";
 import { write } from "../support/tls_listeners.ts";
 import { recordingServer } from "../support/tls_server.ts";
 import { until } from "../support/wait.ts";
-import { rule, Site } from "./sites.ts";
+import { BridgeSite, rule } from "./sites.ts";
 
 Deno.test("a bridge logs in only at a verified peer, whatever the environment says", async (t) => {
   await using stack = new AsyncDisposableStack();
@@ -25,7 +25,7 @@ Deno.test("a bridge logs in only at a verified peer, whatever the environment sa
   }
   Deno.env.set("NODE_TLS_REJECT_UNAUTHORIZED", "0");
   stack.defer(() => Deno.env.delete("NODE_TLS_REJECT_UNAUTHORIZED"));
-  const { broker } = stack.use(await Site.start({ bridges }, place));
+  const { broker } = stack.use(await BridgeSite.start({ bridges }, place));
   for (const [i, { name, refused }] of cases.entries()) {
     await t.step(name, async () => {
       const { heard } = servers[i];

@@ -8,7 +8,7 @@ import { temporaryPlace } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
 import { until } from "../support/wait.ts";
 import { listening, relay, ScriptedPeer } from "./peers.ts";
-import { Ear, numbered, publish, Site } from "./sites.ts";
+import { BridgeSite, Ear, numbered, publish } from "./sites.ts";
 
 interface Service {
   readonly heading: string;
@@ -147,7 +147,7 @@ Deno.test("each cloud recipe of the manual carries data and commands within the 
     };
     return mock;
   });
-  await using site = await Site.start({ bridges }, place);
+  await using site = await BridgeSite.start({ bridges }, place);
   for (const name of Object.keys(bridges)) await site.bridge(undefined, name);
 
   const readings = numbered(30, (n) => `{"n":${n}}`);

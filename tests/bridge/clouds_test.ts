@@ -5,7 +5,7 @@ import { createServer as createTlsServer } from "node:tls";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { Certified } from "../support/certificates.ts";
 import { listening, relay, ScriptedPeer } from "./peers.ts";
-import { Ear, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "./sites.ts";
 
 Deno.test("a bridge reaches a cloud", async (t) => {
   const place = temporaryPlace();
@@ -58,7 +58,7 @@ Deno.test("a bridge reaches a cloud", async (t) => {
     ca_file: file("ca", authority.cert),
     alpn: "x-mqtt",
   };
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: {
       up: to(front, topics, { ...proxied, ...secure }),
       plain: to(plain, [rule("out", "plain")], {

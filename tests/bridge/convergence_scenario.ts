@@ -4,7 +4,7 @@ import { CAMPAIGN } from "../support/campaign.ts";
 import type { Random } from "../support/random.ts";
 import { type Disk, retained, sqliteDisk, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
-import { type Plan, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, type Plan, publish, rule, to } from "./sites.ts";
 
 const FAULTS = ["kill", "back up", "wipe", "restore", "edit and reload", "edit and restart"];
 export const ALL_STEPS = [
@@ -23,7 +23,7 @@ const STEPS_PER_CHECK = 4;
 
 interface Write {
   readonly line: string;
-  readonly at: Site;
+  readonly at: BridgeSite;
   /** True if a wipe or a restore may have destroyed the write before it was delivered. */
   lost: boolean;
 }
@@ -42,7 +42,7 @@ function valueRules(name: string, part: string): object[] {
 }
 
 /** Waits until the bridge `name` has nothing to compare, and only parked records are unsent. */
-function settled(site: Site, name: string) {
+function settled(site: BridgeSite, name: string) {
   return site.bridge(
     (report) =>
       report.state === "connected" && !report.healing && report.inbound_waiting === 0 &&
@@ -79,7 +79,7 @@ export async function converge(
       bridges: edits.centre === 0 ? {} : { down },
     };
   };
-  await using centre = await Site.start(centrePlan());
+  await using centre = await BridgeSite.start(centrePlan());
   using uplink = new BadLink(centre);
   const gatewayPlan = (): Plan => {
     const part = partOf("gateway");
@@ -88,7 +88,7 @@ export async function converge(
     rules.push(rule("out", `plain/${part}`, { topic: `log/plain/${part.replace("#", "$#")}` }));
     return { actions: true, bridges: { up: to(uplink, rules) } };
   };
-  await using gateway = await Site.start(gatewayPlan());
+  await using gateway = await BridgeSite.start(gatewayPlan());
   gatewayAddress.port = gateway.port;
   const links = [uplink, downlink];
   const sides = {
@@ -119,7 +119,7 @@ export async function converge(
   }
 
   /** Notes that `site` may have lost any of its writes. */
-  function lose(site: Site): void {
+  function lose(site: BridgeSite): void {
     for (const each of [...values.values()].flat()) each.lost ||= each.at === site;
     for (const each of messages) each.lost = true;
     refills ||= site === centre;

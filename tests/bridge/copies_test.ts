@@ -11,7 +11,7 @@ import { WireClient } from "../support/wire.ts";
 import { backUp, EMPTY_DISK, healed, restore, retained, rowsAt, valuesAt } from "./disks.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
 import { storeOnce } from "./receipts_scenario.ts";
-import { lineOf, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, lineOf, publish, rule, to } from "./sites.ts";
 
 const ingest = 'routes: [{filter: "+/+/door", table: t}]';
 const WAYS = ["both", "in", "out"];
@@ -19,7 +19,7 @@ const RULES = WAYS.flatMap((way) => [rule(way, `kept/${way}/#`), rule(way, `stat
 const topicsOf = (...ways: string[]) =>
   ["kept", "state"].flatMap((root) => ways.map((way) => `${root}/${way}/door`)).sort();
 const lines = (value: string, ...ways: string[]) => topicsOf(...ways).map((t) => `${t}=${value}`);
-const report = (site: Site, value: string, ...ways: string[]) =>
+const report = (site: BridgeSite, value: string, ...ways: string[]) =>
   publish(site, ...lines(value, ...ways).map(retained));
 
 for (const way of ["pushed", "pulled"] as const) {
@@ -29,7 +29,7 @@ for (const way of ["pushed", "pulled"] as const) {
 
 /** Sends a retained message as the bridge of another saguin does. */
 async function forward(
-  site: Site,
+  site: BridgeSite,
   line: string,
   id: string,
   receivedMs: number,
@@ -46,7 +46,7 @@ async function forward(
 }
 
 Deno.test("a resent message fills a provider that a kill left out, and adds no row", async () => {
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     ingest,
     otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
     broker: "retained: {storage: ram}",
@@ -63,7 +63,7 @@ Deno.test("a resent message fills a provider that a kill left out, and adds no r
 for (const earlier of [[], ["kept/a/door=ajar"]]) {
   const when = earlier.length === 0 ? "first" : "second";
   Deno.test(`a session gets each message once if a resent one is the ${when} after a kill`, async () => {
-    await using site = await Site.start({
+    await using site = await BridgeSite.start({
       otherProviders: () => "ram: {type: memory, snapshot_dir: none}",
       broker: "retained: {storage: ram}",
     });
@@ -86,7 +86,7 @@ for (const earlier of [[], ["kept/a/door=ajar"]]) {
 }
 
 Deno.test("D18.24 equal reports of one millisecond are all stored, also with ids of another time", async () => {
-  await using site = await Site.start({ ingest });
+  await using site = await BridgeSite.start({ ingest });
   const ms = Date.now();
   const ids = randomIds(() => ms - 3_600_000);
   for (let n = 0; n < 3; n++) await forward(site, "kept/a/door=open", ids.messageId(), ms);
@@ -94,7 +94,7 @@ Deno.test("D18.24 equal reports of one millisecond are all stored, also with ids
 });
 
 Deno.test("D18.24 a full provider takes a bridged deletion that it has no room to remember", async () => {
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     provider: "memory",
     providerKeys: "max_bytes: 256KiB",
     limits: "max_message_size: 64KiB",
@@ -111,7 +111,7 @@ Deno.test("D18.24 a full provider takes a bridged deletion that it has no room t
 });
 
 Deno.test("what a restarted broker queues for an offline bridge has an id", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   const properties = {
     sessionExpiry: 3_600,
     userProperties: [[...BRIDGE_GREETING]] as [string, string][],
@@ -132,10 +132,10 @@ Deno.test("D18.24 a value that has expired at one side comes back without a seco
     channels: `state: {type: latest, retention_period: ${period}}`,
     broker: `retained: {retention_period: ${period}}`,
   });
-  await using centre = await Site.start(plan("none"));
+  await using centre = await BridgeSite.start(plan("none"));
   using link = new BadLink(centre);
   const bridges = { up: to(link, RULES) };
-  await using gateway = await Site.start({ ...plan("none"), bridges });
+  await using gateway = await BridgeSite.start({ ...plan("none"), bridges });
   await healed(gateway);
   await report(gateway, "open", "out", "both");
   await report(centre, "open", "in");
@@ -166,9 +166,9 @@ Deno.test("D18.24 a value that has expired at one side comes back without a seco
 });
 
 Deno.test("D18.24 a restored broker replaces no newer value, and adds no row", async () => {
-  await using centre = await Site.start({ ingest });
+  await using centre = await BridgeSite.start({ ingest });
   using link = new BadLink(centre);
-  await using gateway = await Site.start({ ingest, bridges: { up: to(link, RULES) } });
+  await using gateway = await BridgeSite.start({ ingest, bridges: { up: to(link, RULES) } });
   for (
     const [source, target, way] of [[gateway, centre, "out"], [centre, gateway, "in"]] as const
   ) {
@@ -195,10 +195,10 @@ Deno.test("D18.24 a restored broker replaces no newer value, and adds no row", a
 });
 
 Deno.test("D18.24 a value that an operator has deleted stays deleted there, and only there", async () => {
-  await using centre = await Site.start({ ingest, actions: true });
+  await using centre = await BridgeSite.start({ ingest, actions: true });
   using link = new BadLink(centre);
   const bridges = { up: to(link, RULES) };
-  await using gateway = await Site.start({ ingest, actions: true, bridges });
+  await using gateway = await BridgeSite.start({ ingest, actions: true, bridges });
   for (const [site, other] of [[centre, gateway], [gateway, centre]]) {
     await healed(gateway);
     // An earlier deletion must not take the place of the value.
@@ -230,7 +230,7 @@ Deno.test("D18.24 a retained message that another broker sends again is no new r
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
   const bridges = { up: to(peer, [rule("in", "kept/#")]) };
-  await using site = await Site.start({ ingest, actions: true, bridges });
+  await using site = await BridgeSite.start({ ingest, actions: true, bridges });
   const subscribe = async (nth: number) => {
     await peer.got("subscribe", nth);
     const properties = { messageExpiryInterval: 1 };

@@ -6,7 +6,7 @@ import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { healed, retained, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
-import { CHANNELS, Ear, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, CHANNELS, Ear, numbered, publish, rule, to } from "./sites.ts";
 
 /** Waits for the next millisecond, so that the next publish is newer than the last one. */
 function later(): Promise<unknown> {
@@ -14,19 +14,19 @@ function later(): Promise<unknown> {
   return until("the clock to advance", () => Date.now() > now + 1);
 }
 
-async function valuesAt(site: Site, name: string): Promise<string[]> {
+async function valuesAt(site: BridgeSite, name: string): Promise<string[]> {
   const lines = [...await storedAt(site, `state/${name}`), ...await storedAt(site, `kept/${name}`)];
   return lines.filter((line) => !line.includes("/filler/")).sort();
 }
 
 Deno.test("D18.20 the newer value wins if two changes pass each other on the link", async (t) => {
   const more = 'ingest: {routes: [{filter: "+/+/a/1", table: history}]}\n';
-  await using centre = await Site.start({ more });
+  await using centre = await BridgeSite.start({ more });
   using link = new BadLink(centre);
   const rules = [rule("both", "state/+/a/#"), rule("both", "kept/+/a/#")];
   const bridges = { up: to(link, rules, { receive_maximum: 8 }) };
   const channels = `${CHANNELS}\nnoted: {type: append, filter: "kept/z/a/2"}`;
-  await using gateway = await Site.start({ bridges, channels, more });
+  await using gateway = await BridgeSite.start({ bridges, channels, more });
   await healed(gateway);
 
   await t.step("the centre does not store an older value over its own change", async () => {

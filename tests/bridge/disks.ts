@@ -1,12 +1,12 @@
 /** Wipes, backs up and restores the database of a site, and reads what the site has stored. */
 import { cpSync, rmSync } from "node:fs";
 import { type BrokerOptions, temporaryPlace } from "../support/broker_process.ts";
-import { Ear, lineOf, publish, type Site } from "./sites.ts";
+import { type BridgeSite, Ear, lineOf, publish } from "./sites.ts";
 
 export type Backup = ReadonlyMap<string, Uint8Array>;
 export const EMPTY_DISK: Backup = new Map();
 
-function filesOf({ broker: { directory } }: Site): string[] {
+function filesOf({ broker: { directory } }: BridgeSite): string[] {
   return [...Deno.readDirSync(directory)].filter(({ name }) =>
     /^broker\.db(-wal|-shm)?$/.test(name)
   )
@@ -14,7 +14,7 @@ function filesOf({ broker: { directory } }: Site): string[] {
 }
 
 /** Kills the site, copies its database and starts the site again. */
-export async function backUp(site: Site): Promise<Backup> {
+export async function backUp(site: BridgeSite): Promise<Backup> {
   await site.broker.kill();
   const backup = new Map(filesOf(site).map((path) => [path, Deno.readFileSync(path)]));
   await site.broker.startAgain();
@@ -22,7 +22,7 @@ export async function backUp(site: Site): Promise<Backup> {
 }
 
 /** Kills the site and starts it with the database from `backup`. */
-export async function restore(site: Site, backup: Backup): Promise<void> {
+export async function restore(site: BridgeSite, backup: Backup): Promise<void> {
   await site.broker.kill();
   for (const path of filesOf(site)) Deno.removeSync(path);
   for (const [path, bytes] of backup) Deno.writeFileSync(path, bytes);
@@ -33,10 +33,10 @@ export async function restore(site: Site, backup: Backup): Promise<void> {
 export interface Disk {
   readonly options: BrokerOptions;
   readonly survivesKills: boolean;
-  backUp(site: Site): Promise<void>;
+  backUp(site: BridgeSite): Promise<void>;
   /** Restores the backup, or wipes the storage if there is no backup. */
-  restore(site: Site): Promise<void>;
-  wipe(site: Site): Promise<void>;
+  restore(site: BridgeSite): Promise<void>;
+  wipe(site: BridgeSite): Promise<void>;
 }
 
 export function sqliteDisk(): Disk {
@@ -59,7 +59,7 @@ export function memoryDisk(): Disk & Disposable {
     if (source === undefined) Deno.mkdirSync(target);
     else cpSync(source, target, { recursive: true });
   };
-  const startWith = async ({ broker }: Site, source?: string) => {
+  const startWith = async ({ broker }: BridgeSite, source?: string) => {
     await broker.kill();
     replace(snapshotDir, source);
     await broker.startAgain();
@@ -80,7 +80,7 @@ export function memoryDisk(): Disk & Disposable {
 }
 
 /** Returns the values or records that a new subscriber of `<root>/#` gets, as `topic=payload`. */
-export async function storedAt(site: Site, root: string): Promise<string[]> {
+export async function storedAt(site: BridgeSite, root: string): Promise<string[]> {
   using ear = await Ear.at(site, `${root}/#`, 1);
   // A slow scan of a `latest` channel can find the first marker before it finds the other values.
   for (let markers = 0; markers < 2; markers++) {
@@ -92,7 +92,7 @@ export async function storedAt(site: Site, root: string): Promise<string[]> {
 }
 
 /** Waits until the bridge `up` has nothing left to send or to compare. */
-export function healed(gateway: Site) {
+export function healed(gateway: BridgeSite) {
   return gateway.bridge((report) =>
     report.state === "connected" && !report.healing && report.lag_records === 0 &&
     report.inbound_waiting === 0
@@ -106,12 +106,12 @@ export function retained(line: string) {
 }
 
 /** Returns the retained values below `kept` and the values of the channel `state`, sorted. */
-export async function valuesAt(site: Site): Promise<string[]> {
+export async function valuesAt(site: BridgeSite): Promise<string[]> {
   return [...await storedAt(site, "kept"), ...await storedAt(site, "state")].sort();
 }
 
 /** Returns the topic of each row of an ingest table, sorted. */
-export async function rowsAt(site: Site, table: string): Promise<string[]> {
+export async function rowsAt(site: BridgeSite, table: string): Promise<string[]> {
   const { rows } = JSON.parse(await site.get(`/v1/operations/ingest/${table}?limit=1000`));
   return (rows as { topic: string }[]).map(({ topic }) => topic)
     .filter((topic) => !topic.endsWith("/end")).sort();

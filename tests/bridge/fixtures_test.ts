@@ -5,7 +5,7 @@ import { BrokerProcess, runToEnd, temporaryPlace } from "../support/broker_proce
 import { freePort } from "../support/ports.ts";
 import { WireClient } from "../support/wire.ts";
 import { Receiver } from "./receiver.ts";
-import { Ear, publish, Site } from "./sites.ts";
+import { BridgeSite, Ear, publish } from "./sites.ts";
 
 const GATEWAY = `${ROOT}fixtures/pair-gateway.yaml`;
 
@@ -60,7 +60,7 @@ Deno.test("the webhook of the manual posts what the manual shows", async () => {
   const shown = (language: string) => example("rfcs/manual/webhooks.md", "Webhooks", language);
   using receiver = new Receiver();
   const local = `http://127.0.0.1:${receiver.port}`;
-  await using site = await Site.start(
+  await using site = await BridgeSite.start(
     parse(shown("yaml").replace("https://application.example", local)),
   );
   await publish(site, "iot/north/devices/state=on");

@@ -8,27 +8,28 @@ import { cheapHash } from "../auth/cheap_hash.ts";
 import { ROOT } from "../manual/pages.ts";
 import { GATEWAY_CATALOGUE } from "../operations/catalogue.ts";
 import { ask, basic } from "../support/http.ts";
-import { DAY, HOUR, MINUTE, SECOND, Server } from "../support/server.ts";
+import { DAY, HOUR, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { LIST, standIn, tell } from "./gateways.ts";
 
-const rows = async (centre: Server) => (await centre.answer(LIST)).rows;
-const commits = (centre: Server) => centre.broker.providers.get("store")!.statistics().commits;
+const rows = async (centre: InProcessServer) => (await centre.answer(LIST)).rows;
+const commits = (centre: InProcessServer) =>
+  centre.broker.providers.get("store")!.statistics().commits;
 /** A note gets a new offset with each write. */
-const stored = (centre: Server, like = "") =>
+const stored = (centre: InProcessServer, like = "") =>
   centre.sql(
     "SELECT offset FROM latest_values WHERE channel = '$bridge/gateways' " +
       `AND CAST(payload AS TEXT) LIKE '%${like}%' ORDER BY offset`,
   );
 
-async function untilStored(centre: Server, count: number, like = ""): Promise<void> {
+async function untilStored(centre: InProcessServer, count: number, like = ""): Promise<void> {
   await centre.time.pass(10 * SECOND);
   await until(`${count} notes`, () => stored(centre, like).length === count);
 }
 
 for (const provider of ["sqlite", "memory"] as const) {
   Deno.test(`D18.71 an absent gateway is listed until it is forgotten or expires (${provider})`, async () => {
-    await using centre = new Server({ provider, limits: "max_session_expiry: 1d" });
+    await using centre = new InProcessServer({ provider, limits: "max_session_expiry: 1d" });
     centre.configure({ snapshotDir: centre.place.directory });
     await centre.start();
     await centre.publish(["of/a/device", "1"]);
@@ -64,7 +65,7 @@ for (const provider of ["sqlite", "memory"] as const) {
 }
 
 Deno.test("D18.71 a gateway that is connected for longer than max_session_expiry stays listed", async () => {
-  await using centre = await Server.start({ limits: "max_session_expiry: 10s" });
+  await using centre = await InProcessServer.start({ limits: "max_session_expiry: 10s" });
   using north = await standIn(centre, "north");
   await tell(north);
   await centre.time.pass(20 * SECOND);
@@ -72,11 +73,11 @@ Deno.test("D18.71 a gateway that is connected for longer than max_session_expiry
 });
 
 Deno.test("D18.71 a broker that takes over a running centre's data does not know when a gateway left", async () => {
-  await using centre = await Server.start();
+  await using centre = await InProcessServer.start();
   using north = await standIn(centre, "north");
   await tell(north);
   await untilStored(centre, 1);
-  await using next = new Server();
+  await using next = new InProcessServer();
   centre.sql(`VACUUM INTO '${next.place.database}'`);
   await next.restart(40 * DAY);
   const row = { state: "down", since_ms: next.now, since_exact: false, version: VERSION };
@@ -86,7 +87,7 @@ Deno.test("D18.71 a broker that takes over a running centre's data does not know
 });
 
 Deno.test("D18.70 an unchanged or malformed report writes nothing", async () => {
-  await using centre = await Server.start();
+  await using centre = await InProcessServer.start();
   using north = await standIn(centre, "north");
   await tell(north, { waiting: 5, age: 60, of_a_later_release: [] });
   await untilStored(centre, 1);
@@ -111,7 +112,7 @@ Deno.test("D18.70 an unchanged or malformed report writes nothing", async () => 
 });
 
 Deno.test("D18.71 5,000 gateways share a few commits, count as memory, and are paged", async () => {
-  await using centre = await Server.start();
+  await using centre = await InProcessServer.start();
   const { gateways } = centre.broker.peers;
   const link = {} as never;
   const before = commits(centre);
@@ -129,7 +130,7 @@ Deno.test("D18.71 5,000 gateways share a few commits, count as memory, and are p
 });
 
 Deno.test("D18.71 a gateway is served and listed while storage refuses its note", async () => {
-  await using centre = await Server.start();
+  await using centre = await InProcessServer.start();
   centre.sql(
     "CREATE TRIGGER refuse BEFORE INSERT ON latest_values WHEN new.channel = '$bridge/gateways' " +
       "BEGIN SELECT RAISE(ABORT, 'no room'); END",
@@ -146,7 +147,7 @@ Deno.test("D18.71 a gateway is served and listed while storage refuses its note"
 });
 
 Deno.test("D18.71 the list leaves the last quarter of max_bytes to publishers", async () => {
-  await using centre = await Server.start({
+  await using centre = await InProcessServer.start({
     providerKeys: "max_bytes: 4MiB",
     limits: "max_message_size: 128KiB",
     channels: "log: {type: append}",
@@ -161,7 +162,7 @@ Deno.test("D18.71 the list leaves the last quarter of max_bytes to publishers", 
 });
 
 Deno.test("the list of gateways needs the scope of the clients' list", async () => {
-  await using centre = new Server();
+  await using centre = new InProcessServer();
   const lines = ["sessions", "overview"].map((name) =>
     `${name}:${cheapHash("secret")}:/v1/operations/${name}\n`
   );
@@ -172,7 +173,7 @@ Deno.test("the list of gateways needs the scope of the clients' list", async () 
 });
 
 Deno.test("D18.74 gateways in trouble are one line and a metric, and their findings outlast a restart", async () => {
-  await using centre = await Server.start({ alerts: "broker: true" });
+  await using centre = await InProcessServer.start({ alerts: "broker: true" });
   using open = new DisposableStack();
   const add = async (name: string, report = {}) => {
     await tell(open.use(await standIn(centre, name)), report);

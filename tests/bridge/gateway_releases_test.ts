@@ -4,10 +4,10 @@ import { hasHistory, releasedCommand } from "../compat/release.ts";
 import { sleep, until } from "../support/wait.ts";
 import { LIST, TappedLink } from "./gateways.ts";
 import { BadLink } from "./peers.ts";
-import { Ear, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "./sites.ts";
 
 /** Returns the bytes of the cheapest of some lone readings, since the first ones set the link up. */
-async function readingBytes(from: Site, link: BadLink, topic: string): Promise<number> {
+async function readingBytes(from: BridgeSite, link: BadLink, topic: string): Promise<number> {
   const costs = [];
   for (let n = 1; n <= 8; n++) {
     // The time since the last reading takes a byte less if it is very short.
@@ -24,15 +24,15 @@ for (const [version, commit] of [["0.4.0", "0ae012c6"], ["0.5.0", "391b364c"]]) 
   Deno.test(`D18.70 ${version} works at either end, is listed, and sends no cheaper reading`, {
     ignore: !hasHistory(),
   }, async () => {
-    await using centre = await Site.start();
+    await using centre = await BridgeSite.start();
     using oldLink = new BadLink(centre);
     using newLink = new BadLink(centre);
-    await using old = await Site.start({
+    await using old = await BridgeSite.start({
       command: releasedCommand(commit),
       bridges: { up: to(oldLink, [rule("out", "log/#")], { client_id: "old" }) },
     });
     using toOld = new TappedLink(old);
-    await using today = await Site.start({
+    await using today = await BridgeSite.start({
       bridges: {
         up: to(newLink, [rule("out", "log/#")], { client_id: "new" }),
         toOld: to(toOld, [rule("out", "orders/#")]),

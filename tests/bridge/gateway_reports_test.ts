@@ -6,7 +6,7 @@ import { decodeHealth, encodeHealth } from "../../src/broker/peers/gateways/heal
 import { VERSION } from "../../src/version.ts";
 import { HealthReporter } from "../../src/bridge/health.ts";
 import { ManualTime } from "../broker/rig.ts";
-import { DAY, MINUTE, SECOND, Server } from "../support/server.ts";
+import { DAY, InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { LIST, TappedLink } from "./gateways.ts";
 import { BadLink } from "./peers.ts";
@@ -22,7 +22,7 @@ const BROKER = {
 class HalfOpenLink extends BadLink {
   near!: Socket;
 
-  constructor(private readonly centre: Server) {
+  constructor(private readonly centre: InProcessServer) {
     super(centre);
   }
 
@@ -37,36 +37,36 @@ function bridgeTo(peer: { port: number }, filter = "log/#") {
   return { more: `bridges: ${JSON.stringify({ up: to(peer, [rule("out", filter)], patient) })}` };
 }
 
-function bridgeIs(gateway: Server, field: string, value: unknown) {
+function bridgeIs(gateway: InProcessServer, field: string, value: unknown) {
   return until(
     `${field} to be ${value}`,
     async () => (await gateway.answer("bridges")).bridges[0][field] === value,
   );
 }
 
-async function startGateway(peer: { port: number }, filter?: string): Promise<Server> {
+async function startGateway(peer: { port: number }, filter?: string): Promise<InProcessServer> {
   if (peer instanceof BadLink) await until("the link", () => peer.isListening);
-  const gateway = await Server.start({ ...BROKER, ...bridgeTo(peer, filter) });
+  const gateway = await InProcessServer.start({ ...BROKER, ...bridgeTo(peer, filter) });
   await bridgeIs(gateway, "state", "connected");
   // A leap of the clock would time out the comparison of values with which a link begins.
   await bridgeIs(gateway, "healing", false);
   return gateway;
 }
 
-async function reconnect(gateway: Server): Promise<void> {
+async function reconnect(gateway: InProcessServer): Promise<void> {
   await bridgeIs(gateway, "state", "down");
   gateway.time.passAtOnce(SECOND);
   await bridgeIs(gateway, "state", "connected");
 }
 
 /** When this returns, all that the gateway had written before has crossed the link. */
-async function deliverReading(gateway: Server): Promise<void> {
+async function deliverReading(gateway: InProcessServer): Promise<void> {
   await gateway.publish(["log/a", "1"]);
   await bridgeIs(gateway, "lag_records", 0);
 }
 
 Deno.test("D18.70 an idle link carries nothing, and a reading in flight causes no report", async () => {
-  await using centre = await Server.start(BROKER);
+  await using centre = await InProcessServer.start(BROKER);
   using link = new TappedLink(centre);
   await using gateway = await startGateway(link);
   const { bytes } = link;
@@ -83,7 +83,7 @@ Deno.test("D18.70 an idle link carries nothing, and a reading in flight causes n
 });
 
 Deno.test("D18.70 a backlog is reported once while it only ages, whatever the clocks say", async () => {
-  await using centre = new Server(BROKER);
+  await using centre = new InProcessServer(BROKER);
   await centre.restart(400 * DAY);
   using link = new TappedLink(centre);
   await using gateway = await startGateway(link);
@@ -103,7 +103,7 @@ Deno.test("D18.70 a backlog is reported once while it only ages, whatever the cl
 });
 
 Deno.test("D18.70 neither new connections nor a reload bring a second report within a minute", async () => {
-  await using centre = await Server.start(BROKER);
+  await using centre = await InProcessServer.start(BROKER);
   using link = new TappedLink(centre);
   await using gateway = await startGateway(link);
   for (let n = 0; n < 3; n++) {
@@ -126,7 +126,7 @@ Deno.test("D18.70 neither new connections nor a reload bring a second report wit
 });
 
 Deno.test("D18.74 a lasting warning is sent once, and is neither a problem nor trouble", async () => {
-  await using centre = await Server.start(BROKER);
+  await using centre = await InProcessServer.start(BROKER);
   using link = new TappedLink(centre);
   await using gateway = await startGateway(link);
   await gateway.publish(["jobs/valve", "open"]);
@@ -191,7 +191,7 @@ Deno.test("D18.70 the first report after a catch-up has no backlog, even if a ne
 
 for (const [sign, filter] of [["streams", "log/#"], ["reports", "plain/#"]]) {
   Deno.test(`D18.72 two cards with one name raise an alert by their ${sign}`, async () => {
-    await using centre = await Server.start({ ...BROKER, alerts: "broker: true" });
+    await using centre = await InProcessServer.start({ ...BROKER, alerts: "broker: true" });
     using office = await Ear.at(centre, "$SYS/alerts/broker/duplicate_gateway/process", 0);
     const nextAlert = async () =>
       JSON.parse(new TextDecoder().decode((await office.next()).payload));
@@ -208,7 +208,7 @@ for (const [sign, filter] of [["streams", "log/#"], ["reports", "plain/#"]]) {
 }
 
 Deno.test("D18.72 one gateway that replaces its half-open connections, or reboots, is no duplicate", async () => {
-  await using centre = await Server.start(BROKER);
+  await using centre = await InProcessServer.start(BROKER);
   using link = new HalfOpenLink(centre);
   await using gateway = await startGateway(link);
   for (let n = 0; n < 14; n++) {

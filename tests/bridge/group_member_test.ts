@@ -4,10 +4,10 @@ import { BRIDGE_GREETING, headersOf } from "../../src/broker/peers/relays.ts";
 import { retainedText } from "../../src/storage/notes/rows.ts";
 import { published, subscribed } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
-import { Site } from "./sites.ts";
+import { BridgeSite } from "./sites.ts";
 
 Deno.test("a group keeps a record that only its labels make too large for a bridge", async () => {
-  await using site = await Site.start();
+  await using site = await BridgeSite.start();
   const [filter, topic, payload] = ["$share/g/log/#", "log/a", "x".repeat(300)];
   const greeting = [[...BRIDGE_GREETING]] as [string, string][];
   using small = await WireClient.connected(site.port, {

@@ -8,13 +8,15 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { healed, retained, storedAt } from "./disks.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
-import { CHANNELS, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, CHANNELS, lineOf, numbered, publish, rule, to } from "./sites.ts";
 
 Deno.test("D18.11 D18.21 a refused value of healing delays no other topic and no newer value", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
   const rules = [rule("out", "kept/#"), rule("out", "state/#")];
-  await using site = await Site.start({ bridges: { up: to(peer, rules, { receive_maximum: 4 }) } });
+  await using site = await BridgeSite.start({
+    bridges: { up: to(peer, rules, { receive_maximum: 4 }) },
+  });
   await site.bridge();
   const values = ["kept/mixed=old", "kept/value=old", "state/value=old"];
   await publish(site, ...values.map(retained));
@@ -43,10 +45,10 @@ Deno.test("D18.11 D18.21 a refused value of healing delays no other topic and no
 });
 
 Deno.test("D18.20 healing counts an oversized value, and does not download it", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
   const bridges = { up: to(link, [rule("in", "kept/#")]) };
-  await using gateway = await Site.start({ bridges, limits: "max_message_size: 4KiB" });
+  await using gateway = await BridgeSite.start({ bridges, limits: "max_message_size: 4KiB" });
   await healed(gateway);
   link.open = false;
   link.cut();
@@ -72,7 +74,7 @@ Deno.test("D18.20 healing counts an oversized value, and does not download it", 
 Deno.test("D18.20 a deletion is recorded when storage is more than half full", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     provider: "memory",
     providerKeys: "max_bytes: 4MiB",
     limits: "max_message_size: 128KiB",
@@ -92,7 +94,7 @@ Deno.test("a new value does not overtake an outage buffer that has filled its ha
   peer.open = false;
   peer.connack = { properties: { receiveMaximum: 1 } };
   peer.onPublish = () => undefined;
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     provider: "memory",
     providerKeys: "max_bytes: 4MiB",
     limits: "max_message_size: 128KiB",

@@ -7,7 +7,7 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { backUp, healed, restore, retained, storedAt } from "./disks.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
-import { Ear, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, lineOf, numbered, publish, rule, to } from "./sites.ts";
 
 function each(direction: string, ...filters: string[]) {
   return filters.map((filter) => rule(direction, filter));
@@ -25,13 +25,13 @@ Deno.test("D18.20 only a recorded deletion deletes, and under both the newer val
 });
 
 Deno.test("D18.20 D18.21 a lost session and a restore repeat no order and revive no badge", async () => {
-  await using centre = await Site.start({ actions: true });
+  await using centre = await BridgeSite.start({ actions: true });
   using link = new BadLink(centre);
   const rules = [
     rule("both", "{state,kept}/#"),
     ...["a", "b"].map((pump) => rule("in", `orders/${pump}`, { topic: `run/${pump}` })),
   ];
-  await using gateway = await Site.start({ bridges: { up: to(link, rules) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(link, rules) } });
   await gateway.bridge();
   using device = await Ear.at(gateway, "run/#");
   const many = numbered(100, (n) => `state/many/${n}=${n}`);
@@ -80,7 +80,7 @@ Deno.test("D18.21 another broker that lost the session gets the values, and repe
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
   const rules = [...each("out", "state/#", "kept/#", "log/#"), rule("in", "orders/#")];
-  await using site = await Site.start({ bridges: { up: to(peer, rules) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, rules) } });
   await site.bridge();
   const values = ["state/a=1", "kept/a=1", "kept/b="];
   await publish(site, ...[...values, "log/a=1"].map(retained), "kept/event=1");
@@ -99,7 +99,7 @@ Deno.test("D18.21 another broker that lost the session gets the values, and repe
 
 Deno.test("D18.20 a restored gateway gets its own newer values back from another broker", async () => {
   using peer = new ScriptedPeer();
-  await using site = await Site.start({ bridges: { up: to(peer, each("both", "kept/#")) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, each("both", "kept/#")) } });
   await healed(site);
   await publish(site, ...["kept/a=1", "kept/b=1", "kept/c=1", "kept/b=2", "kept/c="].map(retained));
   await healed(site);
@@ -126,7 +126,7 @@ Deno.test("D18.20 a restored gateway gets its own newer values back from another
 Deno.test("D18.20 a conflict with another broker ends with one value on both sides", async () => {
   using peer = new ScriptedPeer();
   peer.onPublish = () => undefined;
-  await using site = await Site.start({ bridges: { up: to(peer, each("both", "kept/a")) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, each("both", "kept/a")) } });
   await healed(site);
   await publish(site, retained("kept/a=local"));
   const [{ messageId }] = await peer.got("publish", 1);
@@ -146,7 +146,7 @@ Deno.test("a reload adds, widens and removes bridges, and a rule can be moved", 
   far.open = false;
   const channels = "log: {type: append, start: tail}\nstate: {type: latest}";
   const plan = (bridges = {}) => ({ actions: true, channels, bridges });
-  await using site = await Site.start(plan());
+  await using site = await BridgeSite.start(plan());
   const narrow = to(far, each("out", "log/a/#", "state/a/#", "plain/a/#"));
   await site.reload(plan({ up: narrow }));
   using lamp = await Ear.at(site, "$SYS/broker/connection/gateway/state");
@@ -205,7 +205,7 @@ Deno.test("a bridge forwards the channels that a reload adds, and keeps its outa
   using peer = new ScriptedPeer();
   peer.open = false;
   const bridges = { up: to(peer, each("out", "#")) };
-  await using site = await Site.start({ channels: "orders: {type: append}", bridges });
+  await using site = await BridgeSite.start({ channels: "orders: {type: append}", bridges });
   const older = numbered(20, (n) => `plain/a=${n}`);
   const before = [...older, "orders/a=0", "log/a=0", "state/b=0"];
   await publish(site, ...before);
@@ -231,7 +231,7 @@ Deno.test("a bridge forwards the channels that a reload adds, and keeps its outa
 Deno.test("the default outage buffer never makes the broker refuse a publish", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     provider: "memory",
     providerKeys: "max_bytes: 4MiB",
     limits: "max_message_size: 128KiB",
@@ -250,7 +250,7 @@ Deno.test("the default outage buffer uses freed space again, and leaves room for
   using peer = new ScriptedPeer();
   peer.open = false;
   // Publishes can use only 5 MiB, because the provider reserves the room for one largest message.
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     providerKeys: "max_bytes: 9MiB",
     limits: "max_message_size: 4MiB",
     bridges: { up: to(peer, [rule("out", "plain/#")]) },

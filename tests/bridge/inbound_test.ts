@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import { acl } from "../support/guarded.ts";
 import { ScriptedPeer } from "./peers.ts";
-import { Ear, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "./sites.ts";
 
 Deno.test("a full channel holds acknowledgements back, and nothing overtakes", async () => {
   using peer = new ScriptedPeer();
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     limits: "max_message_size: 4KiB\nmax_header_bytes: 1KiB",
     channels: "jobs: {type: queue, max_bytes: 8KiB}",
     bridges: { up: to(peer, [rule("in", "#")], { receive_maximum: 2 }) },
@@ -44,7 +44,7 @@ Deno.test("a full channel holds acknowledgements back, and nothing overtakes", a
 Deno.test("a repeat is stored once, and what cannot land is counted", async () => {
   using peer = new ScriptedPeer();
   const rules = [rule("in", "far/#", { topic: "$#" })];
-  await using site = await Site.start({ bridges: { up: to(peer, rules) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, rules) } });
   await site.bridge();
   const named = { properties: { userProperties: { "saguin-id": "one" } } };
   peer.deliver(1, "far/log", "a");
@@ -83,7 +83,7 @@ Deno.test("a repeat is stored once, and what cannot land is counted", async () =
 
 Deno.test("with local_user the ACL file judges what comes in", async () => {
   using peer = new ScriptedPeer();
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     users: ["far"],
     acl: acl({ far: ["{channel: orders, allow: [write]}"] }),
     bridges: { up: to(peer, [rule("in", "#")], { local_user: "far" }) },
@@ -102,7 +102,7 @@ Deno.test("D18.7 at a peer of MQTT 3.1.1 a filter is subscribed once, and undone
   const plan = (...filters: string[]) => ({
     bridges: { up: to(peer, filters.map((filter) => rule("in", filter))) },
   });
-  await using site = await Site.start(plan("a/x", "a/#", "b"));
+  await using site = await BridgeSite.start(plan("a/x", "a/#", "b"));
   const { protocol, rules } = await site.bridge(({ retries }) => retries >= 2);
   assert.deepEqual([protocol, ...rules.map(({ reason }) => !reason)], ["3.1.1", true, true, false]);
   peer.onSubscribe = () => 1;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { BridgeIntake } from "../../src/broker/peers/intake.ts";
 import type { PublishEntry } from "../../src/storage/contract.ts";
-import { SECOND, Server } from "../support/server.ts";
+import { InProcessServer, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { relayed } from "./resends_scenario.ts";
@@ -13,7 +13,7 @@ const WINDOW = 256;
 const STORED_A_SECOND = 200;
 
 Deno.test("D18.82 a slow centre answers every gateway within seconds", async () => {
-  await using centre = await Server.start({ channels: "log: {type: append}" });
+  await using centre = await InProcessServer.start({ channels: "log: {type: append}" });
   using all = new DisposableStack();
   const [live, ...refilling] = await Promise.all(
     numbered(1 + GATEWAYS, (n) => `gateway${n}`)

@@ -7,7 +7,7 @@ import { SECRET } from "../support/guarded.ts";
 import { freePort } from "../support/ports.ts";
 import { crosses } from "./cargo.ts";
 import { ScriptedPeer } from "./peers.ts";
-import { Ear, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "./sites.ts";
 
 Deno.test("every transport carries, and every failure has its one line", async (t) => {
   const place = temporaryPlace();
@@ -37,7 +37,7 @@ Deno.test("every transport carries, and every failure has its one line", async (
     ],
     ws: [{ ...listener(ws), allow_anonymous: true }, listener(wss, mutual)],
   });
-  await using central = await Site.start({
+  await using central = await BridgeSite.start({
     listen,
     users: ["north"],
   }, place);
@@ -76,7 +76,7 @@ Deno.test("every transport carries, and every failure has its one line", async (
     name,
     to(central, [rule("both", `log/${name}/#`)], { client_id: name, retry_max: "2s", ...keys }),
   ]));
-  await using gateway = await Site.start({ bridges });
+  await using gateway = await BridgeSite.start({ bridges });
   for (const name of Object.keys(good)) {
     await t.step(name, async () => {
       await gateway.bridge(undefined, name);
@@ -105,10 +105,10 @@ Deno.test("a bridge to its own broker stays down, and keeps its records for the 
   const towards = (peer: { port: number }) => ({
     bridges: { up: to(peer, [rule("out", "log/#")]) },
   });
-  await using gateway = await Site.start(towards(place), place);
+  await using gateway = await BridgeSite.start(towards(place), place);
   await publish(gateway, "log/a=1");
   assert.equal(await gateway.said(/the peer is this broker itself/), 1);
-  await using central = await Site.start();
+  await using central = await BridgeSite.start();
   using ear = await Ear.at(central, "log/#");
   await gateway.crash(towards(central));
   assert.deepEqual(await ear.upTo(["log/a=1"]), ["log/a=1"]);
@@ -118,7 +118,7 @@ Deno.test("a link that is silent, or swallows a message, is ended and made again
   using peer = new ScriptedPeer();
   peer.answersPings = false;
   peer.connack = { properties: { serverKeepAlive: 1 } };
-  await using site = await Site.start({ bridges: { up: to(peer, [rule("out", "#")]) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, [rule("out", "#")]) } });
   await peer.got("pingreq", 1);
   await site.said(/bridge link down.*did not answer within keep_alive/);
   await site.said(/bridge link up again.*down_ms=/);

@@ -6,7 +6,7 @@ import { acl, EVERYTHING, Guarded, SECRET } from "../support/guarded.ts";
 import { type House, overBoth } from "../support/house.ts";
 import { until } from "../support/wait.ts";
 import { asBridge, lockOut, valueAt } from "./locked_out.ts";
-import { rule, Site, to } from "./sites.ts";
+import { BridgeSite, rule, to } from "./sites.ts";
 
 const users = ["north", "office"];
 
@@ -27,7 +27,7 @@ Deno.test("D18.41 a gateway's status follows its rights", async () => {
   const password_file = `${centre.broker.place.directory}/secret`;
   Deno.writeTextFileSync(password_file, SECRET);
   const keys = { user: "north", password_file, status_topic: "status" };
-  await using _ = await Site.start({
+  await using _ = await BridgeSite.start({
     bridges: { up: to(centre.broker, [rule("out", "log/#")], keys) },
   });
   await becomes(centre, "online");

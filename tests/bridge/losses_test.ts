@@ -1,7 +1,7 @@
 /** Which unsent records are a loss, how they are counted, and how often that is announced. */
 import assert from "node:assert/strict";
 import { LossTally } from "../../src/bridge/losses/tally.ts";
-import { DAY, HOUR, MINUTE, SECOND, type Sent, Server } from "../support/server.ts";
+import { DAY, HOUR, InProcessServer, MINUTE, SECOND, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { ScriptedPeer } from "./peers.ts";
 import { Receiver } from "./receiver.ts";
@@ -10,21 +10,26 @@ import { rule, to } from "./sites.ts";
 const channels = "log: {type: append, retention_period: 1h}\nstate: {type: latest}";
 
 const start = (up: object, more = {}) =>
-  Server.start({
+  InProcessServer.start({
     channels,
     alerts: "broker: true",
     more: `bridges: ${JSON.stringify({ up })}`,
     ...more,
   });
-const report = async (server: Server) => (await server.answer("bridges")).bridges[0];
-const lost = async (server: Server) =>
+const report = async (server: InProcessServer) => (await server.answer("bridges")).bridges[0];
+const lost = async (server: InProcessServer) =>
   (await server.problems("bridge_loss"))[0]?.split("So far: ")[1];
 
-function runUntil(server: Server, test: () => unknown) {
+function runUntil(server: InProcessServer, test: () => unknown) {
   return until(`${test}`, async () => await test() || await server.time.pass(SECOND));
 }
 
-async function send(server: Server, count: number, topic = "log/a", payload = "1"): Promise<void> {
+async function send(
+  server: InProcessServer,
+  count: number,
+  topic = "log/a",
+  payload = "1",
+): Promise<void> {
   for (; count > 0; count -= 50) {
     await server.publish(
       ...Array.from({ length: Math.min(50, count) }, (): Sent => [topic, payload]),
@@ -32,7 +37,7 @@ async function send(server: Server, count: number, topic = "log/a", payload = "1
   }
 }
 
-async function outlastRetention(server: Server): Promise<void> {
+async function outlastRetention(server: InProcessServer): Promise<void> {
   await server.time.leap(2 * HOUR);
   await runUntil(server, () => server.payloads("log").length === 0);
   await server.time.pass(2 * SECOND);
@@ -169,7 +174,7 @@ Deno.test("D18.73 neither expired nor erased records of a refused topic are a lo
 Deno.test("D18.73 a new bridge has not lost the records that were overdue before it", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
-  await using server = await Server.start({ channels });
+  await using server = await InProcessServer.start({ channels });
   await send(server, 5);
   server.configure({
     more: `bridges: ${JSON.stringify({ up: to(peer, [rule("out", "log/#")]) })}`,

@@ -7,11 +7,11 @@ import { storeRows } from "../../src/storage/notes/rows.ts";
 import { LAST_SALVAGE, LAST_SALVAGE_TOPIC } from "../../src/storage/notes/bridge_kinds.ts";
 import { NoteStore } from "../../src/storage/notes/store.ts";
 import {
+  InProcessServer,
   MINUTE,
   rulesOf,
   SECOND,
   type Sent,
-  Server,
   type ServerOptions,
 } from "../support/server.ts";
 import { until } from "../support/wait.ts";
@@ -26,9 +26,9 @@ const numbers = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, n) => `${from + n}`);
 
 async function pair(topics: object[], ofCentre: ServerOptions = {}) {
-  const centre = await Server.start({ channels: CHANNELS, ...ofCentre });
+  const centre = await InProcessServer.start({ channels: CHANNELS, ...ofCentre });
   const up = { peer: `tcp://127.0.0.1:${centre.port}`, client_id: "gateway", topics };
-  const gateway = await Server.start({
+  const gateway = await InProcessServer.start({
     channels: CHANNELS,
     more: `bridges: ${JSON.stringify({ up })}`,
   });
@@ -261,7 +261,7 @@ Deno.test("D18.33 a record that the centre has stored ahead of its note is refil
 });
 
 Deno.test("a centre keeps the notes that a sender asks for, and its 256 newest unused ones", async () => {
-  await using centre = await Server.start();
+  await using centre = await InProcessServer.start();
   const store = new ProgressStore(centre.broker.providers.get("store")!);
   const notes = await store.open();
   const topics = ["south/1", ...numbers(1, 260).map((id) => `north/${id}`)];

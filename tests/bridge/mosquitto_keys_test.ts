@@ -6,14 +6,14 @@ import { write } from "../support/tls_listeners.ts";
 import { recordingServer } from "../support/tls_server.ts";
 import { until } from "../support/wait.ts";
 import { ScriptedPeer } from "./peers.ts";
-import { lineOf, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, lineOf, publish, rule, to } from "./sites.ts";
 
 Deno.test("a clean session is asked for, and what went into a dead link is not resent", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { sessionPresent: false };
   peer.onPublish = () => undefined;
   const topics = [rule("in", "in/#"), rule("out", "out/#", { keep: "none" })];
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: { up: to(peer, topics, { clean_session: true }) },
   });
   await site.bridge();
@@ -41,7 +41,7 @@ Deno.test("a rule's max_qos limits both directions, and a 3.1.1 session follows 
     ];
     return { bridges: { up: to(peer, topics, { protocol_version: "3.1.1" }) } };
   };
-  await using site = await Site.start(plan({ max_qos: 0 }));
+  await using site = await BridgeSite.start(plan({ max_qos: 0 }));
   const asked = async (count: number) =>
     (await peer.got("subscribe", count)).map(({ subscriptions: [{ topic, qos }] }) =>
       `${topic} ${qos}`
@@ -76,7 +76,7 @@ Deno.test("verify_host_name: false accepts another name, and no other fault", as
       topics: [rule("out", `log/b${i}/#`)],
     };
   }
-  const { broker } = stack.use(await Site.start({ bridges }, place));
+  const { broker } = stack.use(await BridgeSite.start({ bridges }, place));
   for (const [i, each] of cases.entries()) {
     const { heard } = servers[i];
     const line = await broker.line(new RegExp(`cannot connect.* bridge=b${i} `));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { BadLink, ScriptedPeer } from "./peers.ts";
-import { Ear, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, lineOf, numbered, publish, rule, to } from "./sites.ts";
 import { openDatabase } from "../support/database.ts";
 
 const EVERYTHING = [rule("out", "#")];
@@ -9,7 +9,7 @@ Deno.test("serial for each topic, parallel across topics, within the peer's wind
   using peer = new ScriptedPeer();
   peer.connack = { properties: { receiveMaximum: 3 } };
   peer.onPublish = () => undefined;
-  await using site = await Site.start({ bridges: { up: to(peer, EVERYTHING) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, EVERYTHING) } });
   await publish(site, "log/a=1", "log/a=2", "log/b=1", "log/c=1", "log/d=1");
   const first = await peer.got("publish", 3);
   assert.equal((await site.bridge()).in_flight, 3);
@@ -24,9 +24,11 @@ Deno.test("serial for each topic, parallel across topics, within the peer's wind
 });
 
 Deno.test("towards a saguin one topic fills the window, and nothing passes a refused record", async () => {
-  await using central = await Site.start({ channels: "log: {type: append, max_bytes: 2MiB}" });
+  await using central = await BridgeSite.start({
+    channels: "log: {type: append, max_bytes: 2MiB}",
+  });
   using link = new BadLink(central);
-  await using site = await Site.start({ bridges: { up: to(link, EVERYTHING) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(link, EVERYTHING) } });
   await site.bridge();
   const large = "x".repeat(1_000_000);
   await publish(central, `log/filler=${large}`, `log/filler=${large}`);
@@ -47,7 +49,7 @@ Deno.test("towards a saguin one topic fills the window, and nothing passes a ref
 Deno.test("a crash repeats one window at most, a stop nothing; other positions stay", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: { up: to(peer, EVERYTHING, { receive_maximum: 20 }) },
   });
   const lines = numbered(500, (n) => `log/${n % 30}=${n}`);
@@ -79,7 +81,7 @@ for (const how of ["a reason code", "hanging up"]) {
     peer.onPublish = ({ topic }) =>
       topic !== "log/no" ? 0 : how === "hanging up" ? void peer.cut() : 0x87;
     const rules = [rule("out", "log/no"), rule("out", "log/#")];
-    await using site = await Site.start({ bridges: { up: to(peer, rules) } });
+    await using site = await BridgeSite.start({ bridges: { up: to(peer, rules) } });
     const others = numbered(50, (n) => `log/yes=${n}`);
     await publish(site, "log/no=1", "log/no=2", ...others);
     assert.ok(!(await peer.upTo(others)).includes("log/no=2"));
@@ -102,7 +104,7 @@ Deno.test("D18.11 the peer's terms are kept, and what can never cross is counted
   peer.onPublish = ({ topic }) => topic === "invalid" ? 0x90 : 0;
   const rules = [rule("out", "{log,jobs}/#", { topic: "$#" })];
   const channels = "log: {type: append}\njobs: {type: queue}";
-  await using site = await Site.start({ channels, bridges: { up: to(peer, rules) } });
+  await using site = await BridgeSite.start({ channels, bridges: { up: to(peer, rules) } });
   await publish(
     site,
     "log=x",
@@ -122,7 +124,7 @@ Deno.test("D18.11 the peer's terms are kept, and what can never cross is counted
 
 Deno.test("no QoS 2 identifier is used that the peer may hold from before a crash", async () => {
   using peer = new ScriptedPeer();
-  await using site = await Site.start({ bridges: { up: to(peer, EVERYTHING) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, EVERYTHING) } });
   await publish(site, { topic: "log/a", payload: "x", qos: 2 });
   await site.bridge(({ sent }) => sent === 1);
   const [{ messageId }] = peer.all("publish");
@@ -133,7 +135,7 @@ Deno.test("no QoS 2 identifier is used that the peer may hold from before a cras
 Deno.test("what keep and retention remove unsent is counted, and the newest crosses", async () => {
   using peer = new ScriptedPeer();
   peer.open = false;
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     channels: "log: {type: append, retention_bytes: 4KiB}",
     bridges: { up: to(peer, EVERYTHING, { keep: "4KiB", receive_maximum: 20 }) },
   });

@@ -2,18 +2,20 @@
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import { Receiver } from "./receiver.ts";
-import { Ear, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "./sites.ts";
 
 Deno.test("an expiry of 0 crosses a connected bridge both ways, and reaches a webhook", async () => {
   using receiver = new Receiver();
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   const up = to(centre, [
     rule("out", "up/#"),
     rule("in", "down/#"),
     rule("out", "log/#"),
     rule("in", "orders/#", { topic: "down/$#" }),
   ]);
-  await using gateway = await Site.start({ bridges: { up, hook: receiver.webhook(["up/#"]) } });
+  await using gateway = await BridgeSite.start({
+    bridges: { up, hook: receiver.webhook(["up/#"]) },
+  });
   await gateway.bridge();
   using above = await Ear.at(centre, "up/#");
   using group = await Ear.at(centre, "$share/g/log/#", 1);
@@ -35,8 +37,8 @@ Deno.test("an expiry of 0 crosses a connected bridge both ways, and reaches a we
 
 Deno.test("D11.26 retention of other topics is no loss for a bridge or a webhook, also over a kill", async () => {
   using receiver = new Receiver();
-  await using centre = await Site.start();
-  await using gateway = await Site.start({
+  await using centre = await BridgeSite.start();
+  await using gateway = await BridgeSite.start({
     logLevel: "debug",
     channels: "log: {type: append, retention_bytes: 4KiB}",
     bridges: { up: to(centre, [rule("out", "log/up")]), hook: receiver.webhook(["log/up"]) },

@@ -5,12 +5,12 @@ import { runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { Metrics } from "../support/metrics.ts";
 import { crosses } from "./cargo.ts";
 import { BadLink } from "./peers.ts";
-import { Ear, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "./sites.ts";
 
 Deno.test("every kind of message crosses both ways, once and unchanged", async () => {
-  await using central = await Site.start();
+  await using central = await BridgeSite.start();
   const rules = [rule("both", "kept/#", { keep: "1MiB" }), rule("both", "#")];
-  await using gateway = await Site.start({ bridges: { up: to(central, rules) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(central, rules) } });
   await gateway.bridge();
   for (const root of ["log", "state", "live", "kept", ""]) {
     await crosses(gateway, central, `${root}/up`);
@@ -27,10 +27,10 @@ Deno.test("every kind of message crosses both ways, once and unchanged", async (
 });
 
 Deno.test("what waits outlives an outage and two crashes", async () => {
-  await using central = await Site.start();
+  await using central = await BridgeSite.start();
   using link = new BadLink(central);
   using ear = await Ear.at(central);
-  await using gateway = await Site.start();
+  await using gateway = await BridgeSite.start();
   await publish(gateway, "state/old=x", { topic: "live/old", payload: "x", retain: true });
   const rules = [
     rule("out", "log/+/#", { topic: "log/north/$1/$#" }),
@@ -93,10 +93,10 @@ for (const [shape, peers] of Object.entries(SHAPES)) {
     );
     const places = peers.map(() => temporaryPlace());
     await using stack = new AsyncDisposableStack();
-    const sites: Site[] = [];
+    const sites: BridgeSite[] = [];
     for (const [n, peer] of peers.entries()) {
       const up = peer !== undefined && to(places[peer], rules, { client_id: `site-${n}` });
-      sites.push(stack.use(await Site.start({ bridges: up ? { up } : {} }, places[n])));
+      sites.push(stack.use(await BridgeSite.start({ bridges: up ? { up } : {} }, places[n])));
     }
     for (const [n, site] of sites.entries()) if (peers[n] !== undefined) await site.bridge();
     const ears = await Promise.all(sites.map(async (site) => stack.use(await Ear.at(site))));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
 import { ScriptedPeer } from "./peers.ts";
-import { lineOf, numbered, type Plan, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, lineOf, numbered, type Plan, publish, rule, to } from "./sites.ts";
 
 /** Parks five topics and restarts the gateway. Two topics are then skipped, and three go on. */
 export async function parkSkipAndRetry(storage: Plan): Promise<void> {
@@ -15,7 +15,7 @@ export async function parkSkipAndRetry(storage: Plan): Promise<void> {
     return 0;
   };
   const bridges = { up: to(peer, [rule("out", "#")], { receive_maximum: 8 }) };
-  await using site = await Site.start({ ...storage, actions: true, bridges });
+  await using site = await BridgeSite.start({ ...storage, actions: true, bridges });
   const lines = (level: string) =>
     ["log", "plain"].flatMap((root) => numbered(12, (n) => `${root}/${level}=${n}`));
   await publish(site, ...lines("skipped"), ...lines("retried"), "state/retried=0", ...lines("yes"));

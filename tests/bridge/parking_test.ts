@@ -1,13 +1,13 @@
 /** A peer that refuses, skips or limits what a bridge publishes. */
 import assert from "node:assert/strict";
 import type { BridgeReport } from "../../src/bridge/report.ts";
-import { Plant } from "../operations/plant.ts";
+import { OperatedPlant } from "../operations/plant.ts";
 import { runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
 import { parkSkipAndRetry } from "./parking_scenario.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
-import { CHANNELS, lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, CHANNELS, lineOf, numbered, publish, rule, to } from "./sites.ts";
 
 const EVERYTHING = [rule("out", "#", { keep: "1MiB" })];
 
@@ -35,7 +35,7 @@ Deno.test("D18.11 a parked topic outlives a stop and a kill, and an operator ret
   const refused = new Set(["log/no=0", "log/no=1", "kept/no=0", "state/no=0"]);
   const accepted = accepting(peer, (line) => refused.has(line) ? 0x97 : 0);
   const bridges = { up: to(peer, EVERYTHING, { receive_maximum: 8, parked_retry_bytes: "1KiB" }) };
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: CHANNELS,
     more: `bridges: ${JSON.stringify(bridges)}\n`,
   });
@@ -92,7 +92,7 @@ Deno.test("D18.11 whatever the peer refuses for a while, each topic arrives whol
     const draw = random.below(100);
     return draw < 1 ? void peer.cut() : draw < 6 ? 0x97 : draw < 9 ? 0x87 : 0;
   });
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: { up: to(peer, EVERYTHING, { receive_maximum: 16, retry_min: "10ms" }) },
   });
   const topics = ["log/a", "log/b", "log/c", "kept/a", "kept/b"];
@@ -114,7 +114,7 @@ Deno.test("under MQTT 3.1.1 one topic fills the window, and a skipped record sta
   const lines = numbered(10, (n) => `log/a=${n}`);
   let skips = 1;
   const accepted = accepting(peer, (line) => line === lines[3] && skips-- > 0 ? undefined : 0);
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: { up: to(peer, EVERYTHING, { max_publish_rate: 50 }) },
   });
   await publish(site, ...lines);
@@ -136,7 +136,7 @@ Deno.test("another maker's broker gets Topic Aliases, both labels, and the time 
   peer.connack = { properties: { topicAliasMaximum: 1 } };
   let refusals = 1;
   peer.onPublish = () => refusals-- > 0 ? 0x87 : 0;
-  await using site = await Site.start({ bridges: { up: to(peer, EVERYTHING) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, EVERYTHING) } });
   await publish(site, "log/a=1", "log/a=2");
   await peer.got("publish", 3);
   await publish(site, { topic: "log/b", payload: "3", properties: { messageExpiry: 0 } });
@@ -165,7 +165,7 @@ Deno.test("under MQTT 5 a skipped record starts its topic again, one record at a
   const lines = numbered(10, (n) => `log/a=${n}`);
   let skips = 1;
   const accepted = accepting(peer, (line) => line === lines[3] && skips-- > 0 ? undefined : 0);
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: { up: to(peer, EVERYTHING, { inflight_per_topic: 20 }) },
   });
   await publish(site, ...lines);
@@ -180,7 +180,7 @@ Deno.test("under MQTT 5 a skipped record starts its topic again, one record at a
 Deno.test("D18.50 a ping asks for the acknowledgement that holds up the Sparkplug order", async () => {
   using peer = new ScriptedPeer();
   peer.onPublish = () => undefined;
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: {
       up: to(peer, EVERYTHING, {
         inflight_per_topic: 1,
@@ -204,7 +204,7 @@ Deno.test("D18.50 a ping asks for the acknowledgement that holds up the Sparkplu
 Deno.test("a written inflight_per_topic does not slow down topics without keep", async () => {
   using peer = new ScriptedPeer();
   peer.onPublish = () => undefined;
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: { up: to(peer, [rule("out", "plain/#")], { inflight_per_topic: 1 }) },
   });
   await site.bridge(({ state }) => state === "connected");
@@ -218,7 +218,7 @@ Deno.test("the log and the page name the line that speeds up a slow backlog", as
   using link = new BadLink(peer, 100);
   const rules = [rule("out", "log/#")];
   const written = to(link, rules, { client_id: "written", inflight_per_topic: 1 });
-  await using site = await Site.start({ bridges: { written, up: to(link, rules) } });
+  await using site = await BridgeSite.start({ bridges: { written, up: to(link, rules) } });
   await publish(site, ...numbered(400, (n) => `log/a=${n}`));
   await site.bridge(({ advice }) => advice);
   assert.equal(await site.said(/backlog is slow.*bridge=up.*inflight_per_topic: 20/), 1);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { freePort } from "../support/ports.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
-import { Ear, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "./sites.ts";
 
 const address = ({ port }: { port: number }) => `tcp://127.0.0.1:${port}`;
 
@@ -16,7 +16,7 @@ Deno.test("a round passes every kind of bad address without a pause, and keeps t
   const place = temporaryPlace();
   const { port } = place;
   const listen = `tcp: {address: "127.0.0.1:${port}"}\nws: {address: "127.0.0.1:${ws}"}`;
-  await using central = await Site.start({ listen }, place);
+  await using central = await BridgeSite.start({ listen }, place);
   using ear = await Ear.at({ port }, "log/#");
   using silent = new BadLink({ port });
   silent.stall("up");
@@ -26,7 +26,7 @@ Deno.test("a round passes every kind of bad address without a pause, and keeps t
   dropping.highestLevel = 4;
   dropping.onPublish = () => void dropping.cut();
   const rules = [rule("out", "log/#")];
-  await using gateway = await Site.start({ bridges: { up: to(closed, rules) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(closed, rules) } });
   await publish(gateway, "log/a=1", "log/a=2");
   const slow = { retry_min: "1h", retry_max: "1h", connect_timeout: "3s" };
   await gateway.reload(plan([refusing, closed], rules, slow));
@@ -45,7 +45,9 @@ Deno.test("an old session at the next address gets the subscriptions and the unf
   using one = new ScriptedPeer();
   using two = new ScriptedPeer();
   const rules = [rule("out", "log/#"), rule("in", "orders/#")];
-  await using gateway = await Site.start(plan([one, two], rules, { protocol_version: "3.1.1" }));
+  await using gateway = await BridgeSite.start(
+    plan([one, two], rules, { protocol_version: "3.1.1" }),
+  );
   await gateway.bridge();
   await publish(gateway, "log/a=done");
   await gateway.bridge(({ sent }) => sent === 1);
@@ -61,10 +63,10 @@ Deno.test("an old session at the next address gets the subscriptions and the unf
 });
 
 Deno.test("another broker's records at the same offsets are no repeats", async () => {
-  await using one = await Site.start();
-  await using two = await Site.start();
+  await using one = await BridgeSite.start();
+  await using two = await BridgeSite.start();
   const rules = [rule("in", "orders/#")];
-  await using gateway = await Site.start(plan([two], rules));
+  await using gateway = await BridgeSite.start(plan([two], rules));
   await gateway.bridge();
   using ear = await Ear.at(gateway, "orders/#");
   await gateway.reload(plan([one, two], rules));

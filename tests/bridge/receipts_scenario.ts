@@ -9,7 +9,7 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { healed, rowsAt, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
-import { lineOf, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, lineOf, numbered, publish, rule, to } from "./sites.ts";
 
 const COUNT = 5;
 const ROOTS = ["table", "jobs", "amqp", "session", "volatile"];
@@ -21,8 +21,8 @@ export async function storeOnce(way: "pushed" | "pulled", storage: BrokerOptions
   const bridges = {
     up: to(link, ROOTS.map((root) => rule(way === "pushed" ? "out" : "in", `${root}/#`))),
   };
-  await using gateway = await Site.start(way === "pushed" ? { bridges } : {});
-  await using centre = await Site.start({
+  await using gateway = await BridgeSite.start(way === "pushed" ? { bridges } : {});
+  await using centre = await BridgeSite.start({
     ...storage,
     ...way === "pulled" && { bridges },
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${amqpPort}"}}}`,

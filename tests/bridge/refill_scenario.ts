@@ -1,14 +1,14 @@
 /** A centre that keeps only rows is restored and then wiped, whatever the storage of both sides is. */
 import assert from "node:assert/strict";
 import { type Disk, healed, rowsAt } from "./disks.ts";
-import { numbered, type Plan, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, numbered, type Plan, publish, rule, to } from "./sites.ts";
 
 export const ONLY_ROWS = { channels: undefined, ingest: 'routes: [{filter: "log/#", table: t}]' };
 
 export async function refillRows(disk: Disk, storage: Plan = {}): Promise<void> {
-  await using centre = await Site.start({ ...disk.options, ...ONLY_ROWS });
+  await using centre = await BridgeSite.start({ ...disk.options, ...ONLY_ROWS });
   const bridges = { up: to(centre, [rule("out", "log/#", { resend_lost: true })]) };
-  await using gateway = await Site.start({ ...storage, bridges });
+  await using gateway = await BridgeSite.start({ ...storage, bridges });
   const topics = numbered(30, (n) => `log/${n + 10}`);
   const send = async (some: string[]) => {
     await publish(gateway, ...some.map((topic) => `${topic}=1`));

@@ -11,7 +11,7 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { backUp, EMPTY_DISK, healed, restore, sqliteDisk } from "./disks.ts";
 import { ONLY_ROWS, refillRows } from "./refill_scenario.ts";
-import { numbered, type Plan, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, numbered, type Plan, publish, rule, to } from "./sites.ts";
 
 const RESEND = { resend_lost: true };
 const LOSS = /has lost acknowledged records/;
@@ -26,7 +26,11 @@ function sql(file: string, query: string): string[] {
 class Ledger {
   readonly lines: string[] = [];
 
-  async send(gateway: Site, count: number, topics = ["log/a", "log/b", "log/c"]): Promise<void> {
+  async send(
+    gateway: BridgeSite,
+    count: number,
+    topics = ["log/a", "log/b", "log/c"],
+  ): Promise<void> {
     const lines = numbered(
       count,
       (n) => `${topics[n % topics.length]}={"n":${this.lines.length + n}}`,
@@ -35,7 +39,7 @@ class Ledger {
     await publish(gateway, ...lines);
   }
 
-  async check(gateway: Site, file: string, query = ROWS): Promise<void> {
+  async check(gateway: BridgeSite, file: string, query = ROWS): Promise<void> {
     await until(
       "all records",
       () => new Set(sql(file, query)).size >= this.lines.length,
@@ -54,7 +58,11 @@ async function liveBackup(file: string): Promise<string> {
 }
 
 /** Restores one file. No stored id matches afterwards, as if the duplicate window had passed. */
-async function restoreWithoutIds(centre: Site, copy: string, files = [centre.broker.database]) {
+async function restoreWithoutIds(
+  centre: BridgeSite,
+  copy: string,
+  files = [centre.broker.database],
+) {
   await centre.broker.kill();
   for (const end of ["-wal", "-shm"]) rmSync(files[0] + end, { force: true });
   Deno.copyFileSync(copy, files[0]);
@@ -62,7 +70,7 @@ async function restoreWithoutIds(centre: Site, copy: string, files = [centre.bro
   await centre.broker.startAgain();
 }
 
-async function lossesAt(gateway: Site): Promise<string> {
+async function lossesAt(gateway: BridgeSite): Promise<string> {
   const { problems } = JSON.parse(await gateway.get("/v1/operations/overview/status"));
   return (problems as { severity: string; text: string }[])
     .filter(({ text }) => text.includes("has lost"))
@@ -72,12 +80,12 @@ async function lossesAt(gateway: Site): Promise<string> {
 Deno.test("a restored or empty centre gets exactly what it lacks", () => refillRows(sqliteDisk()));
 
 Deno.test("only the provider that was restored is filled", async () => {
-  await using centre = await Site.start({
+  await using centre = await BridgeSite.start({
     ...ONLY_ROWS,
     otherProviders: ({ directory }) => `other: {type: sqlite, file_path: ${directory}/other.db}`,
     channels: "log: {type: append, storage: other}",
   });
-  await using gateway = await Site.start({
+  await using gateway = await BridgeSite.start({
     bridges: { up: to(centre, [rule("out", "log/#", RESEND)]) },
   });
   const [ledger, rows, records] = [
@@ -113,9 +121,9 @@ Deno.test("topics that were or are parked fill again", async () => {
       anonymous: ["some"],
     }),
   });
-  await using centre = await Site.start(refusing("a"));
+  await using centre = await BridgeSite.start(refusing("a"));
   const up = to(centre, [rule("out", "log/#", RESEND)]);
-  await using gateway = await Site.start({ actions: true, bridges: { up } });
+  await using gateway = await BridgeSite.start({ actions: true, bridges: { up } });
   const [ledger, file] = [new Ledger(), centre.broker.database];
   const park = async () => {
     await ledger.send(gateway, 30);
@@ -138,15 +146,15 @@ Deno.test("topics that were or are parked fill again", async () => {
   await ledger.check(gateway, file);
 });
 
-async function followRemedy(gateway: Site): Promise<string> {
+async function followRemedy(gateway: BridgeSite): Promise<string> {
   const seek = JSON.parse(/^critical .*seek-bridge with (.*)/.exec(await lossesAt(gateway))![1]);
   assert.equal(await gateway.act("seek-bridge", seek), 200);
   return seek.to;
 }
 
 Deno.test("without the key a loss is a problem until the seek that it names", async () => {
-  await using centre = await Site.start(ONLY_ROWS);
-  await using gateway = await Site.start({
+  await using centre = await BridgeSite.start(ONLY_ROWS);
+  await using gateway = await BridgeSite.start({
     actions: true,
     bridges: { up: to(centre, [rule("out", "log/#")]) },
   });
@@ -168,9 +176,9 @@ Deno.test("without the key a loss is a problem until the seek that it names", as
 });
 
 Deno.test("lost records that retention has deleted are reported", async () => {
-  await using centre = await Site.start(ONLY_ROWS);
+  await using centre = await BridgeSite.start(ONLY_ROWS);
   const bridges = { up: to(centre, [rule("out", "log/#", RESEND)]) };
-  await using gateway = await Site.start({ bridges });
+  await using gateway = await BridgeSite.start({ bridges });
   await new Ledger().send(gateway, 10);
   await healed(gateway);
   await gateway.broker.stop();
@@ -182,13 +190,13 @@ Deno.test("lost records that retention has deleted are reported", async () => {
 });
 
 Deno.test("D18.32 other rules, another card and another peer are no loss", async () => {
-  await using centre = await Site.start({ ...ONLY_ROWS, actions: true });
-  await using other = await Site.start(ONLY_ROWS);
-  const plan = (peer: Site, filter = "log/#", more = {}) => ({
+  await using centre = await BridgeSite.start({ ...ONLY_ROWS, actions: true });
+  await using other = await BridgeSite.start(ONLY_ROWS);
+  const plan = (peer: BridgeSite, filter = "log/#", more = {}) => ({
     actions: true,
     bridges: { up: to(peer, [filter, "orders/#"].map((each) => rule("out", each, RESEND)), more) },
   });
-  await using gateway = await Site.start(plan(centre));
+  await using gateway = await BridgeSite.start(plan(centre));
   const ledger = new Ledger();
   for (
     const change of [
@@ -211,8 +219,10 @@ Deno.test("D18.32 other rules, another card and another peer are no loss", async
 });
 
 Deno.test("D18.33 a note costs the centre no commit, and no other client sees it", async () => {
-  await using centre = await Site.start(ONLY_ROWS);
-  await using gateway = await Site.start({ bridges: { up: to(centre, [rule("out", "log/#")]) } });
+  await using centre = await BridgeSite.start(ONLY_ROWS);
+  await using gateway = await BridgeSite.start({
+    bridges: { up: to(centre, [rule("out", "log/#")]) },
+  });
   for (let n = 0; n < 20; n++) {
     await publish(gateway, `log/a=${n}`);
     await healed(gateway);

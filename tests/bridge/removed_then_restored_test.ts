@@ -1,19 +1,19 @@
 import assert from "node:assert/strict";
-import { SECOND, type Sent, Server } from "../support/server.ts";
+import { InProcessServer, SECOND, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { BadLink } from "./peers.ts";
 import { numbered, rule, to } from "./sites.ts";
 
 Deno.test("a restored centre has not lost the records that retention took before they were sent", async () => {
-  await using centre = await Server.start({ channels: "log: {type: append}" });
+  await using centre = await InProcessServer.start({ channels: "log: {type: append}" });
   using link = new BadLink(centre);
   const up = to(link, [rule("out", "log/#", { resend_lost: true })], { receive_maximum: 8 });
-  await using gateway = await Server.start({
+  await using gateway = await InProcessServer.start({
     channels: "log: {type: append, retention_bytes: 16KiB}",
     more: `bridges: ${JSON.stringify({ up })}`,
   });
   const report = async () => (await gateway.answer("bridges")).bridges[0];
-  const stored = (server: Server) =>
+  const stored = (server: InProcessServer) =>
     server.sql("SELECT 1 FROM records WHERE channel = 'log'").length;
   const delivered = (count: number) =>
     until(`${count} records at the centre`, async () => {

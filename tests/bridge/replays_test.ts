@@ -3,24 +3,24 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { ErasedFilters } from "../../src/broker/peers/erased_filters.ts";
 import { matches } from "../../src/topics/filter.ts";
-import { HOUR, rulesOf, Server } from "../support/server.ts";
+import { HOUR, InProcessServer, rulesOf } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { healed, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
-import { publish, rule as forward, Site, to } from "./sites.ts";
+import { BridgeSite, publish, rule as forward, to } from "./sites.ts";
 
 const TOPICS = ["log/record/a", "log/record/b", "log/record/row", "log/table/row", "log/job/a"];
 
 Deno.test("D18.83 after a deletion at the centre", async (context) => {
   const rule = rulesOf(context);
-  await using centre = await Server.start({
+  await using centre = await InProcessServer.start({
     channels: "log: {type: append, filter: log/record/#, retention_period: 1h}\n" +
       "jobs: {type: queue, filter: log/job/#}",
     ingest: "routes: [{filter: log/+/row, table: t}]",
   });
   using link = new BadLink(centre);
   const more = `bridges: ${JSON.stringify({ up: to(link, [forward("out", "log/#")]) })}`;
-  await using gateway = await Server.start({ channels: "log: {type: append}", more });
+  await using gateway = await InProcessServer.start({ channels: "log: {type: append}", more });
   const report = async () => (await gateway.answer("bridges")).bridges[0];
   const caughtUp = () =>
     until("the bridge to catch up", async () => {
@@ -104,9 +104,9 @@ Deno.test("D18.83 after a deletion at the centre", async (context) => {
 });
 
 Deno.test("D18.83 a deleted value comes back, but does not outlast a newer one", async () => {
-  await using centre = await Site.start({ actions: true });
+  await using centre = await BridgeSite.start({ actions: true });
   const up = to(centre, [forward("out", "log/#", { topic: "state/$#" })]);
-  await using gateway = await Site.start({ actions: true, bridges: { up } });
+  await using gateway = await BridgeSite.start({ actions: true, bridges: { up } });
   await publish(gateway, "log/a=old", "log/b=only", "log/c=old");
   await healed(gateway);
   await centre.erase("state/#");

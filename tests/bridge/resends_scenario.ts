@@ -10,7 +10,7 @@ import { WireClient } from "../support/wire.ts";
 import { backUp, healed, restore, storedAt } from "./disks.ts";
 import { BadLink } from "./peers.ts";
 import { send } from "./resuming.ts";
-import { CHANNELS, rule, Site, to } from "./sites.ts";
+import { BridgeSite, CHANNELS, rule, to } from "./sites.ts";
 
 /** The shared memory has two sets of 32,768 ids. */
 const MORE_THAN_SHARED = 66_000;
@@ -31,7 +31,7 @@ export function relayed(topic: string, count: number): Uint8Array {
   }));
 }
 
-async function restOfFleetSends(centre: Site): Promise<void> {
+async function restOfFleetSends(centre: BridgeSite): Promise<void> {
   using client = await WireClient.connected(centre.port, { clientId: "rest" });
   for (let sent = 0; sent < MORE_THAN_SHARED; sent += 1_000) {
     await client.send(relayed("orders/a", 1_000));
@@ -54,7 +54,7 @@ export async function resendInBusyFleet(
   ofCentre: BrokerOptions = {},
 ): Promise<void> {
   await using all = new AsyncDisposableStack();
-  const centre = all.use(await Site.start({ channels: CHANNELS, ...ofCentre }));
+  const centre = all.use(await BridgeSite.start({ channels: CHANNELS, ...ofCentre }));
   const ledger: string[] = [];
   const arrived = async () =>
     (await storedAt(centre, "log")).map((line) => line.split("=")[1]).sort();
@@ -64,7 +64,7 @@ export async function resendInBusyFleet(
     link.open = false;
     const keys = { client_id: `gateway${number}`, publish_timeout: "2m" };
     const up = to(link, [rule("out", "log/#", { resend_lost: true })], keys);
-    const site = all.use(await Site.start({ bridges: { up } }));
+    const site = all.use(await BridgeSite.start({ bridges: { up } }));
     site.broker.command = commands[number];
     if (commands[number] !== undefined) await restore(site, new Map());
     return {

@@ -7,7 +7,7 @@ import { fingerprintOf, Fingerprints, recordHash } from "../../src/broker/peers/
 import { OptionalSpace } from "../../src/broker/publishing/optional_space.ts";
 import { salvage } from "../../src/storage/damage/salvage/salvage.ts";
 import { pagesOf } from "../support/database.ts";
-import { rulesOf, type Sent, Server } from "../support/server.ts";
+import { InProcessServer, rulesOf, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { BadLink } from "./peers.ts";
 import { numbered, rule as forward, to } from "./sites.ts";
@@ -24,11 +24,11 @@ const STORED = {
 async function pair() {
   const all = new AsyncDisposableStack();
   const ingest = "routes: [{filter: log/row/#, table: t}]";
-  const centre = all.use(await Server.start({ channels: CHANNELS, ingest }));
+  const centre = all.use(await InProcessServer.start({ channels: CHANNELS, ingest }));
   const link = all.use(new BadLink(centre));
   const up = to(link, [forward("out", "log/#"), forward("out", "plain/#", { keep: "1MiB" })]);
   const more = `bridges: ${JSON.stringify({ up })}`;
-  const gateway = all.use(await Server.start({ channels: "log: {type: append}", more }));
+  const gateway = all.use(await InProcessServer.start({ channels: "log: {type: append}", more }));
   const report = async () => (await gateway.answer("bridges")).bridges[0];
   const count = (root: string) => centre.sql(`SELECT count(*) ${STORED[root]}`)[0] as number;
   const caughtUp = () =>
@@ -158,7 +158,7 @@ Deno.test("D18.80 a seek brings erased records back while another topic is refus
 
 Deno.test("D18.81 an unconfirmed record is taken again", async (context) => {
   const rule = rulesOf(context);
-  const salvaged = async ({ place: { database } }: Server) => {
+  const salvaged = async ({ place: { database } }: InProcessServer) => {
     Deno.renameSync(database, `${database}.damaged`);
     await salvage(`${database}.damaged`, database, { copied() {}, checking() {} });
   };
@@ -213,7 +213,7 @@ Deno.test("D18.81 an unconfirmed record is taken again", async (context) => {
 });
 
 Deno.test("a full store forgets the sender that has been away for longest, and no connected one", async () => {
-  await using centre = await Server.start();
+  await using centre = await InProcessServer.start();
   const room = new OptionalSpace(centre.broker.providers.get("store")!, 16 * 700, centre.time);
   const warnings: string[] = [];
   const progress = new ProgressStore(room.provider);

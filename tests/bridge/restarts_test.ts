@@ -6,10 +6,10 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { backUp, EMPTY_DISK, healed, restore, retained, storedAt } from "./disks.ts";
 import { BadLink, ScriptedPeer } from "./peers.ts";
-import { numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, numbered, publish, rule, to } from "./sites.ts";
 
 Deno.test("D18.20 the backlog of a restored gateway revives no deleted value at the centre", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
   link.open = false;
   const rules = [
@@ -17,7 +17,7 @@ Deno.test("D18.20 the backlog of a restored gateway revives no deleted value at 
     rule("out", "kept/#", { topic: "kept/north/$#" }),
     rule("out", "plain/#", { topic: "state/north/$#" }),
   ];
-  await using gateway = await Site.start({ bridges: { up: to(link, rules) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(link, rules) } });
   const each = (
     line: string,
   ) => [`state/${line}`, ...["kept", "plain"].map((root) => retained(`${root}/${line}`))];
@@ -39,10 +39,12 @@ Deno.test("D18.20 the backlog of a restored gateway revives no deleted value at 
 });
 
 Deno.test("D18.20 a wiped centre gets its own values back, although its first CONNACK was lost", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   await publish(centre, "state/older=than the rule");
   using link = new BadLink(centre);
-  await using gateway = await Site.start({ bridges: { up: to(link, [rule("both", "state/#")]) } });
+  await using gateway = await BridgeSite.start({
+    bridges: { up: to(link, [rule("both", "state/#")]) },
+  });
   await healed(gateway);
   link.open = false;
   await restore(centre, EMPTY_DISK);
@@ -60,10 +62,10 @@ Deno.test("D18.20 a wiped centre gets its own values back, although its first CO
 });
 
 Deno.test("a restarted centre stores a resent record once", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
   const rules = [rule("out", "log/#"), rule("out", "orders/#")];
-  await using gateway = await Site.start({ actions: true, bridges: { up: to(link, rules) } });
+  await using gateway = await BridgeSite.start({ actions: true, bridges: { up: to(link, rules) } });
   const records = ["log", "orders"].map((root) => numbered(300, (n) => `${root}/${n % 3}=${n}`));
   await publish(gateway, ...records.flat());
   await healed(gateway);
@@ -99,7 +101,7 @@ Deno.test("D18.11 a restart and a reload do not refill the budget for parked top
     actions: true,
     bridges: { up: to(peer, [rule("out", "log/#")], { parked_retry_bytes: "4KiB", ...keys }) },
   });
-  await using site = await Site.start(plan());
+  await using site = await BridgeSite.start(plan());
   await publish(site, `log/a=${large}`, `log/a=${large}`, "log/a=small");
   const waitsForHours = () =>
     site.bridge(({ connected, parked }) => connected && parked[0]?.next_try_seconds > 3_600);

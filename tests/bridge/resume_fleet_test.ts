@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { zeroPage } from "../support/database.ts";
 import { healed } from "./disks.ts";
 import { forgetIds, payloadsAt, send, sql } from "./resuming.ts";
-import { rule, Site, to } from "./sites.ts";
+import { BridgeSite, rule, to } from "./sites.ts";
 
 const SALVAGES = { providerKeys: "on_damage: salvage" };
 
 /** Returns the streams whose notes do not name exactly the records of the same commit. */
-function wrongNotes(centre: Site) {
+function wrongNotes(centre: BridgeSite) {
   return sql(
     centre,
     `SELECT noted, stored FROM (SELECT
@@ -19,10 +19,10 @@ function wrongNotes(centre: Site) {
 }
 
 Deno.test("D18.53 twenty gateways lose their positions, and a restarted centre doubles nothing", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   await using stack = new AsyncDisposableStack();
   const ledger: string[] = [];
-  const gateways: Site[] = [];
+  const gateways: BridgeSite[] = [];
   const inFours = async (work: (n: number) => Promise<unknown>) => {
     for (let n = 0; n < 20; n += 4) await Promise.all([n, n + 1, n + 2, n + 3].map(work));
   };
@@ -30,7 +30,7 @@ Deno.test("D18.53 twenty gateways lose their positions, and a restarted centre d
   const watch = setInterval(() => lagging.push(...wrongNotes(centre)), 50);
   await inFours(async (n) => {
     const bridges = { up: to(centre, [rule("out", "log/#")], { client_id: `gateway${n}` }) };
-    const gateway = gateways[n] = stack.use(await Site.start({ ...SALVAGES, bridges }));
+    const gateway = gateways[n] = stack.use(await BridgeSite.start({ ...SALVAGES, bridges }));
     await send(gateway, ledger, `${n}`, 5_050);
     await healed(gateway);
     // The peer reports no version for these.

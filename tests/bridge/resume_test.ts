@@ -6,19 +6,21 @@ import { until } from "../support/wait.ts";
 import { backUp, healed, restore } from "./disks.ts";
 import { BadLink } from "./peers.ts";
 import { forgetIds, payloadsAt, send, sql } from "./resuming.ts";
-import { type Plan, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, type Plan, publish, rule, to } from "./sites.ts";
 
 const RESEND = { resend_lost: true };
 
-async function problemsAt(site: Site): Promise<string> {
+async function problemsAt(site: BridgeSite): Promise<string> {
   const { problems } = JSON.parse(await site.get("/v1/operations/overview/status"));
   return problems.map(({ severity, text }) => `${severity} ${text}`).join("\n");
 }
 
 Deno.test("D18.53 a restored gateway without a position sends the new records at old offsets", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
-  await using gateway = await Site.start({ bridges: { up: to(link, [rule("out", "log/#")]) } });
+  await using gateway = await BridgeSite.start({
+    bridges: { up: to(link, [rule("out", "log/#")]) },
+  });
   const ledger: string[] = [];
   const position = () => sql(gateway, "SELECT offset FROM positions WHERE channel = 'log'")[0][0];
   while (ledger.length < 10) {
@@ -47,12 +49,12 @@ Deno.test("D18.53 a restored gateway without a position sends the new records at
 });
 
 Deno.test("D18.53 a rule whose position an operator has deleted is new, and sends everything", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   const plan = (filter: string): Plan => ({
     actions: true,
     bridges: { up: to(centre, [rule("out", filter)]) },
   });
-  await using gateway = await Site.start(plan("log/#"));
+  await using gateway = await BridgeSite.start(plan("log/#"));
   await send(gateway, [], "first", 3);
   await healed(gateway);
   await gateway.reload(plan("orders/#"));
@@ -63,8 +65,8 @@ Deno.test("D18.53 a rule whose position an operator has deleted is new, and send
 });
 
 Deno.test("D18.55 a salvaged centre is a problem at both ends, unless it has lost only notes", async () => {
-  await using centre = await Site.start();
-  await using gateway = await Site.start({
+  await using centre = await BridgeSite.start();
+  await using gateway = await BridgeSite.start({
     bridges: { up: to(centre, [rule("out", "log/#", RESEND)]) },
   });
   const ledger: string[] = [];
@@ -104,13 +106,13 @@ Deno.test("D18.55 a salvaged centre is a problem at both ends, unless it has los
 });
 
 Deno.test("D18.55 a centre that was restored during a move waits for the seek that a problem names", async () => {
-  await using centre = await Site.start();
-  await using other = await Site.start();
+  await using centre = await BridgeSite.start();
+  await using other = await BridgeSite.start();
   using one = new BadLink(centre);
   using two = new BadLink(other);
   const peer = [one, two].map(({ port }) => `tcp://127.0.0.1:${port}`);
   const up = to(one, [rule("out", "log/#", RESEND)], { peer });
-  await using gateway = await Site.start({ actions: true, bridges: { up } });
+  await using gateway = await BridgeSite.start({ actions: true, bridges: { up } });
   const moveTo = async (link: BadLink, line: string) => {
     for (const each of [one, two]) each.open = each === link;
     for (const each of [one, two]) each.cut();
@@ -135,10 +137,12 @@ Deno.test("D18.55 a centre that was restored during a move waits for the seek th
 });
 
 Deno.test("D18.33 a note does not name a record that its database has refused", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
   link.open = false;
-  await using gateway = await Site.start({ bridges: { up: to(link, [rule("out", "log/#")]) } });
+  await using gateway = await BridgeSite.start({
+    bridges: { up: to(link, [rule("out", "log/#")]) },
+  });
   sql(
     centre,
     "CREATE TRIGGER refuses BEFORE INSERT ON records WHEN new.topic = 'log/bad' " +
@@ -155,11 +159,11 @@ Deno.test("D18.33 a note does not name a record that its database has refused", 
 });
 
 Deno.test("D18.32 a rule that comes back does not count what another rule has sent meanwhile", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   const plan = (filter: string): Plan => ({
     bridges: { up: to(centre, [rule("out", filter, RESEND)]) },
   });
-  await using gateway = await Site.start(plan("log/a/#"));
+  await using gateway = await BridgeSite.start(plan("log/a/#"));
   const lines: string[] = [];
   // Kills leave the notes as they are while the rule runs.
   for (const next of ["log/#", "log/a/#", "log/a/#"]) {
@@ -178,10 +182,10 @@ Deno.test("D18.32 a rule that comes back does not count what another rule has se
 });
 
 Deno.test("D18.53 a backlog that a lost position has skipped is a problem until its seek", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
   link.open = false;
-  await using gateway = await Site.start({
+  await using gateway = await BridgeSite.start({
     actions: true,
     channels: "log: {type: append, start: tail}",
     bridges: { up: to(link, [rule("out", "log/#")]) },
@@ -202,12 +206,12 @@ Deno.test("D18.53 a backlog that a lost position has skipped is a problem until 
 });
 
 Deno.test("D18.53 a backlog that a rule has inherited is sent although the position is then lost", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
   const plan = (...filters: string[]): Plan => ({
     bridges: { up: to(link, filters.map((filter) => rule("out", filter))) },
   });
-  await using gateway = await Site.start(plan("log/a/#", "log/#"));
+  await using gateway = await BridgeSite.start(plan("log/a/#", "log/#"));
   await publish(gateway, "log/a/1=1", "log/b=2");
   await healed(gateway);
   link.open = false;

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { seeded } from "../support/random.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { ANSWER_MS, until } from "../support/wait.ts";
 import { ScriptedPeer } from "./peers.ts";
 import { rule, to } from "./sites.ts";
@@ -27,7 +27,7 @@ class Ledger {
   #link: "sound" | "silence" | "lost answers" = "sound";
   #commands = 0;
 
-  constructor(private readonly peer: ScriptedPeer, private readonly gateway: Server) {}
+  constructor(private readonly peer: ScriptedPeer, private readonly gateway: InProcessServer) {}
 
   async play(steps: readonly Step[]): Promise<void> {
     this.#inFlight.clear();
@@ -106,9 +106,9 @@ const EXAMPLES: Step[][] = [
   ["lost answers", ...Array(6).fill("QoS 2")],
 ];
 
-function gatewayOf(peer: ScriptedPeer, settings: object = {}): Promise<Server> {
+function gatewayOf(peer: ScriptedPeer, settings: object = {}): Promise<InProcessServer> {
   const up = to(peer, [rule("in", "log/#")], { connect_timeout: "1m", ...settings });
-  return Server.start({
+  return InProcessServer.start({
     channels: "log: {type: append}",
     more: `bridges: ${JSON.stringify({ up })}`,
   });

@@ -47,11 +47,11 @@ export function to({ port }: Reachable, topics: readonly object[], more: object 
   return { peer: `tcp://127.0.0.1:${port}`, client_id: "gateway", ...waits, topics, ...more };
 }
 
-export class Site extends ProcessRig {
+export class BridgeSite extends ProcessRig {
   readonly operations = this.operationsPort;
 
-  static async start(plan: Plan = {}, place = temporaryPlace()): Promise<Site> {
-    const site = new Site();
+  static async start(plan: Plan = {}, place = temporaryPlace()): Promise<BridgeSite> {
+    const site = new BridgeSite();
     const command = plan.command && (() => plan.command!);
     site.broker = await BrokerProcess.start(text(plan, site.operations), place, command);
     return site;

@@ -6,13 +6,13 @@ import { acl, SECRET } from "../support/guarded.ts";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
 import { Receiver } from "./receiver.ts";
-import { lineOf, numbered, rule, Site, to } from "./sites.ts";
+import { BridgeSite, lineOf, numbered, rule, to } from "./sites.ts";
 
 const COUNT = 300;
 const DEVICES = ["vat", "pump", "vat", "guarded", "mixer"];
 
 /** Each line is `topic=number`. The node's QoS alternates between 0 and 1. */
-async function fill({ port }: Site, group: string): Promise<string[]> {
+async function fill({ port }: BridgeSite, group: string): Promise<string[]> {
   using node = await WireClient.connected(port, { clientId: "node" });
   const lines = numbered(COUNT, (n) => `spBv1.0/${group}/DDATA/n/${DEVICES[n % 5]}=${n}`);
   for (const [n, line] of lines.entries()) {
@@ -23,7 +23,7 @@ async function fill({ port }: Site, group: string): Promise<string[]> {
   return lines;
 }
 
-async function commits(site: Site): Promise<number> {
+async function commits(site: BridgeSite): Promise<number> {
   const counts = (await site.get("/metrics")).matchAll(/^saguin_storage_commits_total.* (\d+)$/gm);
   return counts.reduce((sum, [, count]) => sum + Number(count), 0);
 }
@@ -43,7 +43,7 @@ Deno.test("D18.50 a saguin centre passes a Sparkplug backlog on in order, in few
     // In the yard, only some of the topics need a write.
     more: 'ingest: {routes: [{filter: "spBv1.0/yard/+/n/vat", table: vats}]}\n',
   });
-  await using centre = await Site.start(planOf(["vat", "pump", "mixer"]));
+  await using centre = await BridgeSite.start(planOf(["vat", "pump", "mixer"]));
   using link = new BadLink(centre);
   link.open = false;
   const place = temporaryPlace();
@@ -52,7 +52,7 @@ Deno.test("D18.50 a saguin centre passes a Sparkplug backlog on in order, in few
   const rules = [rule("out", "spBv1.0/#", { keep: "1MiB" })];
   const limit = { inflight_per_topic: 100, strict_sparkplug_order: true };
   const bridges = { up: to(link, rules, { ...login, ...limit }) };
-  await using gateway = await Site.start({ channels, bridges }, place);
+  await using gateway = await BridgeSite.start({ channels, bridges }, place);
   using host = await WireClient.connected(centre.port, { userName: "host", password: SECRET });
   await subscribed(host, "spBv1.0/#", 0);
   const hear = async (count: number) => {
@@ -89,7 +89,7 @@ Deno.test("D18.50 a webhook gets a Sparkplug backlog in order through failed req
   receiver.answer = () => 503;
   const hook = receiver.webhook(["spBv1.0/#"], { batch_records: 20 });
   const channels = 'plant: {type: append, filter: "spBv1.0/plant/#"}';
-  await using gateway = await Site.start({ channels, bridges: { hook } });
+  await using gateway = await BridgeSite.start({ channels, bridges: { hook } });
   const lines = await fill(gateway, "plant");
   receiver.answer = () => receiver.posts.length % 3 === 0 ? 503 : 204;
   assert.deepEqual(await receiver.upTo(...lines), lines);

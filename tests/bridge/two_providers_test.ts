@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Place } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";
 import { BadLink } from "./peers.ts";
-import { Ear, numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "./sites.ts";
 
 const TOPIC = "orders/a";
 const COUNT = 100;
@@ -22,8 +22,8 @@ async function rowsAfterRefusal(direction: "in" | "out", more: object = {}): Pro
     ingest: `storage: rows\nroutes: [{filter: ${TOPIC}, table: t}]`,
   });
   link.open = false;
-  await using centre = await Site.start(plan("64KiB"));
-  await using gateway = await Site.start(direction === "out" ? { bridges } : {});
+  await using centre = await BridgeSite.start(plan("64KiB"));
+  await using gateway = await BridgeSite.start(direction === "out" ? { bridges } : {});
   await publish(gateway, ...LINES);
   target.port = (direction === "in" ? gateway : centre).port;
   link.open = true;

@@ -6,11 +6,11 @@ import { temporaryPlace } from "../support/broker_process.ts";
 import { subscribed } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
-import { numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, numbered, publish, rule, to } from "./sites.ts";
 
 Deno.test("a backlog is small, keeps its times, and meets the ACL record by record", async () => {
   const grants = ['{channel: log, filter: "log/yes/#", allow: [write, read]}'];
-  await using central = await Site.start({
+  await using central = await BridgeSite.start({
     users: ["north"],
     acl: acl({ north: grants }),
     more: 'ingest: {routes: [{filter: "log/#", table: readings, received_at: origin}]}\n',
@@ -21,7 +21,7 @@ Deno.test("a backlog is small, keeps its times, and meets the ACL record by reco
   const login = { user: "north", password_file: `${place.directory}/secret` };
   Deno.writeTextFileSync(login.password_file, SECRET);
   const bridges = { up: to(link, [rule("out", "log/#")], login) };
-  await using gateway = await Site.start({ bridges }, place);
+  await using gateway = await BridgeSite.start({ bridges }, place);
   await publish(
     gateway,
     { topic: "log/yes/order", payload: "open", properties: { messageExpiry: 0 } },

@@ -2,16 +2,16 @@ import assert from "node:assert/strict";
 import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
-import { Ear, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "./sites.ts";
 
 const ingest = "routes: [{filter: plant/#, table: readings, columns: {n: INTEGER}, " +
   "qos0_commit_interval: 1m}]";
 
 for (const direction of ["in", "out"]) {
   Deno.test(`N35 QoS 0 rows of an ${direction} rule wait, and keep their order`, async () => {
-    const bridgeTo = (peer: Site) => ({ up: to(peer, [rule(direction, "plant/#")]) });
-    await using peer = await Site.start(direction === "out" ? { ingest } : {});
-    await using bridging = await Site.start({
+    const bridgeTo = (peer: BridgeSite) => ({ up: to(peer, [rule(direction, "plant/#")]) });
+    await using peer = await BridgeSite.start(direction === "out" ? { ingest } : {});
+    await using bridging = await BridgeSite.start({
       bridges: bridgeTo(peer),
       ...direction === "in" && { ingest },
     });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { seeded } from "../support/random.ts";
 import { patient, until } from "../support/wait.ts";
 import { Receiver } from "./receiver.ts";
-import { numbered, publish, Site } from "./sites.ts";
+import { BridgeSite, numbered, publish } from "./sites.ts";
 import { BatchLimit } from "../../src/bridge/webhook/batches.ts";
 
 Deno.test("a backlog drains into receivers that are slow, hang, or are behind a proxy", async () => {
@@ -28,7 +28,7 @@ Deno.test("a backlog drains into receivers that are slow, hang, or are behind a 
     }),
   };
   for (const receiver of receivers) receiver.answer = () => 503;
-  const site = stack.use(await Site.start({ bridges, actions: true }));
+  const site = stack.use(await BridgeSite.start({ bridges, actions: true }));
   const topics = ["log/t/a", "log/t/b", "t/a", "t/b"];
   const lines = numbered(24, (n) => `${topics[n < 4 ? n : random.below(4)]}=${n}`);
   await publish(site, ...lines);
@@ -88,7 +88,7 @@ Deno.test("a backlog drains into receivers that are slow, hang, or are behind a 
 Deno.test("an operator can skip a record while its retry hangs", async () => {
   using receiver = new Receiver();
   const up = receiver.webhook(["log/#"], { publish_timeout: "1h" });
-  await using site = await Site.start({ bridges: { up }, actions: true });
+  await using site = await BridgeSite.start({ bridges: { up }, actions: true });
   receiver.answer = () => receiver.posts.length > 6 ? undefined : 504;
   await publish(site, "log/a=bad");
   await until("the retry that hangs", () => receiver.posts.length > 6);
@@ -101,7 +101,7 @@ Deno.test("an operator can skip a record while its retry hangs", async () => {
 Deno.test("several records that hang are retried one at a time", async () => {
   using receiver = new Receiver();
   const up = receiver.webhook(["log/#"], { publish_timeout: "1h" });
-  await using site = await Site.start({ bridges: { up }, actions: true });
+  await using site = await BridgeSite.start({ bridges: { up }, actions: true });
   const isBad = ({ payload }: { payload: string }) => payload === "bad";
   receiver.answer = ({ records }) => records.some(isBad) ? 504 : 200;
   const topics = ["log/a", "log/b", "log/c"];

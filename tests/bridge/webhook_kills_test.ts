@@ -3,7 +3,7 @@ import { seeded } from "../support/random.ts";
 import { patient, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { Receiver } from "./receiver.ts";
-import { Site } from "./sites.ts";
+import { BridgeSite } from "./sites.ts";
 
 const RECORDS = 10_000;
 const KILLS = 5;
@@ -41,7 +41,7 @@ Deno.test("10,000 records reach a receiver that fails at random, in order by top
     return random.chance(0.05) ? void response.destroy() : 200;
   };
   const up = receiver.webhook(["log/#", "plain/#"], { retry_max: "20ms" });
-  await using site = await Site.start({ bridges: { up } });
+  await using site = await BridgeSite.start({ bridges: { up } });
   const share = RECORDS / KILLS;
   for (let from = 0; from < RECORDS; from += share) {
     killAt = from + random.between(1, share - 500);

@@ -4,7 +4,7 @@ import { excerptOf } from "../../src/bridge/webhook/excerpt.ts";
 import { AlertSite } from "../alerts/site.ts";
 import { until } from "../support/wait.ts";
 import { Receiver } from "./receiver.ts";
-import { numbered, publish, Site } from "./sites.ts";
+import { BridgeSite, numbered, publish } from "./sites.ts";
 
 const EXISTING = { send_existing_values: true };
 
@@ -53,7 +53,7 @@ Deno.test("a webhook begins with the firing alerts that its rules allow", async 
 Deno.test("stored values go only to a webhook that asks, and never follow a change", async () => {
   using asking = new Receiver();
   using plain = new Receiver();
-  await using site = await Site.start({});
+  await using site = await BridgeSite.start({});
   const topics = [...numbered(50, (n) => `state/${n}`), ...numbered(50, (n) => `kept/${n}`)];
   const set = (some: string[], payload: string) =>
     publish(site, ...some.map((topic) => ({ topic, payload, qos: 1, retain: true })));
@@ -80,7 +80,7 @@ Deno.test("H3.16 a 429 slows later requests, and each refusal is quoted", async 
     const echo = `${url} ${headers["x-key"]} ${phone.posts.length}`;
     response.writeHead(status).end(`chat\nnot found ${echo}`);
   };
-  await using site = await Site.start({ bridges: { hook } });
+  await using site = await BridgeSite.start({ bridges: { hook } });
   await publish(site, "log/a=1", "log/a=2", "log/a=bad");
   await site.said(/answered 400 \(it said: chat not found /);
   const times = phone.posts.map(({ atMs }) => atMs);

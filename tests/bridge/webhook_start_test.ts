@@ -1,6 +1,6 @@
 /** With which stored data a webhook begins, and where it goes on after a restart. */
 import assert from "node:assert/strict";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { Receiver } from "./receiver.ts";
 
@@ -10,14 +10,16 @@ const hook = (receiver: Receiver, more: object = {}) => ({
   }`,
 });
 
-const idle = (server: Server) =>
+const idle = (server: InProcessServer) =>
   until("the webhook to have its answers", async () => {
     const [{ lag_records, in_flight }] = (await server.answer("bridges")).bridges;
     return lag_records + in_flight === 0;
   });
 
-async function withStoredData(): Promise<Server> {
-  const server = await Server.start({ channels: "log: {type: append}\nstate: {type: latest}" });
+async function withStoredData(): Promise<InProcessServer> {
+  const server = await InProcessServer.start({
+    channels: "log: {type: append}\nstate: {type: latest}",
+  });
   await server.publish(["log/a", "1"], ["state/a", "2"], ["kept/a", "3", { retain: true }]);
   return server;
 }

@@ -13,7 +13,7 @@ import { write } from "../support/tls_listeners.ts";
 import { until } from "../support/wait.ts";
 import { listening, relay } from "./peers.ts";
 import { Receiver } from "./receiver.ts";
-import { numbered, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, numbered, publish, rule, to } from "./sites.ts";
 
 const newSecret = () => `whsec_${randomBytes(32).toString("base64")}`;
 const verify = (secret, { body, headers }) =>
@@ -116,7 +116,7 @@ Deno.test("a broker with webhooks", async (t) => {
     const files = { users: ["hook"], listener: "allow_anonymous: true", acl: JSON.stringify(acl) };
     return { bridges, actions: true, ...files };
   };
-  const site = stack.use(await Site.start(plan("a", "b"), place));
+  const site = stack.use(await BridgeSite.start(plan("a", "b"), place));
   const report = (name, wanted) => site.bridge(wanted, name);
   const properties = {
     contentType: "text/x\r\nX-Added: 1",
@@ -431,7 +431,7 @@ Deno.test("a broker with webhooks", async (t) => {
   );
 
   await t.step("what came over a bridge goes on, with a client certificate", async () => {
-    await using other = await Site.start({ provider: "memory" });
+    await using other = await BridgeSite.start({ provider: "memory" });
     bridges.up = to(other, [rule("in", "secure/#")]);
     await site.reload(plan("b"));
     await site.bridge();
@@ -489,7 +489,7 @@ Deno.test("a webhook posts only to a verified receiver, whatever the environment
         retry_min: "30s",
         topics: [{ direction: "out", filter: "log/#" }],
       }]));
-      site = stack.use(await Site.start({ bridges }, place));
+      site = stack.use(await BridgeSite.start({ bridges }, place));
       await publish(site, "log/a=1");
     },
   );

@@ -5,7 +5,7 @@ import { published, subscribed } from "../support/clients.ts";
 import { overBoth, property } from "../support/house.ts";
 import { WireClient } from "../support/wire.ts";
 import { BadLink } from "./peers.ts";
-import { CHANNELS, Ear, lineOf, publish, rule, Site, to } from "./sites.ts";
+import { BridgeSite, CHANNELS, Ear, lineOf, publish, rule, to } from "./sites.ts";
 
 const GREETING = [["bridge", "saguin"], ["bridge-features", "wills"]] as const;
 /** Too large for a batch. */
@@ -70,8 +70,8 @@ overBoth("D19.23 a client cannot set the flag", config, async (house) => {
 }, ["memory"]);
 
 Deno.test("D19.23 the flag crosses two hops, live and from storage after a kill", async () => {
-  await using centre = await Site.start();
-  await using middle = await Site.start({
+  await using centre = await BridgeSite.start();
+  await using middle = await BridgeSite.start({
     bridges: { up: to(centre, [rule("out", "#")], { client_id: "middle" }) },
   });
   using link = new BadLink(middle);
@@ -80,7 +80,7 @@ Deno.test("D19.23 the flag crosses two hops, live and from storage after a kill"
     rule("out", "old/#", { topic: "new/$#" }),
     ...["plain/#", "log/#", "state/#"].map((filter) => rule("out", filter)),
   ];
-  await using gateway = await Site.start({ bridges: { up: to(link, rules) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(link, rules) } });
   await Promise.all([middle.bridge(), gateway.bridge()]);
   using saguin = await reader(centre);
   await die(gateway, ["plain/qos0"], { qos: 0 });
@@ -102,10 +102,10 @@ Deno.test("D19.23 the flag crosses two hops, live and from storage after a kill"
 });
 
 Deno.test("D19.23 an inbound rule gets the flag, live and with stored values", async () => {
-  await using gateway = await Site.start();
+  await using gateway = await BridgeSite.start();
   const stored = ["log/a", "plain/a", "state/a"];
   await die(gateway, stored, { retain: true });
-  await using centre = await Site.start({ bridges: { up: to(gateway, [rule("in", "#")]) } });
+  await using centre = await BridgeSite.start({ bridges: { up: to(gateway, [rule("in", "#")]) } });
   using saguin = await reader(centre);
   assert.deepEqual(await willsAmong(saguin, 3), stored);
   await die(gateway, ["large/b"], { payload: LARGE });

@@ -1,10 +1,10 @@
 import { executable } from "../support/broker_process.ts";
-import type { Site } from "./sites.ts";
+import type { BridgeSite } from "./sites.ts";
 
 const LIBRARY = `/usr/lib/${Deno.build.arch}-linux-gnu/faketime/libfaketimeMT.so.1`;
 
 /** Makes the clock of the site's next starts so many minutes late or early. It needs libfaketime. */
-export function setClock({ broker }: Site, minutes: number): void {
+export function setClock({ broker }: BridgeSite, minutes: number): void {
   broker.command = minutes === 0 ? undefined : [
     "env",
     `LD_PRELOAD=${LIBRARY}`,

@@ -184,7 +184,7 @@ const CONFIGURATION = {
   session: { ...DEFAULTS.session, ackCommitIntervalMs: 200 },
 };
 
-export class Rig {
+export class CoreRig {
   readonly time = new ManualTime();
   readonly log = new RecordingLog();
   readonly counters = new Counters();

@@ -1,7 +1,7 @@
 /** What the check and a reload say to a user who changes a running site in a hurry. */
 import assert from "node:assert/strict";
 import { reloaded, route } from "../ingest/growing.ts";
-import { Plant } from "../ingest/plant.ts";
+import { IngestPlant } from "../ingest/plant.ts";
 import { check, reasonOf } from "../support/forecast.ts";
 
 function ingest(keys: string): string {
@@ -9,7 +9,7 @@ function ingest(keys: string): string {
 }
 
 Deno.test("the check's advice beside a running broker leads to a file that keeps everything", async (t) => {
-  await using plant = await Plant.start({ ingest: ingest("every: 1h") });
+  await using plant = await IngestPlant.start({ ingest: ingest("every: 1h") });
   const { broker } = plant;
   const original = Deno.readTextFileSync(broker.configurationPath);
   const checked = (text: string) => {

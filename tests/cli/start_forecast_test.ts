@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { reloaded, route } from "../ingest/growing.ts";
-import { Plant } from "../ingest/plant.ts";
+import { IngestPlant } from "../ingest/plant.ts";
 import {
   BrokerProcess,
   configurationText,
@@ -20,7 +20,7 @@ function traces({ directory, database }: BrokerProcess): unknown[] {
 Deno.test("the check gives the start's reason beside the broker, after a kill and after a stop", async () => {
   const ingest = (every: string) =>
     route("t: REAL", `{table: hourly, every: ${every}, values: [t]}`);
-  await using plant = await Plant.start({ ingest: ingest("1h") });
+  await using plant = await IngestPlant.start({ ingest: ingest("1h") });
   const { broker } = plant;
   const good = await check(broker, "--strict");
   assert.deepEqual([good.code, good.stderr], [0, ""]);
@@ -46,7 +46,7 @@ Deno.test("the check gives the start's reason beside the broker, after a kill an
 });
 
 Deno.test("the check foretells other refusals of a SQLite file", async (t) => {
-  await using plant = await Plant.start({ channels: "jobs: {type: queue}" });
+  await using plant = await IngestPlant.start({ channels: "jobs: {type: queue}" });
   const { broker } = plant;
   await broker.stop();
   const foretold = (name: string, prepare: () => unknown) =>

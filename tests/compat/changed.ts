@@ -3,7 +3,7 @@
  * since the release, uses code of its file that has, or reads the release's examples. Imports, comments,
  * names of tests and layout do not count, and neither do changes to helpers in other files.
  */
-import { withoutLayout, withoutNames } from "./spelling.ts";
+import { withFormerRigs, withoutLayout, withoutNames } from "./spelling.ts";
 import { codesOf, DECLARATION, reachIn, Search } from "./statements.ts";
 
 const TESTS_EXAMPLES = /\/tests\/(manual|interop\/examples)\//;
@@ -18,7 +18,7 @@ function contains(today: string, released: string): boolean {
 }
 
 function spellings(code: string) {
-  const written = withoutNames(code);
+  const written = withFormerRigs(withoutNames(code));
   return { written, compact: withoutLayout(written) };
 }
 

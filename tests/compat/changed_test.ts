@@ -99,3 +99,9 @@ Deno.test("a changed test runs although an unchanged one has all of its lines", 
   const released = RELEASED + 'Deno.test("more", () => {\n  start(1);\n  kill();\n  check(2);\n});';
   assert.deepEqual(running(released.replace("check(2)", "check(3)"), released), ["small"]);
 });
+
+Deno.test("a renamed rig makes no released test run, and another rig does", () => {
+  const withRig = (name: string) => RELEASED.replace("start(1)", `start(new ${name}())`);
+  assert.deepEqual(running(withRig("BridgeSite"), withRig("Site")), []);
+  assert.deepEqual(running(withRig("InProcessServer"), withRig("Site")), ["small"]);
+});

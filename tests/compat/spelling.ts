@@ -1,4 +1,4 @@
-/** Removes from a test's code what cannot change what it asks for: its name and its layout. */
+/** Removes from a test's code what cannot change what it asks for: its name, its rigs' names and its layout. */
 import { TOKEN } from "../checks/tree.ts";
 import { ID } from "../coverage_of_rules.ts";
 
@@ -9,6 +9,18 @@ const LEADING_IDS = new RegExp(
 );
 const LAYOUT = new RegExp(String.raw`${TOKEN.source}|(,\s*(?=[)\]}])|\s+)|(;|(?<=[>)] )\{)`, "g");
 const PLACEHOLDER = /(?<=\$\{)(?:[^{}]|\{[^{}]*\})*(?=\})/g;
+
+/** The names that rigs had up to 0.6.0, with today's. */
+const RENAMED_RIGS = Object.entries({
+  Site: /\b((BackEnd|Bridge|Card|Rights|User)Site|(Edited|Suggesting)Server|GatewayAndCentre)\b/g,
+  Plant: /\b(Ingest|Operated)Plant\b/g,
+  Rig: /\b(Core|Flusher|Launcher|WriteQueue)Rig\b/g,
+  Server: /\b(InProcess|Postgres)Server\b/g,
+});
+
+export function withFormerRigs(code: string): string {
+  return RENAMED_RIGS.reduce((text, [former, todays]) => text.replace(todays, former), code);
+}
 
 /** Empties the names of tests and steps. */
 export function withoutNames(code: string): string {

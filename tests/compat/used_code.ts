@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { withoutLayout, withoutNames } from "./spelling.ts";
+import { withFormerRigs, withoutLayout, withoutNames } from "./spelling.ts";
 import { codesOf, DECLARATION, RUNS_NOTHING, words } from "./statements.ts";
 
 const IMPORT = /^(?:import|export) (?!type )(?:([\w\s{},*]+) from )?"([^"]+)"/;
@@ -46,7 +46,7 @@ function part(path: string, code: string, members: Part[] = []): Part {
   return {
     path,
     code,
-    compact: withoutLayout(code),
+    compact: withoutLayout(withFormerRigs(code)),
     words: new Set(words(code)),
     method: METHOD.exec(code)?.[1],
     members,

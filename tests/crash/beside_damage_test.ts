@@ -1,19 +1,19 @@
 /** What goes on working in a SQLite file with a damaged page among its old records. */
 import assert from "node:assert/strict";
 import { salvage } from "../../src/storage/damage/salvage/salvage.ts";
-import { Ear, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "../bridge/sites.ts";
 import { fill } from "../http/records/reading.ts";
 import { openDatabase, zeroPage } from "../support/database.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
-async function store(site: Site, count: number, topic: (n: number) => string): Promise<void> {
+async function store(site: BridgeSite, count: number, topic: (n: number) => string): Promise<void> {
   using client = await WireClient.connected(site.port);
   await fill(client, count, topic);
 }
 
-function counters({ broker }: Site, channel: string) {
+function counters({ broker }: BridgeSite, channel: string) {
   using database = openDatabase(broker.database);
   return database.prepare("SELECT next, floor, bytes FROM channels WHERE name = ?")
     .get(channel) as Record<string, number>;
@@ -22,7 +22,7 @@ function counters({ broker }: Site, channel: string) {
 for (const table of ["records", "saguin_segments"]) {
   Deno.test(`damage in ${table} is reported, and new records are stored and read`, async () => {
     const http = freePort();
-    await using site = await Site.start({
+    await using site = await BridgeSite.start({
       broker: `http: {listen: {tcp: {address: "127.0.0.1:${http}"}}}`,
     });
     await store(site, 1_000, () => "log/a");
@@ -45,7 +45,7 @@ for (const table of ["records", "saguin_segments"]) {
 
 for (const table of ["records", "sqlite_autoindex_records_1"]) {
   Deno.test(`retention by size and age passes a damaged page of ${table}`, async () => {
-    await using site = await Site.start({
+    await using site = await BridgeSite.start({
       channels: "a: {type: append}\nb: {type: append}\nc: {type: append}",
     });
     await store(site, 3_600, (n) => `${"abc"[n % 3]}/x`);
@@ -76,7 +76,7 @@ for (const table of ["records", "sqlite_autoindex_records_1"]) {
 }
 
 Deno.test("a value on a damaged page does not refuse the publishes of its commit", async () => {
-  await using site = await Site.start();
+  await using site = await BridgeSite.start();
   await store(site, 300, (n) => `state/${n}`);
   await site.broker.stop();
   zeroPage(site.broker.database, "latest_values");
@@ -98,14 +98,14 @@ Deno.test("a value on a damaged page does not refuse the publishes of its commit
 
 for (const damaged of ["log", "up"]) {
   Deno.test(`a bridge starts with damage in ${damaged}/#, and its other rules go on`, async () => {
-    await using centre = await Site.start();
+    await using centre = await BridgeSite.start();
     await centre.broker.stop();
     const rules = [
       rule("both", "log/#"),
       rule("out", "orders/#"),
       rule("out", "up/#", { keep: "1MiB" }),
     ];
-    await using site = await Site.start({ bridges: { up: to(centre, rules) } });
+    await using site = await BridgeSite.start({ bridges: { up: to(centre, rules) } });
     await store(site, 500, () => `${damaged}/kept`);
     await site.broker.stop();
     zeroPage(site.broker.database, "records");

@@ -4,7 +4,16 @@ import { Buffer } from "node:buffer";
 import * as amqp from "../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../amqp/support/client.ts";
 import { declareAll, persistent } from "../amqp/support/shortcuts.ts";
-import { Ear, lineOf, numbered, type Plan, publish, rule, Site, to } from "../bridge/sites.ts";
+import {
+  BridgeSite,
+  Ear,
+  lineOf,
+  numbered,
+  type Plan,
+  publish,
+  rule,
+  to,
+} from "../bridge/sites.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { left, subscribed, taken } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
@@ -17,7 +26,7 @@ const RESUMED = { cleanStart: false, properties: { sessionExpiry: 3_600 } };
 const FAILED = /a stored message fails its checksum and is left out/;
 
 /** Stops the site, and flips a bit in the last letter of each `GARBLE` in its file. */
-async function garble({ broker }: Site): Promise<void> {
+async function garble({ broker }: BridgeSite): Promise<void> {
   await broker.stop();
   const bytes = Buffer.from(Deno.readFileSync(broker.database));
   assert.ok(bytes.includes("GARBLE"));
@@ -26,7 +35,7 @@ async function garble({ broker }: Site): Promise<void> {
 }
 
 /** Waits until so many messages are counted, and returns the text of the problem. */
-async function told(site: Site, count: number): Promise<string> {
+async function told(site: BridgeSite, count: number): Promise<string> {
   const counted = new RegExp(`^saguin_storage_failed_checksums_total\\S* ${count}$`, "m");
   await until(`${counted}`, async () => counted.test(await site.get("/metrics")));
   assert.equal(await site.said(FAILED), count);
@@ -67,8 +76,8 @@ async function fillQueues(port: number): Promise<void> {
 }
 
 Deno.test("S343 every reader goes past a record with a garbled topic, payload or property", async () => {
-  await using centre = await Site.start();
-  await using site = await Site.start();
+  await using centre = await BridgeSite.start();
+  await using site = await BridgeSite.start();
   await publish(
     site,
     "log/a=first",
@@ -97,7 +106,7 @@ Deno.test("S343 every reader goes past a record with a garbled topic, payload or
 });
 
 Deno.test("S343 a reader with a filter does not pass its garbled topic in silence", async () => {
-  await using site = await Site.start();
+  await using site = await BridgeSite.start();
   await publish(site, "log/GARBLE=1", ...numbered(50, (n) => `log/other=${n}`));
   await garble(site);
   await site.crash();
@@ -108,7 +117,7 @@ Deno.test("S343 a reader with a filter does not pass its garbled topic in silenc
 });
 
 Deno.test("S343 a garbled value or retained message is left out until it is replaced", async () => {
-  await using site = await Site.start();
+  await using site = await BridgeSite.start();
   const retained = (topic: string, payload: string) => ({ topic, payload, retain: true });
   await publish(site, "state/a=GARBLE", `state/b=${"GARBLE".padEnd(100_000)}`, "state/c=sound");
   await publish(site, retained("plain/a", "GARBLE"), retained("plain/c", "sound"));
@@ -126,7 +135,7 @@ Deno.test("S343 a garbled value or retained message is left out until it is repl
 });
 
 Deno.test("S343 a session, a worker and a QoS 2 release go past a garbled message", async () => {
-  await using site = await Site.start(plan());
+  await using site = await BridgeSite.start(plan());
   const away = await WireClient.connected(site.port, { clientId: "away", ...RESUMED });
   await subscribed(away, "plain/#");
   await left(away);
@@ -161,7 +170,7 @@ Deno.test("S343 a session, a worker and a QoS 2 release go past a garbled messag
 
 Deno.test("S343 an AMQP queue goes past garbled messages and a garbled shared body", async () => {
   const port = freePort();
-  await using site = await Site.start(withAmqp(port));
+  await using site = await BridgeSite.start(withAmqp(port));
   await fillQueues(port);
   await garble(site);
   await site.crash();
@@ -176,7 +185,7 @@ Deno.test("S343 an AMQP queue goes past garbled messages and a garbled shared bo
 });
 
 Deno.test("S343 an erasure also removes messages that fail their checksum", async () => {
-  await using site = await Site.start({ actions: true });
+  await using site = await BridgeSite.start({ actions: true });
   for (const [topic, length] of [["log/a", 0], ["state/a", 0], ["state/b", 100_000]] as const) {
     await publish(site, `${topic}=${"GARBLE".padEnd(length)}`);
   }
@@ -192,7 +201,7 @@ Deno.test("S343 an erasure also removes messages that fail their checksum", asyn
 });
 
 Deno.test("S346 a garbled position skips no record, and one that 0.4.0 has advanced stays", async () => {
-  await using site = await Site.start();
+  await using site = await BridgeSite.start();
   const changes = {
     garbled: "offset = offset + 2",
     ranges: "beyond = '1 1'",
@@ -230,7 +239,7 @@ Deno.test("S346 a garbled position skips no record, and one that 0.4.0 has advan
 
 Deno.test("S344 a check finds garbled messages, a migration refuses, and a salvage lists them", async () => {
   const port = freePort();
-  await using site = await Site.start(withAmqp(port));
+  await using site = await BridgeSite.start(withAmqp(port));
   await fillQueues(port);
   await publish(site, "log/a=1", "log/a=GARBLE", "log/a=3", "state/a=GARBLE", "jobs/a=GARBLE");
   await garble(site);
@@ -265,7 +274,7 @@ Deno.test("S344 a check finds garbled messages, a migration refuses, and a salva
 });
 
 Deno.test("S345 what release 0.4.0 inserts, replaces or erases is served without a report", async () => {
-  await using site = await Site.start();
+  await using site = await BridgeSite.start();
   await publish(site, "log/a=1", "log/a=2", "log/a=3", "state/a=old");
   await site.broker.stop();
   {

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { ALERT_NOTES } from "../../src/storage/notes/rows.ts";
-import { Site as UserSite } from "../auth/users/site.ts";
+import { UserSite } from "../auth/users/site.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
-import { Ear, lineOf, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, lineOf, numbered, publish, rule, to } from "../bridge/sites.ts";
 import { command } from "../cli/checked.ts";
 import { type BrokerProcess, runToEnd } from "../support/broker_process.ts";
 import { openDatabase } from "../support/database.ts";
@@ -34,9 +34,9 @@ async function salvageInPlace({ database }: BrokerProcess): Promise<string> {
 }
 
 Deno.test("S350 S352 S355 a gateway starts and forwards although all its notes are garbled", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   const rules = [rule("out", "log/#"), rule("out", "state/#"), rule("in", "orders/#")];
-  await using gateway = await Site.start({ bridges: { up: to(centre, rules) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(centre, rules) } });
   const { broker, broker: { database } } = gateway;
   using ear = await Ear.at(centre);
   await gateway.bridge();
@@ -65,7 +65,7 @@ Deno.test("S350 S352 S355 a gateway starts and forwards although all its notes a
 });
 
 Deno.test("S350 a lost change of an alert is a critical problem, and an alert", async () => {
-  await using site = await Site.start({ more: "alerts: {broker: true}" });
+  await using site = await BridgeSite.start({ more: "alerts: {broker: true}" });
   await site.broker.stop();
   {
     using database = openDatabase(site.broker.database);
@@ -100,7 +100,7 @@ for (const [how, damage] of Object.entries(UNSENT)) {
     using peer = new ScriptedPeer();
     peer.onPublish = ({ topic }) => topic.endsWith("/no") ? REFUSED : 0;
     const rules = [rule("out", "log/#"), rule("out", "state/#")];
-    await using gateway = await Site.start({ bridges: { up: to(peer, rules) } });
+    await using gateway = await BridgeSite.start({ bridges: { up: to(peer, rules) } });
     const unsent = [...numbered(5, (n) => `log/no=${n}`), "state/no=0"];
     await gateway.bridge();
     await publish(gateway, ...unsent, "log/yes=0");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { lost } from "../../src/storage/logs/erased.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { Receiver } from "../bridge/receiver.ts";
-import { Ear, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "../bridge/sites.ts";
 import { subscribed } from "../support/clients.ts";
 import { openDatabase } from "../support/database.ts";
 import { freePort } from "../support/ports.ts";
@@ -11,7 +11,12 @@ import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
 /** Stops the site, and puts placeholders at these offsets of the logs whose name is like `name`. */
-async function lose({ broker }: Site, name: string, first: number, last = first): Promise<void> {
+async function lose(
+  { broker }: BridgeSite,
+  name: string,
+  first: number,
+  last = first,
+): Promise<void> {
   if (broker.running) await broker.stop();
   using database = openDatabase(broker.database);
   const { topic, bridge } = lost(0n);
@@ -25,7 +30,7 @@ async function lose({ broker }: Site, name: string, first: number, last = first)
 }
 
 /** One line for each reader. */
-async function losses(site: Site): Promise<string[]> {
+async function losses(site: BridgeSite): Promise<string[]> {
   const { readers } = JSON.parse(await site.get("/v1/operations/position-lost"));
   return readers.map((row: Record<string, unknown>) =>
     `${row.kind}: ${row.records_missed} in ${row.count} by ${row.cause}`
@@ -35,8 +40,8 @@ async function losses(site: Site): Promise<string[]> {
 Deno.test("every reader goes past 100,000 lost records, and counts them once", async () => {
   const http = freePort();
   using receiver = new Receiver();
-  await using centre = await Site.start();
-  await using site = await Site.start({ actions: true });
+  await using centre = await BridgeSite.start();
+  await using site = await BridgeSite.start({ actions: true });
   await publish(site, "log/a=1", "log/a=2", "log/erased=3", "log/a=4");
   await site.erase("log/erased");
   await lose(site, "log", 2);
@@ -73,7 +78,7 @@ Deno.test("every reader goes past 100,000 lost records, and counts them once", a
 for (const [kind, filter] of [["consumer", "log/#"], ["group", "$share/g/log/#"]]) {
   Deno.test(`a ${kind} counts a lost record that was in flight`, async () => {
     for (const qos of [1, 2]) {
-      await using site = await Site.start();
+      await using site = await BridgeSite.start();
       const session = { clientId: "c", cleanStart: false, properties: { sessionExpiry: 600 } };
       using before = await WireClient.connected(site.port, session);
       await subscribed(before, filter, qos);
@@ -102,10 +107,10 @@ Deno.test("a bridge counts lost records of its buffer and of a parked topic", as
   const bridges = (place: { port: number }) => ({
     up: to(place, [rule("out", "log/#"), rule("out", "up/#", { keep: "1MiB" })]),
   });
-  await using site = await Site.start({ bridges: bridges(peer) });
+  await using site = await BridgeSite.start({ bridges: bridges(peer) });
   await publish(site, ...numbered(3, (n) => `log/a/b/c=${n}`));
   await site.said(/a bridge parks a topic/);
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   await centre.broker.stop();
   await site.broker.stop();
   await site.crash({ bridges: bridges(centre) });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { HttpLoginCache } from "../../src/http/login_cache.ts";
 import { cheapHash } from "../auth/cheap_hash.ts";
-import { PASSWORD, Site } from "../auth/users/site.ts";
+import { PASSWORD, UserSite } from "../auth/users/site.ts";
 import { ManualTime } from "../broker/rig.ts";
 import { acl, EVERYTHING, SECRET } from "../support/guarded.ts";
 import { basic } from "../support/http.ts";
@@ -248,7 +248,7 @@ Deno.test("H1.3 a login is remembered for a minute, within a bound", async () =>
 });
 
 Deno.test("a bulk request holds a run-time user to its client id", async () => {
-  await using site = await Site.open();
+  await using site = await UserSite.open();
   await site.add("pump", "sensor");
   const status = async (...ids: string[]) => {
     const body = JSON.stringify(

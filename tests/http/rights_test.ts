@@ -1,7 +1,7 @@
 /** Draws ACL files, and asks the same questions of the executable over MQTT and over HTTP. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { ALL_TOPICS, type Rule, Site } from "../amqp/support/site.ts";
+import { ALL_TOPICS, RightsSite, type Rule } from "../amqp/support/site.ts";
 import { CAMPAIGN } from "../support/campaign.ts";
 import { text } from "../support/house.ts";
 import { seeded } from "../support/random.ts";
@@ -36,7 +36,7 @@ const RULES: Rule[] = [
 ];
 
 Deno.test("the same ACL gives the same answer over HTTP as over MQTT", async () => {
-  await using site = await Site.start({ root: ROOT, ann: [] }, { channels: CHANNELS });
+  await using site = await RightsSite.start({ root: ROOT, ann: [] }, { channels: CHANNELS });
   const seen = new Set<string>();
 
   async function compareReads(clientId: string, login: string): Promise<void> {

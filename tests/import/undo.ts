@@ -1,6 +1,6 @@
 /** Taking an import back, on either database. */
 import assert from "node:assert/strict";
-import { Plant, readings } from "../ingest/plant.ts";
+import { IngestPlant, readings } from "../ingest/plant.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { patient, until } from "../support/wait.ts";
 import { daysAgo } from "./scenario.ts";
@@ -9,7 +9,7 @@ const day = (ago: number) => new Date(daysAgo(ago)).toISOString();
 
 export async function undoScenario(url?: string): Promise<void> {
   const rollups = "rollups: [{table: days, every: 1d, by: [device], values: [value]}]";
-  await using plant = await Plant.start({ url, ingest: readings("retention_period: 30d") });
+  await using plant = await IngestPlant.start({ url, ingest: readings("retention_period: 30d") });
   const { broker } = plant;
   const imports = async (days: number[], value: number, ...flags: string[]) => {
     const file = `${broker.directory}/history`;

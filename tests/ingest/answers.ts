@@ -1,7 +1,7 @@
 /** Queries by keys, both spellings of a column, and notes. Both databases must give these answers. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 const ROUTES = `routes:
 - {filter: cellar/#, table: cellar}
@@ -17,7 +17,7 @@ const ROUTES = `routes:
   rollups: [{table: short_hourly, values: [v]}]`;
 
 export async function assertAnswers(url?: string): Promise<void> {
-  await using plant = await Plant.start({ ingest: ROUTES, url });
+  await using plant = await IngestPlant.start({ ingest: ROUTES, url });
   const get = async (path: string) => {
     const { status, body } = await plant.request(`ingest/${path}`);
     assert.equal(status, 200, `${path}: ${body}`);

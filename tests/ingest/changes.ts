@@ -5,7 +5,7 @@ import { CAMPAIGN } from "../support/campaign.ts";
 import { assertRefused, check, reasonOf } from "../support/forecast.ts";
 import { seeded } from "../support/random.ts";
 import { insert, reloaded, settled, type Site } from "./growing.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 const DAY = 86_400_000;
 const STEPS = 8 * CAMPAIGN;
@@ -52,7 +52,7 @@ function ingestOf(file: File): string {
 }
 
 /** Returns each daily sum that a query reaches. */
-async function figures(plant: Plant): Promise<Set<string>> {
+async function figures(plant: IngestPlant): Promise<Set<string>> {
   const { status, body } = await plant.request("ingest/readings/series?every=1d&figures=sum");
   assert.ok(status === 200 || status === 404, body);
   const rows: Record<string, unknown>[] = JSON.parse(body).rows ?? [];
@@ -66,7 +66,7 @@ async function figures(plant: Plant): Promise<Set<string>> {
 export async function assertChangesAreForetold(site: Site): Promise<void> {
   const { url } = site;
   const { seed } = seeded(`changes to a table in ${url ? "PostgreSQL" : "SQLite"}`);
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     url,
     ingest: "routes: [{filter: plant/#, table: readings}]",
   });

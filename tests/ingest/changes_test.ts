@@ -3,7 +3,7 @@ import { hasHistory, releasedCommand } from "../compat/release.ts";
 import { check } from "../support/forecast.ts";
 import { assertChangesAreForetold } from "./changes.ts";
 import { ON_A_FILE, reloaded, route } from "./growing.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 Deno.test("after a check that passed, the broker starts and loses no figure unsaid", () =>
   assertChangesAreForetold(ON_A_FILE));
@@ -12,7 +12,7 @@ Deno.test("a first time column that the stored payloads lack waits for a restart
   const table = (columns: string) => ({
     ingest: `routes: [{filter: plant/#, table: readings, columns: {${columns}}}]`,
   });
-  await using plant = await Plant.start(table("t: REAL"));
+  await using plant = await IngestPlant.start(table("t: REAL"));
   await plant.publish([["plant/a/d1", { t: 1, at: Date.now() }]]);
   plant.configure(table("t: REAL, at: TIMESTAMP"));
   assert.equal((await check(plant.broker)).stderr, "");
@@ -30,7 +30,7 @@ Deno.test("N34 a database whose rollups were not changed opens in release 3d60cf
   ignore: !hasHistory(),
 }, async () => {
   const rollup = "{table: hourly, by: [device], values: [t]}";
-  await using plant = await Plant.start({ ingest: route("t: REAL", rollup) });
+  await using plant = await IngestPlant.start({ ingest: route("t: REAL", rollup) });
   await plant.publish([["plant/a/d1", { t: 1 }]]);
   plant.configure({ ingest: route("t: REAL, p: REAL", rollup) });
   assert.doesNotMatch(await reloaded(plant), /waits for a restart/);

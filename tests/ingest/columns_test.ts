@@ -9,7 +9,7 @@ import { cellMaker } from "../../src/storage/postgresql/tables/cells.ts";
 import { createIngestTables } from "../../src/storage/sqlite/tables/schema.ts";
 import { RowValues } from "../../src/storage/tables/column_values.ts";
 import { accepted, findings, LEAST, load } from "../config/support.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 const route = (keys: string) =>
   load(`${LEAST}ingest:\n  routes:\n  - {filter: a/+/+, table: t, ${keys}}\n`);
@@ -116,7 +116,7 @@ Deno.test("numbers and times have one form, and what is neither is NULL", () => 
 });
 
 Deno.test("binary, text, CBOR and Sparkplug B become documents, and misfits are counted", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes:\n" + ["binary", "text", "cbor"].map((kind) =>
       `- {filter: ${kind}, table: t, payload: ${kind}}\n`
     ).join("") +

@@ -1,13 +1,13 @@
 /** A table that grows while it has history, on either database. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { Plant, type Row } from "./plant.ts";
+import { IngestPlant, type Row } from "./plant.ts";
 
 const DAY = 86_400_000;
 
 export interface Site {
   readonly url?: string;
-  sql(plant: Plant, statement: string): unknown[] | Promise<unknown[]>;
+  sql(plant: IngestPlant, statement: string): unknown[] | Promise<unknown[]>;
 }
 
 export const ON_A_FILE: Site = { sql: (plant, statement) => plant.sql(statement) };
@@ -18,11 +18,11 @@ export function route(columns: string, rollups: string): string {
 }
 
 /** Returns the lines that the reload has logged. */
-export async function reloaded({ broker }: Plant): Promise<string> {
+export async function reloaded({ broker }: IngestPlant): Promise<string> {
   return await broker.tryReload();
 }
 
-export function settled(site: Site, plant: Plant): Promise<unknown> {
+export function settled(site: Site, plant: IngestPlant): Promise<unknown> {
   const behind = "SELECT 1 FROM saguin_rollups WHERE definition LIKE '%unfilled%' OR " +
     "up_to < (SELECT max(_id) FROM readings)";
   return until("the rollups", async () => (await site.sql(plant, behind)).length === 0, 60_000, 50);
@@ -36,14 +36,14 @@ export function insert(ms: number, doc: string): string {
   return `INSERT INTO readings (_topic, _received_at, doc) VALUES ('plant/a/d1', ${ms}, '${doc}')`;
 }
 
-async function sums(plant: Plant, values: string): Promise<Row[string][][]> {
+async function sums(plant: IngestPlant, values: string): Promise<Row[string][][]> {
   const { rows } = await plant.ask(`series?every=1d&figures=sum&values=${values}`);
   return rows.map((row) => values.split(",").map((value) => row[`${value}_sum`]));
 }
 
 export async function assertGrows(site: Site): Promise<void> {
   const { url } = site;
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     url,
     ingest: "routes: [{filter: plant/#, table: readings}]",
   });
@@ -98,7 +98,7 @@ export async function assertFillsAcrossKills(site: Site): Promise<void> {
     url,
     ingest: route(`ts: TIMESTAMP, t: REAL, ${columns}`, hourly(values)),
   });
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     url,
     ingest: "routes: [{filter: plant/#, table: readings}]",
   });

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { WireClient } from "../support/wire.ts";
-import { Plant, readings } from "./plant.ts";
+import { IngestPlant, readings } from "./plant.ts";
 import { openDatabase } from "../support/database.ts";
 
 Deno.test("a deletion and a publish outlast a write lock of 20 s, and the deletion answers 202", async () => {
-  await using plant = await Plant.start({ ingest: readings() });
+  await using plant = await IngestPlant.start({ ingest: readings() });
   await plant.publish([["plant/a/gone", "1"]]);
   using client = await WireClient.connected(plant.broker.port, { keepAlive: 0 });
   using other = openDatabase(plant.broker.database);

@@ -8,7 +8,7 @@ import { runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
-import { Plant, type Reading, readings } from "./plant.ts";
+import { IngestPlant, type Reading, readings } from "./plant.ts";
 import { openDatabase } from "../support/database.ts";
 
 Deno.test("an index that is built in pieces is whole, whatever is written or undone between them", () => {
@@ -79,7 +79,7 @@ Deno.test("a build begins again when another table has taken the place of its ow
 });
 
 Deno.test("N11 the broker serves while it builds an index, goes on after a kill, and SQLite chooses it", async () => {
-  await using plant = await Plant.start({ ingest: readings() });
+  await using plant = await IngestPlant.start({ ingest: readings() });
   const { broker } = plant;
   await broker.stop();
   plant.fill(40_000);
@@ -111,7 +111,7 @@ for (const provider of ["sqlite", "memory"] as const) {
     const place = temporaryPlace();
     using stack = new DisposableStack();
     stack.defer(() => Deno.removeSync(place.directory, { recursive: true }));
-    await using plant = await Plant.start({
+    await using plant = await IngestPlant.start({
       provider,
       snapshotDir: place.directory,
       channels: "plant: {type: append}\nstate: {type: latest}",
@@ -160,7 +160,7 @@ for (const provider of ["sqlite", "memory"] as const) {
 
 Deno.test("a device's rows go with their part of the figures, for an operator who may act", async () => {
   const rollups = ["site", "device"].map((by) => `{table: by_${by}, by: [${by}], values: [value]}`);
-  await using plant = await Plant.start({ ingest: readings(`rollups: [${rollups}]`) });
+  await using plant = await IngestPlant.start({ ingest: readings(`rollups: [${rollups}]`) });
   plant.fill(6_000);
   await plant.rolledUp();
   for (
@@ -188,7 +188,7 @@ Deno.test("a device's rows go with their part of the figures, for an operator wh
 });
 
 Deno.test("publishes wait out another program's write lock, and questions are answered meanwhile", async () => {
-  await using plant = await Plant.start({ ingest: readings() });
+  await using plant = await IngestPlant.start({ ingest: readings() });
   using client = await WireClient.connected(plant.broker.port, { keepAlive: 0 });
   using other = openDatabase(plant.broker.database);
   other.exec("BEGIN IMMEDIATE");

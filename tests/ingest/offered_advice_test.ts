@@ -8,7 +8,7 @@ import { RowValues } from "../../src/storage/tables/column_values.ts";
 import { RecordingLog } from "../broker/rig.ts";
 import { accepted, LEAST, load } from "../config/support.ts";
 import { message } from "../storage/conformance/subject.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 const NOW = Date.UTC(2026, 6, 1, 10);
 
@@ -109,7 +109,7 @@ Deno.test("an offered setting is valid, and keeps the rollups and the values tha
 });
 
 Deno.test("a route that has an each is offered no second one", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes: [{filter: a, table: t, each: items, columns: {v: REAL}}]",
   });
   await plant.publish([["a", { items: [{ deeper: [{ v: 1 }] }] }]]);
@@ -120,7 +120,7 @@ Deno.test("a route that has an each is offered no second one", async () => {
 });
 
 Deno.test("the values from before a restart count too", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes: [{filter: a, table: t, columns: {v: REAL, state: REAL}}]",
   });
   await plant.publish([["a", { v: 21.5 }]]);

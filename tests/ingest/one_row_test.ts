@@ -6,7 +6,7 @@ import { readScan } from "../../src/storage/sqlite/tables/scan.ts";
 import { openProvider } from "../storage/sqlite/support/amqp_provider.ts";
 import { openDatabase } from "../support/database.ts";
 import { longTable, TABLES } from "./old_tables.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 Deno.test("the deletion of one row reads few pages of a long table", async () => {
   await using house = await openProvider({ ingest: TABLES });
@@ -31,7 +31,7 @@ Deno.test("the deletion of one row reads few pages of a long table", async () =>
 });
 
 Deno.test("a row's id is not taken for an _id in the payloads", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes:\n- {filter: plant/#, table: readings, " +
       "columns: {sensor: {type: INTEGER, from: _id}}}",
   });

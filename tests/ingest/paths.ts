@@ -1,7 +1,7 @@
 /** A path means the same in a column's `from` and in a query, on any database. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 const PATHS = [
   '[""].Total_in',
@@ -30,7 +30,7 @@ const payload = (base: number) => ({
 export async function assertPaths(url?: string): Promise<void> {
   const names = PATHS.map((_, i) => `c${i}`);
   const columns = PATHS.map((path, i) => `c${i}: {type: REAL, from: '${path}'}`);
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     url,
     ingest: `routes:
 - {filter: "#", table: bare}

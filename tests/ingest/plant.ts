@@ -22,13 +22,16 @@ export function readings(keys = ""): string {
     `columns: {ts: TIMESTAMP, value: REAL, note: TEXT}, ${keys}}`;
 }
 
-export class Plant extends ProcessRig {
+export class IngestPlant extends ProcessRig {
   static async start(
     config: BrokerOptions,
     database?: string,
     command?: (directory: string) => readonly string[],
-  ): Promise<Plant> {
-    const [plant, place] = [new Plant(), { ...temporaryPlace(), ...database && { database } }];
+  ): Promise<IngestPlant> {
+    const [plant, place] = [new IngestPlant(), {
+      ...temporaryPlace(),
+      ...database && { database },
+    }];
     const hash = writeHash(await hashPassword(new TextEncoder().encode("secret")));
     Deno.writeTextFileSync(
       `${place.directory}/operators`,

@@ -1,7 +1,7 @@
 /** Sends readings of bad quality to a running broker. Both databases must agree. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 import { fields, INT32, sparkplug } from "./sparkplug.ts";
 
 const T = Date.UTC(2026, 6, 1, 10);
@@ -23,7 +23,7 @@ const routes = (validIf: string) => ({
 });
 
 export async function assertQuality(url?: string): Promise<void> {
-  await using plant = await Plant.start({ ...routes(""), url });
+  await using plant = await IngestPlant.start({ ...routes(""), url });
   const tag = (ms: number, v: unknown, q?: unknown, id = "Oven") => ({ id, v, q, t: T + ms });
   const cells = async (table: string, query: string, ...names: string[]) =>
     (await plant.ask(query, table)).rows.map((row) => names.map((name) => row[name]));

@@ -11,7 +11,7 @@ import { documentOf } from "../../src/storage/tables/document.ts";
 import { accepted, findings, LEAST, load } from "../config/support.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 import { assertQuality, quality } from "./quality.ts";
 import { fields, INT32, sparkplug } from "./sparkplug.ts";
 
@@ -157,7 +157,7 @@ Deno.test("N83 the check refuses a valid_if that cannot work", () => {
 });
 
 Deno.test("N83 an import leaves out the values that its route finds invalid", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes: [{filter: a, table: t, columns: {v: REAL}, valid_if: {s.q: true}}, " +
       "{filter: b, table: t, retention_period: none}]",
   });

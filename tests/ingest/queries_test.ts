@@ -4,7 +4,7 @@ import { Buckets, Zone } from "../../src/platform/time/buckets.ts";
 import { type Random, seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
 import { assertLargeAnswers, MANY_ROWS } from "./large_answers.ts";
-import { Plant, type Reading, readings } from "./plant.ts";
+import { IngestPlant, type Reading, readings } from "./plant.ts";
 
 const HOUR = 3_600_000;
 const T0 = Date.UTC(2026, 0, 1);
@@ -56,7 +56,7 @@ Deno.test("answers are those of SQL, whichever indexes the table has", async () 
   const routes = indexes.map((index, i) =>
     readings(`index: [${index}]`).slice(7).replace("readings", `t${i}`)
   );
-  await using plant = await Plant.start({ ingest: readings() + routes.join("") });
+  await using plant = await IngestPlant.start({ ingest: readings() + routes.join("") });
   await plant.publish(untidy(seeded("questions"), 3_000));
   for (const [choice, where] of CHOICES) {
     const ranked = (also: string) =>
@@ -90,7 +90,7 @@ Deno.test("answers are those of SQL, whichever indexes the table has", async () 
 
 Deno.test("N19 a rollup counts late rows and each row once, over a kill, and outlives them", async () => {
   const random = seeded("rollups");
-  await using plant = await Plant.start({ ingest: readings() });
+  await using plant = await IngestPlant.start({ ingest: readings() });
   await plant.publish(untidy(random, 500));
   plant.configure({ ingest: readings(HOURLY) });
   for (let round = 0; round < 2; round++) {
@@ -130,7 +130,7 @@ Deno.test("N19 a rollup counts late rows and each row once, over a kill, and out
 Deno.test("N19 a repeated reading makes no row under unique, and a rollup has a retention of its own", async () => {
   const ingest = (period: string) =>
     readings(`unique: [device, ts], ${HOURLY.replace("}", `, retention_period: ${period}}`)}`);
-  await using plant = await Plant.start({ ingest: ingest("none") });
+  await using plant = await IngestPlant.start({ ingest: ingest("none") });
   const now = Date.now();
   const sent = [now, now - 100 * HOUR, new Date(now).toISOString(), null, null];
   await plant.publish(sent.map((ts, value) => ["plant/a/d1", { ts, value }]));
@@ -176,7 +176,7 @@ Deno.test("buckets follow the clocks and the calendar of their zone", () => {
 });
 
 Deno.test("text stays text in CSV, a large answer arrives whole, and twenty panels are served", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: readings("index: [[note, ts], [device, ts, value]]"),
   });
   const notes = ["=1+1", " @x", 'a,"b"\n-c', "x;=2", "plain"];

@@ -1,7 +1,7 @@
 /** Sends messages with several readings through the manual's routes. Both databases must agree. */
 import assert from "node:assert/strict";
 import { examples } from "../manual/pages.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 import { INT16, INT32, sparkplug, TEMPLATE } from "./sparkplug.ts";
 
 const T = Date.UTC(2026, 6, 1, 10);
@@ -26,7 +26,7 @@ const ROUTES = "routes:\n" +
 export async function assertReadings(url?: string): Promise<void> {
   // The first start stores a birth as the releases did: only as a row of the table.
   const released = ROUTES.replace("payload: sparkplug", "payload: json");
-  await using plant = await Plant.start({ ingest: released, url });
+  await using plant = await IngestPlant.start({ ingest: released, url });
   const cells = async (table: string, query: string) =>
     (await plant.ask(`series?${query}`, table)).rows.map(({ time, _topic, ...row }) =>
       [Date.parse(`${time}`) - T, ...Object.values(row)].map(String).join(" ")

@@ -19,7 +19,7 @@ import { findings, LEAST, load } from "../config/support.ts";
 import { message, STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 import { assertReadings } from "./readings.ts";
 import {
   fields,
@@ -43,7 +43,7 @@ Deno.test("N27, N29 several readings become rows, and births outlive a kill", ()
   assertReadings());
 
 Deno.test("N9, N27 a message that the database refuses leaves none of its rows", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes: [{filter: a, table: t, each: $, columns: {payload: REAL}}]",
   });
   plant.sql(
@@ -55,7 +55,7 @@ Deno.test("N9, N27 a message that the database refuses leaves none of its rows",
 });
 
 Deno.test("N27 a decoder stops at 16 MiB, and the payload is kept as it came", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     limits: "max_message_size: 20MiB",
     ingest: "routes: [{filter: spBv1.0/#, table: t, payload: sparkplug}, " +
       "{filter: text, table: texts, payload: text, columns: {payload: TEXT}}]",

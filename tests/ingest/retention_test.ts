@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { Plant, readings } from "./plant.ts";
+import { IngestPlant, readings } from "./plant.ts";
 
 Deno.test("N19 retention keeps the rows that a failing rollup has not counted, and other rollups go on", async () => {
   const rollups = ["first", "second"].map((name) => `{table: ${name}_hours, values: [value]}`);
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: readings(`retention_period: 1s, rollups: [${rollups}]`) +
       "\n- {filter: plant/#, table: witness, retention_period: 2s}",
   });

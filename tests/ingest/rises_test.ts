@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { type IncreaseFigure, INCREASES } from "../../src/ingest/queries/counters/kinds.ts";
 import { Rises } from "../../src/ingest/queries/rises.ts";
 import { SIMULATED_METER } from "./meters.ts";
-import { Plant, readings } from "./plant.ts";
+import { IngestPlant, readings } from "./plant.ts";
 
 function usesOf(values: readonly (number | null)[], figure: IncreaseFigure = "increase"): number[] {
   const uses = values.map(() => 0);
@@ -93,7 +93,7 @@ Deno.test("the manual's readings give the manual's increases", () => {
 });
 
 Deno.test("increase from rows is the true use of simulated meters", async () => {
-  await using plant = await Plant.start({ ingest: readings() });
+  await using plant = await IngestPlant.start({ ingest: readings() });
   const timeOf = (hour: number) => Date.UTC(2025, 0, 1, hour);
   const seed = Number(Deno.env.get("SAGUIN_SEED") ?? 58);
   const runs = await fc.sample(fc.tuple(SIMULATED_METER, fc.nat(50), fc.nat(99)), {

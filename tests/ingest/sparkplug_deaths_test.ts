@@ -10,7 +10,7 @@ import { storeRows } from "../../src/storage/notes/rows.ts";
 import { STORES } from "../storage/conformance/subject.ts";
 import { testProvider } from "../storage/sqlite/support/provider.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 import { fields, sparkplug } from "./sparkplug.ts";
 
 const NOW = Date.UTC(2026, 6, 1, 10);
@@ -143,7 +143,7 @@ Deno.test("N81 after a death, aliases are in doubt until the sender's own next b
 });
 
 Deno.test("N81 a death shows no missed birth after a crash that may have lost the birth", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes: [{filter: spBv1.0/#, table: t, payload: sparkplug, qos0_commit_interval: 1m}]",
   });
   const missed = async () =>
@@ -174,7 +174,7 @@ Deno.test("N81 a death shows no missed birth after a crash that may have lost th
 });
 
 Deno.test("N81 a missed birth is a misfit, and a problem that outlives a kill", async () => {
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: "routes: [{filter: spBv1.0/#, table: t, payload: sparkplug, " +
       "columns: {temp: {type: REAL, from: metrics.Temp}}}]",
   });

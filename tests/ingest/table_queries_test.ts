@@ -1,7 +1,7 @@
 /** The queries of queries.md, from a device's publish to the answer of the operations listener. */
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { DAY, HOUR, MINUTE, rulesOf, type Sent, Server } from "../support/server.ts";
+import { DAY, HOUR, InProcessServer, MINUTE, rulesOf, type Sent } from "../support/server.ts";
 import { WireClient } from "../support/wire.ts";
 
 const MIDNIGHT = Date.UTC(2025, 11, 1);
@@ -18,7 +18,7 @@ const hourly = (topic: string, values: readonly unknown[]): Sent[] =>
   values.map((value, n) => [topic, { ts: iso((n + 1) * HOUR), value }]);
 
 Deno.test("the queries of a table", async (context) => {
-  await using server = await Server.start({ ingest: INGEST });
+  await using server = await InProcessServer.start({ ingest: INGEST });
   const rows = async (query: string) => (await server.answer(`ingest/${query}`)).rows;
   const column = async (name: string, query: string) => (await rows(query)).map((row) => row[name]);
   const rule = rulesOf(context);

@@ -1,19 +1,19 @@
 /** The note on readings of 1970, which must be found without a scan in both databases. */
 import assert from "node:assert/strict";
 import { until } from "../support/wait.ts";
-import { Plant, readings } from "./plant.ts";
+import { IngestPlant, readings } from "./plant.ts";
 import type { Sql } from "./wrong_clocks.ts";
 
 export const IN_1970 = "1970-01-01T00:00:12Z";
 
-export async function isNoted(plant: Plant, query: string): Promise<boolean> {
+export async function isNoted(plant: IngestPlant, query: string): Promise<boolean> {
   const { status, body } = await plant.request(`ingest/readings/${query}`);
   assert.equal(status, 200, body);
   return body.includes("clock was not set");
 }
 
 export async function assertNotesLast(sql: Sql, url?: string): Promise<void> {
-  await using plant = await Plant.start({ ingest: readings("each: items"), url });
+  await using plant = await IngestPlant.start({ ingest: readings("each: items"), url });
   const one = (ts: string | number) => ({ ts, items: [{ value: 1 }] });
   const bury = async () => {
     const many = { ts: Date.now(), items: Array(3_000).fill({ value: 1 }) };

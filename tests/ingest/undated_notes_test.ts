@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { UndatedSpans } from "../../src/ingest/queries/undated_spans.ts";
 import { seeded } from "../support/random.ts";
 import { until } from "../support/wait.ts";
-import { Plant, readings } from "./plant.ts";
+import { IngestPlant, readings } from "./plant.ts";
 import { assertNotesLast, IN_1970, isNoted } from "./undated_notes.ts";
 import { onSqlite } from "./wrong_clocks.ts";
 
@@ -18,7 +18,9 @@ for (const index of ["", "[device, ts]"]) {
     ignore: Deno.build.os !== "linux",
   }, async () => {
     const rollups = "rollups: [{table: hourly, every: 1h, by: [device], values: [value]}]";
-    await using plant = await Plant.start({ ingest: readings(`index: [${index}], ${rollups}`) });
+    await using plant = await IngestPlant.start({
+      ingest: readings(`index: [${index}], ${rollups}`),
+    });
     const { broker } = plant;
     await broker.stop();
     const end = Math.floor(Date.now() / HOUR) * HOUR;

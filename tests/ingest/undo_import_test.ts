@@ -1,7 +1,7 @@
 /** Taking an import back, as import.md says, also after its rows have expired into a rollup. */
 import assert from "node:assert/strict";
 import { command } from "../support/same_thread.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 
 const INGEST = `routes:
@@ -16,7 +16,7 @@ const UNDO_ALL = "ingest/t?_message_id=import";
 
 /** The broker's clock shows January 2026, so the days of October have expired and those of December have not. */
 function plant() {
-  const server = new Server({ ingest: INGEST });
+  const server = new InProcessServer({ ingest: INGEST });
   return Object.assign(server, {
     /** Imports `value` at noon of each day of 2025, and returns the deletion that the command prints. */
     async imports(value: number, ...days: string[]) {

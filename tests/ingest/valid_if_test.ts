@@ -1,6 +1,6 @@
 /** What a table keeps of a reading that fails its route's `valid_if`, as payloads.md says. */
 import assert from "node:assert/strict";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 
 const INGEST = `routes:
 - filter: plant/+
@@ -11,7 +11,7 @@ const INGEST = `routes:
   columns: {id: TEXT, t: TIMESTAMP, q: INTEGER, v: REAL, bad: {type: REAL, from: _invalid.v}}`;
 
 Deno.test("N83 a bad reading keeps its time, levels, unique columns and tested keys, and its value is under _invalid", async () => {
-  await using server = await Server.start({ ingest: INGEST });
+  await using server = await InProcessServer.start({ ingest: INGEST });
   const t = Date.UTC(2025, 11, 1, 10);
   await server.publish(
     ["plant/a", { id: "oven", t, q: true, v: 180 }],

@@ -18,7 +18,7 @@ import { assertEarlyTimes, assertOneSearch, onSqlite } from "./wrong_clocks.ts";
 import { checkSamples, SAMPLE_TABLES, tablesOf } from "./devices.ts";
 import { EVERY_KIND, jsonValue } from "./odd_values.ts";
 import { assertPaths } from "./paths.ts";
-import { Plant, readings } from "./plant.ts";
+import { IngestPlant, readings } from "./plant.ts";
 
 Deno.test("the payloads of real devices give the right columns or a named misfit", async () => {
   const { directory, database } = temporaryPlace();
@@ -162,7 +162,7 @@ for (const index of ["", "[device, ts, value]"]) {
 
 for (const index of ["[device, ts]", "[device, ts, value]"]) {
   Deno.test(`N30 last finds the newest of thousands of early rows ${index}`, async () => {
-    await using plant = await Plant.start({ ingest: readings(`index: [${index}]`) });
+    await using plant = await IngestPlant.start({ ingest: readings(`index: [${index}]`) });
     // The newest rows have no time at all, and the ones before them no value.
     plant.sql(
       "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 6000) " +

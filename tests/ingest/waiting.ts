@@ -4,7 +4,7 @@ import { executable } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { reloaded, type Site } from "./growing.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 
 export function waitingRoutes(wait: string, columns = "n: INTEGER"): string {
   return `routes:
@@ -20,7 +20,7 @@ export async function sendReading(client: WireClient, n: number, topic = "plant/
   assert.equal(new TextDecoder().decode((await client.expect("publish")).payload), payload);
 }
 
-export async function listening({ broker }: Pick<Plant, "broker">): Promise<WireClient> {
+export async function listening({ broker }: Pick<IngestPlant, "broker">): Promise<WireClient> {
   const client = await WireClient.connected(broker.port);
   await client.subscribe({ packetId: 1, subscriptions: [{ filter: "#", qos: 0 }] });
   await client.expectSuback(1, [0]);
@@ -29,7 +29,7 @@ export async function listening({ broker }: Pick<Plant, "broker">): Promise<Wire
 
 export async function assertWaits(site: Site, t: Deno.TestContext): Promise<void> {
   const { url } = site;
-  await using plant = await Plant.start(
+  await using plant = await IngestPlant.start(
     { url, ingest: waitingRoutes("1m") },
     undefined,
     (folder) => {

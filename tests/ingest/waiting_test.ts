@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { openDatabase } from "../support/database.ts";
 import { until } from "../support/wait.ts";
 import { ON_A_FILE } from "./growing.ts";
-import { Plant } from "./plant.ts";
+import { IngestPlant } from "./plant.ts";
 import { assertWaits, listening, sendReading, waitingRoutes } from "./waiting.ts";
 
 Deno.test("N35 QoS 0 rows wait until something needs them", (t) => assertWaits(ON_A_FILE, t));
@@ -11,7 +11,7 @@ Deno.test("N35 a scheduled backup has the rows that were waiting", async () => {
   const folder = Deno.makeTempDirSync();
   using cleanup = new DisposableStack();
   cleanup.defer(() => Deno.removeSync(folder, { recursive: true }));
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: waitingRoutes("1m"),
     providerKeys: `backup_dir: ${folder}\nbackup_interval: 1s\nbackup_keep: 100`,
   });
@@ -27,7 +27,7 @@ Deno.test("N35 a scheduled backup has the rows that were waiting", async () => {
 });
 
 Deno.test("N35 waiting rows that the table refuses are reported, and the others are stored", async () => {
-  await using plant = await Plant.start({ ingest: waitingRoutes("1m") });
+  await using plant = await IngestPlant.start({ ingest: waitingRoutes("1m") });
   plant.sql(
     "CREATE TRIGGER picky BEFORE INSERT ON readings WHEN new._topic = 'plant/bad' " +
       "BEGIN SELECT RAISE(ABORT, 'not this one'); END",
@@ -42,7 +42,7 @@ Deno.test("N35 waiting rows that the table refuses are reported, and the others 
 });
 
 Deno.test("a new rollup counts its first stored row without the route's wait", async () => {
-  await using plant = await Plant.start({ ingest: waitingRoutes("1m") });
+  await using plant = await IngestPlant.start({ ingest: waitingRoutes("1m") });
   // A query waits for the update that follows the start.
   await plant.ask("series?every=1h&values=n");
   await plant.publish([["plant/a", { n: 1 }]]);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { replaceFile } from "../../src/platform/files.ts";
 import { executable } from "../support/broker_process.ts";
 import { until } from "../support/wait.ts";
-import { Plant, type Reading, readings } from "./plant.ts";
+import { IngestPlant, type Reading, readings } from "./plant.ts";
 
 const DAY_MS = 86_400_000;
 const LIBRARY = `/usr/lib/${Deno.build.arch}-linux-gnu/faketime/libfaketimeMT.so.1`;
@@ -11,17 +11,17 @@ const HOURLY = "{table: hourly, every: 1h, by: [device], values: [value]}";
 const FIGURES = "figures=count,sum,min,max,first,last";
 
 /** Runs SQL on the broker's database, and returns the rows as lists. */
-export type Sql = (plant: Plant, statement: string) => Promise<unknown[][]> | unknown[][];
+export type Sql = (plant: IngestPlant, statement: string) => Promise<unknown[][]> | unknown[][];
 
 export const onSqlite: Sql = (plant, statement) => plant.sql(statement).map(Object.values);
 
-function rolledUp(plant: Plant, sql: Sql): Promise<unknown> {
+function rolledUp(plant: IngestPlant, sql: Sql): Promise<unknown> {
   const behind = "SELECT 1 FROM saguin_rollups WHERE up_to < (SELECT max(_id) FROM readings)";
   return until("the rollups", async () => (await sql(plant, behind)).length === 0, 60_000, 100);
 }
 
 /** Returns the hourly figures from a rollup, once they are the same as those of the rows. */
-async function agreed(plant: Plant, query = ""): Promise<object[]> {
+async function agreed(plant: IngestPlant, query = ""): Promise<object[]> {
   const hours = `series?every=1h&by=device&values=value&${FIGURES}${query}`;
   const [rollup, raw] = [await plant.ask(hours), await plant.ask(`${hours}&value.gte=-1`)];
   assert.deepEqual([rollup.source !== "readings", raw.source], [true, "readings"]);
@@ -31,7 +31,7 @@ async function agreed(plant: Plant, query = ""): Promise<object[]> {
 
 export async function assertEarlyTimes(sql: Sql, index: string, url?: string): Promise<void> {
   const ingest = readings(`index: [${index}], rollups: [${HOURLY}]`);
-  await using plant = await Plant.start({ ingest, url });
+  await using plant = await IngestPlant.start({ ingest, url });
   const began = Date.now();
   await plant.publish([["plant/a/kiln", { ts: began, value: 1 }]]);
   const last = async (query = "") =>
@@ -87,7 +87,7 @@ export async function assertEarlyTimes(sql: Sql, index: string, url?: string): P
 
 export async function assertOneSearch(sql: Sql, url?: string): Promise<void> {
   const ingest = readings(`each: items, rollups: [${HOURLY}]`);
-  await using plant = await Plant.start({ ingest, url });
+  await using plant = await IngestPlant.start({ ingest, url });
   const items = Array(5_001).fill({ value: 1 });
   await plant.publish([
     ["plant/a/kiln", { ts: Date.now(), items }],
@@ -116,7 +116,7 @@ export async function assertClockSteps(sql: Sql, url?: string): Promise<void> {
   // The broker's clock begins five minutes into an hour, so that one bucket gets all rows.
   const start = 300 - Math.floor(Date.now() / 1000) % 3600 - 3 * 86_400;
   const config = { ingest: readings(`rollups: [${HOURLY}, ${byReceipt}]`), url };
-  await using plant = await Plant.start(config, undefined, (directory) => {
+  await using plant = await IngestPlant.start(config, undefined, (directory) => {
     setClock(directory, start);
     return [
       "env",

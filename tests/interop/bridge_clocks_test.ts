@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { healed, retained, rowsAt, valuesAt } from "../bridge/disks.ts";
 import { BadLink } from "../bridge/peers.ts";
-import { Ear, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "../bridge/sites.ts";
 import { setClock } from "../bridge/wrong_clock.ts";
 import { until } from "../support/wait.ts";
 
@@ -17,12 +17,12 @@ for (
   ]] as const
 ) {
   Deno.test(`D18.24 the newer value stays if the ${side}'s clock is off by ${minutes} minutes`, async () => {
-    await using centre = await Site.start({ ingest });
+    await using centre = await BridgeSite.start({ ingest });
     using link = new BadLink(centre);
     const rules = ["both", "in", "out"].flatMap((
       way,
     ) => [rule(way, `kept/${way}/#`), rule(way, `state/${way}/#`)]);
-    await using gateway = await Site.start({ ingest, bridges: { up: to(link, rules) } });
+    await using gateway = await BridgeSite.start({ ingest, bridges: { up: to(link, rules) } });
     // The letters say who publishes the older value, and who the newer one.
     const names = ["both/cc", "both/cg", "both/gc", "both/gg", "in/cc", "out/gg"];
     const report = async (value: string, at: number) => {
@@ -55,10 +55,10 @@ for (
 }
 
 Deno.test("D18.24 what the centre reports after its clock went back all reaches the gateway", async () => {
-  await using centre = await Site.start();
+  await using centre = await BridgeSite.start();
   using link = new BadLink(centre);
   const bridges = { up: to(link, [rule("in", "kept/#")]) };
-  await using gateway = await Site.start({ ingest, bridges });
+  await using gateway = await BridgeSite.start({ ingest, bridges });
   using ear = await Ear.at(gateway, "kept/#");
   const lines = numbered(4, (n) => `kept/in/door=${n}`);
   await healed(gateway);

@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { mosquitto, mosquittoWith } from "../../bench/support/brokers.ts";
 import { crosses } from "../bridge/cargo.ts";
 import { BadLink, ScriptedPeer } from "../bridge/peers.ts";
-import { Ear, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "../bridge/sites.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
@@ -13,7 +13,9 @@ for (const protocol_version of ["5", "3.1.1"]) {
   Deno.test(`a bridge carries messages to mosquitto and back over MQTT ${protocol_version}`, async () => {
     await using far = await mosquitto.start();
     const rules = [rule("in", "$SYS/broker/version", { topic: "version" }), rule("both", "#")];
-    await using site = await Site.start({ bridges: { up: to(far, rules, { protocol_version }) } });
+    await using site = await BridgeSite.start({
+      bridges: { up: to(far, rules, { protocol_version }) },
+    });
     await site.bridge();
     for (const root of ["log", "state", "live"]) {
       await crosses(site, far, `${root}/up`, protocol_version === "5");
@@ -44,7 +46,7 @@ class StrictLink extends BadLink {
 }
 
 /** Returns the retained messages below `badge/`, as `topic=payload`. */
-async function badges(site: Site): Promise<string[]> {
+async function badges(site: BridgeSite): Promise<string[]> {
   using ear = await Ear.at(site, "badge/#");
   await publish(site, "badge/end=x");
   return (await ear.upTo(["badge/end=x"])).slice(0, -1).sort();
@@ -64,7 +66,7 @@ Deno.test("try_private brings live retained changes from mosquitto, also in an o
   };
   using remote = await Ear.at(far);
   await publish(far, badge("a", "valid"), badge("b", "valid"));
-  await using site = await Site.start(plan({}));
+  await using site = await BridgeSite.start(plan({}));
   await site.bridge();
   {
     using ear = await Ear.at(site, "badge/#");
@@ -93,7 +95,7 @@ Deno.test("a bridge connects without try_private if the peer refuses it", async 
   await using far = await mosquitto.start();
   using link = new StrictLink(far);
   const up = to(link, [rule("both", "#")], { try_private: true });
-  await using site = await Site.start({ bridges: { up } });
+  await using site = await BridgeSite.start({ bridges: { up } });
   await site.bridge();
   await crosses(site, far, "live/up", false);
   await crosses(far, site, "live/down", false);
@@ -103,7 +105,7 @@ Deno.test("a bridge connects without try_private if the peer refuses it", async 
 
 for (const setting of ["", "bridge_protocol_version mqttv50"]) {
   Deno.test(`mosquitto's own bridge works with ${setting || "its defaults"}`, async () => {
-    await using site = await Site.start();
+    await using site = await BridgeSite.start();
     const port = freePort();
     await using far = await mosquittoWith(
       `listener ${port} 127.0.0.1\nallow_anonymous true\n` +
@@ -125,7 +127,7 @@ for (const setting of ["", "bridge_protocol_version mqttv50"]) {
 Deno.test("the reason stands on the page, as text", async () => {
   using peer = new ScriptedPeer();
   peer.connack = { reasonCode: 0x86, properties: { reasonString: "<b>who?</b>" } };
-  await using site = await Site.start({ bridges: { up: to(peer, [rule("out", "#")]) } });
+  await using site = await BridgeSite.start({ bridges: { up: to(peer, [rule("out", "#")]) } });
   await using browser = Browser.start();
   await browser.open({ url: `http://127.0.0.1:${site.operations}/#bridges` });
   await browser.until("body", "bad user name or password.*<b>who");

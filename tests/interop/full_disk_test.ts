@@ -1,6 +1,6 @@
 /** Brokers on file systems that are really full. */
 import assert from "node:assert/strict";
-import { Site } from "../auth/users/site.ts";
+import { UserSite } from "../auth/users/site.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { rule, to } from "../bridge/sites.ts";
 import { type BrokerOptions, BrokerProcess, configurationText } from "../support/broker_process.ts";
@@ -219,7 +219,7 @@ for (const newSessions of [false, true]) {
 
 Deno.test("a user is locked out durably on a full disk", async () => {
   await using disk = await SmallDisk.mount("16m");
-  await using site = await Site.open({ disk });
+  await using site = await UserSite.open({ disk });
   await site.add("nnnn-thief");
   disk.fill();
   await site.fill();

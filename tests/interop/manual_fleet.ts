@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { example, examples } from "../manual/pages.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { ShellBroker, typed } from "../support/shell_broker.ts";
 import { until } from "../support/wait.ts";
 import { BadLink } from "../bridge/peers.ts";
@@ -10,7 +10,7 @@ import { BadLink } from "../bridge/peers.ts";
 const blocks = (heading: string) =>
   examples("rfcs/manual/fleet.md").filter((one) => one.heading === heading).map(({ text }) => text);
 
-function install({ place }: Server, files: Record<string, string>): void {
+function install({ place }: InProcessServer, files: Record<string, string>): void {
   for (const [name, text] of Object.entries(files)) {
     const moved = text.replace("/var/lib/saguin/saguin.db", place.database)
       .replaceAll("/var/lib/saguin", place.directory);
@@ -21,9 +21,9 @@ function install({ place }: Server, files: Record<string, string>): void {
 /** Only paths and ports differ from the manual, and `centreKeys`, which go into the block `broker`. */
 export async function manualFleet(centreKeys = "") {
   await using all = new AsyncDisposableStack();
-  const centre = all.use(new Server());
+  const centre = all.use(new InProcessServer());
   const link = all.use(new BadLink(centre));
-  const gateway = all.use(new Server());
+  const gateway = all.use(new InProcessServer());
   const STEPS = example(
     "rfcs/manual/security.md",
     "Turn on TLS",

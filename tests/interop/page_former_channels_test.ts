@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { fill } from "../../bench/support/traffic.ts";
 import { restartWith } from "../operations/former_channels.ts";
-import { PASSWORD, Plant } from "../operations/plant.ts";
+import { OperatedPlant, PASSWORD } from "../operations/plant.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
 const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 
 Deno.test("05 17.51 the warning of a former channel leads to its drop", async () => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   await fill(plant.port, 0, 40, () => "plant/kiln/readings");
   await restartWith(plant, "values: {type: append, filter: plant/+/readings}");
   await using browser = Browser.start();

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { standIn, tell } from "../bridge/gateways.ts";
-import { PASSWORD, Plant } from "../operations/plant.ts";
+import { OperatedPlant, PASSWORD } from "../operations/plant.ts";
 import { rule, to } from "../bridge/sites.ts";
-import { MINUTE, SECOND, Server } from "../support/server.ts";
+import { InProcessServer, MINUTE, SECOND } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
@@ -13,7 +13,7 @@ const SHOTS = fileURLToPath(new URL("../../run/operations/", import.meta.url));
 const MARKUP = "<img src=x onerror=alert(1)><b>1</b>";
 
 Deno.test("D18.71 down, behind and old gateways come first among 200, and a report is text", async () => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   using open = new DisposableStack();
   const reports: Record<number, object> = {
     120: { waiting: 12, age: 90 },
@@ -46,12 +46,12 @@ Deno.test("D18.71 down, behind and old gateways come first among 200, and a repo
 });
 
 Deno.test("D18.74 the centre says in words that a gateway has no worker, or dead letters", async () => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   await using all = new AsyncDisposableStack();
   for (const [client_id, expiry] of [["gw-idle", "1d"], ["gw-failing", "31s"]]) {
     const up = to(plant, [rule("out", "log/#")], { client_id, keep_alive: "65535s" });
     const gateway = all.use(
-      await Server.start({
+      await InProcessServer.start({
         provider: "memory",
         channels: `jobs: {type: queue, job_expires_after: ${expiry}}`,
         more: `bridges: ${JSON.stringify({ up })}`,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { kept } from "../../bench/support/traffic.ts";
-import { PASSWORD, Plant } from "../operations/plant.ts";
+import { OperatedPlant, PASSWORD } from "../operations/plant.ts";
 import { left, published, subscribed, takenAll } from "../support/clients.ts";
 import { sleep, until } from "../support/wait.ts";
 import { Browser } from "./browser.ts";
@@ -14,7 +14,7 @@ const MARKUP = "<img src=x onerror=alert(1)>";
 const ZONE_MS = 5.5 * 3_600_000;
 
 Deno.test("a record is found by its time, and a group is rewound to it", async (t) => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   using device = await kept(plant.port, "gateway");
   const write = async (from: number, to: number) => {
     for (let n = from; n <= to; n++) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { fill, forEach, kept } from "../../bench/support/traffic.ts";
-import { CHANNELS, PASSWORD, Plant } from "../operations/plant.ts";
+import { CHANNELS, OperatedPlant, PASSWORD } from "../operations/plant.ts";
 import { left, published, subscribed } from "../support/clients.ts";
 import { freePort } from "../support/ports.ts";
 import { sleep, until } from "../support/wait.ts";
@@ -18,7 +18,7 @@ const LONG = "gateway".repeat(17);
 const ADA = { user: "ada", password: PASSWORD };
 
 /** Stretches the history that a stop wrote to a day, with an outage in it. */
-async function liveADay({ broker }: Plant): Promise<void> {
+async function liveADay({ broker }: OperatedPlant): Promise<void> {
   await broker.stop();
   const database = openDatabase(broker.database);
   const where = "WHERE topic LIKE 'history/%'";
@@ -44,7 +44,7 @@ async function liveADay({ broker }: Plant): Promise<void> {
 
 Deno.test("the page in a browser", async (t) => {
   const presses = Array.from({ length: 130 }, (_, i) => `press-0${700 + i}: {type: latest}\n`);
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: CHANNELS + presses.join(""),
     more:
       `bridges:\n  headquarters: {peer: "tcp://127.0.0.1:${freePort()}", client_id: plant, topics: [{direction: both, filter: plant/+/readings}]}\n`,

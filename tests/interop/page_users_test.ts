@@ -1,7 +1,7 @@
 /** The page's view of the run-time users, in Chromium. Screenshots stay below run/operations. */
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { PASSWORD, Site } from "../auth/users/site.ts";
+import { PASSWORD, UserSite } from "../auth/users/site.ts";
 import { Browser } from "./browser.ts";
 import { assertFits } from "./page_width.ts";
 
@@ -10,7 +10,7 @@ const MAC = "AA:BB:CC:00:11:22";
 const MARKUP = "<img src=x onerror=alert(1)>";
 
 Deno.test("the page adds, changes, disables and removes a user", async () => {
-  await using site = await Site.open();
+  await using site = await UserSite.open();
   await using browser = Browser.start();
   await site.add(MARKUP, "guest");
   await site.add("gateway".repeat(20));

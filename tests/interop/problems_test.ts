@@ -12,7 +12,7 @@ import { freePort } from "../support/ports.ts";
 import { SmallDisk } from "../support/small_disk.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
-import { Server } from "./postgresql/support/server.ts";
+import { PostgresServer } from "./postgresql/support/server.ts";
 
 const SPEED = 20;
 const FAST = ["env", `LD_PRELOAD=${FAKETIME}`, `FAKETIME=+0 x${SPEED}`, executable()];
@@ -101,7 +101,7 @@ cause(
 );
 
 cause("a PostgreSQL server that is away", ["storage/store"], async (phone, arrive) => {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   const providerKeys = "lease: 1m\nstatement_timeout: 5m";
   await using _site = await start(phone, undefined, { url: server.url, providerKeys });
   await server.kill();

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { example, ROOT } from "../manual/pages.ts";
-import { SECOND, type Sent, Server } from "../support/server.ts";
+import { InProcessServer, SECOND, type Sent } from "../support/server.ts";
 import { patient, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -25,7 +25,7 @@ type Program = typeof PROGRAMS[number];
 
 const eventually = (what: string, holds: () => boolean) => until(what, holds, patient(120_000));
 
-function start({ library, language, command, role }: Program, { place, port }: Server) {
+function start({ library, language, command, role }: Program, { place, port }: InProcessServer) {
   const file = language === "js" ? "program.mjs" : "program.py";
   const cwd = place.directory;
   Deno.writeTextFileSync(`${cwd}/${file}`, example(PAGE, `A ${role} in ${library}`, language));
@@ -48,9 +48,9 @@ function start({ library, language, command, role }: Program, { place, port }: S
   return running;
 }
 
-async function withEach(play: (program: Program, server: Server) => Promise<void>) {
+async function withEach(play: (program: Program, server: InProcessServer) => Promise<void>) {
   const outcomes = await Promise.allSettled(PROGRAMS.map(async (program) => {
-    await using server = new Server({ channels: CHANNELS });
+    await using server = new InProcessServer({ channels: CHANNELS });
     Deno.symlinkSync(ROOT + ".interop/node_modules", `${server.place.directory}/node_modules`);
     await play(program, server);
   }));

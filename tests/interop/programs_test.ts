@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { fill } from "../../bench/support/traffic.ts";
 import { example, ROOT } from "../manual/pages.ts";
-import { Plant } from "../operations/plant.ts";
+import { OperatedPlant } from "../operations/plant.ts";
 import { until } from "../support/wait.ts";
 
 const PAGE = "rfcs/manual/programs.md";
@@ -22,7 +22,7 @@ const RUNNERS = [
 for (const [library, language, command] of RUNNERS) {
   for (const [role, prefix] of [["reader", "orders"], ["worker", "labels"]]) {
     Deno.test(`05 17.52 the ${role} in ${library} loses nothing (${command.replace(ROOT, "")})`, async () => {
-      await using plant = await Plant.open({ channels: CHANNELS });
+      await using plant = await OperatedPlant.open({ channels: CHANNELS });
       const cwd = plant.broker.directory;
       const file = language === "js" ? "program.mjs" : "program.py";
       Deno.writeTextFileSync(`${cwd}/${file}`, example(PAGE, `A ${role} in ${library}`, language));

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { replaceFile } from "../../src/platform/files.ts";
 import { FAKETIME } from "../alerts/site.ts";
-import { publish, rule, Site, to } from "../bridge/sites.ts";
-import { Plant, readings } from "../ingest/plant.ts";
+import { BridgeSite, publish, rule, to } from "../bridge/sites.ts";
+import { IngestPlant, readings } from "../ingest/plant.ts";
 import type { Sql } from "../ingest/wrong_clocks.ts";
 import { type BrokerOptions, type BrokerProcess, executable } from "../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../support/clients.ts";
@@ -52,7 +52,7 @@ async function becomes(what: string, read: () => Promise<string> | string, wante
 export async function assertUndatedRetention(storage: BrokerOptions, sql: Sql): Promise<void> {
   const hasTables = storage.provider !== "memory";
   const period = "retention_period: 10d";
-  await using plant = await Plant.start(storage);
+  await using plant = await IngestPlant.start(storage);
   const { broker } = plant;
   plant.configure({
     ...storage,
@@ -148,7 +148,7 @@ export async function assertUndatedRetention(storage: BrokerOptions, sql: Sql): 
 }
 
 export async function assertUndatedAtCentre(): Promise<void> {
-  await using centre = await Plant.start({
+  await using centre = await IngestPlant.start({
     ingest: readings(
       "retention_period: 10d, received_at: origin, rollups: " +
         "[{table: hourly, time: _received_at, by: [device], values: [value], retention_period: 90d}]",
@@ -160,7 +160,7 @@ export async function assertUndatedAtCentre(): Promise<void> {
   };
   const rows = () => centre.sql("SELECT device FROM readings").map(({ device }) => device).join("");
   await centre.broker.stop();
-  await using gateway = await Site.start({
+  await using gateway = await BridgeSite.start({
     bridges: { up: to(centre.broker, [rule("out", "plant/#")]) },
   });
   await boot(gateway.broker, IN_1970);

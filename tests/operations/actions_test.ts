@@ -7,7 +7,7 @@ import { left, published, subscribed, taken } from "../support/clients.ts";
 import { ask } from "../support/http.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
-import { by, Plant } from "./plant.ts";
+import { by, OperatedPlant } from "./plant.ts";
 
 const JOBS = "queues/welds?list=jobs";
 const DEAD_LETTERS = "queues/welds?list=dead-letters";
@@ -15,7 +15,7 @@ const ALL = { queue: "welds", all: true };
 const one = (id: unknown, queue = "welds") => ({ queue, id });
 
 Deno.test("without actions nothing changes and no payload is shown", async () => {
-  await using plant = await Plant.open({ actions: false, provider: "memory" });
+  await using plant = await OperatedPlant.open({ actions: false, provider: "memory" });
   await plant.failJobs(1);
   assert.deepEqual(await plant.act("purge-dead-letters", ALL), [403]);
   assert.deepEqual(await plant.column(DEAD_LETTERS, "payload"), [undefined]);
@@ -24,7 +24,7 @@ Deno.test("without actions nothing changes and no payload is shown", async () =>
 });
 
 Deno.test("actions and payloads take their scopes, and are logged by name", async () => {
-  await using plant = await Plant.open({ provider: "memory" });
+  await using plant = await OperatedPlant.open({ provider: "memory" });
   await plant.failJobs(2);
   const refusals = [
     [401, { Authorization: "Basic YWRhOg==" }],
@@ -72,7 +72,7 @@ Deno.test("actions and payloads take their scopes, and are logged by name", asyn
 
 for (const provider of ["sqlite", "memory"] as const) {
   Deno.test(`actions on ${provider}`, async (t) => {
-    await using plant = await Plant.open({ provider });
+    await using plant = await OperatedPlant.open({ provider });
     const { broker, port } = plant;
     await plant.failJobs(5);
     await plant.passReader("panel");
@@ -186,7 +186,7 @@ for (const provider of ["sqlite", "memory"] as const) {
 }
 
 Deno.test("a bounded queue takes the dead letters that fit, and the others stay", async () => {
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: "welds: {type: queue, filter: shop/#, max_bytes: 1KiB, retry: {max_attempts: 1}}",
     limits: "max_message_size: 1KiB",
   });
@@ -198,7 +198,7 @@ Deno.test("a bounded queue takes the dead letters that fit, and the others stay"
 });
 
 Deno.test("an AMQP dead letter returns to its own queue alone, and pushes nothing out", async () => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   const bodies = (queue: string) => plant.column(`amqp-messages?queue=${queue}`, "payload");
   await (await plant.rejectMessages(5, { "x-max-length": 2 })).close();
   const ids = await plant.column("amqp-messages?queue=failed", "id");
@@ -216,7 +216,7 @@ Deno.test("an AMQP dead letter returns to its own queue alone, and pushes nothin
 });
 
 Deno.test("what AMQP refuses stands among the last refusals, each once", async () => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   using client = await AmqpClient.connected(plant.amqpPort, { channels: 3, user: "shop" });
   await client.declare("full", { args: { "x-max-length": 0, "x-overflow": "reject-publish" } });
   await client.call(amqp.confirmSelect(1), "select-ok");
@@ -246,7 +246,7 @@ Deno.test("what AMQP refuses stands among the last refusals, each once", async (
 });
 
 Deno.test("deleted data leaves the tree, and is not offered again", async () => {
-  await using plant = await Plant.open({ provider: "memory" });
+  await using plant = await OperatedPlant.open({ provider: "memory" });
   await plant.failJobs(2);
   for (const topic of ["shop/1", "shop/__dlq/1"]) {
     assert.equal(

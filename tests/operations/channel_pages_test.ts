@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { left, subscribed } from "../support/clients.ts";
 import { ask } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
-import { rulesOf, SECOND, Server } from "../support/server.ts";
+import { InProcessServer, rulesOf, SECOND } from "../support/server.ts";
 import { WireClient } from "../support/wire.ts";
 
 const COUNT = 20;
@@ -14,7 +14,7 @@ const offsetsOf = (rows: { offset: number }[]) => rows.map(({ offset }) => offse
 
 Deno.test("the records of a channel", async (context) => {
   const http = { hostname: "127.0.0.1", port: freePort() };
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: "log: {type: append}\nstate: {type: latest}\njobs: {type: queue}",
     broker: `http: {listen: {tcp: {address: 127.0.0.1:${http.port}}}}`,
   });
@@ -149,7 +149,9 @@ Deno.test("the records of a channel", async (context) => {
 });
 
 Deno.test("a seek moves only the named group, and only in a channel that it reads", async () => {
-  await using server = await Server.start({ channels: "a: {type: append}\nb: {type: append}" });
+  await using server = await InProcessServer.start({
+    channels: "a: {type: append}\nb: {type: append}",
+  });
   const session = { clientId: "worker", cleanStart: false, properties: { sessionExpiry: 3_600 } };
   const worker = await WireClient.connected(server.port, session);
   await subscribed(worker, "$share/billing/a/#");

@@ -1,11 +1,11 @@
 /** The fields by which a suggested table tells devices apart: its presets, and the user's choice. */
 import assert from "node:assert/strict";
 import { DOCUMENTED } from "../alerts/documented_devices.ts";
-import { rulesOf, Server } from "../support/server.ts";
+import { InProcessServer, rulesOf } from "../support/server.ts";
 
 Deno.test("the devices of a suggested table", async (context) => {
   const rule = rulesOf(context);
-  await using server = await Server.start({ editsFile: "edits.yaml" });
+  await using server = await InProcessServer.start({ editsFile: "edits.yaml" });
   const suggested = (topic: string, query = "") =>
     server.answer(`messages/suggestion?topic=${topic}${query}`);
   const presetAfter = async (topic: string, message: (i: number) => unknown, count = 6) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { cheapHash } from "../auth/cheap_hash.ts";
 import { basic } from "../support/http.ts";
-import { DAY, HOUR, rulesOf, Server } from "../support/server.ts";
+import { DAY, HOUR, InProcessServer, rulesOf } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -26,11 +26,11 @@ const retention = (table, retention_period) => ({
   retention_period,
 });
 
-class Site extends Server {
+class EditedServer extends InProcessServer {
   readonly edits = `${this.place.directory}/edits.yaml`;
 
   static override async start(options = {}) {
-    const site = new Site({ editsFile: "edits.yaml", ...options });
+    const site = new EditedServer({ editsFile: "edits.yaml", ...options });
     await site.start();
     return site;
   }
@@ -68,7 +68,7 @@ class Site extends Server {
 
 Deno.test("saved routes and rules", async (context) => {
   const step = rulesOf(context);
-  await using site = await Site.start();
+  await using site = await EditedServer.start();
   const topics = () => site.sql("SELECT _topic FROM cold ORDER BY _id");
 
   await step("work at once, for a subscriber that came before the first rule", async () => {
@@ -155,7 +155,7 @@ Deno.test("saves beside a main file and other operators", async (context) => {
     more: `ingest: {routes: ['own/#:own', ${routes}]}\n` +
       `alerts: {rules: {mine: {table: own, silent_for: 1h}, ${rules}}}\n`,
   });
-  await using site = await Site.start(main());
+  await using site = await EditedServer.start(main());
   const tables = async () => (await site.answer("config")).ingest.routes.map(({ table }) => table);
 
   await step("saves and a reload at the same time lose no change", async () => {
@@ -266,7 +266,7 @@ Deno.test("saves beside a main file and other operators", async (context) => {
 });
 
 Deno.test("nothing is saved without the key, which a reload can add", async () => {
-  await using site = await Site.start({ editsFile: undefined });
+  await using site = await EditedServer.start({ editsFile: undefined });
   assert.equal((await site.answer("me")).edits_file, false);
   assert.equal((await site.request("edits")).status, 404);
   assert.equal((await site.post(route("a"))).status, 404);
@@ -277,7 +277,7 @@ Deno.test("nothing is saved without the key, which a reload can add", async () =
 Deno.test("the first table and its alerts go to a provider that nothing else uses", async () => {
   for (const [byDefault, more] of [["store", "ingest: {storage: big}"], ["big", ""]]) {
     const broker = "session: {storage: store}\nretained: {storage: store}";
-    await using site = new Site({ editsFile: "edits.yaml", broker, more });
+    await using site = new EditedServer({ editsFile: "edits.yaml", broker, more });
     const text = Deno.readTextFileSync(site.file).replace(/default: store/, `default: ${byDefault}`)
       .replace("providers:", "$&\n      big: {type: sqlite, file_path: big.db}");
     Deno.writeTextFileSync(site.file, text);

@@ -5,7 +5,7 @@ import { type BrokerOptions, runToEnd } from "../support/broker_process.ts";
 import { left, published, subscribed, taken } from "../support/clients.ts";
 import { ask } from "../support/http.ts";
 import { WireClient } from "../support/wire.ts";
-import { by, Plant } from "./plant.ts";
+import { by, OperatedPlant } from "./plant.ts";
 
 const LETTERS = "queues/welds?list=dead-letters";
 const FORMER = "overview/former-channels";
@@ -16,31 +16,31 @@ const THREE = [
   "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
 ];
 
-export function setChannels({ broker }: Plant, ...lines: string[]): void {
+export function setChannels({ broker }: OperatedPlant, ...lines: string[]): void {
   const text = Deno.readTextFileSync(broker.configurationPath);
   const block = `channels:\n${lines.map((line) => `  ${line}\n`).join("")}`;
   broker.configure(() => text.replace(/^channels:\n( .*\n)*/m, block));
 }
 
-export async function restartWith(plant: Plant, ...lines: string[]): Promise<void> {
+export async function restartWith(plant: OperatedPlant, ...lines: string[]): Promise<void> {
   await plant.broker.stop();
   setChannels(plant, ...lines);
   await plant.broker.startAgain();
 }
 
-export async function reloadWith(plant: Plant, ...lines: string[]): Promise<void> {
+export async function reloadWith(plant: OperatedPlant, ...lines: string[]): Promise<void> {
   setChannels(plant, ...lines);
   await plant.broker.reload();
 }
 
-export async function erase(plant: Plant, filter: string) {
+export async function erase(plant: OperatedPlant, filter: string) {
   const path = `/v1/operations/data?topic=${encodeURIComponent(filter)}`;
   const { status, body } = await ask(plant.where, path, by("ada"), "DELETE");
   assert.equal(status, 200, body);
   return JSON.parse(body);
 }
 
-export async function problemsOf(plant: Plant, kind: string): Promise<string[]> {
+export async function problemsOf(plant: OperatedPlant, kind: string): Promise<string[]> {
   const { problems } = await plant.read("overview/status");
   return problems.filter((each) => each.kind === kind).map(({ subject }) => subject);
 }
@@ -48,9 +48,12 @@ export async function problemsOf(plant: Plant, kind: string): Promise<string[]> 
 export async function assertFormerChannels(
   t: Deno.TestContext,
   options: BrokerOptions,
-  checkStorage: (plant: Plant) => Promise<void>,
+  checkStorage: (plant: OperatedPlant) => Promise<void>,
 ): Promise<void> {
-  await using plant = await Plant.open({ ...options, channels: [STAYS, ...THREE].join("\n") });
+  await using plant = await OperatedPlant.open({
+    ...options,
+    channels: [STAYS, ...THREE].join("\n"),
+  });
   const { broker, port } = plant;
   const drop = (channel: string) => plant.act("drop-channel", { channel });
 

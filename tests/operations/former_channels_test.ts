@@ -20,7 +20,7 @@ import {
   restartWith,
   setChannels,
 } from "./former_channels.ts";
-import { by, PASSWORD, Plant } from "./plant.ts";
+import { by, OperatedPlant, PASSWORD } from "./plant.ts";
 
 const ORDERS = "orders: {type: append, filter: orders/#}";
 const OTHER = "other: {type: latest, filter: other/#}";
@@ -47,7 +47,7 @@ Deno.test("05 17.50 a new bridge does not get a purged dead letter, also after a
   );
   using link = new BadLink(peer);
   link.open = false;
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
   });
   const { broker } = plant;
@@ -73,7 +73,7 @@ Deno.test("05 17.50 a new bridge does not get a purged dead letter, also after a
 
 Deno.test("05 17.50 over HTTP, only a reader with an earlier cursor gets a purged dead letter", async () => {
   const port = freePort();
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
   });
   await plant.broker.stop();
@@ -101,7 +101,7 @@ Deno.test("05 17.50 over HTTP, only a reader with an earlier cursor gets a purge
 });
 
 Deno.test("05 17.50 an erasure of the oldest dead letter leaves the floor where it is", async () => {
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: "welds: {type: queue, filter: shop/#, retry: {max_attempts: 1}}",
   });
   await plant.failJobs(2);
@@ -112,7 +112,7 @@ Deno.test("05 17.50 an erasure of the oldest dead letter leaves the floor where 
 
 Deno.test("05 17.51 what a moved channel leaves is dropped by its provider, or named", async () => {
   const inCold = (line: string) => line.replace("}", ", storage: cold}");
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: inCold(ORDERS),
     otherProviders: ({ directory }) => `cold: {type: sqlite, file_path: ${directory}/cold.db}`,
   });
@@ -133,7 +133,7 @@ Deno.test("05 17.51 what a moved channel leaves is dropped by its provider, or n
 });
 
 Deno.test("05 17.51 an unused provider that cannot be read is logged, and named by a deletion", async () => {
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: ORDERS,
     otherProviders: ({ directory }) => `cold: {type: sqlite, file_path: ${directory}/cold.db}`,
   });
@@ -146,7 +146,7 @@ Deno.test("05 17.51 an unused provider that cannot be read is logged, and named 
 });
 
 Deno.test("05 17.51 a deletion names an unused PostgreSQL server, for which no start waits", async () => {
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: ORDERS,
     otherProviders: () =>
       `spare: {type: postgresql, url: "postgres://a@127.0.0.1:${freePort()}/a"}`,
@@ -159,7 +159,7 @@ Deno.test("05 17.51 a killed drop can be repeated, and a peer gets the next chan
   await using peer = await BrokerProcess.start((place) =>
     configurationText(place, { channels: ORDERS })
   );
-  await using plant = await Plant.open({
+  await using plant = await OperatedPlant.open({
     channels: `${ORDERS}\nbulk: {type: queue, filter: bulk/#}`,
     more: `bridges: {up: {peer: "tcp://127.0.0.1:${peer.port}", client_id: up, ` +
       "topics: [{direction: out, filter: orders/#, topic: orders/$#}]}}\n",
@@ -203,7 +203,7 @@ Deno.test("05 17.51 a killed drop can be repeated, and a peer gets the next chan
 });
 
 Deno.test("05 17.51 the manual's steps rename a channel", async () => {
-  await using plant = await Plant.open({ channels: ORDERS });
+  await using plant = await OperatedPlant.open({ channels: ORDERS });
   const { broker } = plant;
   const [copy, drop] = examples("rfcs/manual/changing-channels.md")
     .filter(({ heading }) => heading === "Rename or drop a channel")

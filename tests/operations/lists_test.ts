@@ -12,7 +12,7 @@ import { House } from "../support/house.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { OperationsHouse } from "./house.ts";
-import { by, Plant } from "./plant.ts";
+import { by, OperatedPlant } from "./plant.ts";
 
 Deno.test("each page is the slice that filtering and sorting all rows gives", async () => {
   const rows = Array.from(
@@ -55,7 +55,7 @@ Deno.test("a letter's topic gives back its job's", () => {
 });
 
 Deno.test("topics are a tree of what was accepted, and of what an earlier run stored", async () => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   for (const topic of ["plant/a/state", "plant/a/readings", "plant/b/state", "kept"]) {
     await fill(plant.port, 0, 1, () => topic, { payload: "old", retain: true });
   }

@@ -4,14 +4,18 @@ import { fill, kept } from "../../bench/support/traffic.ts";
 import { left, pinged, published, subscribed, takenAll } from "../support/clients.ts";
 import { sleep, until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
-import { by, type Plant } from "./plant.ts";
+import { by, type OperatedPlant } from "./plant.ts";
 
 const offsetsOf = (rows: { offset: number }[]) => rows.map(({ offset }) => offset);
 const texts = (packets: { payload: Uint8Array }[]) =>
   packets.map(({ payload }) => new TextDecoder().decode(payload)).join(" ");
 
 /** @param restart ends the broker as hard as its provider allows, and starts it again */
-export async function logSteps(t: Deno.TestContext, plant: Plant, restart: () => Promise<void>) {
+export async function logSteps(
+  t: Deno.TestContext,
+  plant: OperatedPlant,
+  restart: () => Promise<void>,
+) {
   const records = (channel: string, query = "", status = 200) =>
     plant.read(`messages/channel?channel=${channel}&${query}`, by("historian"), status);
   const places = async (channel: string, query: string) => {

@@ -9,7 +9,7 @@ import { ask } from "../support/http.ts";
 import { freePort } from "../support/ports.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
-import { by, Plant } from "./plant.ts";
+import { by, OperatedPlant } from "./plant.ts";
 import { ShortStart } from "./short_start.ts";
 import { digest } from "../../src/broker/publishing/messages.ts";
 
@@ -137,7 +137,7 @@ Deno.test("the holder of the printed link reads a topic and acts", async (t) => 
 });
 
 Deno.test("an operator gets records, publishing and deleting only from a written scope", async () => {
-  await using plant = await Plant.open({ provider: "memory" });
+  await using plant = await OperatedPlant.open({ provider: "memory" });
   const route = "messages/series?topic=plant/press/readings";
   const message = { topic: "plant/press/readings", payload: "4" };
   for (const user of ["ada", "reader", "runner"] as const) {

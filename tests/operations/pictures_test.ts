@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { isWholePicture } from "../../src/operations/v1/pictures.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 
 /** Its header holds a thumbnail, with a start and an end of its own. */
 const jpegOf = (bytes: number) =>
@@ -19,7 +19,7 @@ Deno.test("only a JPEG or PNG that has its end is a whole picture", () => {
 });
 
 Deno.test("a camera's picture is sent whole as a record, and only its start is polled", async () => {
-  await using server = await Server.start({ channels: "cam: {type: append}" });
+  await using server = await InProcessServer.start({ channels: "cam: {type: append}" });
   const picture = jpegOf(300_000);
   await server.publish(["cam/door", picture], ["cam/other", picture.subarray(1)]);
   const sent = async (route: string) => {

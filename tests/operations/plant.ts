@@ -36,7 +36,7 @@ export function by(user: keyof typeof SCOPES) {
   return basic(user, PASSWORD);
 }
 
-export class Plant extends ProcessRig {
+export class OperatedPlant extends ProcessRig {
   readonly where = { hostname: "127.0.0.1", port: this.operationsPort };
   readonly url = `http://127.0.0.1:${this.where.port}/`;
   readonly amqpPort = freePort();
@@ -45,8 +45,8 @@ export class Plant extends ProcessRig {
   static async open(
     { actions = true, more = "", ...config }: BrokerOptions & { actions?: boolean; more?: string } =
       {},
-  ): Promise<Plant> {
-    const plant = new Plant();
+  ): Promise<OperatedPlant> {
+    const plant = new OperatedPlant();
     const listen = (port: number) => `listen: {tcp: {address: "127.0.0.1:${port}"}}`;
     plant.broker = await BrokerProcess.start((place) => {
       const file = `${place.directory}/operators`;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { StorageFailure } from "../../src/storage/contract.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { left, subscribed } from "../support/clients.ts";
-import { rulesOf, SECOND, type Sent, Server } from "../support/server.ts";
+import { InProcessServer, rulesOf, SECOND, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -12,7 +12,7 @@ Deno.test("a reader is behind only by its own records", async (test) => {
   peer.open = false;
   const topics = [{ direction: "out", filter: "log/b", topic: "b" }];
   const up = { peer: `tcp://127.0.0.1:${peer.port}`, client_id: "up", topics };
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: "log: {type: append}",
     more: `bridges: ${JSON.stringify({ up })}`,
   });

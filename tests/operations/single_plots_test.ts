@@ -1,7 +1,7 @@
 /** What the page asks and works out to plot a table of single values. */
 import assert from "node:assert/strict";
 import { bucketPoint, followsGaps, guessKind } from "../../page/plot/traces.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { CLEARED, SINGLE_TABLES, valuesOn } from "../support/single_values.ts";
 
 const TOPICS = [
@@ -15,7 +15,7 @@ const TOPICS = [
 ] as const;
 
 Deno.test("a topic's own values choose its column, and a row without a value ends the last one", async () => {
-  await using server = await Server.start({ more: SINGLE_TABLES });
+  await using server = await InProcessServer.start({ more: SINGLE_TABLES });
   for (const table of ["bare", "wrapped"]) {
     await server.publish(
       ...TOPICS.flatMap(([name, , all]) => valuesOn(`${table}/${name}`, ...all)),

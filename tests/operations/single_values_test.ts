@@ -4,14 +4,14 @@ import { parse } from "yaml";
 import { Documents } from "../../src/import/documents.ts";
 import { tablesOf } from "../ingest/devices.ts";
 import { examples } from "../manual/pages.ts";
-import { DAY, rulesOf, SECOND, type Sent, Server } from "../support/server.ts";
+import { DAY, InProcessServer, rulesOf, SECOND, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { TREES } from "./topic_trees.ts";
 
 const retained = ([topic, payload]: Sent): Sent => [topic, payload, { retain: true }];
 
-class Site extends Server {
+class SuggestingServer extends InProcessServer {
   readonly routes: object[] = [];
 
   suggest(topic: string, more = {}) {
@@ -41,7 +41,7 @@ class Site extends Server {
 }
 
 Deno.test("whichever topic of a tree is clicked first, each number has a plot, a rollup and a limit", async () => {
-  await using site = new Site();
+  await using site = new SuggestingServer();
   await site.start();
   const messages = Object.values(TREES).flat().map(retained);
   await site.publish(...messages);
@@ -112,7 +112,7 @@ Deno.test("whichever topic of a tree is clicked first, each number has a plot, a
 });
 
 Deno.test("the manual's routes store the numbers of these trees, and of WeeWX", async () => {
-  await using site = new Site();
+  await using site = new SuggestingServer();
   await site.start();
   await site.add(
     examples("rfcs/manual/devices.md").flatMap(({ text }) => parse(text).ingest.routes),
@@ -138,7 +138,7 @@ Deno.test("the manual's routes store the numbers of these trees, and of WeeWX", 
 });
 
 Deno.test("the manual's ESPHome routes store every state, and no command or log", async () => {
-  await using site = new Site();
+  await using site = new SuggestingServer();
   await site.start();
   const { text } = examples("rfcs/manual/devices.md").find((it) => /living-room/.test(it.text))!;
   await site.add(parse(text).ingest.routes);
@@ -154,7 +154,7 @@ Deno.test("the manual's ESPHome routes store every state, and no command or log"
 });
 
 Deno.test("the rules of suggested tables", async (t) => {
-  await using site = new Site({ channels: "now: {type: latest}\nlog: {type: append}" });
+  await using site = new SuggestingServer({ channels: "now: {type: latest}\nlog: {type: append}" });
   await site.start();
   const rule = rulesOf(t);
 
@@ -397,7 +397,7 @@ Deno.test("the rules of suggested tables", async (t) => {
 });
 
 Deno.test("a removed table is suggested again for its level and form, and loses no row", async () => {
-  await using site = new Site();
+  await using site = new SuggestingServer();
   await site.start();
   await site.publish(
     ...([["car/a", 1], ["Car/a", 1], ["car/b", { value: 1 }]] as Sent[]).map(retained),

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { jsonLines, siteOn } from "../cli/channels/site.ts";
 import { outcomeOf } from "../support/in_process.ts";
-import { SECOND, Server } from "../support/server.ts";
+import { InProcessServer, SECOND } from "../support/server.ts";
 
 Deno.test("the page and --channels count deleted keys as records, but not as values", async () => {
-  await using server = await Server.start({ channels: "doors: {type: latest}" });
+  await using server = await InProcessServer.start({ channels: "doors: {type: latest}" });
   const counts = async () => {
     await server.time.pass(SECOND);
     const [{ records, values }] = (await server.answer("overview/channels")).rows;
@@ -31,7 +31,7 @@ Deno.test("--channels tells the values of a snapshot from its deleted keys", asy
 });
 
 Deno.test("channels of all types are sorted by the number that the page shows", async () => {
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: "doors: {type: latest}\nlog: {type: append}",
   });
   await server.publish(["doors/a", "open"], ["doors/b", "open"], ["log/a", "1"]);

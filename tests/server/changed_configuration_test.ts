@@ -2,20 +2,20 @@
 import assert from "node:assert/strict";
 import { START } from "../broker/rig.ts";
 import { command } from "../support/same_thread.ts";
-import { DAY, Server } from "../support/server.ts";
+import { DAY, InProcessServer } from "../support/server.ts";
 
 const ROLLUP = "rollups: [{table: hours, every: 1h, values: [v, w]}]";
 const COLUMNS = "columns: {v: REAL, w: REAL}";
 const route = (...keys: string[]) => `routes: [{filter: row/+, table: t, ${keys}}]`;
 
-async function warningsOf({ file }: Server): Promise<string> {
+async function warningsOf({ file }: InProcessServer): Promise<string> {
   const { code, stderr } = await command("--check-config", file, "--strict");
   assert.equal(code, 0, stderr);
   return stderr;
 }
 
 Deno.test("the check warns of each change that takes rows or figures out of queries, and of no other", async () => {
-  await using server = new Server({ ingest: route(COLUMNS, ROLLUP) });
+  await using server = new InProcessServer({ ingest: route(COLUMNS, ROLLUP) });
   // The check goes by the machine's clock.
   server.time.begin(Date.now() - START - 10 * DAY);
   await server.start();
@@ -57,7 +57,7 @@ Deno.test("the check warns of each change that takes rows or figures out of quer
 });
 
 Deno.test("a reload adds a channel and a table, and an invalid file changes nothing", async () => {
-  await using server = await Server.start({ channels: "log: {type: append}" });
+  await using server = await InProcessServer.start({ channels: "log: {type: append}" });
   const channels = "log: {type: append}\nnews: {type: append}";
   assert.equal(await server.reload({ channels, ingest: route("colums: {}") }), false);
   await server.publish(["news/a", "early"]);
@@ -68,7 +68,7 @@ Deno.test("a reload adds a channel and a table, and an invalid file changes noth
 });
 
 Deno.test("a channel that has left the file keeps its records until a deletion or a drop takes them", async () => {
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: "log: {type: append}\nold: {type: append}\nempty: {type: append}",
   });
   await server.publish(["log/a", "1"], ["old/a", "2"], ["old/b", "3"]);

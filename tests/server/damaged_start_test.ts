@@ -3,16 +3,16 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { zeroPage } from "../support/database.ts";
 import { command } from "../support/same_thread.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 
-async function stopped(): Promise<Server> {
-  const server = await Server.start({ channels: "log: {type: append}" });
+async function stopped(): Promise<InProcessServer> {
+  const server = await InProcessServer.start({ channels: "log: {type: append}" });
   await server.publish(["log/a", "1"], ["log/a", "2"]);
   await server.stop();
   return server;
 }
 
-const check = ({ file }: Server) => command("--check-config", file, "--strict");
+const check = ({ file }: InProcessServer) => command("--check-config", file, "--strict");
 
 Deno.test("by default a damaged file stops the start, and with salvage it is replaced and kept", async () => {
   await using server = await stopped();

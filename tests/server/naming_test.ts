@@ -4,7 +4,7 @@ import { cheapHash } from "../auth/cheap_hash.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
 import { INT32, sparkplug } from "../ingest/sparkplug.ts";
 import { subscribed } from "../support/clients.ts";
-import { SECOND, Server, type ServerOptions } from "../support/server.ts";
+import { InProcessServer, SECOND, type ServerOptions } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -13,22 +13,26 @@ const NAME = /miller/;
 
 const OF_THE_OVERVIEW = ["overview", "overview/status", "overview/bridges", "alerts"];
 
-async function watched(options: ServerOptions): Promise<Server> {
-  const server = new Server({ ...options, alerts: "broker: true" });
+async function watched(options: ServerOptions): Promise<InProcessServer> {
+  const server = new InProcessServer({ ...options, alerts: "broker: true" });
   const wallboard = `wallboard:${cheapHash("secret")}:/metrics,/v1/operations/overview\n`;
   Deno.writeTextFileSync(`${server.place.directory}/operators`, wallboard, { append: true });
   await server.start();
   return server;
 }
 
-async function seenBy(server: Server, operator: string, paths = OF_THE_OVERVIEW): Promise<string> {
+async function seenBy(
+  server: InProcessServer,
+  operator: string,
+  paths = OF_THE_OVERVIEW,
+): Promise<string> {
   const answers = await Promise.all(paths.map((path) => server.request(path, "GET", operator)));
   assert.ok(answers.every(({ status }) => status === 200));
   return answers.map(({ body }) => body).join("\n");
 }
 
 /** Waits until `path` gives the name to a full operator. The other one learns only `says` there. */
-async function assertHidden(server: Server, path: string, says: RegExp): Promise<void> {
+async function assertHidden(server: InProcessServer, path: string, says: RegExp): Promise<void> {
   await until(`${path} with a name`, async () => {
     await server.time.pass(5 * SECOND);
     return NAME.test(await seenBy(server, "operator", [path]));
@@ -38,7 +42,7 @@ async function assertHidden(server: Server, path: string, says: RegExp): Promise
   assert.doesNotMatch(await seenBy(server, "wallboard"), NAME);
 }
 
-async function leaveSession(server: Server, filter: string): Promise<void> {
+async function leaveSession(server: InProcessServer, filter: string): Promise<void> {
   using client = await WireClient.connected(server.port, {
     clientId: "miller",
     properties: { sessionExpiry: 86_400 },

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Server, type ServerOptions } from "../support/server.ts";
+import { InProcessServer, type ServerOptions } from "../support/server.ts";
 
 const RELEASED =
   "reloaded; addresses, channels, routes, limits and storage change with a restart only";
@@ -8,9 +8,9 @@ const bridge = (port: number) =>
   `bridges: {up: {peer: "tcp://127.0.0.1:${port}", client_id: c, topics: [{direction: both, filter: a}]}}`;
 
 Deno.test("a reload does not say that a channel, a route or an address that it has applied needs a restart", async () => {
-  await using peer = await Server.start();
-  await using otherPeer = await Server.start();
-  await using server = await Server.start({ more: bridge(peer.port) });
+  await using peer = await InProcessServer.start();
+  await using otherPeer = await InProcessServer.start();
+  await using server = await InProcessServer.start({ more: bridge(peer.port) });
   const saidAt = async (change: ServerOptions) => {
     const from = server.log.lines.length;
     // A bridge that is replaced waits for its last answers in steps of the clock.

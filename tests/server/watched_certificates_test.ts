@@ -8,14 +8,14 @@ import type { Certified } from "../support/certificates.ts";
 import { ask, basic } from "../support/http.ts";
 import { encodeConnect } from "../support/mqtt_bytes.ts";
 import { freePort } from "../support/ports.ts";
-import { DAY, Server } from "../support/server.ts";
+import { DAY, InProcessServer } from "../support/server.ts";
 import { devices, others, servedName, servers, write } from "../support/tls_listeners.ts";
 
 const PATH = "broker.mqtt.listen.tcp[watched]";
 const issue = (commonName: string, by = servers, more = {}) =>
   by.issue({ commonName, dns: ["localhost"], ...more });
 
-class Watching extends Server {
+class Watching extends InProcessServer {
   readonly unwatched = freePort();
   readonly #readings: unknown[] = [];
 

@@ -1,7 +1,7 @@
 /** What the broker does with Sparkplug births, as dead-node.md says: aliases, certificates and rebirths. */
 import assert from "node:assert/strict";
 import { INT32, sparkplug } from "../ingest/sparkplug.ts";
-import { MINUTE, type Sent, Server } from "../support/server.ts";
+import { InProcessServer, MINUTE, type Sent } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 
 const keys = (text: string) => `sparkplug: {${text}}`;
@@ -28,7 +28,7 @@ const data = (
 const death = (node: string): Sent => [`spBv1.0/g/NDEATH/${node}`, sparkplug(AT)];
 
 Deno.test("N90 the newest birth of each sender is its certificate, until the key is switched off", async () => {
-  await using server = await Server.start(OPTIONS);
+  await using server = await InProcessServer.start(OPTIONS);
   const certificates = () =>
     server.sql(
       "SELECT topic || ' ' || lower(hex(payload)) FROM latest_values WHERE topic GLOB '$sparkplug/*' AND length(payload) ORDER BY 1",
@@ -44,7 +44,7 @@ Deno.test("N90 the newest birth of each sender is its certificate, until the key
 });
 
 Deno.test("aliases are read by the last birth, also after a restart, and data after a death is a problem", async () => {
-  await using server = await Server.start(OPTIONS);
+  await using server = await InProcessServer.start(OPTIONS);
   await server.publish(birth("a", 1), data("a", 2), data("b", 3));
   await server.restart();
   await server.publish(data("a", 4));
@@ -66,7 +66,7 @@ Deno.test("aliases are read by the last birth, also after a restart, and data af
 });
 
 Deno.test("N94 a node with unknown aliases is asked at once, then after doubling waits, and not after its birth", async () => {
-  await using server = await Server.start(OPTIONS);
+  await using server = await InProcessServer.start(OPTIONS);
   const began = server.now;
   for (let minute = 0; minute < 20; minute++) {
     if (minute === 10) await server.publish(birth("a", minute));

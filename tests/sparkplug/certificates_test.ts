@@ -1,6 +1,6 @@
 /** Which births get a certificate, how long it stays, and what happens if it cannot be stored. */
 import assert from "node:assert/strict";
-import { Ear, lineOf, numbered, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, lineOf, numbered, publish, rule, to } from "../bridge/sites.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 import { AWARE, C, certificatesAt, DBIRTH, NBIRTH, untilCertificates } from "./aware.ts";
@@ -9,7 +9,7 @@ const ACTING = { actions: true, scopes: "everything" };
 const NOT_AUTHORIZED = 0x87;
 const QUOTA_EXCEEDED = 0x97;
 
-async function answerTo(site: Site, topic: string, payload: string): Promise<number> {
+async function answerTo(site: BridgeSite, topic: string, payload: string): Promise<number> {
   using client = await WireClient.connected(site.port, { clientId: "node" });
   await client.publish({ topic, payload, qos: 1 });
   return (await client.expect("puback")).reasonCode;
@@ -17,7 +17,7 @@ async function answerTo(site: Site, topic: string, payload: string): Promise<num
 
 for (const provider of ["sqlite", "memory"] as const) {
   Deno.test(`N90 each accepted birth gets a certificate, and nothing else does (${provider})`, async () => {
-    await using site = await Site.start({
+    await using site = await BridgeSite.start({
       provider,
       mqtt: AWARE,
       ...ACTING,
@@ -65,8 +65,8 @@ jobs: {type: queue, filter: "spBv1.0/jobs/#", max_bytes: 2KiB}`,
 
 Deno.test("N90 a birth that crosses a bridge in either direction gets a certificate", async () => {
   const channels = 'plant: {type: append, filter: "spBv1.0/#"}';
-  await using centre = await Site.start({ mqtt: AWARE, channels: undefined });
-  await using gateway = await Site.start({ channels });
+  await using centre = await BridgeSite.start({ mqtt: AWARE, channels: undefined });
+  await using gateway = await BridgeSite.start({ channels });
   const births = numbered(40, (n) => `spBv1.0/g/DBIRTH/n/d${n % 2}=${n}`);
   await publish(gateway, ...births);
   const rules = [
@@ -82,7 +82,7 @@ Deno.test("N90 a birth that crosses a bridge in either direction gets a certific
 });
 
 Deno.test("N91 only the broker publishes certificates, and only while they are on", async () => {
-  await using site = await Site.start(ACTING);
+  await using site = await BridgeSite.start(ACTING);
   await publish(site, `${NBIRTH}=unseen`, { topic: `${C}own`, payload: "mine", retain: true });
   await site.reload({ ...ACTING, mqtt: AWARE });
   await publish(site, `${DBIRTH}=seen`);
@@ -105,7 +105,7 @@ Deno.test("N91 only the broker publishes certificates, and only while they are o
 });
 
 Deno.test("N92 a certificate that cannot be stored is reported, and its birth is delivered", async () => {
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     mqtt: AWARE,
     actions: true,
     providerKeys: "max_bytes: 2MiB",

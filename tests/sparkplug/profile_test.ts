@@ -1,6 +1,6 @@
 /** The requirements of chapter 10 of Sparkplug 3.0 for an aware MQTT server, by their ids. */
 import assert from "node:assert/strict";
-import { Ear, lineOf, publish, Site } from "../bridge/sites.ts";
+import { BridgeSite, Ear, lineOf, publish } from "../bridge/sites.ts";
 import { sparkplug } from "../ingest/sparkplug.ts";
 import { subscribed } from "../support/clients.ts";
 import { WireClient } from "../support/wire.ts";
@@ -17,7 +17,7 @@ const BIRTHS = [{
 }];
 
 Deno.test("N90 the profile of a Sparkplug aware server", async (t) => {
-  await using site = await Site.start({ mqtt: AWARE });
+  await using site = await BridgeSite.start({ mqtt: AWARE });
   const will = async (topic: string, payload: Uint8Array | string, retain: boolean) => {
     const will = { topic, payload, qos: 1, retain };
     (await WireClient.connected(site.port, { level: 4, clientId: "node", will })).close();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { RebirthSchedule } from "../../src/sparkplug/rebirth_schedule.ts";
-import { Ear, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, publish, rule, to } from "../bridge/sites.ts";
 import { ManualTime } from "../broker/rig.ts";
 import { decodePayload } from "../../src/ingest/payloads/sparkplug_schema.ts";
 import { fields, INT32, sparkplug } from "../ingest/sparkplug.ts";
@@ -10,13 +10,13 @@ const ON = "sparkplug: {request_rebirth: true}";
 
 Deno.test("N94 a centre asks a node behind a gateway for a rebirth, once", async () => {
   const ingest = 'routes: [{filter: "north/spBv1.0/#", table: plant, payload: sparkplug}]';
-  await using centre = await Site.start({ mqtt: ON });
+  await using centre = await BridgeSite.start({ mqtt: ON });
   await centre.reload({ mqtt: ON, ingest });
   const rules = [
     rule("out", "spBv1.0/#", { topic: "north/spBv1.0/$#" }),
     rule("in", "north/spBv1.0/+/NCMD/+", { topic: "spBv1.0/$1/NCMD/$2" }),
   ];
-  await using gateway = await Site.start({ bridges: { up: to(centre, rules) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(centre, rules) } });
   await gateway.bridge();
   using nodes = await Ear.at(gateway, "spBv1.0/+/NCMD/+");
   const data = (rest: string) => ({
@@ -48,7 +48,7 @@ Deno.test("N94 a centre asks a node behind a gateway for a rebirth, once", async
 });
 
 Deno.test("a channel with start: tail passes a request on, and does not replay it", async () => {
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     mqtt: ON,
     ingest: 'routes: [{filter: "spBv1.0/#", table: plant, payload: sparkplug}]',
     channels: 'plant: {type: append, filter: "spBv1.0/#", start: tail}',

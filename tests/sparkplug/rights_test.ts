@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { status, TestBackEnd } from "../auth/http/back_end.ts";
 import { Receiver } from "../bridge/receiver.ts";
-import { publish, Site } from "../bridge/sites.ts";
+import { BridgeSite, publish } from "../bridge/sites.ts";
 import { Gateway } from "../http/gateway.ts";
 import { left, taken } from "../support/clients.ts";
 import { acl, Guarded, SECRET } from "../support/guarded.ts";
@@ -136,7 +136,7 @@ users: {curious: [curious]}
 anonymous: [node]`,
       bridges: { hook: receiver.webhook([`${C}#`], { local_user: "curious" }) },
     });
-    await using site = await Site.start(plan("spBv1.0/#", AWARE));
+    await using site = await BridgeSite.start(plan("spBv1.0/#", AWARE));
     const connect = (clientId: string) =>
       WireClient.connected(site.port, {
         ...{ clientId, userName: "curious", password: SECRET },

@@ -8,7 +8,7 @@ import { foldAdoptedLog, hasForeignLog } from "../../src/storage/damage/files/fo
 import { isEmptied } from "../../src/storage/damage/files/log_file.ts";
 import { ManualTime, RecordingLog } from "../broker/rig.ts";
 import { openDatabase } from "../support/database.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { inDirectory } from "./migrate/support.ts";
 
 const [HEADER, FRAME] = [32, 24 + 512];
@@ -193,7 +193,7 @@ Deno.test(
   "Z5 the copy that root's salvage reads has the owner of its folder, in case a kill leaves it",
   { ignore: Deno.uid() !== 0 },
   async () => {
-    await using server = await Server.start();
+    await using server = await InProcessServer.start();
     await server.stop();
     const { directory, database } = server.place;
     Deno.chownSync(directory, 65_534, 65_533);

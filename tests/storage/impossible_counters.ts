@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
-import type { Plant } from "../operations/plant.ts";
+import type { OperatedPlant } from "../operations/plant.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
 /** @param sql runs a statement on the database of the stopped broker */
-export async function assertImpossibleCountersRefuse(plant: Plant, sql: (text: string) => unknown) {
+export async function assertImpossibleCountersRefuse(
+  plant: OperatedPlant,
+  sql: (text: string) => unknown,
+) {
   const { broker } = plant;
   await broker.stop();
   await sql("UPDATE channels SET floor = 1000 WHERE name = 'readings'");

@@ -54,7 +54,7 @@ export interface ServerOptions extends BrokerOptions {
 /** A payload that is neither text nor bytes is sent as JSON. */
 export type Sent = readonly [topic: string, payload: unknown, more?: Partial<PublishOptions>];
 
-export class Server implements AsyncDisposable {
+export class InProcessServer implements AsyncDisposable {
   readonly time = new ManualTime();
   readonly log = new RecordingLog();
   readonly place = temporaryPlace();
@@ -70,8 +70,8 @@ export class Server implements AsyncDisposable {
     this.configure({});
   }
 
-  static async start(options: ServerOptions = {}): Promise<Server> {
-    const server = new Server(options);
+  static async start(options: ServerOptions = {}): Promise<InProcessServer> {
+    const server = new InProcessServer(options);
     await server.start();
     return server;
   }

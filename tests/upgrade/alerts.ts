@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { AlertSite } from "../alerts/site.ts";
 import { ScriptedPeer } from "../bridge/peers.ts";
-import { Server } from "../interop/postgresql/support/server.ts";
+import { PostgresServer } from "../interop/postgresql/support/server.ts";
 import { dump } from "../interop/postgresql/support/stored.ts";
 import { runToEnd } from "../support/broker_process.ts";
 import { sleep, until } from "../support/wait.ts";
@@ -36,7 +36,7 @@ const meters = (values: string[]) => ({
 interface StoredAt {
   /** The folder in fixtures/stored whose files the broker starts with. */
   readonly folder?: string;
-  readonly server?: Server;
+  readonly server?: PostgresServer;
 }
 
 function start(kind: Kind, peer: ScriptedPeer, values: string[], { folder, server }: StoredAt) {
@@ -81,7 +81,12 @@ async function importHistory({ broker }: AlertSite): Promise<void> {
   await broker.startAgain();
 }
 
-function rolledUp(site: AlertSite, server: Server | undefined, value: string, expected: number) {
+function rolledUp(
+  site: AlertSite,
+  server: PostgresServer | undefined,
+  value: string,
+  expected: number,
+) {
   const sql = `SELECT sum(${value}_sum) FROM meters_daily`;
   return until(`the sum ${expected} of ${value}`, async () => {
     const [sum] = (await server?.sql("saguin", sql))?.[0] ?? query(site.broker.database, sql);
@@ -89,7 +94,7 @@ function rolledUp(site: AlertSite, server: Server | undefined, value: string, ex
   });
 }
 
-async function storeReadings(site: AlertSite, server?: Server): Promise<void> {
+async function storeReadings(site: AlertSite, server?: PostgresServer): Promise<void> {
   await site.publish(["meter/a", { n: 10, m: 100, old: 1 }]);
   await importHistory(site);
   await rolledUp(site, server, "n", 40);
@@ -111,7 +116,7 @@ async function storeReadings(site: AlertSite, server?: Server): Promise<void> {
   }
 }
 
-async function store(kind: Kind, target: string, server?: Server): Promise<void> {
+async function store(kind: Kind, target: string, server?: PostgresServer): Promise<void> {
   using peer = new ScriptedPeer();
   await using site = await start(kind, peer, ["n", "old"], { server });
   if (kind !== "snapshots") await storeReadings(site, server);
@@ -146,7 +151,7 @@ export async function findAlerts(kind: Kind, at: StoredAt): Promise<void> {
   assert.equal(code, 0, stdout + stderr);
 }
 
-async function findReadings(site: AlertSite, server?: Server): Promise<void> {
+async function findReadings(site: AlertSite, server?: PostgresServer): Promise<void> {
   // The release has finished this file, so it adds nothing.
   await importHistory(site);
   await site.publish(
@@ -181,6 +186,6 @@ async function findReadings(site: AlertSite, server?: Server): Promise<void> {
 
 if (import.meta.main) {
   const [target] = Deno.args;
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   await Promise.all([...KINDS.map((kind) => store(kind, target)), store("killed", target, server)]);
 }

@@ -5,7 +5,7 @@
  *     deno run -A tests/upgrade/columns.ts EXECUTABLE fixtures/stored/schema-21
  */
 import { gunzipSync, gzipSync } from "node:zlib";
-import { Server } from "../interop/postgresql/support/server.ts";
+import { PostgresServer } from "../interop/postgresql/support/server.ts";
 import { dump } from "../interop/postgresql/support/stored.ts";
 import {
   BrokerProcess,
@@ -66,7 +66,7 @@ if (import.meta.main) {
   file.close();
   Deno.writeFileSync(`${folder}/columns.db.gz`, gzipSync(Deno.readFileSync(onFile.database)));
   if (schema > 20) {
-    await using server = await Server.start();
+    await using server = await PostgresServer.start();
     await using _onServer = await store(server.url);
     for (const sql of USERS_SQL) await server.sql("saguin", sql);
     Deno.writeFileSync(`${folder}/columns.sql.gz`, gzipSync(await dump(server)));

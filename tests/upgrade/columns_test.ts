@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Plant } from "../ingest/plant.ts";
+import { IngestPlant } from "../ingest/plant.ts";
 import { temporaryPlace } from "../support/broker_process.ts";
 import { fixture, routesOf, UPGRADED, UPGRADED_TIMES } from "./columns.ts";
 import { RELEASES } from "./contents.ts";
@@ -9,7 +9,7 @@ for (const { commit, schema, folder } of RELEASES) {
     const { directory, database } = temporaryPlace();
     Deno.writeFileSync(database, fixture(folder, "columns.db"), { mode: 0o600 });
     {
-      await using plant = await Plant.start({ ingest: routesOf(schema) }, database);
+      await using plant = await IngestPlant.start({ ingest: routesOf(schema) }, database);
       const rows = (sql: string) => plant.sql(sql).map(Object.values);
       assert.deepEqual(rows("PRAGMA integrity_check"), [["ok"]]);
       assert.deepEqual(rows("SELECT name, v FROM things ORDER BY _id"), UPGRADED);

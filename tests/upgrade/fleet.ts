@@ -12,9 +12,9 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { FAKETIME } from "../alerts/site.ts";
 import { healed, retained, rowsAt } from "../bridge/disks.ts";
 import { Receiver } from "../bridge/receiver.ts";
-import { Ear, numbered, type Plan, publish, rule, Site, to } from "../bridge/sites.ts";
+import { BridgeSite, Ear, numbered, type Plan, publish, rule, to } from "../bridge/sites.ts";
 import { fill, topicsIn } from "../crash/on_damage.ts";
-import { Server } from "../interop/postgresql/support/server.ts";
+import { PostgresServer } from "../interop/postgresql/support/server.ts";
 import { dump } from "../interop/postgresql/support/stored.ts";
 import { executable, type Place, runToEnd, temporaryPlace } from "../support/broker_process.ts";
 import { zeroPage } from "../support/database.ts";
@@ -51,7 +51,7 @@ const TABLES = [["meter/#", "meters", "30d"], ["old/#", "brief", "1s"]].map(
 /** Where the two brokers keep their data. Each has its own schema on the server. */
 interface Storage {
   readonly kind: Kind;
-  readonly server?: Server;
+  readonly server?: PostgresServer;
 }
 
 const hasTables = ({ kind }: Storage) => kind !== "snapshots";
@@ -80,14 +80,14 @@ function gatewayPlan(storage: Storage, { directory }: Place, bridges: Plan["brid
   };
 }
 
-function bridgesTo(centre: Site, phone: Receiver): Plan["bridges"] {
+function bridgesTo(centre: BridgeSite, phone: Receiver): Plan["bridges"] {
   return {
     up: to(centre, [rule("out", "log/#", { resend_lost: true })], { status_topic: "status" }),
     phone: phone.webhook(["lamp"], { send_existing_values: true }),
   };
 }
 
-async function importHistory({ broker }: Site, zone: string) {
+async function importHistory({ broker }: BridgeSite, zone: string) {
   const file = `${broker.directory}/history.csv`;
   Deno.writeTextFileSync(file, HISTORY);
   const flags = ["--table=meters", `--time-zone=${zone}`, "--config", broker.configurationPath];
@@ -95,15 +95,19 @@ async function importHistory({ broker }: Site, zone: string) {
   return { code, said: stdout + stderr };
 }
 
-async function column({ server }: Storage, { broker }: Site, sql: string): Promise<unknown[]> {
+async function column(
+  { server }: Storage,
+  { broker }: BridgeSite,
+  sql: string,
+): Promise<unknown[]> {
   return (await server?.sql("saguin", sql))?.map(([cell]) => cell) ?? query(broker.database, sql);
 }
 
-async function sums(storage: Storage, gateway: Site): Promise<number[]> {
+async function sums(storage: Storage, gateway: BridgeSite): Promise<number[]> {
   return (await column(storage, gateway, "SELECT n_sum FROM meters_daily ORDER BY 1")).map(Number);
 }
 
-async function storeSalvage({ broker }: Site): Promise<void> {
+async function storeSalvage({ broker }: BridgeSite): Promise<void> {
   await fill(broker, "events");
   await broker.stop();
   zeroPage(broker.database, "records");
@@ -115,7 +119,7 @@ async function storeSalvage({ broker }: Site): Promise<void> {
   await broker.line(/a damaged database was salvaged/);
 }
 
-async function storeUndated(gateway: Site): Promise<void> {
+async function storeUndated(gateway: BridgeSite): Promise<void> {
   const { broker } = gateway;
   await broker.stop();
   const seconds = Math.round(Date.now() / 1_000) - 60;
@@ -128,7 +132,12 @@ async function storeUndated(gateway: Site): Promise<void> {
 }
 
 /** Ends a broker in the way of the kind, and keeps what it has stored under `name`. */
-async function keep({ kind, server }: Storage, { broker }: Site, target: string, name: string) {
+async function keep(
+  { kind, server }: Storage,
+  { broker }: BridgeSite,
+  target: string,
+  name: string,
+) {
   // Acknowledgements are written a moment after they came, and nothing tells a client when.
   await sleep(1_000);
   await broker[kind === "killed" ? "kill" : "stop"]();
@@ -153,9 +162,9 @@ function write(path: string, bytes: Uint8Array, mode?: number): void {
 
 async function store(storage: Storage, target: string): Promise<void> {
   using phone = new Receiver();
-  await using centre = await Site.start(centrePlan(storage));
+  await using centre = await BridgeSite.start(centrePlan(storage));
   const place = temporaryPlace();
-  await using gateway = await Site.start(gatewayPlan(storage, place, {}), place);
+  await using gateway = await BridgeSite.start(gatewayPlan(storage, place, {}), place);
   const { broker } = gateway;
   if (isSqlite(storage)) await storeSalvage(gateway);
   await publish(gateway, retained("lamp=on"));
@@ -201,11 +210,14 @@ function unpacked({ kind, server }: Storage, folder: string, name: string): Plac
 /** Fails unless the brokers go on from each note that a release has left in `folder`. */
 export async function findFleet(storage: Storage, folder: string): Promise<void> {
   using phone = new Receiver();
-  await using centre = await Site.start(centrePlan(storage), unpacked(storage, folder, "centre"));
+  await using centre = await BridgeSite.start(
+    centrePlan(storage),
+    unpacked(storage, folder, "centre"),
+  );
   assert.deepEqual(await rowsAt(centre, "t"), READINGS.slice(0, BACKED_UP));
   const place = unpacked(storage, folder, "gateway");
   const plan = gatewayPlan(storage, place, bridgesTo(centre, phone));
-  await using gateway = await Site.start(plan, place);
+  await using gateway = await BridgeSite.start(plan, place);
 
   // The gateway learns from both notes what the centre has lost, and sends only that.
   await until("the refill", async () => (await rowsAt(centre, "t")).length >= READINGS.length);
@@ -226,7 +238,7 @@ export async function findFleet(storage: Storage, folder: string): Promise<void>
   assert.equal(code, 0, stdout + stderr);
 }
 
-async function findSalvage(gateway: Site): Promise<void> {
+async function findSalvage(gateway: BridgeSite): Promise<void> {
   const status = await gateway.get("/v1/operations/overview/status");
   const report = /channel events: [^"]*offsets (\d+)-(\d+)[^"]*The old file is in ([\w.-]+)/;
   assert.match(status, report);
@@ -240,7 +252,7 @@ async function findSalvage(gateway: Site): Promise<void> {
   assert.deepEqual(reader.heard.map(({ topic }) => topic), [...saved, "events/end"]);
 }
 
-async function findTables(storage: Storage, gateway: Site): Promise<void> {
+async function findTables(storage: Storage, gateway: BridgeSite): Promise<void> {
   // The rollup lacks an undated row that retention has deleted since.
   const series = "series?time=received_at&values=n&every=1d&from=2026-12-01&to=2026-12-02";
   assert.match(await gateway.get(`/v1/operations/ingest/brief/${series}`), /clock was not set/);
@@ -262,7 +274,7 @@ async function findTables(storage: Storage, gateway: Site): Promise<void> {
 
 if (import.meta.main) {
   const [target] = Deno.args;
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   for (const kind of KINDS) await store({ kind }, target);
   await store({ kind: "killed", server }, target);
 }

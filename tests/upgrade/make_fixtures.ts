@@ -11,7 +11,7 @@
  */
 import { gzipSync } from "node:zlib";
 import { processorSeconds } from "../../bench/support/measure.ts";
-import { Server } from "../interop/postgresql/support/server.ts";
+import { PostgresServer } from "../interop/postgresql/support/server.ts";
 import { dump, storedIn } from "../interop/postgresql/support/stored.ts";
 import { BrokerProcess, temporaryPlace } from "../support/broker_process.ts";
 import { Contents, KINDS, RELEASES } from "./contents.ts";
@@ -55,7 +55,7 @@ for (const kind of KINDS) {
 
 // The first release had no PostgreSQL provider.
 if (schema > RELEASES[0].schema) {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   const contents = new Contents("killed", { schema, postgresql: storedIn(server) });
   await using broker = await BrokerProcess.start(
     contents.configuration,

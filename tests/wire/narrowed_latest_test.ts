@@ -6,7 +6,7 @@ import { askAt } from "../http/gateway.ts";
 import { left, nothingBeforeMarker, subscribed, takenAll } from "../support/clients.ts";
 import { text } from "../support/house.ts";
 import { freePort } from "../support/ports.ts";
-import { Server } from "../support/server.ts";
+import { InProcessServer } from "../support/server.ts";
 import { until } from "../support/wait.ts";
 import { WireClient } from "../support/wire.ts";
 
@@ -18,7 +18,11 @@ const DOOR = "site/doors/front";
 const VALVE = "site/valves/main";
 
 /** Asserts that `client` gets these values, in any order, and no other. */
-async function gets(server: Server, client: WireClient, ...values: string[]): Promise<void> {
+async function gets(
+  server: InProcessServer,
+  client: WireClient,
+  ...values: string[]
+): Promise<void> {
   const got = await takenAll(client, values.length);
   assert.deepEqual(got.map((each) => `${each.topic}=${text(each)}`).sort(), values);
   using writer = await WireClient.connected(server.port);
@@ -27,7 +31,7 @@ async function gets(server: Server, client: WireClient, ...values: string[]): Pr
 
 Deno.test("02b 11 after a narrower filter, no reader gets the old value of a lost topic", async () => {
   const http = freePort();
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: WIDE,
     broker: `http: {listen: {tcp: {address: "127.0.0.1:${http}"}}}`,
   });
@@ -61,7 +65,7 @@ Deno.test("02b 11 after a narrower filter, no reader gets the old value of a los
 });
 
 Deno.test("02b 11 a value inside the filter is still served when a new channel takes its topic", async () => {
-  await using server = await Server.start({ channels: WIDE });
+  await using server = await InProcessServer.start({ channels: WIDE });
   await server.publish([VALVE, "open"]);
   await server.reload({ channels: `${WIDE}\n${VALVES}` });
   using reader = await WireClient.connected(server.port);
@@ -73,7 +77,7 @@ Deno.test("02b 11 a bridge does not send the waiting value of a topic that the c
   using peer = new ScriptedPeer();
   const bridges = (port: number) =>
     `bridges: ${JSON.stringify({ up: to({ port }, [rule("out", "site/#")]) })}\n`;
-  await using server = await Server.start({ channels: WIDE, more: bridges(freePort()) });
+  await using server = await InProcessServer.start({ channels: WIDE, more: bridges(freePort()) });
   await server.publish([VALVE, "open"], [DOOR, "shut"]);
   server.configure({ channels: NARROW, more: bridges(peer.port) });
   await server.restart();
@@ -85,7 +89,7 @@ Deno.test("02b 11 a bridge does not send the waiting value of a topic that the c
 Deno.test("02b 11 a narrower filter takes no record from an append channel and no job from a queue", async () => {
   const channels = (level: string) =>
     `log: {type: append, filter: log/${level}#}\njobs: {type: queue, filter: jobs/${level}#}`;
-  await using server = await Server.start({ channels: channels("") });
+  await using server = await InProcessServer.start({ channels: channels("") });
   await server.publish(["log/out/1", "record"], ["jobs/out/1", "job"]);
   server.configure({ channels: channels("in/") });
   await server.restart();

@@ -8,7 +8,7 @@ import {
   temporaryPlace,
 } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
-import { Server } from "../../support/server.ts";
+import { InProcessServer } from "../../support/server.ts";
 import { sleep } from "../../support/wait.ts";
 
 export type Configuration = BrokerOptions & { readonly more: string };
@@ -39,7 +39,7 @@ export const IN_PROCESS: BrokerKind = {
   isOld: false,
   pause: () => Promise.resolve(),
   async start(configuration) {
-    const server = await Server.start(configuration);
+    const server = await InProcessServer.start(configuration);
     return {
       port: server.port,
       operationsPort: server.operationsPort,

@@ -2,11 +2,11 @@
 import type { ConnectOptions, PublishOptions } from "../../support/mqtt_bytes.ts";
 import { WireClient } from "../../support/wire.ts";
 import type { Life, Move, Trouble } from "./history.ts";
-import { COLD, HOT, type Site } from "./site.ts";
+import { COLD, type GatewayAndCentre, HOT } from "./site.ts";
 
 /** The site, and what it goes through at present. */
 export interface Scene {
-  site: Site;
+  site: GatewayAndCentre;
   round: number;
   trouble: Trouble;
   /** Counts the moments of all devices. */

@@ -5,7 +5,7 @@ import type { Device, Scene } from "./device.ts";
 import { exemptKind } from "./exemptions.ts";
 import { hasOutage, hasRestart, type History, isFull, type Life, MOST_STEPS } from "./history.ts";
 import { SparkplugNode } from "./node.ts";
-import { type Place, PLACES, Site } from "./site.ts";
+import { GatewayAndCentre, type Place, PLACES } from "./site.ts";
 import { situationsOf, situationsOfRemoved } from "./situations.ts";
 import { StatusDevice } from "./status_device.ts";
 import { type Truth, truthsOf } from "./truth.ts";
@@ -33,7 +33,7 @@ export async function play(history: History, kind: BrokerKind): Promise<Verdict[
   const scene = { round: 0, trouble: "none", moments: 0 } as Scene;
   const lives = history.lives.map((life, i) => devicesOf(life, `d${i}`, scene));
   const users = new Set(lives.flat().filter(isStatus).flatMap(({ user }) => user ?? []));
-  await using _ = scene.site = await Site.start(kind, [...users.add("fleet")]);
+  await using _ = scene.site = await GatewayAndCentre.start(kind, [...users.add("fleet")]);
   using player = new Player(history, lives, scene);
   for (const round of history.troubles.keys()) await player.play(round);
   return player.verdicts;

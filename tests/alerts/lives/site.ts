@@ -83,7 +83,7 @@ function bridges(port: number, hasStrictOrder: boolean): object {
   };
 }
 
-export class Site implements AsyncDisposable {
+export class GatewayAndCentre implements AsyncDisposable {
   readonly #held = new AsyncDisposableStack();
   readonly #directory = temporaryPlace().directory;
   #brokers!: Record<Place, RunningBroker>;
@@ -97,8 +97,8 @@ export class Site implements AsyncDisposable {
 
   private constructor(readonly kind: BrokerKind, private users: readonly string[]) {}
 
-  static async start(kind: BrokerKind, users: readonly string[]): Promise<Site> {
-    const site = new Site(kind, users);
+  static async start(kind: BrokerKind, users: readonly string[]): Promise<GatewayAndCentre> {
+    const site = new GatewayAndCentre(kind, users);
     try {
       await site.#start();
     } catch (error) {

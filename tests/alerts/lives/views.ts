@@ -1,5 +1,5 @@
 /** Reads what a broker says of the devices, as an operator would. */
-import type { Place, Site } from "./site.ts";
+import type { GatewayAndCentre, Place } from "./site.ts";
 
 export const TABLE_VIEWS = ["last", "devices", "changes"] as const;
 export type View = "alert" | typeof TABLE_VIEWS[number];
@@ -24,7 +24,7 @@ export interface Shown {
 const LONGEST_LIST_MS = 3_000;
 
 /** If a busy machine has cut a list of devices short, this asks for each of its topics alone. */
-async function rowsAt(site: Site, place: Place, path: string): Promise<Row[]> {
+async function rowsAt(site: GatewayAndCentre, place: Place, path: string): Promise<Row[]> {
   const { rows, took_ms = 0 } = await site.answer(place, `ingest/${path}`);
   if (took_ms < LONGEST_LIST_MS) return rows;
   const [route, query] = path.split("?");
@@ -37,7 +37,11 @@ async function rowsAt(site: Site, place: Place, path: string): Promise<Row[]> {
   return whole;
 }
 
-export async function shownAt(site: Site, place: Place, withTables: boolean): Promise<Shown> {
+export async function shownAt(
+  site: GatewayAndCentre,
+  place: Place,
+  withTables: boolean,
+): Promise<Shown> {
   const dead = { alert: new Set(), last: new Set(), devices: new Set(), changes: new Set() };
   const shown = { dead, hot: new Set() } as Shown;
   for (const { rule, topic, by } of (await site.answer(place, "alerts")).alerts) {

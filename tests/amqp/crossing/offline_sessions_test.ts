@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { durable, left, subscribed, taken } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
-import { Server } from "../../support/server.ts";
+import { InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { AmqpClient } from "../support/client.ts";
@@ -91,7 +91,7 @@ Deno.test("B12 a device that wakes while a returned message waits for its turn d
 
 Deno.test("a table and a bridge's buffer take a mandatory message, but a link that is down does not", async () => {
   const port = freePort();
-  await using _server = await Server.start({
+  await using _server = await InProcessServer.start({
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,
     more: `
 ingest:

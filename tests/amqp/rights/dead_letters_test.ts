@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../support/wait.ts";
 import * as amqp from "../support/amqp_bytes.ts";
-import { ALL_NAMES, ALL_TOPICS, boundQueue, Site } from "../support/site.ts";
+import { ALL_NAMES, ALL_TOPICS, boundQueue, RightsSite } from "../support/site.ts";
 
 const ROOT = [ALL_NAMES, ALL_TOPICS];
 
@@ -16,7 +16,7 @@ function deadLettering(queue: string, exchange: string, key?: string): Uint8Arra
 
 Deno.test("R13 a denial of reading holds for dead letters that came through amq.topic", async () => {
   const denials = ["secret/#", "v1.0/key"].map((topic) => ({ topic, deny: ["read"] }));
-  await using site = await Site.start({ root: ROOT, spy: [ALL_NAMES, ...denials] });
+  await using site = await RightsSite.start({ root: ROOT, spy: [ALL_NAMES, ...denials] });
   await site.does(
     "root",
     amqp.exchangeDeclare(1, "dlx", "topic", { durable: true }),
@@ -44,7 +44,7 @@ Deno.test("R13 a denial of reading holds for dead letters that came through amq.
 
 Deno.test("A81 R13 a client's own x-death neither withholds a dead letter nor hides its topic", async () => {
   const spy = [ALL_NAMES, { topic: "secret/#", deny: ["read"] }];
-  await using site = await Site.start({ root: ROOT, spy });
+  await using site = await RightsSite.start({ root: ROOT, spy });
   await site.does(
     "root",
     amqp.exchangeDeclare(1, "dlx", "fanout", { durable: true }),
@@ -72,7 +72,10 @@ Deno.test("A81 R13 a client's own x-death neither withholds a dead letter nor hi
 });
 
 Deno.test("R16 a dead letter reaches no binding that matches only by the dots in a level", async () => {
-  await using site = await Site.start({ root: ROOT, dev: [{ topic: "home/+", allow: ["write"] }] });
+  await using site = await RightsSite.start({
+    root: ROOT,
+    dev: [{ topic: "home/+", allow: ["write"] }],
+  });
   await site.does(
     "root",
     amqp.exchangeDeclare(1, "dlx", "topic", { durable: true }),
@@ -97,7 +100,7 @@ Deno.test("R16 a dead letter reaches no binding that matches only by the dots in
 
 for (const key of ["orders.new", undefined]) {
   Deno.test(`R15 a user who may write the topic takes over a delay queue with the key ${key}`, async () => {
-    await using site = await Site.start({ root: ROOT, setup: [ALL_NAMES] });
+    await using site = await RightsSite.start({ root: ROOT, setup: [ALL_NAMES] });
     const delay = deadLettering("orders.delay", "amq.topic", key);
     await site.does("root", ...boundQueue("out", "orders.#"));
     await site.does("setup", delay);

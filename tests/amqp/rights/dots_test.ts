@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../support/wait.ts";
 import * as amqp from "../support/amqp_bytes.ts";
-import { ALL_NAMES, ALL_TOPICS, boundQueue, type Rule, Site } from "../support/site.ts";
+import { ALL_NAMES, ALL_TOPICS, boundQueue, RightsSite, type Rule } from "../support/site.ts";
 
 const CHANNELS = `events: {type: append, filter: iot/#}
 state: {type: latest, filter: iot/+/state}
@@ -46,7 +46,7 @@ const CASES: [Rule[], string, string[], string[]][] = [
 ];
 
 Deno.test("R16 a binding that matches only by dots gets a copy only under a key of the publisher", async () => {
-  await using site = await Site.start({ root: ROOT, "dev.1": [] }, { channels: CHANNELS });
+  await using site = await RightsSite.start({ root: ROOT, "dev.1": [] }, { channels: CHANNELS });
   let withheld = 0;
   for (const [rules, topic, served, passed] of CASES) {
     await site.reload({ root: ROOT, "dev.1": rules });
@@ -73,7 +73,7 @@ Deno.test("R16 a binding that matches only by dots gets a copy only under a key 
 });
 
 Deno.test("R16 dots are checked for a Will and behind further exchanges, and a withheld copy needs no room", async () => {
-  await using site = await Site.start({ root: [ALL_NAMES, ALL_TOPICS], panel: PANEL });
+  await using site = await RightsSite.start({ root: [ALL_NAMES, ALL_TOPICS], panel: PANEL });
   const full = { "x-max-length": 0, "x-overflow": "reject-publish" };
   await site.does(
     "root",
@@ -93,7 +93,11 @@ Deno.test("R16 dots are checked for a Will and behind further exchanges, and a w
 
 Deno.test("R16 with dotted_levels: route only a deny withholds a copy or a dead letter", async () => {
   const config = { channels: CHANNELS };
-  await using site = await Site.start({ root: ROOT, "dev.1": [] }, config, "dotted_levels: route");
+  await using site = await RightsSite.start(
+    { root: ROOT, "dev.1": [] },
+    config,
+    "dotted_levels: route",
+  );
   for (const [rules, topic, served, passed] of CASES) {
     await site.reload({ root: ROOT, "dev.1": rules });
     const keys = [...served, ...passed];

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import * as amqp from "../support/amqp_bytes.ts";
-import { ALL_TOPICS, Site } from "../support/site.ts";
+import { ALL_TOPICS, RightsSite } from "../support/site.ts";
 
 Deno.test("a further virtual host admits only users with a rule for it, and only to that rule's names", async () => {
-  await using site = await Site.start({
+  await using site = await RightsSite.start({
     clerk: [{ amqp: "orders", vhost: "shop", allow: ["configure"] }],
     stranger: [ALL_TOPICS],
   });

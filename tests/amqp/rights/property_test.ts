@@ -14,7 +14,14 @@ import { seeded } from "../../support/random.ts";
 import { plainMatches } from "../../topics/oracle.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { TX_COMMIT, TX_SELECT } from "../support/shortcuts.ts";
-import { ALL_NAMES, ALL_TOPICS, boundQueue, type Rule, type Rules, Site } from "../support/site.ts";
+import {
+  ALL_NAMES,
+  ALL_TOPICS,
+  boundQueue,
+  RightsSite,
+  type Rule,
+  type Rules,
+} from "../support/site.ts";
 
 const CHANNELS = `log: {type: append, filter: log/#, start: tail}
 state: {type: latest, filter: log/+/state}`;
@@ -64,7 +71,7 @@ const keyOf = (topic: string) => topic.replaceAll("/", ".").replaceAll("+", "*")
 
 /** One reader or writer in a play. `name` is its own, for queues and exchanges. */
 interface Part {
-  readonly site: Site;
+  readonly site: RightsSite;
   readonly user: string;
   readonly name: string;
 }
@@ -290,7 +297,7 @@ function assertPermitted(rules: Rules, reader: Drawn<"readers">, writer: Drawn<"
 }
 
 /** Returns what the users achieved, as sentences that are equal between plays. */
-async function play(site: Site, scenario: Scenario, rules: Rules): Promise<Set<string>> {
+async function play(site: RightsSite, scenario: Scenario, rules: Rules): Promise<Set<string>> {
   const { keys, lockedDownLater } = scenario;
   const achieved = new Set<string>();
   const id = crypto.randomUUID();
@@ -338,7 +345,7 @@ async function play(site: Site, scenario: Scenario, rules: Rules): Promise<Set<s
 }
 
 async function playAndClear(
-  site: Site,
+  site: RightsSite,
   scenario: Scenario,
   reduced: boolean,
 ): Promise<Set<string>> {
@@ -357,7 +364,9 @@ async function playAndClear(
 }
 
 Deno.test("R19 removing a grant never allows more, and nobody receives what the file forbids", async () => {
-  await using site = await Site.start({ root: ROOT, ann: [], bob: [] }, { channels: CHANNELS });
+  await using site = await RightsSite.start({ root: ROOT, ann: [], bob: [] }, {
+    channels: CHANNELS,
+  });
   let [deliveries, narrowed] = [0, 0];
   await fc.assert(
     fc.asyncProperty(scenarios, async (scenario) => {
@@ -382,7 +391,7 @@ Deno.test("R19 removing a grant never allows more, and nobody receives what the 
 const HOSTS = ["/", "shop", "lab"];
 
 Deno.test("nothing passes between virtual hosts, and a rule counts only in its own host", async () => {
-  await using site = await Site.start({
+  await using site = await RightsSite.start({
     root: [...ROOT, { ...ALL_NAMES, vhost: "*" }],
     ann: ROOT,
     bob: [{ ...ALL_NAMES, vhost: "shop" }, { amqp: "unused", vhost: "lab", allow: ["read"] }],

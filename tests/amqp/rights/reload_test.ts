@@ -1,10 +1,13 @@
 /** A reload gives no known user the rights that come from having no rule. */
 import assert from "node:assert/strict";
 import * as amqp from "../support/amqp_bytes.ts";
-import { ALL_NAMES, boundQueue, Site } from "../support/site.ts";
+import { ALL_NAMES, boundQueue, RightsSite } from "../support/site.ts";
 
 Deno.test("R15 a user whose last topic rule is removed by a reload cannot bind every topic", async () => {
-  await using site = await Site.start({ app: [{ topic: "home/#", allow: ["read"] }], bare: [] });
+  await using site = await RightsSite.start({
+    app: [{ topic: "home/#", allow: ["read"] }],
+    bare: [],
+  });
   await site.broker.line(/implicit AMQP rights.* role=bare .*implicit_amqp_rights: refuse/);
   for (let reloads = 0; reloads < 2; reloads++) {
     await site.reload({ app: [], bare: [] });
@@ -18,7 +21,7 @@ Deno.test("R15 a user whose last topic rule is removed by a reload cannot bind e
 
 Deno.test("R15 removing the last amqp rule of a user or of the file by a reload opens no queue", async () => {
   const orders = { amqp: "orders", allow: ["write"] };
-  await using site = await Site.start({ root: [ALL_NAMES], app: [orders], bare: [] });
+  await using site = await RightsSite.start({ root: [ALL_NAMES], app: [orders], bare: [] });
   await site.does("root", amqp.queueDeclare(1, "payroll"));
   for (const root of [[ALL_NAMES], []]) {
     await site.reload({ root, app: [], bare: [] });

@@ -5,7 +5,7 @@ import { composeMessage } from "../../../src/amqp/wire/properties.ts";
 import { subscribed, taken } from "../../support/clients.ts";
 import { until } from "../../support/wait.ts";
 import * as amqp from "../support/amqp_bytes.ts";
-import { ALL_NAMES, ALL_TOPICS, boundQueue, Site } from "../support/site.ts";
+import { ALL_NAMES, ALL_TOPICS, boundQueue, RightsSite } from "../support/site.ts";
 
 const JOBS = { channel: "jobs", allow: ["write", "consume"] };
 const DEVICE = [JOBS, { topic: "ask", allow: ["write"] }, { topic: "replies/%u", allow: ["read"] }];
@@ -19,15 +19,15 @@ const RULES = {
   bare: [],
 };
 
-async function started(): Promise<Site> {
-  const site = await Site.start(RULES, { channels: "jobs: {type: queue, filter: jobs}" });
+async function started(): Promise<RightsSite> {
+  const site = await RightsSite.start(RULES, { channels: "jobs: {type: queue, filter: jobs}" });
   await site.does("server", ...boundQueue("requests", "ask"));
   return site;
 }
 
 /** `device` sends a request, and `server` takes it. */
 async function ask(
-  site: Site,
+  site: RightsSite,
   device: string,
   responseTopic: string,
   server = "server",
@@ -137,7 +137,7 @@ Deno.test("a request that waited over a restart is answered at its Response Topi
 
 Deno.test("an AMQP request that waited over a restart is answered in its reply queue", async () => {
   const caller = [ALL_NAMES, { topic: "ask", allow: ["write"] }];
-  await using site = await Site.start({ ...RULES, caller }, {
+  await using site = await RightsSite.start({ ...RULES, caller }, {
     channels: "jobs: {type: queue, filter: jobs}",
   });
   await site.does("server", ...boundQueue("requests", "ask"));

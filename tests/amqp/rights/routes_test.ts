@@ -3,14 +3,14 @@ import assert from "node:assert/strict";
 import { until } from "../../support/wait.ts";
 import * as amqp from "../support/amqp_bytes.ts";
 import { TX_COMMIT, TX_SELECT } from "../support/shortcuts.ts";
-import { ALL_NAMES, ALL_TOPICS, boundQueue, type Rule, Site } from "../support/site.ts";
+import { ALL_NAMES, ALL_TOPICS, boundQueue, RightsSite, type Rule } from "../support/site.ts";
 
 const ROOT = [ALL_NAMES, ALL_TOPICS];
 const NO_LOCKS: Rule = { topic: "home/locks/#", deny: ["write"] };
 const TO_TOPICS = { "x-dead-letter-exchange": "amq.topic" };
 
 /** The ways in which `app` can send a message under `key` to `amq.topic`, along what `owner` sets up. */
-const WAYS: Record<string, (site: Site, owner: string, key: string) => Promise<unknown>> = {
+const WAYS: Record<string, (site: RightsSite, owner: string, key: string) => Promise<unknown>> = {
   "CC": (site, _, key) =>
     site.attempt(
       "app",
@@ -60,7 +60,7 @@ const WAYS: Record<string, (site: Site, owner: string, key: string) => Promise<u
 
 Deno.test("R13 no route into amq.topic gets round a denial, and no user's own route round its grants", async () => {
   const app = [ALL_NAMES, { topic: "home/#", allow: ["write"] }, NO_LOCKS];
-  await using site = await Site.start({ root: ROOT, app });
+  await using site = await RightsSite.start({ root: ROOT, app });
   await site.does("root", ...boundQueue("seen", "*.*.front.#"));
   for (const [name, way] of Object.entries(WAYS)) {
     for (
@@ -85,7 +85,7 @@ Deno.test("R13 no route into amq.topic gets round a denial, and no user's own ro
 
 Deno.test("R13 a route lends its user's grants, and a publish that is withheld everywhere is refused", async () => {
   const rules = { root: ROOT, app: [ALL_NAMES, ALL_TOPICS, NO_LOCKS], shop: [ALL_NAMES] };
-  await using site = await Site.start(rules);
+  await using site = await RightsSite.start(rules);
   await site.does(
     "root",
     ...boundQueue("seen", "#"),
@@ -118,7 +118,7 @@ Deno.test("R13 a route lends its user's grants, and a publish that is withheld e
 
 Deno.test("R13 a denial of reading holds behind an exchange that somebody else bound to amq.topic", async () => {
   const eve = [ALL_NAMES, { topic: "home/locks/#", deny: ["read"] }];
-  await using site = await Site.start({ root: ROOT, eve });
+  await using site = await RightsSite.start({ root: ROOT, eve });
   await site.does("root", amqp.exchangeBind(1, "amq.fanout", "amq.topic", "#"));
   await site.does("eve", ...boundQueue("q", "", "amq.fanout"));
   for (const topic of ["home/locks/front", "home/lights"]) await site.publish("root", { topic });
@@ -132,7 +132,7 @@ Deno.test("R14 over AMQP a grant with %c gives nothing, and a denial with %c hol
     { topic: "home/#", allow: ["write"] },
     { topic: "home/%c/lock", deny: ["write"] },
   ];
-  await using site = await Site.start({ app });
+  await using site = await RightsSite.start({ app });
   assert.equal(await site.attempt("app", ...boundQueue("q", ".locks.#")), 403);
   for (
     const [key, outcome] of [[".locks", 403], ["home.a.lock", 403], [
@@ -146,7 +146,7 @@ Deno.test("R14 over AMQP a grant with %c gives nothing, and a denial with %c hol
 
 Deno.test("R15 dead letters and alternate exchanges wait for a user with the right, who takes them over", async () => {
   const own = { amqp: "shop-*", allow: ["configure", "write", "read"] };
-  await using site = await Site.start({
+  await using site = await RightsSite.start({
     root: ROOT,
     shop: [own, { amqp: "amq.fanout", allow: ["write"] }],
   });
@@ -183,7 +183,7 @@ Deno.test("R15 dead letters and alternate exchanges wait for a user with the rig
 });
 
 Deno.test("R15 with implicit_amqp_rights: refuse, removing the last rule of a user or of the file opens nothing", async () => {
-  await using site = await Site.start({ app: [] });
+  await using site = await RightsSite.start({ app: [] });
   await site.does("app", ...boundQueue("q", "#"));
   await site.reload({ app: [] }, { implicit_amqp_rights: "refuse" });
   for (const method of [amqp.get(1, "q"), amqp.queueDeclare(1, "other")]) {

@@ -1,5 +1,5 @@
 import { cheapHash } from "../../auth/support.ts";
-import { Plant } from "../../operations/plant.ts";
+import { OperatedPlant } from "../../operations/plant.ts";
 import * as amqp from "./amqp_bytes.ts";
 import { AmqpClient } from "./client.ts";
 import { declareAll } from "./shortcuts.ts";
@@ -22,7 +22,7 @@ export async function plantWithMissedCopies() {
   admit("setup: [all], app: [all], dash: [look]");
   const passwords = ["setup", "app", "dash"].map((user) => `${user}:${cheapHash(user)}\n`);
   Deno.writeTextFileSync(`${directory}/users`, passwords.join(""), { mode: 0o600 });
-  const plant = await Plant.open({
+  const plant = await OperatedPlant.open({
     mqtt: `password_file: ${directory}/users\nacl_file: ${directory}/acl`,
   });
   const login = (user: string) => AmqpClient.connected(plant.amqpPort, { user, password: user });

@@ -32,14 +32,14 @@ function aclText(rules: Rules, keys: object): string {
   });
 }
 
-export class Site extends ProcessRig {
+export class RightsSite extends ProcessRig {
   readonly #amqp = new Map<string, AmqpClient>();
   readonly #mqtt = new Map<string, WireClient>();
   readonly amqpPort = freePort();
   readonly applicationPort = freePort();
 
-  static async start(rules: Rules, config: BrokerOptions = {}, amqpKeys = ""): Promise<Site> {
-    const site = new Site();
+  static async start(rules: Rules, config: BrokerOptions = {}, amqpKeys = ""): Promise<RightsSite> {
+    const site = new RightsSite();
     const { amqpPort, operationsPort, applicationPort } = site;
     const files = { users: Object.keys(rules), acl: aclText(rules, {}) };
     site.broker = await BrokerProcess.start((place) => {

@@ -1,6 +1,6 @@
 /** What the answers of a login back end decide, and for how long, as login-back-ends.md says. */
 import assert from "node:assert/strict";
-import { SECOND, Server, type ServerOptions } from "../../support/server.ts";
+import { InProcessServer, SECOND, type ServerOptions } from "../../support/server.ts";
 import { WireClient } from "../../support/wire.ts";
 
 const [ADMITTED, UNAVAILABLE, DENIED, FAILED] = [0, 0x88, 0x87, 0x83];
@@ -17,7 +17,7 @@ async function withBackEnd(options: ServerOptions = {}) {
     return Response.json({ ok });
   });
   const url = `http://127.0.0.1:${http.addr.port}`;
-  const server = await Server.start({
+  const server = await InProcessServer.start({
     ...options,
     channels: "anna: {type: append}\nben: {type: append}",
     broker:

@@ -16,13 +16,13 @@ const [BAD_LOGIN, NOT_AUTHORIZED, UNAVAILABLE] = [0x86, 0x87, 0x88];
 const FILES: Files = { users: ["local"] };
 
 /** A broker whose back end a test changes by a reload. */
-class Site implements AsyncDisposable {
+class BackEndSite implements AsyncDisposable {
   readonly amqp = freePort();
   readonly operations = freePort();
   guarded!: Guarded;
 
-  static async start(keys: string): Promise<Site> {
-    const site = new Site();
+  static async start(keys: string): Promise<BackEndSite> {
+    const site = new BackEndSite();
     site.guarded = await Guarded.start(FILES, site.#options(keys));
     await site.broker.line(/the broker is running/);
     return site;
@@ -68,7 +68,7 @@ const byPassword = ({ fields }: Question) => status(fields.password === SECRET ?
 Deno.test("a back end of go-auth", async (t) => {
   await using backEnd = new TestBackEnd(byPassword);
   const keys = `dialect: go-auth, url: "${backEnd.origin}/user", timeout: 60s`;
-  await using site = await Site.start(`${keys}, cache_time: 1h`);
+  await using site = await BackEndSite.start(`${keys}, cache_time: 1h`);
   const { guarded } = site;
 
   await t.step("gets go-auth's fields, and decides for MQTT and AMQP", async () => {
@@ -207,7 +207,7 @@ Deno.test("a back end of EMQX", async (t) => {
   const says = (body: unknown) => backEnd.decide = () => Response.json(body);
   await using backEnd = new TestBackEnd(() => status(204));
   const keys = `dialect: emqx, timeout: 60s, url: "${backEnd.origin}/auth?id=\${clientid}&key=k1"`;
-  await using site = await Site.start(
+  await using site = await BackEndSite.start(
     `${keys}, headers: {X-User: "user \${username}", Authorization: Bearer k2}, ` +
       'body: {name: "${username}", secret: "${password}", from: "${peerhost}"}',
   );

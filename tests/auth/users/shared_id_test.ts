@@ -1,8 +1,8 @@
 import { left } from "../../support/clients.ts";
-import { Site } from "./site.ts";
+import { UserSite } from "./site.ts";
 
 Deno.test("disabling a user ends its connection to a session that another user began", async () => {
-  await using site = await Site.open();
+  await using site = await UserSite.open();
   const { broker } = site;
   Deno.writeTextFileSync(`${broker.directory}/acl.yaml`, "shared_client_ids: [desk]\n", {
     append: true,

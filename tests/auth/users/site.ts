@@ -42,7 +42,7 @@ export type SiteOptions = BrokerOptions & {
   disk?: SmallDisk;
 };
 
-export class Site extends ProcessRig {
+export class UserSite extends ProcessRig {
   readonly operations = this.operationsPort;
   readonly amqp = freePort();
   readonly http = freePort();
@@ -51,9 +51,9 @@ export class Site extends ProcessRig {
   /** @param ready when the start is over, for a standby */
   static async open(
     options: SiteOptions = {},
-    ready?: (site: Site) => Promise<boolean>,
-  ): Promise<Site> {
-    const site = new Site();
+    ready?: (site: UserSite) => Promise<boolean>,
+  ): Promise<UserSite> {
+    const site = new UserSite();
     const { disk } = options;
     site.broker = await BrokerProcess.start(
       (place) => {

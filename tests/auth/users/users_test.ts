@@ -20,7 +20,7 @@ import { packet, text, two } from "../../support/mqtt_pieces.ts";
 import { freePort } from "../../support/ports.ts";
 import { WireClient } from "../../support/wire.ts";
 import { cheapHash } from "../cheap_hash.ts";
-import { PASSWORD, Site } from "./site.ts";
+import { PASSWORD, UserSite } from "./site.ts";
 
 const BAD_LOGIN = 0x86;
 const NOT_AUTHORIZED = 0x87;
@@ -31,7 +31,7 @@ function kept(clientId: string) {
 }
 
 Deno.test("run-time users", async (t) => {
-  await using site = await Site.open();
+  await using site = await UserSite.open();
   const { broker } = site;
 
   await t.step("any name logs in with its password, and no other name does", async () => {
@@ -406,7 +406,7 @@ Deno.test("disabling a user locks out a client certificate of its name", async (
     return `${name}: ${folder}/${name}`;
   });
   const port = freePort();
-  await using site = await Site.open({
+  await using site = await UserSite.open({
     acl: false,
     listen: `tcp: {address: "127.0.0.1:${port}", tls: {${tls.join(", ")}}}`,
   }, (site) => site.ask("/v1/users").then(({ status }) => status === 200, () => false));

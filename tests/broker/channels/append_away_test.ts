@@ -3,10 +3,10 @@ import { AppendChannel } from "../../../src/broker/channels/append/channel.ts";
 import type { AppendStore, Provider } from "../../../src/storage/contract.ts";
 import type { StoredRecord } from "../../../src/storage/record.ts";
 import { resume } from "../../../src/broker/session/sending.ts";
-import { linkOf, quiet, RecordingLink, Rig } from "../rig.ts";
+import { CoreRig, linkOf, quiet, RecordingLink } from "../rig.ts";
 
 /** A channel of five records, and from where they were read. */
-function channelOf(rig: Rig) {
+function channelOf(rig: CoreRig) {
   const records: StoredRecord[] = [];
   for (let offset = 1; offset <= 5; offset++) {
     records.push({ offset, message: rig.message("t", `${offset}`) });
@@ -34,7 +34,7 @@ function channelOf(rig: Rig) {
   return { channel, reads };
 }
 
-function reader(rig: Rig, channel: AppendChannel) {
+function reader(rig: CoreRig, channel: AppendChannel) {
   const session = rig.session("c", { expiry: 60 });
   session.outbox.window.receiveMaximum = 1;
   session.grant = () => ({ qos: 1, retainAsPublished: false, identifiers: [], several: false });
@@ -43,7 +43,7 @@ function reader(rig: Rig, channel: AppendChannel) {
 }
 
 Deno.test("a session that goes away keeps none of the records read for it", async () => {
-  const rig = new Rig();
+  const rig = new CoreRig();
   const { channel, reads } = channelOf(rig);
   const session = reader(rig, channel);
   await quiet();
@@ -56,7 +56,7 @@ Deno.test("a session that goes away keeps none of the records read for it", asyn
 });
 
 Deno.test("records that arrive for a session that went away meanwhile are not kept", async () => {
-  const rig = new Rig();
+  const rig = new CoreRig();
   const { channel, reads } = channelOf(rig);
   const session = reader(rig, channel);
   await Promise.resolve();

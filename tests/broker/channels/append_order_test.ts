@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { AppendChannel } from "../../../src/broker/channels/append/channel.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
 import { Random } from "../../support/random.ts";
-import { linkOf, quiet, Rig, text } from "../rig.ts";
+import { CoreRig, linkOf, quiet, text } from "../rig.ts";
 
 /** A channel with one reader that has everything, and how to store a record without telling of it. */
 async function rigOf() {
-  const rig = new Rig();
+  const rig = new CoreRig();
   await rig.open({ channel: "log", kind: "append" });
   const store = rig.provider.append("log");
   const sessions: Session[] = [];

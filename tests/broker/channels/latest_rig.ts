@@ -8,7 +8,7 @@ import type { LatestStore, Scan } from "../../../src/storage/contract.ts";
 import type { Message, Offset, QoS, StoredRecord } from "../../../src/storage/record.ts";
 import type { WindowEntry } from "../../../src/broker/session/window.ts";
 import { resume } from "../../../src/broker/session/sending.ts";
-import { linkOf, quiet, RecordingLink, Rig, text } from "../rig.ts";
+import { CoreRig, linkOf, quiet, RecordingLink, text } from "../rig.ts";
 
 export interface Subscribing {
   readonly qos?: QoS;
@@ -19,7 +19,7 @@ export interface Subscribing {
   readonly deletions?: boolean;
 }
 
-export class LatestRig extends Rig {
+export class LatestRig extends CoreRig {
   channel!: LatestChannel;
   /** Reads of the store wait for `Page.answer` when set. */
   readonly pages: Page[] = [];

@@ -6,13 +6,13 @@ import type { Session } from "../../../src/broker/session/session.ts";
 import { StorageFailure } from "../../../src/storage/contract.ts";
 import type { Message, StoredRecord } from "../../../src/storage/record.ts";
 import { resume } from "../../../src/broker/session/sending.ts";
-import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "../rig.ts";
+import { bytes, CoreRig, linkOf, quiet, RecordingLink, START, text } from "../rig.ts";
 
 /** A short time, in which anything that is due at once has happened. */
 const MOMENT = 200;
 
 /** A queue `jobs` on `jobs/#`, its dead-letter channel, and the test's words for what happens to it. */
-class QueueRig extends Rig {
+class QueueRig extends CoreRig {
   queue!: QueueChannel;
   readDeadLetters!: AppendChannel;
 

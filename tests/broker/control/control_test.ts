@@ -10,11 +10,11 @@ import { type Placement, Routes } from "../../../src/broker/routes.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
 import { sessionReader, StorageFailure } from "../../../src/storage/contract.ts";
 import { NO_PROPERTIES, type PublishProperties } from "../../../src/storage/record.ts";
-import { bytes, linkOf, quiet, RecordingLink, Rig, START, text } from "../rig.ts";
+import { bytes, CoreRig, linkOf, quiet, RecordingLink, START, text } from "../rig.ts";
 import type { Channel } from "../../../src/broker/channels/channel.ts";
 
 /** `events` (append), `state` (latest) and `work` with its dead letters, and the control topics. */
-class ControlRig extends Rig {
+class ControlRig extends CoreRig {
   events!: AppendChannel;
   state!: LatestChannel;
   work!: QueueChannel;

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { newEntry, type WindowEntry } from "../../../src/broker/session/window.ts";
 import type { Session } from "../../../src/broker/session/session.ts";
-import { quiet, Rig } from "../rig.ts";
+import { CoreRig, quiet } from "../rig.ts";
 import type { DeliverySource } from "../../../src/broker/session/outbox.ts";
 
 /** Has `left` deliveries to make at QoS 1, `quantum` of them a pump. */
 class Backlog implements DeliverySource {
   pumps = 0;
   constructor(
-    private readonly rig: Rig,
+    private readonly rig: CoreRig,
     private readonly session: Session,
     public left: number,
     private readonly quantum: number,
@@ -48,7 +48,7 @@ class Backlog implements DeliverySource {
 }
 
 Deno.test("a source that used its quantum goes on by itself", async () => {
-  const rig = new Rig();
+  const rig = new CoreRig();
   const session = rig.session("c");
   const backlog = new Backlog(rig, session, 100, 10);
   session.outbox.wait(backlog);
@@ -57,7 +57,7 @@ Deno.test("a source that used its quantum goes on by itself", async () => {
 });
 
 Deno.test("a source with a full window waits for room, and is not asked meanwhile", async () => {
-  const rig = new Rig();
+  const rig = new CoreRig();
   const session = rig.session("c");
   session.outbox.window.receiveMaximum = 3;
   const backlog = new Backlog(rig, session, 10, 64);
@@ -74,7 +74,7 @@ Deno.test("a source with a full window waits for room, and is not asked meanwhil
 });
 
 Deno.test("two sources of a session share its room", async () => {
-  const rig = new Rig();
+  const rig = new CoreRig();
   const session = rig.session("c");
   session.outbox.window.receiveMaximum = 30;
   const first = new Backlog(rig, session, 100, 10);

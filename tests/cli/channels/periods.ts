@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { outcomeOf } from "../../support/in_process.ts";
-import { DAY, HOUR, Server } from "../../support/server.ts";
+import { DAY, HOUR, InProcessServer } from "../../support/server.ts";
 import { parsed, type ProviderChoice } from "./site.ts";
 
 export const iso = (ms: number) => new Date(ms).toISOString();
@@ -19,7 +19,7 @@ export async function exportsEachOnce(provider: ProviderChoice): Promise<void> {
     fc.array(period, { minLength: 4, maxLength: 6 }),
     async (periods) => {
       const [log, jobs] = [`log${++runs}`, `jobs${runs}`];
-      await using server = new Server({
+      await using server = new InProcessServer({
         channels: `${log}: {type: append, retention_period: 2d}\n` +
           `${jobs}: {type: queue, job_expires_after: 1d, dlq_retention_period: 2d}`,
       });

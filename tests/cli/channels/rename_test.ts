@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { fill } from "../../../bench/support/traffic.ts";
 import { setChannels } from "../../operations/former_channels.ts";
-import { Plant } from "../../operations/plant.ts";
+import { OperatedPlant } from "../../operations/plant.ts";
 import { outcomeOf } from "../../support/in_process.ts";
 
 Deno.test("S401 a channel is renamed as the manual says, and takes the file again after a drop", async () => {
   const named = (name: string) => `${name}: {type: latest, filter: orders/#}`;
-  await using plant = await Plant.open({ channels: named("orders") });
+  await using plant = await OperatedPlant.open({ channels: named("orders") });
   const { broker } = plant;
   const file = `${broker.directory}/orders.jsonl`;
   await fill(plant.port, 0, 3, (i) => `orders/${i}`);

@@ -4,7 +4,7 @@ import { storeRows } from "../../../src/storage/notes/rows.ts";
 import { message } from "../../storage/conformance/subject.ts";
 import { openDatabase } from "../../support/database.ts";
 import { outcomeOf } from "../../support/in_process.ts";
-import { HOUR, Server } from "../../support/server.ts";
+import { HOUR, InProcessServer } from "../../support/server.ts";
 import { WireClient } from "../../support/wire.ts";
 import { exportsEachOnce, iso } from "./periods.ts";
 import { parsed } from "./site.ts";
@@ -17,7 +17,7 @@ for (const provider of ["sqlite", "memory"] as const) {
 const channels = "log: {type: append}\njobs: {type: queue}";
 
 /** Stores records that came, or letters of older jobs that died, so many seconds ago. */
-async function filled(server: Server, name: string, ages: readonly number[]) {
+async function filled(server: InProcessServer, name: string, ages: readonly number[]) {
   const channel = server.broker.routes.channel(name);
   assert.ok(channel?.kind === "append");
   const { store, provider } = channel;
@@ -51,7 +51,7 @@ async function filled(server: Server, name: string, ages: readonly number[]) {
 }
 
 Deno.test("S422 the browser and seek-reader go by the time of death, and a client by the job's", async () => {
-  await using server = await Server.start({ channels });
+  await using server = await InProcessServer.start({ channels });
   const ages = Array.from({ length: 900 }, (_, n) => n === 300 ? 200 : 1_000 - n);
   const { ago } = await filled(server, "jobs__dlq", ages);
   // The later searches take the shortcuts that the first has left.
@@ -79,7 +79,7 @@ Deno.test("S422 the browser and seek-reader go by the time of death, and a clien
 });
 
 Deno.test("S422 an erased or damaged dead letter hides no loss from an export", async () => {
-  await using server = await Server.start({ channels });
+  await using server = await InProcessServer.start({ channels });
   const { store, offsets } = await filled(server, "jobs__dlq", [90, 80, 70, 60, 50, 40]);
   await store.erase([2]);
   await store.removeMany([1]);
@@ -92,7 +92,7 @@ Deno.test("S422 an erased or damaged dead letter hides no loss from an export", 
 });
 
 Deno.test("S421 after a deletion that kept no times, only a time after the next one is accepted", async () => {
-  await using server = await Server.start({ channels });
+  await using server = await InProcessServer.start({ channels });
   const { store, offsets } = await filled(server, "log", [900, 10, 800]);
   await store.removeMany([1]);
   assert.deepEqual(await offsets(60), [2, 3]);
@@ -110,7 +110,7 @@ Deno.test("S421 after a deletion that kept no times, only a time after the next 
 });
 
 Deno.test("S420 an export warns if an older record has outlived one of its period", async () => {
-  await using server = await Server.start({ channels });
+  await using server = await InProcessServer.start({ channels });
   const { store, exporting } = await filled(server, "log", [10, 900]);
   await store.removeMany([1]);
   const { code, stderr } = await exporting(60);
@@ -120,7 +120,7 @@ Deno.test("S420 an export warns if an older record has outlived one of its perio
 });
 
 Deno.test("S421 after a deletion that kept no times, a time that 0.5.0 found among dead letters still works", async () => {
-  await using server = await Server.start({ channels });
+  await using server = await InProcessServer.start({ channels });
   const { store, offsets } = await filled(server, "jobs__dlq", [90, 80, 70]);
   await store.removeMany([1]);
   using database = openDatabase(server.place.database);
@@ -133,7 +133,7 @@ Deno.test("S421 after a deletion that kept no times, a time that 0.5.0 found amo
 });
 
 Deno.test("S423 a retried or purged letter is no gap for an operator, and one that retention took is", async () => {
-  await using server = await Server.start({ channels });
+  await using server = await InProcessServer.start({ channels });
   const { store, offsets, exporting } = await filled(server, "jobs__dlq", [90, 80, 70, 60]);
   const from = async (place: string) =>
     (await outcomeOf([

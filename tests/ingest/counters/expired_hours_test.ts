@@ -1,6 +1,6 @@
 /** An increase over a range whose oldest rows and hours retention has deleted. */
 import assert from "node:assert/strict";
-import { DAY, HOUR, MINUTE, rulesOf, type Sent, Server } from "../../support/server.ts";
+import { DAY, HOUR, InProcessServer, MINUTE, rulesOf, type Sent } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 
 const INGEST = `routes:
@@ -15,7 +15,7 @@ const INGEST = `routes:
 const YIELDS = [20, 34, 48, 28, 42, 22, 36, 50, 30];
 
 Deno.test("an increase that reaches back to a daily rollup", async (context) => {
-  await using server = await Server.start({ ingest: INGEST });
+  await using server = await InProcessServer.start({ ingest: INGEST });
   const rule = rulesOf(context);
   const start = server.now - server.now % DAY - YIELDS.length * DAY;
   await server.publish(

@@ -1,5 +1,5 @@
 /** Plays a plan from the first start to the last check, and reports a failure. */
-import type { Server } from "../postgresql/support/server.ts";
+import type { PostgresServer } from "../postgresql/support/server.ts";
 import type { Behaviour } from "./clients/client.ts";
 import { MqttPublisher } from "./clients/mqtt_publisher.ts";
 import type { Violation } from "./ledger.ts";
@@ -15,7 +15,7 @@ const LOG_LINES = 25;
  * Returns a line of figures about the run.
  * @throws Error with the seed, the configuration, the steps and the messages concerned
  */
-export async function play(plan: Plan, server: Server): Promise<string> {
+export async function play(plan: Plan, server: PostgresServer): Promise<string> {
   await using store = await Store.create(plan.provider, server);
   return await playOn(plan, store);
 }

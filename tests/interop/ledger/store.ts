@@ -7,7 +7,7 @@ import { runToEnd } from "../../support/broker_process.ts";
 import { openDatabase } from "../../support/database.ts";
 import { patient } from "../../support/wait.ts";
 import { Cable } from "../postgresql/support/cable.ts";
-import { PASSWORD, type Server } from "../postgresql/support/server.ts";
+import { PASSWORD, type PostgresServer } from "../postgresql/support/server.ts";
 
 export type Kind = "sqlite" | "postgresql" | "snapshots";
 
@@ -28,13 +28,13 @@ export class Store implements AsyncDisposable {
   /** The name of the file, the directory or the schema. Each migration takes a new one. */
   #name: string;
 
-  private constructor(public kind: Kind, readonly server: Server) {
+  private constructor(public kind: Kind, readonly server: PostgresServer) {
     this.#cleanup.defer(() => Deno.remove(this.#disk));
     this.cable = new Cable(server);
     this.#name = server.schema();
   }
 
-  static async create(kind: Kind, server: Server): Promise<Store> {
+  static async create(kind: Kind, server: PostgresServer): Promise<Store> {
     const store = new Store(kind, server);
     try {
       await store.#mount();

@@ -5,7 +5,7 @@ import { AlertSite } from "../../alerts/site.ts";
 import type { Random } from "../../support/random.ts";
 import { ANSWER_MS, sleep, until } from "../../support/wait.ts";
 import { type Kind, Store } from "../ledger/store.ts";
-import { Server } from "../postgresql/support/server.ts";
+import { PostgresServer } from "../postgresql/support/server.ts";
 import { LIMIT, reportingChanges, sensorsWithClocks } from "./devices.ts";
 import { HOUR_MS, MonthLedger, PERIOD_MS } from "./ledger.ts";
 import { Phone } from "./phone.ts";
@@ -30,7 +30,7 @@ const RULES = {
 };
 
 export async function assertMonth(kind: Kind, random: Random): Promise<void> {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   await using store = await Store.create(kind, server);
   using phone = new Phone();
   await using site = await AlertSite.start({ rules: { ...RULES } }, {

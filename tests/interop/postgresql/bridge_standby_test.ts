@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { lockOut } from "../../bridge/locked_out.ts";
-import { Ear, numbered, publish, rule, Site, to } from "../../bridge/sites.ts";
+import { BridgeSite, Ear, numbered, publish, rule, to } from "../../bridge/sites.ts";
 import { member, serving } from "./support/plant.ts";
 import { serverOfFile } from "./support/server.ts";
 
@@ -17,7 +17,7 @@ Deno.test("a bridge follows a takeover, and each record crosses once", async () 
   await using two = await member(options);
   const peer = [two, one].map(({ port }) => `tcp://127.0.0.1:${port}`);
   const rules = [rule("out", "log/#"), rule("in", "orders/#")];
-  await using gateway = await Site.start({ bridges: { up: to(one, rules, { peer }) } });
+  await using gateway = await BridgeSite.start({ bridges: { up: to(one, rules, { peer }) } });
   assert.equal((await gateway.bridge()).peer, peer[1]);
   using near = await Ear.at(gateway, "orders/#");
   const [readings, orders] = ["log", "orders"].map((root) => numbered(60, (n) => `${root}/a=${n}`));

@@ -4,7 +4,7 @@ import type { Disk } from "../../bridge/disks.ts";
 import { parkSkipAndRetry } from "../../bridge/parking_scenario.ts";
 import { storeOnce } from "../../bridge/receipts_scenario.ts";
 import { refillRows } from "../../bridge/refill_scenario.ts";
-import type { Site } from "../../bridge/sites.ts";
+import type { BridgeSite } from "../../bridge/sites.ts";
 import { seeded } from "../../support/random.ts";
 import { serverOfFile } from "./support/server.ts";
 
@@ -16,7 +16,7 @@ function schemaDisk(): Disk {
   const run = (program: string, ...args: string[]) =>
     server.run(program, "-h127.0.0.1", `-p${server.port}`, "-Upostgres", ...args, "postgres");
   let hasBackup = false;
-  const startWith = async ({ broker }: Site, backup: boolean) => {
+  const startWith = async ({ broker }: BridgeSite, backup: boolean) => {
     await broker.kill();
     await server.sql("public", `DROP SCHEMA ${schema} CASCADE`);
     if (backup) await run("psql", "-vON_ERROR_STOP=1", "-fbackup.sql");

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { hasHistory, releasedCommand } from "../../compat/release.ts";
 import { assertChangesAreForetold } from "../../ingest/changes.ts";
 import { route } from "../../ingest/growing.ts";
-import { Plant } from "../../ingest/plant.ts";
+import { IngestPlant } from "../../ingest/plant.ts";
 import { assertRefused, check } from "../../support/forecast.ts";
 import { freePort } from "../../support/ports.ts";
-import { PASSWORD, Server, urlOf } from "./support/server.ts";
+import { PASSWORD, PostgresServer, urlOf } from "./support/server.ts";
 
 Deno.test("N34 the check foretells a start on PostgreSQL", async (t) => {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   const { url } = server;
   await t.step(
     "after random changes",
@@ -18,7 +18,7 @@ Deno.test("N34 the check foretells a start on PostgreSQL", async (t) => {
 
   const rollup = "{table: hourly, values: [t]}";
   const good = { url, channels: "jobs: {type: queue}", ingest: route("t: REAL, p: REAL", rollup) };
-  await using plant = await Plant.start(good);
+  await using plant = await IngestPlant.start(good);
   const { broker } = plant;
   await server.sql("saguin", "CREATE VIEW report AS SELECT p FROM readings");
   await broker.stop();

@@ -1,11 +1,11 @@
 /** A QoS 2 reader of an append channel while a standby takes over. */
 import { CHANNELS, ExactlyOnceScenario } from "../../crash/exactly_once_scenario.ts";
 import { member, serving } from "./support/plant.ts";
-import { Server, versions } from "./support/server.ts";
+import { PostgresServer, versions } from "./support/server.ts";
 
 for (const version of versions(1)) {
   Deno.test(`Q5 D11.22 QoS 2 arrives once when a standby takes over after a kill or a stop, on ${version}`, async () => {
-    await using server = await Server.start(version);
+    await using server = await PostgresServer.start(version);
     const parts = { url: server.url, channels: CHANNELS, ingest: undefined };
     await using one = await member(parts);
     await serving(one);

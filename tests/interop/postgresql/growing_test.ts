@@ -7,11 +7,11 @@ import {
   settled,
   type Site,
 } from "../../ingest/growing.ts";
-import { Plant } from "../../ingest/plant.ts";
-import { Server } from "./support/server.ts";
+import { IngestPlant } from "../../ingest/plant.ts";
+import { PostgresServer } from "./support/server.ts";
 
 Deno.test("tables and rollups grow as they do in a file", async (t) => {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   const site: Site = { url: server.url, sql: (_, statement) => server.sql("saguin", statement) };
   const step = async (name: string, run: (site: Site) => Promise<void>) => {
     await t.step(name, () => run(site));
@@ -25,7 +25,7 @@ Deno.test("tables and rollups grow as they do in a file", async (t) => {
       const rollup = `{table: hourly, values: [${names.slice(0, used).reverse()}]}`;
       return { url, ingest: route(names.map((name) => `${name}: REAL`).join(), rollup) };
     };
-    await using plant = await Plant.start(wide(2));
+    await using plant = await IngestPlant.start(wide(2));
     for (const next of [wide(115), wide(120), wide(120, 1), wide(120)]) {
       await plant.publish([["plant/a/d1", { v0: 0.1, v1: 1, v119: 2 }]]);
       plant.configure(next);

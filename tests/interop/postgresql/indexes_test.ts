@@ -1,8 +1,8 @@
 import { assertIndexesChangeNothing } from "../../ingest/indexes.ts";
-import { Server } from "./support/server.ts";
+import { PostgresServer } from "./support/server.ts";
 
 Deno.test("N11 an index never changes a query's answer", async () => {
-  await using server = await Server.start(
+  await using server = await PostgresServer.start(
     undefined,
     "fsync = off\nenable_seqscan = off\njit = off",
   );

@@ -1,7 +1,7 @@
 /** A garbled note in PostgreSQL. */
 import assert from "node:assert/strict";
 import { ScriptedPeer } from "../../bridge/peers.ts";
-import { publish, rule, Site, to } from "../../bridge/sites.ts";
+import { BridgeSite, publish, rule, to } from "../../bridge/sites.ts";
 import { outcomeOf } from "../../support/in_process.ts";
 import { PASSWORD, serverOfFile } from "./support/server.ts";
 
@@ -15,7 +15,7 @@ Deno.test("S350 S352 S355 the check finds a garbled note, and the bridge sends i
     outcomeOf(["--check-storage", url, "--schema", schema, "--password-file", password]);
   using peer = new ScriptedPeer();
   peer.onPublish = () => undefined;
-  await using gateway = await Site.start({
+  await using gateway = await BridgeSite.start({
     url: server.url,
     providerKeys: `schema: ${schema}`,
     bridges: { up: to(peer, [rule("out", "state/#"), rule("out", "log/#")]) },

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
-import { Plant as Tables } from "../../ingest/plant.ts";
-import { Plant } from "../../operations/plant.ts";
+import { IngestPlant as Tables } from "../../ingest/plant.ts";
+import { OperatedPlant } from "../../operations/plant.ts";
 import { runToEnd } from "../../support/broker_process.ts";
 import { until } from "../../support/wait.ts";
 import { serverOfFile } from "./support/server.ts";
@@ -18,7 +18,7 @@ const inSchema = (schema: string) => ({ url: server.url, providerKeys: `schema: 
 const persistent = (exchange: string, key: string) =>
   amqp.publish(1, exchange, key, "m", { properties: amqp.PERSISTENT });
 
-async function withDurableQueue(plant: Plant): Promise<AmqpClient> {
+async function withDurableQueue(plant: OperatedPlant): Promise<AmqpClient> {
   const client = await AmqpClient.connected(plant.amqpPort);
   await client.declare("kept", { durable: true });
   await client.call(amqp.queueBind(1, "kept", "amq.fanout", ""), "bind-ok");
@@ -26,7 +26,7 @@ async function withDurableQueue(plant: Plant): Promise<AmqpClient> {
 }
 
 Deno.test("Q2 a routing key with a NUL is refused, and blocks no publisher", async () => {
-  await using plant = await Plant.open(inSchema(server.schema()));
+  await using plant = await OperatedPlant.open(inSchema(server.schema()));
   using client = await withDurableQueue(plant);
   await client.call(amqp.confirmSelect(1), "select-ok");
   await client.call(persistent("amq.fanout", "a\0"), "nack");
@@ -36,7 +36,7 @@ Deno.test("Q2 a routing key with a NUL is refused, and blocks no publisher", asy
 });
 
 Deno.test("Q2 a dead letter that cannot be stored holds up no other", async () => {
-  await using plant = await Plant.open(inSchema(server.schema()));
+  await using plant = await OperatedPlant.open(inSchema(server.schema()));
   using client = await withDurableQueue(plant);
   const args = { "x-dead-letter-exchange": "amq.fanout", "x-message-ttl": 0 };
   await client.declare("passing", { args });

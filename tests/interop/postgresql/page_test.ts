@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { by, Plant } from "../../operations/plant.ts";
+import { by, OperatedPlant } from "../../operations/plant.ts";
 import { FirstHour } from "../../support/first_hour.ts";
 import { until } from "../../support/wait.ts";
 import { serverOfFile } from "./support/server.ts";
@@ -8,7 +8,7 @@ import { findingsIn } from "./support/subject.ts";
 const server = await serverOfFile();
 
 Deno.test("actions and the history on PostgreSQL", async () => {
-  await using plant = await Plant.open({ url: server.url });
+  await using plant = await OperatedPlant.open({ url: server.url });
   for (const payload of ["4", "5"]) {
     await plant.act("publish", { topic: "plant/press/readings", payload }, by("tester"));
     await plant.act("publish", { topic: "plant/oven/readings", payload: "9" }, by("tester"));

@@ -10,17 +10,17 @@ import {
   TABLE,
 } from "../../ingest/work_in_pieces.ts";
 import { assertPacedWalksMissNothing } from "../../storage/paced_walks.ts";
-import { Server, targetOf } from "./support/server.ts";
+import { PostgresServer, targetOf } from "./support/server.ts";
 import { openProvider } from "./support/subject.ts";
 
 Deno.test("walks through jobs and dead letters miss none", async () => {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   await using opened = await openProvider(server);
   await assertPacedWalksMissNothing(opened.provider);
 });
 
 Deno.test("work on ingest tables misses no row", async (t) => {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   for (const check of [assertScansMissNoRow, assertRollupCountsEachRow]) {
     await t.step(check.name, async () => {
       await using opened = await openProvider(server, { ingest: [TABLE] });

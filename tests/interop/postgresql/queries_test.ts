@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { assertLargeAnswers, MANY_ROWS } from "../../ingest/large_answers.ts";
-import { Plant, type Reading, readings } from "../../ingest/plant.ts";
+import { IngestPlant, type Reading, readings } from "../../ingest/plant.ts";
 import { assertRemovesInPieces } from "../../ingest/removal_in_pieces.ts";
 import { WITH_COLUMNS } from "../../storage/sqlite/support/ingest.ts";
 import { until } from "../../support/wait.ts";
-import { Server } from "./support/server.ts";
+import { PostgresServer } from "./support/server.ts";
 import { findingsIn, openProvider } from "./support/subject.ts";
 
 const QUERIES = [
@@ -21,9 +21,9 @@ Deno.test("questions, rollups and a deletion over HTTP come to the same as on a 
       "index: [[device, ts]], rollups: [{table: hourly, by: [site], values: [value]}]",
     ),
   };
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   const answersOf = async (url?: string) => {
-    await using plant = await Plant.start({ ...parts, url });
+    await using plant = await IngestPlant.start({ ...parts, url });
     await plant.publish(
       Array.from(
         { length: 300 },
@@ -54,8 +54,8 @@ Deno.test("questions, rollups and a deletion over HTTP come to the same as on a 
 });
 
 Deno.test("an answer that is too large for memory arrives whole", async () => {
-  await using server = await Server.start();
-  await using plant = await Plant.start({ ingest: readings(), url: server.url });
+  await using server = await PostgresServer.start();
+  await using plant = await IngestPlant.start({ ingest: readings(), url: server.url });
   await server.sql(
     "saguin",
     `INSERT INTO readings (_topic, _received_at, doc, device, ts, value)
@@ -66,7 +66,7 @@ Deno.test("an answer that is too large for memory arrives whole", async () => {
 });
 
 Deno.test("a deletion goes through a table piece by piece", async () => {
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   await using opened = await openProvider(server, { ingest: [WITH_COLUMNS] });
   await assertRemovesInPieces(opened.provider);
 });

@@ -1,15 +1,15 @@
 /** Positions and holds in PostgreSQL, across a kill. */
 import assert from "node:assert/strict";
-import { Ear, numbered, publish, Site } from "../../bridge/sites.ts";
+import { BridgeSite, Ear, numbered, publish } from "../../bridge/sites.ts";
 import { fill } from "../../http/records/reading.ts";
 import { left, subscribed, taken } from "../../support/clients.ts";
 import { WireClient } from "../../support/wire.ts";
-import { Server, serverOfFile } from "./support/server.ts";
+import { PostgresServer, serverOfFile } from "./support/server.ts";
 
 const server = await serverOfFile("debian");
 
 Deno.test("D5.25 D11.26 a device keeps its session over others' retention, and reuses a held identifier", async () => {
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     url: server.url,
     channels: "log: {type: append, retention_bytes: 4KiB}",
   });
@@ -33,8 +33,8 @@ Deno.test("D5.25 D11.26 a device keeps its session over others' retention, and r
 });
 
 Deno.test("a damaged page of old records refuses neither new ones nor a start", async () => {
-  await using damaged = await Server.start("debian");
-  await using site = await Site.start({ url: damaged.url });
+  await using damaged = await PostgresServer.start("debian");
+  await using site = await BridgeSite.start({ url: damaged.url });
   const store = async (count: number) => {
     using client = await WireClient.connected(site.port);
     await fill(client, count, () => "log/a");

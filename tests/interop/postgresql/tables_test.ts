@@ -4,7 +4,7 @@ import { appended, enqueued, message, set, submit } from "../../storage/conforma
 import { CAMPAIGN } from "../../support/campaign.ts";
 import { seeded } from "../../support/random.ts";
 import { until } from "../../support/wait.ts";
-import { Server, serverOfFile, versions } from "./support/server.ts";
+import { PostgresServer, serverOfFile, versions } from "./support/server.ts";
 import { findingsIn, openProvider } from "./support/subject.ts";
 import {
   amqpAnswers,
@@ -135,7 +135,7 @@ Deno.test("the server's own vacuum keeps a busy queue and a trimmed log from gro
 
 Deno.test("plans that were made for empty tables do not read whole channels later", async () => {
   const settings = "fsync = off\nautovacuum = off\nshared_preload_libraries = 'pg_stat_statements'";
-  await using own = await Server.start(versions(CAMPAIGN)[0], settings);
+  await using own = await PostgresServer.start(versions(CAMPAIGN)[0], settings);
   await using opened = await openProvider(own);
   await opened.sql("CREATE EXTENSION pg_stat_statements");
   await opened.sql("VACUUM ANALYZE records, queue_items, latest_values");

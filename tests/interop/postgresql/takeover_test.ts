@@ -5,7 +5,7 @@ import { CAMPAIGN } from "../../support/campaign.ts";
 import { seeded } from "../../support/random.ts";
 import { sleep, until } from "../../support/wait.ts";
 import { health, Load, member, serving } from "./support/plant.ts";
-import { Server, urlOf, versions } from "./support/server.ts";
+import { PostgresServer, urlOf, versions } from "./support/server.ts";
 import { openProvider } from "./support/subject.ts";
 
 const KILLS = 5 * CAMPAIGN;
@@ -21,7 +21,7 @@ const WAITING =
 for (const version of versions(CAMPAIGN)) {
   Deno.test(`Q2 Q5 a standby takes over after each of ${KILLS} kills with all that was acknowledged, on ${version}`, async () => {
     const random = seeded("takeovers");
-    await using server = await Server.start(version);
+    await using server = await PostgresServer.start(version);
     await using one = await member({ url: server.url, providerKeys: KEYS });
     await serving(one);
     await using two = await member({ url: server.url, providerKeys: KEYS });
@@ -66,7 +66,7 @@ for (const version of versions(CAMPAIGN)) {
 
   Deno.test(`the broker follows a promoted replica, and its clients lose nothing, on ${version}`, async () => {
     const random = seeded("failovers");
-    await using primary = await Server.start(version);
+    await using primary = await PostgresServer.start(version);
     await using replica = await primary.replica();
     await assert.rejects(openProvider(replica), /it is a read-only replica/);
     await primary.set("synchronous_standby_names", "*");

@@ -5,13 +5,13 @@ import { SCHEMA_VERSION } from "../../../src/storage/postgresql/schema/schema.ts
 import { BrokerProcess, runToEnd } from "../../support/broker_process.ts";
 import { freePort } from "../../support/ports.ts";
 import { Contents, RELEASES } from "../../upgrade/contents.ts";
-import { Server } from "./support/server.ts";
+import { PostgresServer } from "./support/server.ts";
 import { restore, storedIn } from "./support/stored.ts";
 
 // The first release had no PostgreSQL provider.
 for (const { commit, schema, folder } of RELEASES.slice(1)) {
   Deno.test(`F6 what release ${commit} left in PostgreSQL opens and is complete`, async () => {
-    await using server = await Server.start();
+    await using server = await PostgresServer.start();
     const file = `../../../fixtures/stored/${folder}/postgresql.sql.gz`;
     await restore(server, gunzipSync(Deno.readFileSync(new URL(file, import.meta.url))));
     // The migration and the broker both wait for the killed broker's lease, so it is shortened.

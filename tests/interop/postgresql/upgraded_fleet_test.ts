@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { runToEnd } from "../../support/broker_process.ts";
 import { fixture } from "../../upgrade/columns.ts";
 import { findFleet, RELEASES_WITH_FLEET } from "../../upgrade/fleet.ts";
-import { Server } from "./support/server.ts";
+import { PostgresServer } from "./support/server.ts";
 import { restore } from "./support/stored.ts";
 
 for (const { commit, folder } of RELEASES_WITH_FLEET) {
   Deno.test(`F6 a gateway and its centre go on from the notes of release ${commit} in PostgreSQL`, async () => {
-    await using server = await Server.start();
+    await using server = await PostgresServer.start();
     for (const [name, schema] of [["gateway", "saguin"], ["centre", "centre"]]) {
       await restore(server, fixture(folder, `${name}.sql`));
       // The broker waits for the killed broker's lease, so it is shortened.

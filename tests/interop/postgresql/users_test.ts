@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Site } from "../../auth/users/site.ts";
+import { UserSite } from "../../auth/users/site.ts";
 import { runToEnd } from "../../support/broker_process.ts";
 import { until } from "../../support/wait.ts";
 import { health } from "./support/plant.ts";
@@ -9,7 +9,7 @@ import { findingsIn } from "./support/subject.ts";
 const server = await serverOfFile();
 
 Deno.test("G3.10 users move into PostgreSQL and back, and a standby takes over with the latest ones", async () => {
-  await using old = await Site.open();
+  await using old = await UserSite.open();
   for (const name of ["AA:BB:CC:00:11:22", "removed", "disabled"]) await old.add(name, "sensor");
   await old.broker.stop();
   const schema = server.schema();
@@ -22,9 +22,12 @@ Deno.test("G3.10 users move into PostgreSQL and back, and a standby takes over w
   assert.equal(moved.code, 0, moved.stderr);
 
   const options = { url: server.url, providerKeys: `schema: ${schema}`, broker: "standby: true" };
-  const serves = async (site: Site) => await health(site) === "200 ok";
-  await using one = await Site.open(options, serves);
-  await using two = await Site.open(options, async (site) => await health(site) === "503 standby");
+  const serves = async (site: UserSite) => await health(site) === "200 ok";
+  await using one = await UserSite.open(options, serves);
+  await using two = await UserSite.open(
+    options,
+    async (site) => await health(site) === "503 standby",
+  );
   await one.add("Zoë 100%/\\", "panel");
   await one.post("remove", "removed");
   await one.post("disable", "disabled");
@@ -54,7 +57,7 @@ Deno.test("G3.10 users move into PostgreSQL and back, and a standby takes over w
 });
 
 Deno.test("PostgreSQL at its max_bytes still locks a user out", async () => {
-  await using site = await Site.open({
+  await using site = await UserSite.open({
     url: server.url,
     providerKeys: `schema: ${server.schema()}\nmax_bytes: 64KiB`,
     limits: "max_message_size: 8KiB\nmax_header_bytes: 8KiB",

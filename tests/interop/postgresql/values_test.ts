@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { assertAnswers } from "../../ingest/answers.ts";
 import { checkSamples, SAMPLE_TABLES, SAMPLES } from "../../ingest/devices.ts";
 import { assertPaths } from "../../ingest/paths.ts";
-import { Plant } from "../../ingest/plant.ts";
+import { IngestPlant } from "../../ingest/plant.ts";
 import { assertQuality } from "../../ingest/quality.ts";
 import { assertReadings } from "../../ingest/readings.ts";
 import { assertNotesLast } from "../../ingest/undated_notes.ts";
@@ -65,7 +65,7 @@ Deno.test("N82, N83 a value of bad quality is no reading", async () => {
 Deno.test("F6 the columns and the view of the release get today's values", async () => {
   await dropSchema();
   await restore(server, fixture("schema-21", "columns.sql"));
-  await using _plant = await Plant.start({ ingest: routesOf(21), url: server.url });
+  await using _plant = await IngestPlant.start({ ingest: routesOf(21), url: server.url });
   assert.deepEqual(
     [...await server.sql("saguin", "SELECT name, v, ts FROM things ORDER BY _id")],
     UPGRADED.map((row, i) => [...row, UPGRADED_TIMES[i]]),
@@ -77,7 +77,7 @@ Deno.test("a rollup that is too wide for one row is stored, queried and moved", 
   await dropSchema();
   const names = Array.from({ length: 177 }, (_, i) => `r${i}`);
   const columns = names.map((name) => `${name}: REAL`).join(", ");
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     ingest: `routes: [{filter: m/+, table: readings, columns: {${columns}}, ` +
       `rollups: [{table: wide, every: 9999y, by: [_topic], values: [${names.join(", ")}]}]}]`,
     url: server.url,

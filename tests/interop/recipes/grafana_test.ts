@@ -1,6 +1,6 @@
 /** The dashboard of readings, asked by another user's SQLite as Grafana's data source would. */
 import assert from "node:assert/strict";
-import { Plant } from "../../ingest/plant.ts";
+import { IngestPlant } from "../../ingest/plant.ts";
 import { ROOT } from "../../manual/pages.ts";
 
 /** Only root can be somebody else. */
@@ -13,7 +13,7 @@ Deno.test("a member of file_group reads every panel of the dashboard of readings
   stack.defer(() => Deno.removeSync(directory, { recursive: true }));
   Deno.chmodSync(directory, 0o755);
   const file = `${directory}/made/plant.db`;
-  await using plant = await Plant.start({
+  await using plant = await IngestPlant.start({
     providerKeys: `file_mode: "0640"\nfile_group: "${gid}"`,
     ingest: "routes:\n- {filter: a/+, table: t, levels: {d: 2}, index: [[d, ts, v]], " +
       "columns: {ts: TIMESTAMP, v: {type: REAL, from: öl, decimal: comma}}}",

@@ -4,7 +4,7 @@ import { Certified } from "../../support/certificates.ts";
 import { published, subscribed } from "../../support/clients.ts";
 import { encodeConnect, encodePublish, join } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
-import { Server } from "../../support/server.ts";
+import { InProcessServer } from "../../support/server.ts";
 import { clientFrame, Opcode } from "../../support/web_socket_bytes.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -324,7 +324,9 @@ Deno.test("02b 4.20 a client that reads one packet from each frame gets all reta
 
 Deno.test("saguin_bytes_sent_total counts no frame headers", async () => {
   const port = freePort();
-  await using server = await Server.start({ listen: `ws: {address: "127.0.0.1:${port}"}` });
+  await using server = await InProcessServer.start({
+    listen: `ws: {address: "127.0.0.1:${port}"}`,
+  });
   using conn = await tcpConnection(port);
   const framed = await WebSocketCarriage.open(conn);
   await framed.write(encodeConnect({ level: 4, clientId: "panel" }));

@@ -1,6 +1,6 @@
 // The database's copy of the page's file, on a broker in this process.
 import assert from "node:assert/strict";
-import { MINUTE, rulesOf, Server } from "../../support/server.ts";
+import { InProcessServer, MINUTE, rulesOf } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { PageRequests } from "./page_requests.ts";
 
@@ -16,7 +16,7 @@ alerts:
 
 Deno.test("the copy of the page's file", async (context) => {
   const step = rulesOf(context);
-  await using site = new Server({ editsFile: "edits.yaml", alerts: "broker: true" });
+  await using site = new InProcessServer({ editsFile: "edits.yaml", alerts: "broker: true" });
   const page = new PageRequests(site.operationsPort);
   const file = `${site.place.directory}/edits.yaml`;
   const copy = () =>

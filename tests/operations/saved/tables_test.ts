@@ -1,6 +1,6 @@
 // How saved tables grow, come back and are deleted, on a broker in this process.
 import assert from "node:assert/strict";
-import { DAY, rulesOf, Server } from "../../support/server.ts";
+import { DAY, InProcessServer, rulesOf } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { PageRequests } from "./page_requests.ts";
 
@@ -9,7 +9,7 @@ const fields = (start, length) =>
 
 Deno.test("a saved table grows", async (context) => {
   const step = rulesOf(context);
-  await using site = await Server.start({
+  await using site = await InProcessServer.start({
     editsFile: "edits.yaml",
     ingest: "routes: [{filter: own/+, table: own, columns: {t: REAL}}]",
   });
@@ -105,7 +105,7 @@ Deno.test("a saved table grows", async (context) => {
 
 Deno.test("a removed table", async (context) => {
   const step = rulesOf(context);
-  await using site = await Server.start({
+  await using site = await InProcessServer.start({
     editsFile: "edits.yaml",
     channels: "log: {type: append, filter: home/#}\nother: {type: append}",
   });
@@ -196,7 +196,7 @@ Deno.test("a removed table", async (context) => {
 });
 
 Deno.test("a removed table takes neither a stranger's topic nor a user's table", async () => {
-  await using site = await Server.start({
+  await using site = await InProcessServer.start({
     editsFile: "edits.yaml",
     ingest:
       "routes: [{filter: old/+, table: old, levels: {site: 1, device: 2}, columns: {v: REAL}}]",

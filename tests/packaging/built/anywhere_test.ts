@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { Server } from "../../interop/postgresql/support/server.ts";
+import { PostgresServer } from "../../interop/postgresql/support/server.ts";
 import { typeDemonstration } from "../../interop/readme.ts";
 import { rowsOf } from "../../storage/migrate/support.ts";
 import {
@@ -122,7 +122,7 @@ for (const [name, packages] of Object.entries(ROOTS)) {
         "a backup, and its migrations to snapshots and PostgreSQL and back",
         async () => {
           const at = (file: string) => `${gateway.directory}/${file}`;
-          await using server = await Server.start();
+          await using server = await PostgresServer.start();
           writeFileSync(root.path("/etc/resolv.conf"), "");
           writeFileSync(root.path("/etc/hosts"), "127.0.0.1 database\n");
           const url = server.url.replace("127.0.0.1", "database");

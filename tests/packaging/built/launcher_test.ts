@@ -48,7 +48,7 @@ interface Start {
 }
 
 /** A single file in a directory of its own, and starts of it. */
-class Rig implements Disposable {
+class LauncherRig implements Disposable {
   readonly directory = temporaryPlace().directory;
   readonly file = `${this.directory}/saguin`;
 
@@ -139,9 +139,9 @@ function rig(
   launcher: (typeof LAUNCHERS)[number],
   files: Readonly<Record<string, string>> = FILES,
   text = RUNTIME,
-): Rig {
+): LauncherRig {
   using made = program(files);
-  return new Rig(launcher.make(runtime(text), made));
+  return new LauncherRig(launcher.make(runtime(text), made));
 }
 
 function valuesOf(outcome: Outcome, kind: string): string[] {

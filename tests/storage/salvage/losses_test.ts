@@ -9,7 +9,7 @@ import { salvage } from "../../../src/storage/damage/salvage/salvage.ts";
 import { temporaryPlace } from "../../support/broker_process.ts";
 import { left, subscribed } from "../../support/clients.ts";
 import { openDatabase, pagesOf } from "../../support/database.ts";
-import { type Sent, Server } from "../../support/server.ts";
+import { InProcessServer, type Sent } from "../../support/server.ts";
 import { WireClient } from "../../support/wire.ts";
 
 const RECORDS = 60;
@@ -17,7 +17,7 @@ const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1);
 
 /** The session `desk` stands at record 31 of `log`, and `t` has five rows and a rollup. */
 async function written(): Promise<Uint8Array> {
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: "log: {type: append}\nstate: {type: latest}\njobs: {type: queue}",
     ingest: "routes: [{filter: row/+, table: t, columns: {v: REAL}, " +
       "rollups: [{table: hours, every: 1h, values: [v]}]}]",

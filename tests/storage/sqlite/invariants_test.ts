@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { DatabaseSync } from "node:sqlite";
 import { StoredChannel } from "../../../src/storage/sqlite/workers/writes/stored_channels.ts";
-import { Plant } from "../../operations/plant.ts";
+import { OperatedPlant } from "../../operations/plant.ts";
 import { assertImpossibleCountersRefuse } from "../impossible_counters.ts";
 
 Deno.test("a write that leaves the floor above the next offset is refused alone, and reported", async () => {
-  await using plant = await Plant.open();
+  await using plant = await OperatedPlant.open();
   await assertImpossibleCountersRefuse(plant, (sql) => {
     using database = new DatabaseSync(plant.broker.database);
     return database.prepare(sql).all();

@@ -7,7 +7,7 @@ import { RecordedLog } from "./support/provider.ts";
 const INTERVAL_MS = 150;
 
 /** A flusher over a disk the test plays: each flush waits until it is ended. */
-class Rig {
+class FlusherRig {
   now = 0;
   readonly clock = { monotonic: () => this.now, wall: () => 0n };
   readonly timers = new HeapTimers(this.clock, (error) => {
@@ -54,7 +54,7 @@ class Rig {
 }
 
 Deno.test("the log is flushed once an interval, and only when something was committed", async () => {
-  const rig = new Rig();
+  const rig = new FlusherRig();
   rig.pass(10 * INTERVAL_MS);
   assert.equal(rig.started, 0);
   rig.flusher.committed();
@@ -70,7 +70,7 @@ Deno.test("the log is flushed once an interval, and only when something was comm
 });
 
 Deno.test("S27 a commit that comes while a flush runs is covered by the next one", async () => {
-  const rig = new Rig();
+  const rig = new FlusherRig();
   const heard: string[] = [];
   rig.flusher.committed();
   rig.flusher.whenFlushed(() => heard.push("first"));
@@ -90,7 +90,7 @@ Deno.test("S27 a commit that comes while a flush runs is covered by the next one
 });
 
 Deno.test("X35 every failed flush is counted, one line opens a streak, and each interval tries again", async () => {
-  const rig = new Rig();
+  const rig = new FlusherRig();
   const outcomes: (StorageFailure | undefined)[] = [];
   rig.flusher.committed();
   rig.flusher.whenFlushed((failure) => outcomes.push(failure));
@@ -118,7 +118,7 @@ Deno.test("X35 every failed flush is counted, one line opens a streak, and each 
 });
 
 Deno.test("the age of what is not on the disk: from the oldest commit that no flush covers", async () => {
-  const rig = new Rig();
+  const rig = new FlusherRig();
   assert.equal(rig.flusher.unflushedMs, 0);
   rig.flusher.committed();
   rig.pass(100);

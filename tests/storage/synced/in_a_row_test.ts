@@ -11,7 +11,7 @@ import {
   packet,
 } from "../../support/mqtt_bytes.ts";
 import { freePort } from "../../support/ports.ts";
-import { DURABLE, Site } from "./site.ts";
+import { CardSite, DURABLE } from "./site.ts";
 
 const SYNCED = { acknowledge: "synced" } as const;
 
@@ -24,14 +24,14 @@ const unsubscribes = (filters: string[]) =>
 const numbered = (prefix: string, length: number) =>
   Array.from({ length }, (_, n) => `${prefix}/${n}`);
 
-async function assertAfterPowerCut(site: Site, filters: string[]): Promise<void> {
+async function assertAfterPowerCut(site: CardSite, filters: string[]): Promise<void> {
   await using after = await site.afterPowerCut();
   assert.deepEqual(after.filtersOf("hub"), filters);
 }
 
 for (const prefix of ["devices", "log", "$share/crew/log"]) {
   Deno.test(`X37 X40 300 subscriptions to ${prefix} in a row share their flushes, and so do their ends`, async () => {
-    await using site = await Site.start(SYNCED);
+    await using site = await CardSite.start(SYNCED);
     const hub = await site.client("hub");
     const filters = numbered(prefix, 300);
     site.card.flushMs = 30;
@@ -48,7 +48,10 @@ for (const prefix of ["devices", "log", "$share/crew/log"]) {
 
 Deno.test("X40 SUBSCRIBEs in WebSocket frames of their own share their flushes too", async () => {
   const port = freePort();
-  await using site = await Site.start({ ...SYNCED, listen: `ws: {address: 127.0.0.1:${port}}` });
+  await using site = await CardSite.start({
+    ...SYNCED,
+    listen: `ws: {address: 127.0.0.1:${port}}`,
+  });
   using hub = await webSocketClient(port);
   await hub.connect({ clientId: "hub", ...DURABLE });
   await hub.expectConnack();
@@ -61,7 +64,7 @@ Deno.test("X40 SUBSCRIBEs in WebSocket frames of their own share their flushes t
 });
 
 Deno.test("X40 retained messages keep their place in a batch, and later packets follow it", async () => {
-  await using site = await Site.start(SYNCED);
+  await using site = await CardSite.start(SYNCED);
   const hub = await site.client("hub");
   const filters = numbered("a", 5);
   for (const topic of filters) await published(hub, topic, "kept", { retain: true });
@@ -76,7 +79,7 @@ Deno.test("X40 retained messages keep their place in a batch, and later packets 
 });
 
 Deno.test("X37 a filter that a batch repeats is on the disk as its last SUBACK says", async () => {
-  await using site = await Site.start(SYNCED);
+  await using site = await CardSite.start(SYNCED);
   const hub = await site.client("hub");
   const levels = [1, 0, 0, 2];
   await hub.send(join(...levels.map((qos, at) => subscribe("a", at, qos))));
@@ -86,7 +89,7 @@ Deno.test("X37 a filter that a batch repeats is on the disk as its last SUBACK s
 });
 
 Deno.test("X38 a batch whose flush fails leaves none of its refused subscriptions", async () => {
-  await using site = await Site.start(SYNCED);
+  await using site = await CardSite.start(SYNCED);
   const hub = await site.client("hub", "old");
   site.card.failing = true;
   await hub.send(subscribes(["a", "$share/crew/b"]));
@@ -107,7 +110,7 @@ for (
   ]]
 ) {
   Deno.test(`X40 a ${fault} SUBSCRIBE ends its connection after the answers to the earlier ones`, async () => {
-    await using site = await Site.start(SYNCED);
+    await using site = await CardSite.start(SYNCED);
     const hub = await site.client("hub", undefined, 0, { cleanStart: false, level: 4 });
     await hub.send(
       join(subscribe("a", 0, 1, 4), subscribe("b", 1, 1, 4), bytes, subscribe("c", 3, 1, 4)),
@@ -119,7 +122,7 @@ for (
 }
 
 Deno.test("X39 AMQP declarations with no-wait share the flush of the next reply", async () => {
-  await using site = await Site.start(SYNCED);
+  await using site = await CardSite.start(SYNCED);
   const client = await site.amqp();
   site.card.flushes = 0;
   await client.send(

@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { until } from "../../support/wait.ts";
-import { DURABLE, readToEnd, Site, subscribes } from "./site.ts";
+import { CardSite, DURABLE, readToEnd, subscribes } from "./site.ts";
 
 const CREW = "$share/crew/plain/#";
 const REPLACING = { ...DURABLE, cleanStart: true };
 
 for (const filter of ["plain/#", CREW]) {
   Deno.test(`X37 a restart does not owe ${filter} what was published before its SUBACK`, async () => {
-    await using site = await Site.start({ acknowledge: "synced" });
+    await using site = await CardSite.start({ acknowledge: "synced" });
     await (await site.client("archive", "plain/#")).disconnect();
     const pump = await site.client("pump");
     const { flushes } = site.card;
@@ -26,14 +26,14 @@ for (const filter of ["plain/#", CREW]) {
 }
 
 /** Connects durable members of one shared subscription. */
-async function crew(site: Site, size: number) {
+async function crew(site: CardSite, size: number) {
   const members = [];
   for (let n = 0; n < size; n++) members.push(await site.client(`member${n}`, CREW));
   return members;
 }
 
 Deno.test("X39 the members of a shared subscription join and leave without waiting for each other", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   const [staying, leaving] = await crew(site, 3);
   await staying.disconnect();
   const joining = [await site.client("new0"), await site.client("new1")];
@@ -55,7 +55,7 @@ Deno.test("X39 the members of a shared subscription join and leave without waiti
 });
 
 Deno.test("X37 a shared subscription ends when its last members are replaced in one flush", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   await crew(site, 2);
   site.card.stall();
   const clean = Promise.all([0, 1].map((n) => site.client(`member${n}`, undefined, 0, {})));
@@ -70,7 +70,7 @@ Deno.test("X37 a shared subscription ends when its last members are replaced in 
 });
 
 Deno.test("X39 an AMQP declaration that waits holds up no answer about other objects", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   const [client, other] = [await site.amqp(), await site.amqp()];
   await client.declare("work", { durable: true });
   site.card.stall();
@@ -84,18 +84,18 @@ Deno.test("X39 an AMQP declaration that waits holds up no answer about other obj
 });
 
 /** Fails unless the group collects messages for `clientId` from the start of `after` on. */
-async function assertCollects(after: Site, clientId: string): Promise<void> {
+async function assertCollects(after: CardSite, clientId: string): Promise<void> {
   await after.publish("plain/a", "job");
   assert.deepEqual(await after.backlog(clientId, "plain/a"), ["job"]);
 }
 
-function committed(site: Site, members: string): Promise<unknown> {
+function committed(site: CardSite, members: string): Promise<unknown> {
   const sql = "SELECT client FROM saguin_subscriptions ORDER BY 1";
   return until(`the members ${members}`, () => site.server.sql(sql).join() === members);
 }
 
 Deno.test("X37 a SUBACK waits for a group whose last member was replaced during its flush", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   await crew(site, 1);
   const pump = await site.client("pump");
   site.card.stall();
@@ -111,7 +111,7 @@ Deno.test("X37 a SUBACK waits for a group whose last member was replaced during 
 });
 
 Deno.test("X37 a group is stored for one who joins while all its members are being replaced", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   await crew(site, 2);
   const pump = await site.client("pump");
   site.card.stall();
@@ -127,7 +127,7 @@ Deno.test("X37 a group is stored for one who joins while all its members are bei
 });
 
 Deno.test("X38 a group stays stored if the replacements of all its members are refused", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   await crew(site, 2);
   const other = await site.client("other", undefined, 0, {});
   await site.flush();

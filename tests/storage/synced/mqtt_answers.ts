@@ -2,20 +2,20 @@
 import assert from "node:assert/strict";
 import { until } from "../../support/wait.ts";
 import type { WireClient } from "../../support/wire.ts";
-import { type Answer, DURABLE, readToEnd, type Site, subscribes } from "./site.ts";
+import { type Answer, type CardSite, DURABLE, readToEnd, subscribes } from "./site.ts";
 
 const SEEK = "$saguin/consumer/log/seek";
 const GROUP = "$share/crew/log/#";
 
-async function connects(site: Site, options): Promise<boolean> {
+async function connects(site: CardSite, options): Promise<boolean> {
   return (await site.connect("pump", options)).reasonCode === 0;
 }
 
-async function isPresent(site: Site): Promise<boolean> {
+async function isPresent(site: CardSite): Promise<boolean> {
   return (await site.connect("pump")).sessionPresent;
 }
 
-async function leaves(site: Site, client: WireClient): Promise<void> {
+async function leaves(site: CardSite, client: WireClient): Promise<void> {
   await client.disconnect();
   await until("the pump to be away", () => site.broker.sessions.get("pump")?.link === undefined);
   await site.broker.sessions.inTurn("pump", () => Promise.resolve());
@@ -28,7 +28,7 @@ async function seeks(client: WireClient, to: string, more = {}): Promise<boolean
 }
 
 /** Returns false if the broker closes the connection, or goes on trying without the packet. */
-async function gets(site: Site, client: WireClient, type: string): Promise<boolean> {
+async function gets(site: CardSite, client: WireClient, type: string): Promise<boolean> {
   if (!site.card.failing) return (await client.next()).type === type;
   await until(
     "a flush to fail",
@@ -129,13 +129,13 @@ function exactlyOnce(filter: string, topic: string): Answer[] {
   const ofChannel = topic.startsWith("log/");
   const options = { ...DURABLE, properties: { ...DURABLE.properties, receiveMaximum: 1 } };
   /** The second message waits for room in the window. */
-  const begin = async (site: Site) => {
+  const begin = async (site: CardSite) => {
     const client = await site.client("pump", filter, 2, options);
     for (const payload of ["first", "second"]) await site.publish(topic, payload, 2);
     const { packetId } = await client.expectPublish(topic, "first");
     return { client, packetId };
   };
-  const resumed = async (after: Site) => (await after.connect("pump", options)).client;
+  const resumed = async (after: CardSite) => (await after.connect("pump", options)).client;
   return [{
     name: `the PUBREL of a delivery for ${filter}`,
     ofChannel,
@@ -174,7 +174,7 @@ function exactlyOnce(filter: string, topic: string): Answer[] {
 }
 
 /** The valve has acknowledged a stored command. Its next one goes the direct way. */
-function overtaking(name: string, between: (site: Site, valve) => Promise<WireClient>): Answer {
+function overtaking(name: string, between: (site: CardSite, valve) => Promise<WireClient>): Answer {
   return {
     name: `the PUBACK of a direct message after a stored one ${name}`,
     async prepare(site) {
@@ -256,7 +256,7 @@ export const MQTT_ANSWERS: Answer[] = [
     async prepare(site) {
       await site.publish("log/a", "first");
       const client = await site.client("pump");
-      const reads = async (after: Site) => {
+      const reads = async (after: CardSite) => {
         const client = await after.client("pump", "log/#");
         await after.publish("log/a", "end");
         return await readToEnd(client);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { type AmqpClient, ConnectionEnded } from "../../amqp/support/client.ts";
 import { persistent, TX_COMMIT, TX_SELECT } from "../../amqp/support/shortcuts.ts";
-import type { Answer, Site } from "./site.ts";
+import type { Answer, CardSite } from "./site.ts";
 
 const EXCHANGE_UNBIND = amqp.method(
   1,
@@ -16,7 +16,7 @@ const EXCHANGE_UNBIND = amqp.method(
 );
 
 /** Everything that a start has loaded, and the messages of the queue `work`. */
-function stateOf({ server }: Site): unknown[] {
+function stateOf({ server }: CardSite): unknown[] {
   return server.sql(
     `SELECT 'queue ' || name FROM amqp_queue UNION ALL
      SELECT 'exchange ' || name FROM amqp_exchange UNION ALL
@@ -29,7 +29,7 @@ function stateOf({ server }: Site): unknown[] {
 /** Each AMQP case begins with these. */
 const BEFORE = ["queue work", "exchange plant", "binding from plant", "message first"];
 
-async function prepareAmqp(site: Site): Promise<AmqpClient> {
+async function prepareAmqp(site: CardSite): Promise<AmqpClient> {
   const client = await site.amqp();
   await client.declare("work", { durable: true });
   const exchange = amqp.exchangeDeclare(1, "plant", "fanout", { durable: true });
@@ -41,7 +41,7 @@ async function prepareAmqp(site: Site): Promise<AmqpClient> {
 }
 
 /** A change is written as `+queue new` or `-message first`. */
-function changed(after: Site, changes: readonly string[]): Promise<void> {
+function changed(after: CardSite, changes: readonly string[]): Promise<void> {
   const of = (sign: string) => changes.filter(([first]) => first === sign).map((c) => c.slice(1));
   const expected = [...BEFORE.filter((each) => !of("-").includes(each)), ...of("+")];
   return Promise.resolve(assert.deepEqual(stateOf(after).sort(), expected.sort()));

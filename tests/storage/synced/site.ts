@@ -6,7 +6,7 @@ import { AmqpClient } from "../../amqp/support/client.ts";
 import { openDatabase } from "../../support/database.ts";
 import type { ConnectOptions } from "../../support/mqtt_bytes.ts";
 import { freePort, returnPorts } from "../../support/ports.ts";
-import { HOUR, Server } from "../../support/server.ts";
+import { HOUR, InProcessServer } from "../../support/server.ts";
 import { sleep } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
@@ -52,9 +52,9 @@ class Card {
   }
 }
 
-export class Site implements AsyncDisposable {
+export class CardSite implements AsyncDisposable {
   readonly card = new Card();
-  readonly server: Server;
+  readonly server: InProcessServer;
   readonly #amqpPort = freePort();
   readonly #clients = new DisposableStack();
 
@@ -62,7 +62,7 @@ export class Site implements AsyncDisposable {
     const { acknowledge, apart, listen } = options;
     const { card } = this;
     const storage = apart ? "other" : "store";
-    this.server = new Server({
+    this.server = new InProcessServer({
       acknowledge,
       listen,
       providerKeys: "read_connections: 0",
@@ -83,8 +83,11 @@ export class Site implements AsyncDisposable {
   }
 
   /** @param files the databases to start on, by the paths that they had */
-  static async start(options: SiteOptions, files = new Map<string, Uint8Array>()): Promise<Site> {
-    const site = new Site(options);
+  static async start(
+    options: SiteOptions,
+    files = new Map<string, Uint8Array>(),
+  ): Promise<CardSite> {
+    const site = new CardSite(options);
     for (const [path, bytes] of files) {
       Deno.writeFileSync(`${site.server.place.directory}/${basename(path)}`, bytes);
     }
@@ -101,14 +104,14 @@ export class Site implements AsyncDisposable {
   }
 
   /** Starts another broker on what is flushed at this moment. */
-  afterPowerCut(): Promise<Site> {
-    return Site.start(this.options, new Map(this.card.kept));
+  afterPowerCut(): Promise<CardSite> {
+    return CardSite.start(this.options, new Map(this.card.kept));
   }
 
   /** Starts another broker on what is committed at this moment. */
-  afterKill(): Promise<Site> {
+  afterKill(): Promise<CardSite> {
     const paths = [...this.card.kept.keys()];
-    return Site.start(this.options, new Map(paths.map((path) => [path, copyOf(path)])));
+    return CardSite.start(this.options, new Map(paths.map((path) => [path, copyOf(path)])));
   }
 
   /** Sends a CONNECT, and returns the client with its CONNACK. */
@@ -188,14 +191,14 @@ export interface Answer {
   /** True if it is also tried with the channels in a provider of their own. */
   readonly ofChannel?: boolean;
   /** Makes the state from which the client asks. */
-  prepare(site: Site): Promise<Exchange>;
+  prepare(site: CardSite): Promise<Exchange>;
 }
 
 export interface Exchange {
   /** Resolves to true when the answer arrives, or to false if the broker refuses. */
   ask(): Promise<boolean>;
   /** Fails unless a later broker has what the answer promised. */
-  kept(after: Site): Promise<void>;
+  kept(after: CardSite): Promise<void>;
   /** Fails unless the broker, and one that follows it, are as they were before a refusal. */
-  undone?(after: Site): Promise<void>;
+  undone?(after: CardSite): Promise<void>;
 }

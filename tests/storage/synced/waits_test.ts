@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { persistent, TX_COMMIT, TX_SELECT } from "../../amqp/support/shortcuts.ts";
 import { until } from "../../support/wait.ts";
-import { Site, subscribes } from "./site.ts";
+import { CardSite, subscribes } from "./site.ts";
 
 const MANY = 30;
 
 /** Stalls the card in the flush of somebody else's publish. */
-async function stallBehindPublish(site: Site): Promise<void> {
+async function stallBehindPublish(site: CardSite): Promise<void> {
   const other = await site.client("other", undefined, 0, {});
   await site.flush();
   const { flushes } = site.card;
@@ -18,7 +18,7 @@ async function stallBehindPublish(site: Site): Promise<void> {
 }
 
 /** Returns how many flushes the answers need if the card stalls until `sql` counts all as committed. */
-async function flushesOf(site: Site, sql: string, ask: (n: number) => Promise<unknown>) {
+async function flushesOf(site: CardSite, sql: string, ask: (n: number) => Promise<unknown>) {
   const { flushes } = site.card;
   site.card.stall();
   const answers = Promise.all(Array.from({ length: MANY }, (_, n) => ask(n)));
@@ -31,7 +31,7 @@ async function flushesOf(site: Site, sql: string, ask: (n: number) => Promise<un
 }
 
 Deno.test("X39 an MQTT answer whose state is flushed or not stored waits for no flush", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   const filters = ["valve", "log/pump", "$share/crew/log/crew", "$share/crew/plain/#"];
   const first = await site.client("pump");
   for (const filter of filters) await subscribes(first, filter);
@@ -56,7 +56,7 @@ Deno.test("X39 an MQTT answer whose state is flushed or not stored waits for no 
 });
 
 Deno.test("X39 an AMQP answer whose state is flushed or not stored waits for no flush", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   const client = await site.amqp();
   const declare = async () => {
     await client.declare("work", { durable: true });
@@ -84,7 +84,7 @@ Deno.test("X39 an AMQP answer whose state is flushed or not stored waits for no 
 });
 
 Deno.test("X39 a transaction that acknowledges and publishes costs one flush", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   const client = await site.amqp();
   await client.declare("work", { durable: true });
   await client.send(persistent("work", "first"));
@@ -97,7 +97,7 @@ Deno.test("X39 a transaction that acknowledges and publishes costs one flush", a
 });
 
 Deno.test("X39 many answers share a flush", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   const clients = [];
   const connect = async (n: number) => clients[n] = await site.client(`pump${n}`);
   assert.ok(await flushesOf(site, "SELECT count(*) FROM sessions", connect) <= 2);
@@ -111,7 +111,7 @@ Deno.test("X39 many answers share a flush", async () => {
 });
 
 Deno.test("X37 a session that a killed broker left unflushed is flushed before it is present", async () => {
-  await using site = await Site.start({ acknowledge: "synced" });
+  await using site = await CardSite.start({ acknowledge: "synced" });
   await site.client("pump");
   await using next = await site.afterKill();
   assert.equal(next.card.flushes, 0);

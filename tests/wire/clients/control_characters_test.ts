@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { amqpListener } from "../../../bench/support/traffic.ts";
 import * as amqp from "../../amqp/support/amqp_bytes.ts";
 import { AmqpClient } from "../../amqp/support/client.ts";
-import { rule, Site, to } from "../../bridge/sites.ts";
+import { BridgeSite, rule, to } from "../../bridge/sites.ts";
 import {
   nothingBeforeMarker,
   published,
@@ -19,14 +19,14 @@ const ACTIONS = { actions: true, scopes: "/v1,/v1/actions/publish,/v1/actions/de
 const CHARACTERS = ["\x01", "\t", "\r", "\x1f", "\x7f", "\x9f", "\ufdd0", "\uffff", "\u{1fffe}"];
 const WARNING = /a message has a control character/;
 
-async function attention(site: Site): Promise<string[]> {
+async function attention(site: BridgeSite): Promise<string[]> {
   const { problems } = JSON.parse(await site.get("/v1/operations/overview/status"));
   return problems.filter(({ kind }: { kind: string }) => kind === "control_character")
     .map(({ text }: { text: string }) => text);
 }
 
 Deno.test("refuse keeps control characters out of publishes and Wills, and admits other text", async () => {
-  await using site = await Site.start({ ...REFUSE, ...ACTIONS });
+  await using site = await BridgeSite.start({ ...REFUSE, ...ACTIONS });
   using reader = await WireClient.connected(site.port);
   await subscribed(reader, "#");
   using writer = await WireClient.connected(site.port);
@@ -61,9 +61,9 @@ Deno.test("refuse keeps control characters out of publishes and Wills, and admit
 });
 
 Deno.test("refuse holds for AMQP's routing keys and for bridges, and leaves AMQP's headers alone", async () => {
-  await using peer = await Site.start();
+  await using peer = await BridgeSite.start();
   const port = freePort();
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     ...REFUSE,
     broker: amqpListener(port),
     bridges: { up: to(peer, [rule("in", "log/#")]) },
@@ -89,7 +89,7 @@ Deno.test("refuse holds for AMQP's routing keys and for bridges, and leaves AMQP
 });
 
 Deno.test("refuse escapes the noncharacters of a client id in the topics of presence", async () => {
-  await using site = await Site.start({ ...REFUSE, broker: "presence: {node: n}" });
+  await using site = await BridgeSite.start({ ...REFUSE, broker: "presence: {node: n}" });
   using reader = await WireClient.connected(site.port);
   const id = "a%EF%BF%BF%F0%9F%BF%BE";
   const [event, state] = [`$SYS/brokers/n/clients/${id}/connected`, `$SYS/presence/clients/${id}`];
@@ -100,7 +100,7 @@ Deno.test("refuse escapes the noncharacters of a client id in the topics of pres
 
 Deno.test("refuse answers an HTTP publish with 400, because a repeat cannot succeed", async () => {
   const address = `127.0.0.1:${freePort()}`;
-  await using _site = await Site.start({
+  await using _site = await BridgeSite.start({
     ...REFUSE,
     broker: `http: {listen: {tcp: {address: "${address}"}}}`,
   });
@@ -117,7 +117,7 @@ Deno.test("refuse answers an HTTP publish with 400, because a repeat cannot succ
 });
 
 Deno.test("without the key the topic and its publisher are named, and with it the value can be deleted", async () => {
-  await using site = await Site.start({ ...ACTIONS });
+  await using site = await BridgeSite.start({ ...ACTIONS });
   {
     using writer = await WireClient.connected(site.port, { clientId: "meter" });
     for (let n = 0; n < 3; n++) await published(writer, "home/\x10", "odd", { retain: true });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { left, pinged, published, publishedTwice, taken, takenAll } from "../../support/clients.ts";
 import { type ConnectOptions, encodePublish } from "../../support/mqtt_bytes.ts";
-import { Server } from "../../support/server.ts";
+import { InProcessServer } from "../../support/server.ts";
 import { type Received, WireClient } from "../../support/wire.ts";
 
 const mqtt = 'single_identifier_for: [panel, "flow-*"]';
@@ -11,7 +11,7 @@ state: {type: latest, filter: state/#}
 jobs: {type: queue, filter: jobs/#}`;
 const TOPICS = ["plain/a", "log/a", "state/a"];
 
-async function connect(server: Server, clientId: string, options: ConnectOptions = {}) {
+async function connect(server: InProcessServer, clientId: string, options: ConnectOptions = {}) {
   const client = await WireClient.open(server.port, options.level ?? 5);
   await client.connect({
     clientId,
@@ -30,7 +30,12 @@ async function subscribe(client: WireClient, filter: string, identifier: number,
 }
 
 /** A client with two filters that match all `TOPICS`. */
-async function overlapping(server: Server, clientId: string, qos = 1, options?: ConnectOptions) {
+async function overlapping(
+  server: InProcessServer,
+  clientId: string,
+  qos = 1,
+  options?: ConnectOptions,
+) {
   const client = await connect(server, clientId, options);
   await subscribe(client, "+/a", 1, qos);
   await subscribe(client, "+/+", 2, qos);
@@ -41,14 +46,14 @@ function identifiers({ properties }: Received<"publish">): number[] {
   return [...properties.subscriptionIdentifiers ?? []].sort();
 }
 
-function hints({ log }: Server) {
+function hints({ log }: InProcessServer) {
   return log.lines.filter(({ msg }) => msg.includes("broker.mqtt.single_identifier_for"))
     .map(({ level, fields }) => ({ level, ...fields }));
 }
 
 for (const qos of [0, 1, 2]) {
   Deno.test(`06 9.20 only a named client gets no identifier where several match, at QoS ${qos}`, async () => {
-    await using server = await Server.start({
+    await using server = await InProcessServer.start({
       mqtt,
       channels,
       broker: "session: {store_after: 50ms}",
@@ -66,7 +71,7 @@ for (const qos of [0, 1, 2]) {
 }
 
 Deno.test("06 9.20 retained messages and current values lose two equal identifiers too", async () => {
-  await using server = await Server.start({ mqtt, channels });
+  await using server = await InProcessServer.start({ mqtt, channels });
   using device = await connect(server, "device");
   using panel = await connect(server, "panel");
   for (const root of ["plain", "state"]) {
@@ -80,7 +85,7 @@ Deno.test("06 9.20 retained messages and current values lose two equal identifie
 });
 
 Deno.test("06 9.20 a job and the copy of a shared subscription keep their own identifier", async () => {
-  await using server = await Server.start({ mqtt, channels });
+  await using server = await InProcessServer.start({ mqtt, channels });
   using device = await connect(server, "device");
   using panel = await overlapping(server, "panel");
   await subscribe(panel, "$share/group/plain/#", 3);
@@ -93,7 +98,7 @@ Deno.test("06 9.20 a job and the copy of a shared subscription keep their own id
 
 for (const change of ["reload", "restart"] as const) {
   Deno.test(`06 9.20 after a ${change} the key holds for what was in flight or queued before`, async () => {
-    await using server = await Server.start({ channels });
+    await using server = await InProcessServer.start({ channels });
     using device = await connect(server, "device");
     using before = await overlapping(server, "panel", 2);
     for (const topic of TOPICS) {
@@ -114,7 +119,7 @@ for (const change of ["reload", "restart"] as const) {
 }
 
 Deno.test("06 9.20 identifiers that are left out do not count towards the Maximum Packet Size", async () => {
-  await using server = await Server.start({ mqtt });
+  await using server = await InProcessServer.start({ mqtt });
   const [topic, payload] = ["plain/a", "x".repeat(200)];
   const maximumPacketSize = encodePublish({ topic, payload, qos: 2, packetId: 1 }).length;
   using device = await connect(server, "device");
@@ -126,7 +131,7 @@ Deno.test("06 9.20 identifiers that are left out do not count towards the Maximu
 });
 
 Deno.test("a session that goes on over MQTT 3.1.1 gets no identifiers, so the log names no key", async () => {
-  await using server = await Server.start();
+  await using server = await InProcessServer.start();
   await left(await overlapping(server, "panel"));
   using panel = await connect(server, "panel", { level: 4, properties: undefined });
   await panel.publish({ topic: "plain/a", payload: "1" });

@@ -7,7 +7,7 @@ import { rule, to } from "../../bridge/sites.ts";
 import { askAt } from "../../http/gateway.ts";
 import { published, subscribed, taken } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
-import { Server } from "../../support/server.ts";
+import { InProcessServer } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
@@ -30,7 +30,7 @@ for (const interval of INTERVALS) {
   Deno.test(`D8.21 at max_bytes, QoS 0 on ordinary topics reaches subscribers (${name})`, async () => {
     const [httpPort, amqpPort] = [freePort(), freePort()];
     const waits = interval === "0s" ? "" : `qos0_commit_interval: ${interval}`;
-    await using server = await Server.start({
+    await using server = await InProcessServer.start({
       providerKeys: "max_bytes: 1MiB",
       otherProviders: ({ directory }) => `queues: {type: sqlite, file_path: ${directory}/q.db}`,
       limits: "max_message_size: 64KiB",
@@ -88,7 +88,7 @@ for (const interval of INTERVALS) {
 
 Deno.test("D8.21 an incoming bridge keeps QoS 0 readings until their table has room", async () => {
   using peer = new ScriptedPeer();
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     providerKeys: "max_bytes: 1MiB",
     limits: "max_message_size: 64KiB",
     channels: "history: {type: append}",
@@ -118,7 +118,7 @@ Deno.test("D8.21 an incoming bridge keeps QoS 0 readings until their table has r
 
 Deno.test("D8.21 a QoS 0 Will that waits for room reaches an AMQP queue once", async () => {
   const port = freePort();
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     providerKeys: "max_bytes: 1MiB",
     limits: "max_message_size: 64KiB",
     broker: `amqp: {listen: {tcp: {address: "127.0.0.1:${port}"}}}`,

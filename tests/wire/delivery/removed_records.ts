@@ -6,10 +6,10 @@ import { left, pinged, subscribed, taken } from "../../support/clients.ts";
 import { freePort } from "../../support/ports.ts";
 import {
   HOUR,
+  InProcessServer,
   rulesOf,
   SECOND,
   type Sent,
-  Server,
   type ServerOptions,
 } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
@@ -50,7 +50,7 @@ export async function checkRemoval(
     hook: receiver.webhook(filters),
   };
   const http = { port: freePort() };
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     ...storage,
     broker: `http: {listen: {tcp: {address: "127.0.0.1:${http.port}"}}}`,
     channels: "log: {type: append, retention_period: 1h, retention_bytes: 16KiB}\n" +

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Receiver } from "../../bridge/receiver.ts";
 import { subscribed, taken } from "../../support/clients.ts";
-import { SECOND, Server } from "../../support/server.ts";
+import { InProcessServer, SECOND } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 import { checkRemoval, REMOVALS } from "./removed_records.ts";
@@ -14,7 +14,7 @@ for (const provider of ["sqlite", "memory"] as const) {
 }
 
 Deno.test("D16.30 a page that was read ahead ends at the floor, and a live reader of a tiny channel loses nothing", async () => {
-  await using server = await Server.start({
+  await using server = await InProcessServer.start({
     channels: "log: {type: append, retention_bytes: 4KiB}",
   });
   await server.publish(["log/a", "1"], ["log/a", "2"]);
@@ -44,7 +44,7 @@ Deno.test("D16.30 a page that was read ahead ends at the floor, and a live reade
 Deno.test("D16.30 a webhook leaves out the existing values that were deleted while its receiver was down", async () => {
   using receiver = new Receiver();
   receiver.answer = ({ records }) => records.some(({ payload }) => payload === "gone") ? 503 : 204;
-  await using server = await Server.start({ channels: "state: {type: latest}" });
+  await using server = await InProcessServer.start({ channels: "state: {type: latest}" });
   await server.publish(["state/a", "gone"], ["kept/a", "gone", { retain: true }], [
     "state/b",
     "stays",

@@ -9,7 +9,7 @@ import {
   subscribed,
   taken,
 } from "../../support/clients.ts";
-import { SECOND, Server, type ServerOptions } from "../../support/server.ts";
+import { InProcessServer, SECOND, type ServerOptions } from "../../support/server.ts";
 import { until } from "../../support/wait.ts";
 import { WireClient } from "../../support/wire.ts";
 
@@ -21,7 +21,7 @@ const INGEST =
 class Hall extends DisposableStack {
   #connections = 0;
 
-  constructor(readonly server: Server) {
+  constructor(readonly server: InProcessServer) {
     super();
   }
 
@@ -53,7 +53,7 @@ class Hall extends DisposableStack {
 
 function inHall(name: string, test: (hall: Hall) => Promise<void>, options: ServerOptions = {}) {
   Deno.test(`D19.24 ${name}`, async () => {
-    await using server = await Server.start({ ingest: INGEST, ...options });
+    await using server = await InProcessServer.start({ ingest: INGEST, ...options });
     using hall = new Hall(server);
     await test(hall);
   });
@@ -217,7 +217,7 @@ const DROPPED = "a Will could not be published";
 /** It fits into no gap that the history leaves. */
 const willOn = (topic: string, n: number) => ({ topic, payload: `${n}`.repeat(20_000), qos: 1 });
 
-const logged = (server: Server, text: string) =>
+const logged = (server: InProcessServer, text: string) =>
   until(text, () => server.log.lines.some(({ msg }) => msg === text));
 
 async function fill(client: WireClient): Promise<void> {
@@ -252,7 +252,7 @@ for (const [topic, news] of [["a/b/c", "a/b/c"], ["spBv1.0/g/NDEATH/n", "spBv1.0
 }
 
 Deno.test("D19.17 a Will that waits for room ends with its user, but not with a password", async () => {
-  await using server = new Server(FULL);
+  await using server = new InProcessServer(FULL);
   const file = `${server.place.directory}/users`;
   const allow = (users: string[], passwords = {}) =>
     Deno.writeTextFileSync(

@@ -5,7 +5,7 @@
  */
 import { type Backup, backUp, healed, restore } from "../../../bridge/disks.ts";
 import { BadLink } from "../../../bridge/peers.ts";
-import { rule, Site, to } from "../../../bridge/sites.ts";
+import { BridgeSite, rule, to } from "../../../bridge/sites.ts";
 import { setClock } from "../../../bridge/wrong_clock.ts";
 import { PASSWORD, TRUSTED_USER } from "../clients/client.ts";
 import { MqttPublisher } from "../clients/mqtt_publisher.ts";
@@ -52,7 +52,7 @@ export const gateway: Feature = {
     Deno.writeTextFileSync(password_file, PASSWORD, { mode: 0o600 });
     const rules = [rule("out", "meters/#"), rule("out", "valves/#")];
     const site = run.cleanup.use(
-      await Site.start({
+      await BridgeSite.start({
         channels: "meters: {type: append}",
         bridges: { up: to(link, rules, { user: TRUSTED_USER, password_file }) },
       }),

@@ -11,7 +11,7 @@ import {
 import { ask } from "../../../support/http.ts";
 import { freePort } from "../../../support/ports.ts";
 import { until } from "../../../support/wait.ts";
-import type { Server } from "./server.ts";
+import type { PostgresServer } from "./server.ts";
 import { findingsIn } from "./subject.ts";
 
 export type Member = BrokerProcess & { readonly amqp: number; readonly operations: number };
@@ -141,7 +141,7 @@ export class Load {
   }
 
   /** Everything acknowledged is there, once and in order. @return the number in each record */
-  async check(server: Server, schema: string): Promise<number[]> {
+  async check(server: PostgresServer, schema: string): Promise<number[]> {
     const all: number[][] = [];
     for (const [publisher, select] of PLACES) {
       const stored = (await server.sql(schema, select)).map(([text]) =>

@@ -43,7 +43,7 @@ async function output(command: Deno.Command): Promise<string> {
   return new TextDecoder().decode(stdout);
 }
 
-export class Server implements AsyncDisposable {
+export class PostgresServer implements AsyncDisposable {
   readonly port = freePort();
   readonly url = urlOf(this);
   /** It is not below the clone, where the server's user may not reach. */
@@ -57,8 +57,8 @@ export class Server implements AsyncDisposable {
   }
 
   /** A kill loses nothing that the system was given, so tests need no fsync. */
-  static async start(version = versions()[0], settings = "fsync = off"): Promise<Server> {
-    const server = new Server(settings);
+  static async start(version = versions()[0], settings = "fsync = off"): Promise<PostgresServer> {
+    const server = new PostgresServer(settings);
     server.#programs = await programsOf(version, server.folder);
     await server.#initialize();
     Deno.writeTextFileSync(
@@ -71,8 +71,8 @@ export class Server implements AsyncDisposable {
     return server;
   }
 
-  async replica(): Promise<Server> {
-    const replica = new Server(this.settings);
+  async replica(): Promise<PostgresServer> {
+    const replica = new PostgresServer(this.settings);
     replica.#programs = this.#programs;
     await replica.run(
       "pg_basebackup",
@@ -218,8 +218,8 @@ async function programsOf(version: string, folder: string): Promise<string> {
 }
 
 /** One server for the tests of a file. */
-export async function serverOfFile(version?: string): Promise<Server> {
-  const server = await Server.start(version);
+export async function serverOfFile(version?: string): Promise<PostgresServer> {
+  const server = await PostgresServer.start(version);
   Deno.test.afterAll(() => server[Symbol.asyncDispose]());
   return server;
 }

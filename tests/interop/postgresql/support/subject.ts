@@ -9,9 +9,12 @@ import {
 } from "../../../../src/storage/postgresql/postgresql_provider.ts";
 import type { Statement } from "../../../../src/storage/postgresql/client/statement.ts";
 import { STORES, type Subject } from "../../../storage/conformance/subject.ts";
-import { type Server, targetOf } from "./server.ts";
+import { type PostgresServer, targetOf } from "./server.ts";
 
-export function unopenedProvider(server: Server, options: Partial<PostgresqlProviderOptions>) {
+export function unopenedProvider(
+  server: PostgresServer,
+  options: Partial<PostgresqlProviderOptions>,
+) {
   return new PostgresqlProvider({
     ...targetOf(server.url),
     name: "main",
@@ -33,7 +36,7 @@ export function unopenedProvider(server: Server, options: Partial<PostgresqlProv
 
 /** A provider on a new schema, with what it logs. */
 export async function openProvider(
-  server: Server,
+  server: PostgresServer,
   options: Partial<PostgresqlProviderOptions> = {},
 ) {
   const { schema = server.schema() } = options;
@@ -70,7 +73,7 @@ export async function openProvider(
   return opened;
 }
 
-export function subjectOn(server: Server, version: string): Subject {
+export function subjectOn(server: PostgresServer, version: string): Subject {
   return {
     name: `postgresql ${version}`,
     open: (bound) => openProvider(server, bound),
@@ -78,7 +81,7 @@ export function subjectOn(server: Server, version: string): Subject {
   };
 }
 
-export async function findingsIn(server: Server, schema: string): Promise<string[]> {
+export async function findingsIn(server: PostgresServer, schema: string): Promise<string[]> {
   const findings: string[] = [];
   await checkPostgresql(targetOf(server.url, schema), {
     finding: (text) => findings.push(text),
