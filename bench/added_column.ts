@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { Server } from "../tests/interop/postgresql/support/server.ts";
+import { PostgresServer } from "../tests/interop/postgresql/support/server.ts";
 import { SavingSite } from "../tests/operations/saved/site.ts";
 import { sleep, until } from "../tests/support/wait.ts";
 import { WireClient } from "../tests/support/wire.ts";
@@ -50,7 +50,7 @@ async function fill(site: SavingSite, isPostgresql: boolean): Promise<void> {
 }
 
 for (const provider of values.only.split(",")) {
-  await using server = provider === "postgresql" ? await Server.start() : undefined;
+  await using server = provider === "postgresql" ? await PostgresServer.start() : undefined;
   await using site = await SavingSite.start({ server });
   await site.publish("home/d1", SENSOR);
   await site.save("home/d1");

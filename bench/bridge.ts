@@ -5,7 +5,7 @@
  */
 import { parseArgs } from "node:util";
 import { ConnLink } from "../src/listeners/conn_link.ts";
-import { rule, Site, to } from "../tests/bridge/sites.ts";
+import { BridgeSite, rule, to } from "../tests/bridge/sites.ts";
 import { encodeConnect, encodePublish, encodeSubscribe } from "../tests/support/mqtt_bytes.ts";
 import { freePort } from "../tests/support/ports.ts";
 import { sleep, within } from "../tests/support/wait.ts";
@@ -179,7 +179,7 @@ async function farSide(port: number, window = 20): Promise<Receiver> {
   return new Receiver(await listener.accept(), window);
 }
 
-async function subscriber(site: Site, receiveMaximum: number): Promise<void> {
+async function subscriber(site: BridgeSite, receiveMaximum: number): Promise<void> {
   const conn = await Deno.connect({ hostname: "127.0.0.1", port: site.port });
   using receiver = new Receiver(conn, receiveMaximum);
   const properties = { sessionExpiry: 60, receiveMaximum };
@@ -189,19 +189,19 @@ async function subscriber(site: Site, receiveMaximum: number): Promise<void> {
 }
 
 /** With its defaults. A bridge of another name begins at the oldest record again. */
-function begin(site: Site, port: number): Promise<void> {
+function begin(site: BridgeSite, port: number): Promise<void> {
   return site.crash({ bridges: { [`to${port}`]: to({ port }, [rule("out", "log/#")]) } });
 }
 
-async function bridge(site: Site, window: number): Promise<void> {
+async function bridge(site: BridgeSite, window: number): Promise<void> {
   const port = freePort();
   await begin(site, port);
   using receiver = await farSide(port, window);
   await measure(`bridge, peer's window ${window}`, site.broker, receiver);
 }
 
-async function intoSaguin(site: Site): Promise<void> {
-  await using central = await Site.start();
+async function intoSaguin(site: BridgeSite): Promise<void> {
+  await using central = await BridgeSite.start();
   await begin(site, central.port);
   const sent = async () => (await site.bridge(undefined, `to${central.port}`)).sent;
   await sleep(3_000);
@@ -235,7 +235,7 @@ async function mosquittoBridge(): Promise<void> {
 console.log(await badLinkTable(values.smoke === true));
 if (values.links) Deno.exit();
 {
-  await using site = await Site.start({
+  await using site = await BridgeSite.start({
     bridges: { up: to({ port: freePort() }, [rule("out", "log/#")]) },
   });
   const quiet = (pauseMs: number) =>

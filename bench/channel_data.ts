@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { HOUR, jsonLines, NOW, type ProviderChoice, siteOn } from "../tests/cli/channels/site.ts";
-import { Server } from "../tests/interop/postgresql/support/server.ts";
+import { PostgresServer } from "../tests/interop/postgresql/support/server.ts";
 import { executable } from "../tests/support/broker_process.ts";
 import { peakMemoryOf, processorSecondsWithChildren, table, whole } from "./support/measure.ts";
 
@@ -60,7 +60,7 @@ async function measured(args: string[]): Promise<{ cell: string; lines: number }
 
 const rows: string[][] = [];
 for (const provider of values.only.split(",")) {
-  await using server = provider === "postgresql" ? await Server.start() : undefined;
+  await using server = provider === "postgresql" ? await PostgresServer.start() : undefined;
   for (const records of sizes) {
     const name = `year${records}`;
     const choice = (server?.url ?? provider) as ProviderChoice;

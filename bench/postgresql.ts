@@ -6,7 +6,7 @@
  */
 import { parseArgs } from "node:util";
 import * as amqp from "../tests/amqp/support/amqp_bytes.ts";
-import { Server } from "../tests/interop/postgresql/support/server.ts";
+import { PostgresServer } from "../tests/interop/postgresql/support/server.ts";
 import { openProvider } from "../tests/interop/postgresql/support/subject.ts";
 import { freePort } from "../tests/support/ports.ts";
 import { rabbitmq } from "../tests/support/rabbitmq.ts";
@@ -49,7 +49,7 @@ async function confirms(port: number, connections: number, window: number) {
   return { rate: window * each.reduce((sum, { rate }) => sum + rate, 0), p50: each[0].p50 };
 }
 
-async function publish(server: Server): Promise<void> {
+async function publish(server: PostgresServer): Promise<void> {
   const [channels, port] = ["bench: {type: append}", freePort()];
   await using broker = await saguin("postgresql", { url: server.url, channels }).start();
   await using listener = await saguin("amqp", {
@@ -101,7 +101,7 @@ async function publish(server: Server): Promise<void> {
   );
 }
 
-await using server = await Server.start(undefined, "");
+await using server = await PostgresServer.start(undefined, "");
 console.log(`PostgreSQL ${await server.sql("public", "SHOW server_version")}\n`);
 if (parts.includes("publish")) await publish(server);
 // The sizing needs a replica and five brokers, which is too much for a smoke run.

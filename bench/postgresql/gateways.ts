@@ -8,9 +8,9 @@
 import assert from "node:assert/strict";
 import type { BridgeReport } from "../../src/bridge/report.ts";
 import { BadLink } from "../../tests/bridge/peers.ts";
-import { CHANNELS, numbered, publish, rule, Site } from "../../tests/bridge/sites.ts";
+import { BridgeSite, CHANNELS, numbered, publish, rule } from "../../tests/bridge/sites.ts";
 import { member, serving } from "../../tests/interop/postgresql/support/plant.ts";
-import type { Server } from "../../tests/interop/postgresql/support/server.ts";
+import type { PostgresServer } from "../../tests/interop/postgresql/support/server.ts";
 import { until } from "../../tests/support/wait.ts";
 import { whole } from "../support/measure.ts";
 import { readings } from "../support/readings.ts";
@@ -39,7 +39,7 @@ const AUDIT = `
   )
   SELECT count(*)::int, sum(copies)::int, (count(*) FILTER (WHERE late))::int FROM ordered`;
 
-function startGateway(link: BadLink, number: number, bridges: number): Promise<Site> {
+function startGateway(link: BadLink, number: number, bridges: number): Promise<BridgeSite> {
   const names = numbered(bridges, (n) => `gateway-${number}-${n}`);
   const bridgeOf = (name: string) => ({
     peer: `tcp://127.0.0.1:${link.port}`,
@@ -50,16 +50,18 @@ function startGateway(link: BadLink, number: number, bridges: number): Promise<S
       rule("out", "state/own/#", { topic: `state/${name}/$#` }),
     ],
   });
-  return Site.start({ bridges: Object.fromEntries(names.map((name) => [name, bridgeOf(name)])) });
+  return BridgeSite.start({
+    bridges: Object.fromEntries(names.map((name) => [name, bridgeOf(name)])),
+  });
 }
 
-async function isDrained(gateway: Site): Promise<boolean> {
+async function isDrained(gateway: BridgeSite): Promise<boolean> {
   const all: BridgeReport[] = JSON.parse(await gateway.get("/v1/operations/bridges")).bridges;
   return all.every((each) => each.connected && !each.healing && each.lag_records === 0);
 }
 
 /** Runs the takeover and returns the rows of its table. Throws if a record or a value is lost. */
-export async function gateways(server: Server, fleet: Fleet): Promise<string[][]> {
+export async function gateways(server: PostgresServer, fleet: Fleet): Promise<string[][]> {
   const keys = {
     url: server.url,
     providerKeys: `schema: ${SCHEMA}`,
@@ -74,7 +76,7 @@ export async function gateways(server: Server, fleet: Fleet): Promise<string[][]
   link.open = false;
 
   await using stack = new AsyncDisposableStack();
-  const sites: Site[] = [];
+  const sites: BridgeSite[] = [];
   for (let number = 0; number < fleet.processes; number++) {
     sites.push(stack.use(await startGateway(link, number, fleet.bridgesEach)));
   }

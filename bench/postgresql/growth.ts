@@ -1,13 +1,13 @@
 /** What a start, a seek by time and retention cost in a short log and in one ten times as long. */
 import assert from "node:assert/strict";
-import type { Server } from "../../tests/interop/postgresql/support/server.ts";
+import type { PostgresServer } from "../../tests/interop/postgresql/support/server.ts";
 import { openProvider } from "../../tests/interop/postgresql/support/subject.ts";
 import { median } from "../support/measure.ts";
 
 const TRIMMED = 1_000;
 
 /** Record n has the time n. The first start makes the segments. */
-async function logOf(server: Server, records: number) {
+async function logOf(server: PostgresServer, records: number) {
   const opened = await openProvider(server);
   await opened.sql(
     `WITH counted AS (UPDATE channels SET next = $1::bigint + 1, bytes = $1 * 32 WHERE name = 'events')
@@ -20,7 +20,11 @@ async function logOf(server: Server, records: number) {
   return Object.assign(opened, { records, events: () => opened.provider.append("events") });
 }
 
-export async function growth(server: Server, records: number, rounds: number): Promise<string[][]> {
+export async function growth(
+  server: PostgresServer,
+  records: number,
+  rounds: number,
+): Promise<string[][]> {
   await using short = await logOf(server, records / 10);
   await using long = await logOf(server, records);
   const steps: Record<string, (log: typeof long, round: number) => Promise<void>> = {

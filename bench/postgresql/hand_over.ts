@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { cutOff } from "../../tests/crash/publisher.ts";
 import { Cable } from "../../tests/interop/postgresql/support/cable.ts";
 import { member, serving } from "../../tests/interop/postgresql/support/plant.ts";
-import { type Server, urlOf } from "../../tests/interop/postgresql/support/server.ts";
+import { type PostgresServer, urlOf } from "../../tests/interop/postgresql/support/server.ts";
 import { subscribed, taken } from "../../tests/support/clients.ts";
 import { encodePublish, join } from "../../tests/support/mqtt_bytes.ts";
 import { until } from "../../tests/support/wait.ts";
@@ -43,7 +43,7 @@ async function fill(port: number, sessions: number): Promise<void> {
   }
 }
 
-export async function handOver(server: Server, sessions: number, rounds: number) {
+export async function handOver(server: PostgresServer, sessions: number, rounds: number) {
   using cable = new Cable(server);
   const parts = {
     url: urlOf(cable),

@@ -3,9 +3,9 @@
  * pair. Every shape stores 128-byte QoS 1 publishes in one `append` channel on PostgreSQL.
  */
 import assert from "node:assert/strict";
-import { rule, Site, to } from "../../tests/bridge/sites.ts";
+import { BridgeSite, rule, to } from "../../tests/bridge/sites.ts";
 import { member, serving } from "../../tests/interop/postgresql/support/plant.ts";
-import { Server } from "../../tests/interop/postgresql/support/server.ts";
+import { PostgresServer } from "../../tests/interop/postgresql/support/server.ts";
 import { until } from "../../tests/support/wait.ts";
 import { load } from "../support/brokers.ts";
 import type { LoadResult } from "../support/load.ts";
@@ -28,7 +28,7 @@ function publish(port: number, connections: number, window: number, ms: number) 
  * Publishes at `ports` and returns the figures of one row. The rate counts until the last message
  * is in PostgreSQL, so it includes the time in which the bridges catch up.
  */
-async function figures(server: Server, schema: string, ports: number[], ms: number) {
+async function figures(server: PostgresServer, schema: string, ports: number[], ms: number) {
   const { p50 } = await publish(ports[0], 1, 1, ms / 4);
   const stored = async () =>
     (await server.sql(schema, "SELECT next FROM channels WHERE name = 'log'"))[0][0] - 1;
@@ -46,7 +46,7 @@ async function figures(server: Server, schema: string, ports: number[], ms: numb
 
 /** Returns the rows of the table. A pair has a synchronous replica of the database. */
 export async function sizing(ms: number): Promise<string[][]> {
-  await using server = await Server.start(undefined, "");
+  await using server = await PostgresServer.start(undefined, "");
   const rows: string[][] = [];
   const memory = (broker: { residentBytes(): number }) => whole(broker.residentBytes() / 2 ** 20);
   const config = (schema: string) => ({
@@ -69,7 +69,7 @@ export async function sizing(ms: number): Promise<string[][]> {
   const ports: number[] = [];
   for (let n = 0; n < FRONTS; n++) {
     const up = to(active, [rule("out", "log/#")], { client_id: `front-${n}` });
-    const front = stack.use(await Site.start({ bridges: { up } }));
+    const front = stack.use(await BridgeSite.start({ bridges: { up } }));
     await front.bridge();
     ports.push(front.port);
   }

@@ -1,6 +1,6 @@
 /** saguin's bridge beside mosquitto's bridge, with their defaults, on links that are slow or fail. */
 import { BadLink } from "../../tests/bridge/peers.ts";
-import { Ear, lineOf, numbered, rule, Site } from "../../tests/bridge/sites.ts";
+import { BridgeSite, Ear, lineOf, numbered, rule } from "../../tests/bridge/sites.ts";
 import { freePort } from "../../tests/support/ports.ts";
 import { Random } from "../../tests/support/random.ts";
 import { sleep } from "../../tests/support/wait.ts";
@@ -34,9 +34,9 @@ function saguinWith(name: string, keys: object): Gateway {
   const topics = [rule("out", "log/#"), rule("out", "plain/#"), rule("in", "set/#")];
   return {
     name,
-    centre: () => Site.start(),
+    centre: () => BridgeSite.start(),
     start: ({ port }, id) =>
-      Site.start({
+      BridgeSite.start({
         bridges: {
           up: { peer: `tcp://127.0.0.1:${port}`, client_id: id, retry_max: "1s", topics, ...keys },
         },

@@ -1,6 +1,6 @@
 /** Hourly means of a week of 200 climate sensors, from saguin and from InfluxDB in turn. */
 import assert from "node:assert/strict";
-import { Server } from "../../tests/interop/postgresql/support/server.ts";
+import { PostgresServer } from "../../tests/interop/postgresql/support/server.ts";
 import {
   type BrokerOptions,
   BrokerProcess,
@@ -184,7 +184,7 @@ export async function plots(smoke: boolean): Promise<string> {
   await plot("rollup: one device's year", broker, undefined, earlierWeeks + 1);
   await broker.stop();
 
-  await using server = await Server.start();
+  await using server = await PostgresServer.start();
   for (const [name, keys] of tables.slice(0, smoke ? 1 : undefined)) {
     const schema = server.schema();
     const options = { url: server.url, providerKeys: `schema: ${schema}` };
