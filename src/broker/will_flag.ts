@@ -17,7 +17,7 @@ export function asWill<P extends { readonly properties: PublishProperties }>(pub
 }
 
 /** Flags a publish that has the label. Call it only for a connection with the extension `wills`. */
-export function withWillMark<
+export function withWillFlag<
   P extends { readonly properties: PublishProperties & { readonly userProperties?: Headers } },
 >(publish: P): P {
   return publish.properties.userProperties?.some(isWillLabel) ? asWill(publish) : publish;

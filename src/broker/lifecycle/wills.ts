@@ -281,8 +281,8 @@ export class Wills {
         answered,
       } as const;
       const plain = { ...request(will), dup };
-      const request = replacedBy === undefined ? asWill(plain) : { ...plain, isLateWill: true };
-      this.publisher.publish(request, clientId, callback, 0, rules);
+      const flagged = replacedBy === undefined ? asWill(plain) : { ...plain, isLateWill: true };
+      this.publisher.publish(flagged, clientId, callback, 0, rules);
     });
   }
 

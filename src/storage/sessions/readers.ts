@@ -12,7 +12,7 @@ import type { Offset } from "../record.ts";
 
 const SESSION_PREFIX = sessionReader("");
 const GROUP_PREFIX = "group:";
-const BRIDGE_PREFIX = "bridge:";
+export const BRIDGE_PREFIX = "bridge:";
 
 /**
  * Returns true if a position belongs to an expired session and can be deleted. `maxExpiry` is the

@@ -16,7 +16,7 @@ import {
 } from "../../notes/rows.ts";
 import { FIRST_OFFSET } from "../../record.ts";
 import { DELETED_TIMES } from "../../notes/deleted_times.ts";
-import { isBridgeReader } from "../../sessions/readers.ts";
+import { BRIDGE_PREFIX, isBridgeReader } from "../../sessions/readers.ts";
 
 /** Every store that is not listed here counts as data, so a forgotten one is never left behind. */
 const OWN_STORES = [
@@ -92,7 +92,7 @@ const USER_ROWS = new Map([
       ),
     ].join(" AND "),
   ],
-  ["positions", notBeginning("reader", OWN_READERS)],
+  ["positions", notBeginning("reader", BRIDGE_PREFIX)],
 ]);
 
 /** @param select returns the rows of a query */
