@@ -85,7 +85,7 @@ export class WebhookBatches {
     return this.#batches[0]?.[0].parcel.heldFor !== undefined;
   }
 
-  /** True if the current request is the retry of `backoff`. */
+  /** True if the current request is a retry of this held topic. */
   retries({ topic, owner }: TopicBackoff): boolean {
     const first = this.#batches[0]?.[0];
     return this.isRetry && first.lane.filter === owner.filter &&
