@@ -114,7 +114,7 @@ Deno.test("A58 after clean stops, only a message that a consumer has had is rede
   assert.deepEqual((await all(other, "q")).map((each) => each.redelivered), [true, false]);
 });
 
-Deno.test("A58 a garbled stop mark is ignored", async () => {
+Deno.test("A58 a garbled stop number is ignored", async () => {
   await using house = await AmqpHouse.open();
   using client = await house.client();
   await client.declare("q", { durable: true });
@@ -203,7 +203,7 @@ Deno.test("a stored queue with the name of another's table row survives what it 
   assert.equal(house.house.lines("a message of an AMQP queue is missing in its store").length, 1);
 });
 
-Deno.test("A58 no snapshot waits for a database that is slow to store the stop marks", async () => {
+Deno.test("A58 no snapshot waits for a database that is slow to store the stop numbers", async () => {
   let snapshots = "";
   await using house = await AmqpHouse.open({
     otherProviders({ directory }) {

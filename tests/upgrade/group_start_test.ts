@@ -46,7 +46,7 @@ for (const [provider, kind] of [["sqlite", "stopped"], ["memory", "snapshots"]] 
   });
 }
 
-Deno.test("the mark of the upgrade is shown as no reader", async () => {
+Deno.test("the start of new groups is shown as no reader", async () => {
   await using house = await House.open({ channels: "log: {type: append}" });
   await written(house, "log/x", "1");
   await house.broker.routes.channel("log")!.provider.append("log")

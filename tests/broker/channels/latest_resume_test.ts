@@ -210,7 +210,7 @@ Deno.test("D13.20 a session that came back from a restart gets the whole state",
   assert.deepEqual(taken(session), ["R s/a=1", "R s/b=1"]);
 });
 
-Deno.test("a connection that is replaced before it was served loses no mark", async () => {
+Deno.test("a connection that is replaced before it was served loses no owed value", async () => {
   const rig = await LatestRig.make();
   const session = rig.client("c");
   rig.subscribe(session, "s/#");
