@@ -1,9 +1,10 @@
 /** Checks what benches and tests import, because the compiler does not read them. */
-import { type Check, resolve, search, type Tree } from "./tree.ts";
+import { type Check, resolve, search, TOKEN, type Tree } from "./tree.ts";
 
-/** The tests of `make compat` hold made-up files in their strings. */
-const UNTYPED = /^(bench|tests)\/(?!compat\/.*_test).*\.ts$/;
-const IMPORT = /^import (?:type )?\{([^}]*)\} from "(\.[^"]+\.ts)"/gm;
+const UNTYPED = /^(bench|tests)\/.*\.ts$/;
+const IMPORT = /^import (?:type )?\{([^}]*)\} from "(\.[^"]+\.ts)"/;
+/** Strings are stepped over, because some hold the source of a made-up file. */
+const IMPORT_OR_TOKEN = new RegExp(`${IMPORT.source}|${TOKEN.source}`, "gm");
 const DECLARATION = /^export (?:abstract |async )?(?:const enum|\w+\*?) (\w+)/gm;
 const EXPORT_LIST = /^export (?:type |const )?[{[]([^}\]]*)/gm;
 const EXPORT_ALL = /^export (?:type )?\* from "([^"]+)"/gm;
@@ -19,7 +20,8 @@ function exportsOf(tree: Tree, path: string): string[] {
 }
 
 export const importedNames: Check = (tree) =>
-  [...search(tree, UNTYPED, IMPORT)].flatMap(({ path, place, match: [, list, from] }) => {
+  [...search(tree, UNTYPED, IMPORT_OR_TOKEN)].flatMap(({ path, place, match: [, list, from] }) => {
+    if (from === undefined) return [];
     const source = resolve(path, from);
     const exported = exportsOf(tree, source);
     return Array.from(list.matchAll(/(?:^|,)\s*(?:type )?(\w+)/g), ([, name]) => name)
