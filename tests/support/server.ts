@@ -4,7 +4,7 @@
  * `House` for the core alone, and `BrokerProcess` for threads, signals, kills and exit codes.
  *
  * ```ts
- * await using server = await Server.start({ channels: "log: {type: append}" });
+ * await using server = await InProcessServer.start({ channels: "log: {type: append}" });
  * await server.publish(["log/a", "1"]);
  * await server.restart();
  * ```

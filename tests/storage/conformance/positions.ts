@@ -18,7 +18,7 @@ function at(reader: string, offset: number, expiry = 60, lastSeen = 1_000_000_00
 export function positionsScript(subject: Subject): void {
   const { name } = subject;
 
-  Deno.test(`${name}: D9.29 the start of new groups is stored, but is no reader`, async () => {
+  Deno.test(`${name}: the start of new groups is stored, but is no reader`, async () => {
     await using opened = await subject.open();
     await fill(opened.provider);
     const store = opened.provider.append("events");
